@@ -11,6 +11,9 @@ use std::hash::BuildHasherDefault;
 
 use super::table::Mix;
 
+/// This number of stored steps is followed before a search for a cycle begins.
+const FEW_STEPS: usize = 16;
+
 /// The states that belong to a bottom that was found, or reach one. Each state has one bit.
 struct Finished(Vec<u64>);
 
@@ -44,7 +47,17 @@ pub(super) fn for_each_bottom(
         finished.insert(state);
     }
     for root in 0..states as u32 {
-        if !finished.contains(root) {
+        // Most of the others reach a finished state by a few stored steps, and need no search.
+        let mut ahead = root;
+        for _ in 0..FEW_STEPS {
+            if finished.contains(ahead) {
+                break;
+            }
+            ahead = onward(ahead).unwrap_or(ahead);
+        }
+        if finished.contains(ahead) {
+            finished.insert(root);
+        } else {
             visit_from(root, &mut finished, &onward, &mut targets, &mut visit);
         }
     }

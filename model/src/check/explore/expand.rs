@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use super::parts::{Pair, Parts};
 use super::property::{Property, StepTest, Test};
-use super::store::Store;
 use super::{Explorable, StepKind, Successor};
 
 /// The data that an expansion reads.
@@ -14,25 +13,25 @@ pub(super) struct Context<'a, M: Explorable> {
     pub(super) properties: &'a [Property<M>],
     /// For each property, whether it is still to be judged.
     pub(super) pending: &'a [bool],
-    pub(super) store: &'a Store,
     pub(super) parts: &'a Parts,
 }
 
 /// The result of expanding some states.
 #[derive(Default)]
 pub(super) struct Expanded {
-    /// For each state: the greatest number of a known state to which a fair step leads, and where
-    /// its part of `successors` ends.
-    pub(super) states: Vec<(Option<u32>, usize)>,
-    /// Successors that were not stored yet, each with whether the step to it is fair.
-    pub(super) successors: Vec<(Pair, bool)>,
+    /// For each state, its part of `targets`.
+    pub(super) places: Vec<Range<usize>>,
+    /// The other states to which steps lead.
+    pub(super) targets: Vec<Pair>,
+    /// For each target, whether the step to it is fair.
+    pub(super) fair: Vec<bool>,
     /// The number of steps within the boundary.
     pub(super) generated: u64,
     /// The first failure of each property, in no special order.
     pub(super) failures: Vec<Failure>,
     /// The names of the capacities that were reached.
     pub(super) bounds: BTreeSet<&'static str>,
-    /// States with a fair step that reached a capacity, in ascending order.
+    /// States with a fair step that reached a capacity.
     pub(super) open: Vec<u32>,
     /// The first quiescent state that has a fair step to another state, and the index of the step's
     /// action.
@@ -50,7 +49,7 @@ pub(super) struct Failure {
 
 /// A step that may violate a property of steps.
 struct Suspect<M: Explorable> {
-    from: u32,
+    from: (u32, Pair),
     /// The position of the step among the steps of its state.
     index: usize,
     action: M::Action,
@@ -69,53 +68,51 @@ pub(super) fn store_exactly<M: Explorable>(model: &M, parts: &Parts, state: &M::
 }
 
 impl<M: Explorable> Context<'_, M> {
-    /// Expands the states of a range that belong to one of several shares ([`Pair::share`]).
-    pub(super) fn expand(
-        &self,
-        range: Range<u32>,
-        (share, shares): (usize, usize),
-        memory: &mut M::Memory,
-    ) -> Expanded {
-        let mut out = Expanded::default();
+    /// Expands states, which are given with their numbers in ascending order.
+    pub(super) fn expand(&self, states: &[(u32, Pair)], memory: &mut M::Memory) -> Expanded {
+        let mut out = Expanded { places: vec![0..0; states.len()], ..Expanded::default() };
         let mut pending = self.pending.to_vec();
-        let numbers: Vec<u32> =
-            range.filter(|&number| self.store.get(number).share(shares) == share).collect();
         let is_always = |property: &Property<M>| matches!(property.test, Test::Always(_));
         if self.properties.iter().any(is_always) {
-            for &number in &numbers {
-                self.judge_state(number, false, &mut pending, &mut out);
+            for &state in states {
+                self.judge_state(state, false, &mut pending, &mut out);
             }
         }
         // States that share a part are expanded one after the other. What the model remembers of
         // that part is then still in the processor's cache.
         let mut order: Vec<(u64, usize)> =
-            numbers.iter().enumerate().map(|(at, &number)| (self.store.get(number).by_first(), at)).collect();
-        order.sort_unstable();
-        let (mut steps, mut suspects, mut ends) = (Vec::new(), Vec::new(), Vec::new());
-        let mut places = vec![0..0; numbers.len()];
+            states.iter().enumerate().map(|(at, (_, state))| (state.by_first(), at)).collect();
+        order.sort_unstable_by_key(|&(state, _)| state);
+        let (mut suspects, mut ends) = (Vec::new(), Vec::new());
         let wanted = self.judged_of_steps(&pending);
         for (_, at) in order {
-            let (number, start) = (numbers[at], steps.len());
-            let is_end = self.take_steps(number, memory, wanted, &mut steps, &mut suspects, &mut out);
-            ends.extend(is_end.then_some(number));
-            places[at] = start..steps.len();
+            let start = out.targets.len();
+            let is_end = self.take_steps(states[at], memory, wanted, &mut suspects, &mut out);
+            ends.extend(is_end.then_some(at));
+            out.places[at] = start..out.targets.len();
         }
-        suspects.sort_unstable_by_key(|suspect: &Suspect<M>| (suspect.from, suspect.index));
+        out.targets.shrink_to_fit();
+        suspects.sort_unstable_by_key(|suspect: &Suspect<M>| (suspect.from.0, suspect.index));
         self.judge_steps(&suspects, &mut pending, &mut out);
         ends.sort_unstable();
-        for number in ends {
-            self.judge_state(number, true, &mut pending, &mut out);
+        for at in ends {
+            self.judge_state(states[at], true, &mut pending, &mut out);
         }
-        self.look_up(&steps, &places, &mut out);
         out
     }
 
-    fn load(&self, number: u32) -> M::State {
-        self.model.load(self.parts, self.store.get(number))
+    fn load(&self, state: Pair) -> M::State {
+        self.model.load(self.parts, state)
     }
 
     /// Judges a state by the properties of all states, or by those of states at which a run ends.
-    fn judge_state(&self, number: u32, is_end: bool, pending: &mut [bool], out: &mut Expanded) {
+    fn judge_state(
+        &self,
+        (number, state): (u32, Pair),
+        is_end: bool,
+        pending: &mut [bool],
+        out: &mut Expanded,
+    ) {
         let mut loaded = None;
         for (index, property) in self.properties.iter().enumerate() {
             let test = match &property.test {
@@ -123,7 +120,7 @@ impl<M: Explorable> Context<'_, M> {
                 Test::EventuallyAlways(test) if is_end => test,
                 _ => continue,
             };
-            if pending[index] && !test(self.model, loaded.get_or_insert_with(|| self.load(number))) {
+            if pending[index] && !test(self.model, loaded.get_or_insert_with(|| self.load(state))) {
                 pending[index] = false;
                 out.failures.push(Failure { property: index, state: number, action: None });
             }
@@ -135,14 +132,12 @@ impl<M: Explorable> Context<'_, M> {
     /// `wanted` has the bits of [`Successor::suspect`] that are still to be judged.
     fn take_steps(
         &self,
-        number: u32,
+        (number, from): (u32, Pair),
         memory: &mut M::Memory,
         wanted: u8,
-        steps: &mut Vec<(Pair, bool)>,
         suspects: &mut Vec<Suspect<M>>,
         out: &mut Expanded,
     ) -> bool {
-        let from = self.store.get(number);
         let mut fair_way_out = None;
         let (mut index, mut open) = (0, false);
         self.model.successors(self.parts, memory, from, &mut |successor| {
@@ -155,10 +150,11 @@ impl<M: Explorable> Context<'_, M> {
             if let Some(to) = taken.to {
                 out.generated += u64::from(times);
                 if suspect & wanted != 0 {
-                    suspects.push(Suspect { from: number, index, action, to, of: suspect });
+                    suspects.push(Suspect { from: (number, from), index, action, to, of: suspect });
                 }
                 if to != from {
-                    steps.push((to, fair));
+                    out.targets.push(to);
+                    out.fair.push(fair);
                     if fair && fair_way_out.is_none() {
                         fair_way_out = Some(index);
                     }
@@ -172,7 +168,7 @@ impl<M: Explorable> Context<'_, M> {
         if let Some(action) = fair_way_out
             && !M::RESTS_WITHOUT_STEPS
             && out.quiescent_not_bottom.is_none_or(|(first, _)| number < first)
-            && self.model.is_quiescent(&self.load(number), true)
+            && self.model.is_quiescent(&self.load(from), true)
         {
             out.quiescent_not_bottom = Some((number, action));
         }
@@ -198,12 +194,16 @@ impl<M: Explorable> Context<'_, M> {
                         continue;
                     }
                     let Test::EachStep(test) = &property.test else { continue };
-                    let from = from.get_or_insert_with(|| self.load(suspect.from));
-                    let to = to.get_or_insert_with(|| self.model.load(self.parts, suspect.to));
+                    let from = from.get_or_insert_with(|| self.load(suspect.from.1));
+                    let to = to.get_or_insert_with(|| self.load(suspect.to));
                     if !test(self.model, from, &suspect.action, to) {
                         pending[property_index] = false;
                         let action = self.first_failing(from, test).or(Some(suspect.index));
-                        out.failures.push(Failure { property: property_index, state: suspect.from, action });
+                        out.failures.push(Failure {
+                            property: property_index,
+                            state: suspect.from.0,
+                            action,
+                        });
                     }
                 }
             }
@@ -220,22 +220,5 @@ impl<M: Explorable> Context<'_, M> {
             index += 1;
         });
         found
-    }
-
-    /// Looks up which successors are stored already. Of these, only the greatest number to which a
-    /// fair step leads is kept. `places` has the range in `steps` for each state.
-    fn look_up(&self, steps: &[(Pair, bool)], places: &[Range<usize>], out: &mut Expanded) {
-        let numbers = self.store.find_all(steps.iter().map(|(to, _)| *to));
-        for place in places {
-            let mut onward = None;
-            for (&(to, fair), &number) in steps[place.clone()].iter().zip(&numbers[place.clone()]) {
-                if number.is_none() {
-                    out.successors.push((to, fair));
-                } else if fair {
-                    onward = onward.max(number);
-                }
-            }
-            out.states.push((onward, out.successors.len()));
-        }
     }
 }

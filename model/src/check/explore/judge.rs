@@ -27,9 +27,9 @@ struct Numbers {
 impl<M: Explorable> Search<'_, M> {
     pub(super) fn report(self) -> Report<M> {
         let bottoms = self.judge_bottoms();
-        let findings = (0..self.explorer.properties.len())
+        let findings = (0..self.properties.len())
             .map(|property| Finding {
-                name: self.explorer.properties[property].name.clone(),
+                name: self.properties[property].name.clone(),
                 outcome: self.outcome(property, bottoms.bad[property]),
             })
             .collect();
@@ -119,7 +119,7 @@ impl<M: Explorable> Search<'_, M> {
     /// Judges a state of a component that has several.
     fn judge_in_larger(&self, number: u32, size: usize, bad: &mut [Option<(u32, usize)>]) {
         let state = self.state(number);
-        for (property, bad) in self.explorer.properties.iter().zip(bad) {
+        for (property, bad) in self.properties.iter().zip(bad) {
             if let Test::EventuallyAlways(test) = &property.test
                 && bad.is_none_or(|(nearest, _)| number < nearest)
                 && !test(self.explorer.model, &state)
@@ -131,7 +131,7 @@ impl<M: Explorable> Search<'_, M> {
 
     /// Returns whether a property is judged only in bottom components.
     fn is_of_ends(&self, property: usize) -> bool {
-        matches!(self.explorer.properties[property].test, Test::EventuallyAlways(_))
+        matches!(self.properties[property].test, Test::EventuallyAlways(_))
     }
 
     /// Returns whether some fair steps of the state may be unknown.

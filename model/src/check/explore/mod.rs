@@ -61,6 +61,7 @@
 //! assert!(found.path.steps.is_empty());
 //! ```
 
+mod batch;
 mod bottom;
 mod bridge;
 mod expand;
@@ -136,7 +137,7 @@ pub trait Explorable: Model<State: Clone + Eq + Debug, Action: Clone + Debug> {
         parts: &Parts,
         memory: &mut Self::Memory,
         from: Pair,
-        visit: &mut dyn FnMut(Successor<Self::Action>),
+        visit: &mut impl FnMut(Successor<Self::Action>),
     ) {
         let _ = memory;
         self.for_each_step(&self.load(parts, from), &mut |action, Taken { to, kind, cut_off }| {

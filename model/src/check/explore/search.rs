@@ -1,21 +1,17 @@
 //! The breadth-first search. It goes level by level, in an order that does not depend on the number
 //! of threads.
 //!
-//! States are expanded in batches, by one thread or by several that only read
-//! ([`expand`](super::expand)). The results are then merged in the order of the states. So numbers,
+//! States are expanded in [batches](super::batch), by one thread or by several. One thread merges
+//! the results in the order of the states, while the others expand the next batch. So numbers,
 //! counts and paths are the same for every number of threads.
-//!
-//! A thread remembers much about the first part of each state that it expands. So that no other
-//! thread has to find the same again, each thread has its share of the first parts.
 
 use std::collections::{BTreeSet, HashSet};
 use std::hash::Hash;
 use std::ops::{ControlFlow, Range};
-use std::panic::resume_unwind;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
+use std::rc::Rc;
 
 use super::Explorable;
+use super::batch::{Batch, Expand, expand_here, expand_in_threads};
 use super::expand::{Context, Expanded, Failure, store_exactly};
 use super::parents::Parents;
 use super::parts::{Pair, Parts};
@@ -33,13 +29,8 @@ pub(super) fn is_finished(bounds: &BTreeSet<&'static str>) -> bool {
     !bounds.contains(STATES) && !bounds.contains(STOPPED)
 }
 
-/// The number of states whose results are merged at a time.
-const CHUNK: u32 = 256;
-/// The number of chunks for each thread that are expanded before the results are merged.
-const CHUNKS_PER_THREAD: u32 = 16;
-/// The greatest number of shares that the states are divided into. With more of them, a thread
-/// would find only a few states of its share in each chunk.
-const MOST_SHARES: usize = 16;
+/// The least and the greatest number of states in a batch, unless its level ends first.
+const BATCH: (u32, u32) = (256, 8192);
 /// Stands for no state, if no fair step leads to another one.
 pub(super) const NONE: u32 = u32::MAX;
 
@@ -49,7 +40,7 @@ type OnViolation<'a> = Box<dyn FnMut(&str, usize) + 'a>;
 /// The settings of a run.
 pub struct Explorer<'a, M: Explorable> {
     pub(super) model: &'a M,
-    pub(super) properties: Vec<Property<M>>,
+    properties: Vec<Property<M>>,
     max_states: usize,
     pub(super) larger_bottoms: usize,
     stop_at_violation: bool,
@@ -115,9 +106,9 @@ impl<'a, M: Explorable> Explorer<'a, M> {
         self
     }
 
-    /// Sets a callback that is called after each batch of states. A batch has 256 states, or 4,096
-    /// for each of several threads. If the callback returns a break, the run ends, and reports the
-    /// bound `stopped`.
+    /// Sets a callback that is called after each batch of states. Batches grow with the run, from
+    /// 256 to 8,192 states. If the callback returns a break, the run ends, and reports the bound
+    /// `stopped`.
     pub fn on_progress(mut self, callback: impl FnMut(&Progress) -> ControlFlow<()> + 'a) -> Self {
         self.on_progress = Box::new(callback);
         self
@@ -136,12 +127,11 @@ impl<'a, M: Explorable> Explorer<'a, M> {
     /// # Panics
     /// If the model breaks the contract of [`Explorable`].
     pub fn run(self) -> Report<M> {
-        self.search(CHUNK, 1, expand_here).report()
+        self.search(1, expand_here).report()
     }
 
     /// Explores the model with this number of threads (at least one). The report is the same as
-    /// that of [`Explorer::run`], unless the run is stopped by the callback. The callback is called
-    /// between batches, whose size depends on the number of threads.
+    /// that of [`Explorer::run`].
     pub fn run_threads(self, threads: usize) -> Report<M>
     where
         M: Sync,
@@ -149,8 +139,7 @@ impl<'a, M: Explorable> Explorer<'a, M> {
         if threads <= 1 {
             return self.run();
         }
-        let batch = CHUNK * CHUNKS_PER_THREAD * threads.min(1 << 10) as u32;
-        self.search(batch, threads, expand_with).report()
+        self.search(threads, expand_in_threads).report()
     }
 
     /// Explores the model in this thread, and collects the results of a projection of all states.
@@ -159,80 +148,27 @@ impl<'a, M: Explorable> Explorer<'a, M> {
         self,
         mut projection: impl FnMut(&M::State) -> P,
     ) -> (Report<M>, HashSet<P>) {
-        let search = self.search(CHUNK, 1, expand_here);
+        let search = self.search(1, expand_here);
         let projected =
             (0..search.store.len() as u32).map(|number| projection(&search.state(number))).collect();
         (search.report(), projected)
     }
 
-    fn search(self, batch: u32, threads: usize, expand: Expand<M>) -> Search<'a, M> {
+    fn search(self, threads: usize, expand: Expand<M>) -> Search<'a, M> {
         let mut search = Search::new(self);
         let mut memories: Vec<M::Memory> = (0..threads).map(|_| M::Memory::default()).collect();
-        search.explore(batch, &mut memories, expand);
+        search.explore(&mut memories, expand);
         search
     }
-}
-
-/// The results for [`CHUNK`] states, by share ([`Pair::share`]).
-type Chunk = Vec<Expanded>;
-
-/// Expands a range of states, with one thread for each of the memories.
-type Expand<M> = fn(Context<'_, M>, Range<u32>, &mut [<M as Explorable>::Memory]) -> Vec<Chunk>;
-
-fn expand_here<M: Explorable>(
-    context: Context<'_, M>,
-    range: Range<u32>,
-    memories: &mut [M::Memory],
-) -> Vec<Chunk> {
-    memories.first_mut().map(|memory| vec![context.expand(range, (0, 1), memory)]).into_iter().collect()
-}
-
-fn expand_with<M: Explorable + Sync>(
-    context: Context<'_, M>,
-    range: Range<u32>,
-    memories: &mut [M::Memory],
-) -> Vec<Chunk> {
-    let chunks = range.len().div_ceil(CHUNK as usize);
-    let shares = memories.len().min(MOST_SHARES);
-    // For each share, the next chunk in which its states are to be expanded.
-    let next: Vec<AtomicUsize> = (0..shares).map(|_| AtomicUsize::new(0)).collect();
-    let work = |(thread, memory): (usize, &mut M::Memory)| {
-        let (own, mut done) = (thread % shares, Vec::new());
-        // A thread that has come to the end of its own share helps the others.
-        for share in (own..shares).chain(0..own) {
-            loop {
-                let chunk = next[share].fetch_add(1, Ordering::Relaxed);
-                if chunk >= chunks {
-                    break;
-                }
-                let start = range.start + chunk as u32 * CHUNK;
-                let states = start..range.end.min(start.saturating_add(CHUNK));
-                done.push(((chunk, share), context.expand(states, (share, shares), memory)));
-            }
-        }
-        done
-    };
-    let work = &work;
-    let mut done = thread::scope(|scope| {
-        let mut memories = memories.iter_mut().enumerate().take(chunks);
-        let own = memories.next();
-        let others: Vec<_> = memories.map(|other| scope.spawn(move || work(other))).collect();
-        let mut done = own.map_or(Vec::new(), work);
-        for other in others {
-            done.extend(other.join().unwrap_or_else(|panic| resume_unwind(panic)));
-        }
-        done
-    });
-    done.sort_unstable_by_key(|&(place, _)| place);
-    let mut expanded = done.into_iter().map(|(_, expanded)| expanded);
-    (0..chunks).map(|_| expanded.by_ref().take(shares).collect()).collect()
 }
 
 /// The states of a run, and what is known of each.
 pub(super) struct Search<'a, M: Explorable> {
     pub(super) explorer: Explorer<'a, M>,
     pub(super) store: Store,
-    pub(super) parts: Parts,
+    /// The properties and the parts are shared with the expansion of the next batch.
+    pub(super) properties: Rc<[Property<M>]>,
+    pub(super) parts: Rc<Parts>,
     /// The state from which each state was reached first.
     pub(super) parents: Parents,
     /// For each expanded state, the greatest number of another state to which a fair step leads.
@@ -242,6 +178,10 @@ pub(super) struct Search<'a, M: Explorable> {
     pub(super) open: Vec<u32>,
     pub(super) expanded: u32,
     pub(super) depth: usize,
+    /// The number of the first state behind the level `depth`.
+    level_end: u32,
+    /// Whether no state of this level is missing because the limit of states was reached.
+    level_is_whole: bool,
     pub(super) complete_depth: usize,
     pub(super) generated: u64,
     pub(super) bounds: BTreeSet<&'static str>,
@@ -250,17 +190,20 @@ pub(super) struct Search<'a, M: Explorable> {
 }
 
 impl<'a, M: Explorable> Search<'a, M> {
-    fn new(explorer: Explorer<'a, M>) -> Self {
+    fn new(mut explorer: Explorer<'a, M>) -> Self {
         let failures = vec![None; explorer.properties.len()];
         Search {
+            properties: std::mem::take(&mut explorer.properties).into(),
             explorer,
             store: Store::new(),
-            parts: Parts::new(),
+            parts: Rc::default(),
             parents: Parents::default(),
             onward: Column::new(),
             open: Vec::new(),
             expanded: 0,
             depth: 0,
+            level_end: 0,
+            level_is_whole: true,
             complete_depth: 0,
             generated: 0,
             bounds: BTreeSet::new(),
@@ -269,38 +212,41 @@ impl<'a, M: Explorable> Search<'a, M> {
         }
     }
 
-    fn explore(&mut self, batch: u32, memories: &mut [M::Memory], expand: Expand<M>) {
+    fn explore(&mut self, memories: &mut [M::Memory], expand: Expand<M>) {
         self.add_initial_states();
+        let (model, properties, parts) =
+            (self.explorer.model, Rc::clone(&self.properties), Rc::clone(&self.parts));
+        let mut unmerged: Option<(Batch, Vec<Expanded>)> = None;
         while (self.expanded as usize) < self.store.len() && !self.bounds.contains(STOPPED) {
-            self.depth += 1;
-            // If the limit of states was reached, some states of this level are missing.
-            let all_stored = !self.bounds.contains(STATES);
-            let level_end = self.store.len() as u32;
-            while self.expanded < level_end && !self.bounds.contains(STOPPED) {
-                let range = self.expanded..level_end.min(self.expanded.saturating_add(batch));
-                let pending: Vec<bool> = self.failures.iter().map(Option::is_none).collect();
-                let context = Context {
-                    model: self.explorer.model,
-                    properties: &self.explorer.properties,
-                    pending: &pending,
-                    store: &self.store,
-                    parts: &self.parts,
-                };
-                for chunk in expand(context, range, memories) {
-                    self.merge(chunk);
-                    // Later results of other threads are dropped, so that the report is the same as
-                    // with one thread.
-                    if self.explorer.stop_at_violation && self.is_violated() {
-                        break;
-                    }
-                }
-                if self.report_progress().is_break() {
-                    self.bounds.insert(STOPPED);
-                }
+            if self.expanded == self.level_end {
+                self.depth += 1;
+                self.level_end = self.store.len() as u32;
+                self.level_is_whole = !self.bounds.contains(STATES);
             }
-            if all_stored && self.expanded == level_end {
-                self.complete_depth = self.depth;
-            }
+            let ahead = unmerged.as_ref().map_or(0, |(batch, _)| batch.places.len() as u32);
+            let batch = Batch::new(&self.store, self.batch_from(self.expanded + ahead));
+            let pending: Vec<bool> = self.failures.iter().map(Option::is_none).collect();
+            let context = Context { model, properties: &properties, pending: &pending, parts: &parts };
+            let results = expand(context, &batch.tasks, memories, &mut || {
+                if let Some((batch, results)) = unmerged.take() {
+                    self.merge(&batch, results);
+                }
+            });
+            unmerged = (!results.is_empty()).then_some((batch, results));
+        }
+    }
+
+    /// Returns the numbers of the batch that begins at `start`. A batch stays within one level, so
+    /// it is empty as long as it is not known whether the next level fills it.
+    fn batch_from(&self, start: u32) -> Range<u32> {
+        // Large batches are faster. Small ones let a short run stop soon after its first violation.
+        let end = start.saturating_add((start / 16).clamp(BATCH.0, BATCH.1));
+        if start < self.level_end {
+            start..end.min(self.level_end)
+        } else if end as usize <= self.store.len() {
+            start..end
+        } else {
+            start..start
         }
     }
 
@@ -333,63 +279,66 @@ impl<'a, M: Explorable> Search<'a, M> {
     }
 
     /// Merges the results for the next states.
-    fn merge(&mut self, chunk: Chunk) {
-        let mut open = self.add_successors(&chunk);
+    fn merge(&mut self, batch: &Batch, results: Vec<Expanded>) {
+        let mut open = self.add_successors(batch, &results);
         let (mut failures, mut not_bottom) = (Vec::new(), Vec::new());
-        for share in chunk {
-            open.extend(share.open);
-            failures.extend(share.failures);
-            not_bottom.extend(share.quiescent_not_bottom);
-            self.generated += share.generated;
-            self.bounds.extend(share.bounds);
+        for result in results {
+            open.extend(result.open);
+            failures.extend(result.failures);
+            not_bottom.extend(result.quiescent_not_bottom);
+            self.generated += result.generated;
+            self.bounds.extend(result.bounds);
         }
         open.sort_unstable();
         open.dedup();
         self.open.extend(open);
         self.quiescent_not_bottom = self.quiescent_not_bottom.or(not_bottom.into_iter().min());
         failures.sort_unstable_by_key(|failure: &Failure| {
-            let turn = self.explorer.properties[failure.property].test.turn();
+            let turn = self.properties[failure.property].test.turn();
             (turn, failure.state, failure.action, failure.property)
         });
         for failure in failures {
             if self.failures[failure.property].is_none() {
                 self.failures[failure.property] = Some(failure);
                 let steps = self.depth - 1 + usize::from(failure.action.is_some());
-                (self.explorer.on_violation)(self.explorer.properties[failure.property].name(), steps);
+                (self.explorer.on_violation)(self.properties[failure.property].name(), steps);
             }
+        }
+        if self.level_is_whole && self.expanded == self.level_end {
+            self.complete_depth = self.depth;
+        }
+        if self.report_progress().is_break() {
+            self.bounds.insert(STOPPED);
         }
     }
 
     /// Stores the new successors of the next states. Returns the states with a fair step to a state
     /// that could not be stored.
-    fn add_successors(&mut self, chunk: &[Expanded]) -> Vec<u32> {
-        /// The number of successors whose places are read together.
-        const TOGETHER: usize = 64;
-        let mut open = Vec::new();
-        // For each share, the numbers of states and successors that are merged, and the number of
-        // successors whose places are read.
-        let mut merged = vec![(0_usize, 0_usize, 0_usize); chunk.len()];
-        for _ in 0..chunk.iter().map(|share| share.states.len()).sum::<usize>() {
-            let from = self.expanded;
-            let share = self.store.get(from).share(chunk.len());
-            let Expanded { states, successors, .. } = &chunk[share];
-            let (state, start, read) = &mut merged[share];
-            let (mut onward, end) = states[*state];
-            while *read < end {
-                self.store.touch(successors[*read..].iter().take(TOGETHER).map(|(to, _)| *to));
-                *read += TOGETHER;
-            }
-            for &(to, fair) in &successors[*start..end] {
-                match self.find_or_add(to) {
-                    to @ Some(_) if fair => onward = onward.max(to),
-                    None if fair => open.push(from),
-                    Some(_) | None => {}
+    fn add_successors(&mut self, batch: &Batch, results: &[Expanded]) -> Vec<u32> {
+        /// The number of states whose successors are looked up together.
+        const TOGETHER: usize = 4;
+        let steps = |&(task, at): &(usize, usize)| {
+            let Expanded { places, targets, fair, .. } = &results[task];
+            (&targets[places[at].clone()], &fair[places[at].clone()])
+        };
+        let (mut open, mut all_targets, mut numbers) = (Vec::new(), Vec::new(), Vec::new());
+        for states in batch.places.chunks(TOGETHER) {
+            all_targets.clear();
+            states.iter().for_each(|state| all_targets.extend_from_slice(steps(state).0));
+            self.store.find_most(&all_targets, &mut numbers);
+            let mut numbers = numbers.iter();
+            for (targets, fair) in states.iter().map(steps) {
+                let mut onward = None;
+                for ((&to, &fair), number) in targets.iter().zip(fair).zip(&mut numbers) {
+                    match number.or_else(|| self.find_or_add(to)) {
+                        None if fair => open.push(self.expanded),
+                        to => onward = onward.max(to.filter(|_| fair)),
+                    }
                 }
+                self.parents.end_parent();
+                self.onward.push(onward.unwrap_or(NONE));
+                self.expanded += 1;
             }
-            self.parents.end_parent();
-            self.onward.push(onward.unwrap_or(NONE));
-            self.expanded += 1;
-            (*state, *start) = (*state + 1, end);
         }
         open
     }

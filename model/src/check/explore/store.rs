@@ -74,47 +74,35 @@ impl Store {
         }
     }
 
-    /// Looks up several states. The first pass reads their buckets, and the second pass the states
-    /// that are probably there. So the processor waits for many memory accesses together, not for
-    /// one after the other.
-    pub(super) fn find_all(&self, mut pairs: impl ExactSizeIterator<Item = Pair>) -> Vec<Option<u32>> {
-        const TOGETHER: usize = 32;
-        let mut group = [(Pair(0), 0, None); TOGETHER];
-        let mut numbers = Vec::with_capacity(pairs.len());
-        while pairs.len() > 0 {
-            let group = &mut group[..pairs.len().min(TOGETHER)];
-            let mut read = 0;
-            for ((pair, hash, _), next) in group.iter_mut().zip(&mut pairs) {
-                (*pair, *hash) = (next, next.hash());
-                read ^= self.bucket_of(*hash).tags[0];
-            }
-            black_box(read);
-            let mut read = 0;
-            for (_, hash, first) in &mut *group {
-                let bucket = self.bucket_of(*hash);
-                *first = bucket.first(bucket.tagged(*hash));
-                if let Some(number) = *first {
-                    read ^= self.pairs.get(number);
-                }
-            }
-            black_box(read);
-            numbers.extend(group.iter().map(|&(pair, hash, first)| {
-                let is_first = first.is_some_and(|number| self.pairs.get(number) == pair.0);
-                if is_first { first } else { self.search(pair, hash).ok() }
-            }));
+    /// Looks up several states, each at the first place where it may be. Nearly all stored states
+    /// are found there. The first pass reads the buckets, and the last one the states. So the
+    /// processor waits for many memory accesses together, not for one after the other.
+    pub(super) fn find_most(&self, pairs: &[Pair], numbers: &mut Vec<Option<u32>>) {
+        const TOGETHER: usize = 64;
+        numbers.clear();
+        if self.len() == 0 {
+            return numbers.resize(pairs.len(), None);
         }
-        numbers
+        let mut buckets = [(0, self.bucket_of(0)); TOGETHER];
+        let mut guesses = [0; TOGETHER];
+        for pairs in pairs.chunks(TOGETHER) {
+            let buckets = &mut buckets[..pairs.len()];
+            for (bucket, pair) in buckets.iter_mut().zip(pairs) {
+                *bucket = (pair.hash(), self.bucket_of(pair.hash()));
+            }
+            black_box(buckets.iter().fold(0, |read, (_, bucket)| read ^ bucket.tags[0]));
+            for (guess, (hash, bucket)) in guesses.iter_mut().zip(buckets) {
+                *guess = bucket.guess(*hash);
+            }
+            let is_right = |(pair, &guess): (&Pair, &u32)| (self.get(guess) == *pair).then_some(guess);
+            numbers.extend(pairs.iter().zip(&guesses).map(is_right));
+        }
     }
 
+    #[inline]
     fn bucket_of(&self, hash: u64) -> &Bucket {
         let part = &self.table[part_of(hash)];
         &part.buckets[home(hash, part.buckets.len())]
-    }
-
-    /// Reads the places at which these states will be looked up, so that they are in the
-    /// processor's cache. The processor waits for all of them together.
-    pub(super) fn touch(&self, pairs: impl Iterator<Item = Pair>) {
-        black_box(pairs.fold(0, |read, pair| read ^ self.bucket_of(pair.hash()).tags[0]));
     }
 }
 
@@ -185,6 +173,13 @@ impl Bucket {
         (tagged != 0).then(|| self.numbers[tagged.trailing_zeros() as usize / 8])
     }
 
+    /// Returns the number at the first place with the tag of this hash, or any other number of a
+    /// state. This needs no branch, which the processor would often predict wrongly.
+    #[inline]
+    fn guess(&self, hash: u64) -> u32 {
+        self.numbers[(self.tagged(hash).trailing_zeros() as usize / 8).min(PLACES - 1)]
+    }
+
     fn is_full(&self) -> bool {
         self.tags[PLACES - 1] != 0
     }
@@ -214,8 +209,10 @@ impl Part {
         if self.taken + 1 > self.buckets.len() * 10 {
             let len = self.buckets.len() + self.buckets.len() / 2;
             let old = std::mem::replace(&mut self.buckets, vec![Bucket::default(); len]);
-            for number in old.iter().flat_map(Bucket::taken) {
-                let hash = hash_of(number);
+            let numbers: Vec<u32> = old.iter().flat_map(Bucket::taken).collect();
+            // In a loop of its own, the processor waits for many states together.
+            let hashes: Vec<u64> = numbers.iter().map(|&number| hash_of(number)).collect();
+            for (number, hash) in numbers.into_iter().zip(hashes) {
                 self.put(hash, number, home(hash, len));
             }
             bucket = home(hash, len);
@@ -230,9 +227,8 @@ impl Part {
             at = if at + 1 == self.buckets.len() { 0 } else { at + 1 };
         }
         let Bucket { tags, numbers } = &mut self.buckets[at];
-        if let Some((tag, place)) = tags.iter_mut().zip(numbers).find(|(tag, _)| **tag == 0) {
-            (*tag, *place) = (Bucket::tag(hash), number);
-        }
+        let free = tags.len() - u128::from_le_bytes(*tags).leading_zeros() as usize / 8;
+        (tags[free], numbers[free]) = (Bucket::tag(hash), number);
     }
 }
 
@@ -289,9 +285,11 @@ mod tests {
             assert_eq!(added, Err(number as u32));
         }
         let unknown = Pair::new(500, 0);
-        let found = store.find_all([pairs.as_slice(), &[unknown]].concat().into_iter());
-        let numbers = (0..pairs.len() as u32).map(Some).chain([None]);
-        assert_eq!(found, Vec::from_iter(numbers));
+        let (asked, mut found) = ([pairs.as_slice(), &[unknown]].concat(), Vec::new());
+        store.find_most(&asked, &mut found);
+        assert!(found.iter().flatten().count() > pairs.len() * 9 / 10, "most are found at once");
+        let found = found.iter().zip(asked).map(|(number, pair)| number.or_else(|| store.find(pair)));
+        assert!(found.eq((0..pairs.len() as u32).map(Some).chain([None])));
         assert_eq!(store.get(77), pairs[77]);
     }
 

@@ -368,7 +368,7 @@ impl World {
         parts: &Parts,
         memory: &mut Memory,
         from: Pair,
-        visit: &mut dyn FnMut(Hop<Pair>),
+        visit: &mut impl FnMut(Hop<Pair>),
     ) {
         if memory.is_no_help() {
             let (state, [_, messages]) = (self.state_of(parts, from), from.halves());
@@ -451,17 +451,17 @@ fn messages_of(parts: &Parts, number: u32) -> Messages {
 }
 
 /// The state whose steps are found at the moment.
-struct Way<'a> {
+struct Way<'a, V> {
     world: &'a World,
     parts: &'a Parts,
     memory: &'a mut Memory,
     from: Pair,
     /// The next message of some link may tell its receiver nothing.
     may_shrink: bool,
-    visit: &'a mut dyn FnMut(Hop<Pair>),
+    visit: &'a mut V,
 }
 
-impl Way<'_> {
+impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
     /// Follows the heartbeats on links ahead of the link `busy`, and returns where the next events
     /// begin. On `busy` itself a message waits, so no heartbeat can arrive there, unless headers
     /// are queued like other messages.

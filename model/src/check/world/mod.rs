@@ -666,7 +666,7 @@ impl Explorable for World {
         parts: &Parts,
         memory: &mut Memory,
         from: Pair,
-        visit: &mut dyn FnMut(Successor<Step>),
+        visit: &mut impl FnMut(Successor<Step>),
     ) {
         let mut index = 0;
         self.hops(parts, memory, from, &mut |Hop { what, wrong, times, taken }| {
