@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{LocalSet, spawn_local};
 
-use crate::clients::{attend, listen};
+use crate::clients::{attend, listen, listen_unix};
 use crate::commands;
 use crate::config::{Config, Invocation, StartError, key, parse_invocation};
 use crate::engine::{
@@ -140,6 +140,7 @@ async fn run_server(
         config.put(key::DIR, dir.as_os_str().as_encoded_bytes());
     }
     let listeners = listen(&config, &log, &[])?;
+    let (unix, _socket_file) = listen_unix(&config)?.unzip();
     let pidfile = write_pidfile(&config, &log);
     let supervised = matches!(config.bytes(key::SUPERVISED), b"systemd" | b"auto");
     let port = config.int(key::PORT);
@@ -166,7 +167,7 @@ async fn run_server(
         if control.baseline == 0 {
             log.warning("WARNING: this program does not count its memory, so maxmemory has no effect");
         }
-        listeners.into_iter().for_each(|(address, listener)| control.listen_on(address, listener));
+        listeners.into_iter().chain(unix).for_each(|bound| control.listen_on(bound));
     }
     shared.borrow_mut().server().follow_configured();
     spawn_local(cron(Rc::clone(&shared)));

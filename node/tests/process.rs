@@ -1,7 +1,8 @@
 //! Tests of the process: how it starts and how it ends.
 
-use std::io::Write;
-use std::os::unix::net::UnixDatagram;
+use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::process::{Command, Output, Stdio};
 
 use crate::support::{self, TestServer, free_port};
@@ -224,4 +225,32 @@ fn every_directive_of_a_stock_file_is_known() {
     assert!(child.wait().expect("it ends").success());
     let log = std::fs::read_to_string(log).expect("a log");
     assert_eq!(log.matches("'activerehashing' is accepted").count(), 1);
+}
+
+#[test]
+fn clients_are_served_on_a_unix_socket() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("node.sock");
+    let name = path.to_str().expect("a path");
+    let start = |threads| {
+        let options = ["--unixsocket", name, "--unixsocketperm", "640", "--enable-debug-command", "local"];
+        TestServer::start(&[&options[..], &["--io-threads", threads]].concat())
+    };
+    // The first server is killed, and leaves its socket to the second one.
+    for threads in ["1", "2"] {
+        let _server = start(threads);
+        assert_eq!(std::fs::metadata(&path).expect("the socket").permissions().mode() & 0o777, 0o640);
+        let (mut client, mut replies) = (UnixStream::connect(&path).expect("a connection"), String::new());
+        client.write_all(b"DEBUG SLEEP 0\r\nCLIENT INFO\r\nQUIT\r\n").expect("written");
+        client.read_to_string(&mut replies).expect("the replies");
+        assert!(replies.starts_with("+OK") && replies.contains(" flags=U "), "{replies}");
+        assert!(replies.contains(&format!(" addr={name}:0 laddr={name}:0 ")), "{replies}");
+    }
+    let mut server = start("1");
+    server.client().send(&[b"SHUTDOWN", b"NOSAVE"]);
+    server.child.wait().expect("it ends");
+    assert!(!path.exists(), "the socket is removed");
+    std::fs::write(&path, "data").expect("written");
+    assert_eq!(node(&["--port", "0", "--unixsocket", name], "").status.code(), Some(1));
+    assert_eq!(std::fs::read(&path).expect("the file"), b"data", "another file is not replaced");
 }

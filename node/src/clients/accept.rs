@@ -4,20 +4,22 @@ use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
 use super::connection::serve;
+use super::listen::{SocketFile, bind_unix};
 use super::{AcceptErrors, bind_listener, bind_names};
 use crate::config::{Config, StartError, key};
-use crate::engine::{Control, Listening, Server, Shared};
+use crate::engine::{Control, Listener, Listening, Server, Shared};
 use crate::observe::{Level, Log};
 
 impl Control {
-    pub(crate) fn listen_on(&mut self, address: (String, u16), listener: TcpListener) {
+    pub(crate) fn listen_on(&mut self, (address, listener): Bound) {
         let Some(shared) = self.this.upgrade() else { return };
         let listener = Rc::new(listener);
         let task = spawn_local(accept(shared, Rc::clone(&listener))).abort_handle();
@@ -27,36 +29,52 @@ impl Control {
     /// Listens on the current addresses of `bind` and `port`. Sockets that are still wanted stay
     /// open. If a new address cannot be used, nothing changes.
     pub(crate) fn relisten(&mut self) -> Result<(), StartError> {
-        let known: Vec<(String, u16)> = self.listening.iter().map(|l| l.address.clone()).collect();
+        let known: Vec<(String, u16)> = self.listening.iter().filter_map(|l| l.address.clone()).collect();
         let port = u16::try_from(self.config.int(key::PORT)).unwrap_or(0);
         let new = listen(&self.config, &self.log, &known)?;
         let bind = self.config.text(key::BIND).into_owned();
         let names: Vec<&str> = bind_names(&bind).into_iter().map(|(name, _)| name).collect();
         self.listening.retain(|l| {
-            let stays = port != 0 && l.address.1 == port && names.contains(&l.address.0.as_str());
+            let stays =
+                l.address.as_ref().is_none_or(|(name, at)| *at == port && names.contains(&name.as_str()));
             if !stays {
                 l.task.abort();
             }
             stays
         });
-        new.into_iter().for_each(|(address, listener)| self.listen_on(address, listener));
+        new.into_iter().for_each(|bound| self.listen_on(bound));
         self.port = port;
         Ok(())
     }
 }
 
-/// A listening socket, with its name in `bind` and its port.
-pub(crate) type Bound = ((String, u16), TcpListener);
+/// A listening socket, with its name in `bind` and its port. The Unix socket has neither.
+pub(crate) type Bound = (Option<(String, u16)>, Listener);
+
+/// Listens on the socket that `unixsocket` names, if it names one.
+pub(crate) fn listen_unix(config: &Config) -> Result<Option<(Bound, SocketFile)>, StartError> {
+    let path = config.text(key::UNIXSOCKET);
+    if path.is_empty() {
+        return Ok(None);
+    }
+    let permissions = u32::from_str_radix(&config.text(key::UNIXSOCKETPERM), 8).unwrap_or(0);
+    let failed = |e| StartError(format!("Failed opening Unix socket {path}: {e}"));
+    let (socket, file) = bind_unix(Path::new(&*path), permissions, backlog(config)).map_err(failed)?;
+    Ok(Some(((None, Listener::Unix(socket)), file)))
+}
+
+fn backlog(config: &Config) -> i32 {
+    i32::try_from(config.int(key::TCP_BACKLOG)).unwrap_or(511)
+}
 
 /// Listens on every address of `bind` except those that are `known`. With port 0 it listens on
 /// none.
 pub(crate) fn listen(config: &Config, log: &Log, known: &[(String, u16)]) -> Result<Vec<Bound>, StartError> {
     let port = u16::try_from(config.int(key::PORT)).unwrap_or(0);
     if port == 0 {
-        log.warning("Port 0: no clients are served.");
+        log.warning("Port 0: no clients are served over TCP.");
         return Ok(Vec::new());
     }
-    let backlog = i32::try_from(config.int(key::TCP_BACKLOG)).unwrap_or(511);
     let bind = config.text(key::BIND);
     let (mut listeners, mut kept) = (Vec::new(), 0);
     for (name, optional) in bind_names(&bind) {
@@ -65,8 +83,8 @@ pub(crate) fn listen(config: &Config, log: &Log, known: &[(String, u16)]) -> Res
             kept += 1;
             continue;
         }
-        match bind_listener(name, port, backlog) {
-            Ok(listener) => listeners.push((address, listener)),
+        match bind_listener(name, port, backlog(config)).map(Listener::Tcp) {
+            Ok(listener) => listeners.push((Some(address), listener)),
             Err(e) => {
                 let text = format!("Could not create server TCP listening socket {name}:{port}: {e}");
                 let unavailable =
@@ -88,7 +106,7 @@ pub(crate) fn listen(config: &Config, log: &Log, known: &[(String, u16)]) -> Res
 /// EAFNOSUPPORT of Linux: the machine has no IPv6.
 const AF_NOT_SUPPORTED: i32 = 97;
 
-async fn accept(shared: Shared, listener: Rc<TcpListener>) {
+async fn accept(shared: Shared, listener: Rc<Listener>) {
     let log = Rc::clone(&shared.borrow().control.log);
     let mut errors = AcceptErrors::default();
     loop {
@@ -104,7 +122,7 @@ async fn accept(shared: Shared, listener: Rc<TcpListener>) {
 
 impl Server<'_> {
     /// Accepts a client, or tells it why it is not served.
-    pub(super) fn welcome(&mut self, stream: TcpStream, peer: SocketAddr) {
+    pub(super) fn welcome(&mut self, stream: TcpStream, peer: Option<SocketAddr>) {
         let Some(shared) = self.control.this.upgrade() else { return };
         let limit = usize::try_from(self.control.config.int(key::MAXCLIENTS)).unwrap_or(usize::MAX);
         let due = self.control.cluster.as_ref().map_or(0, |c| c.connections_due());
@@ -115,7 +133,7 @@ impl Server<'_> {
             })
         } else if self.control.config.yes(key::PROTECTED_MODE)
             && !self.control.limits.password
-            && !peer.ip().to_canonical().is_loopback()
+            && peer.is_some_and(|peer| !peer.ip().to_canonical().is_loopback())
         {
             Some(
                 "-DENIED This server is in protected mode and has no password: it answers clients of the same host only. \
@@ -126,7 +144,8 @@ impl Server<'_> {
         };
         if let Some(text) = refusal {
             self.control.stats.rejected += 1;
-            let _ = stream.try_write(text.as_bytes());
+            // The runtime does not know yet that the new socket can be written.
+            let _ = socket2::SockRef::from(&stream).send(text.as_bytes());
             return;
         }
         let _ = stream.set_nodelay(true);
@@ -138,7 +157,10 @@ impl Server<'_> {
                 socket2::TcpKeepalive::new().with_time(seconds).with_interval(third).with_retries(3);
             let _ = socket2::SockRef::from(&stream).set_tcp_keepalive(&options);
         }
-        let local = stream.local_addr().map(|a| a.to_string()).unwrap_or_default();
+        let local = match peer {
+            Some(_) => stream.local_addr().map(|a| a.to_string()).unwrap_or_default(),
+            None => format!("{}:0", self.control.config.text(key::UNIXSOCKET)),
+        };
         let fd = stream.as_raw_fd();
         let stream = match self.control.io_threads.adopt(stream) {
             Ok(stream) => stream,
@@ -148,9 +170,10 @@ impl Server<'_> {
             }
         };
         self.tick();
-        let client = self.register(peer.to_string(), local);
+        let client = self.register(peer.map_or_else(|| local.clone(), |peer| peer.to_string()), local);
         let session = &mut self.control.clients[client];
         (session.fd, session.stream) = (fd, Some(Rc::new(RefCell::new(stream))));
+        session.is_unix = peer.is_none();
         spawn_local(serve(shared, client));
     }
 }

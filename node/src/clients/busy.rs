@@ -6,9 +6,6 @@
 
 use std::io;
 
-use socket2::SockRef;
-use tokio::net::TcpStream;
-
 use super::connection::OUTPUT_LIMIT;
 use crate::engine::{Close, Place, Server, dispatch};
 use crate::resp::{Limits, Parser};
@@ -39,11 +36,8 @@ fn accept_all(server: &mut Server<'_>) {
     let listeners: Vec<_> = server.control.listening.iter().map(|l| l.listener.clone()).collect();
     for listener in listeners {
         for _ in 0..MOST_ACCEPTED {
-            let Ok((socket, peer)) = SockRef::from(&*listener).accept() else { break };
-            let stream = socket.set_nonblocking(true).and_then(|()| TcpStream::from_std(socket.into()));
-            if let (Ok(stream), Some(peer)) = (stream, peer.as_socket()) {
-                server.welcome(stream, peer);
-            }
+            let Ok((stream, peer)) = listener.accept_now() else { break };
+            server.welcome(stream, peer);
         }
     }
 }

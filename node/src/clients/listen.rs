@@ -1,10 +1,15 @@
 //! Listening sockets, for clients and for the cluster bus.
 
+use std::fs::{self, Permissions};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::path::{Path, PathBuf};
 
-use socket2::{Domain, Protocol, Socket, Type};
-use tokio::net::TcpListener;
+use socket2::{Domain, Protocol, SockAddr, SockRef, Socket, Type};
+use tokio::net::{TcpListener, TcpStream, UnixListener};
+
+use crate::engine::Listener;
 
 /// Returns the addresses of a `bind` directive, and whether each may be missing (a `-` before it).
 pub fn bind_names(bind: &str) -> Vec<(&str, bool)> {
@@ -38,4 +43,64 @@ pub fn bind_listener(name: &str, port: u16, backlog: i32) -> io::Result<TcpListe
     socket.bind(&address.into())?;
     socket.listen(backlog.clamp(1, 65535))?;
     TcpListener::from_std(socket.into())
+}
+
+/// The name of a Unix socket in the file system. It is removed when this value is dropped.
+#[derive(Debug)]
+pub(crate) struct SocketFile(PathBuf);
+
+impl Drop for SocketFile {
+    fn drop(&mut self) {
+        // If this fails, the next start removes it.
+        let _ = fs::remove_file(&self.0);
+    }
+}
+
+/// Listens on a Unix socket. With the permissions 0, the umask decides who may connect.
+pub(super) fn bind_unix(
+    path: &Path,
+    permissions: u32,
+    backlog: i32,
+) -> io::Result<(UnixListener, SocketFile)> {
+    // A server that was killed has left its socket behind. Other files are not removed.
+    if fs::symlink_metadata(path).is_ok_and(|old| old.file_type().is_socket()) {
+        fs::remove_file(path)?;
+    }
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&SockAddr::unix(path)?)?;
+    // CONFIG SET may change the working directory.
+    let file = SocketFile(std::path::absolute(path)?);
+    if permissions != 0 {
+        fs::set_permissions(path, Permissions::from_mode(permissions))?;
+    }
+    socket.listen(backlog.clamp(1, 65535))?;
+    Ok((UnixListener::from_std(socket.into())?, file))
+}
+
+/// A new connection, and the address of its client unless it came to the Unix socket. Both kinds
+/// have the type `TcpStream`, because they are read and written with the same system calls.
+type Accepted = (TcpStream, Option<SocketAddr>);
+
+impl Listener {
+    /// Waits for the next connection.
+    pub(super) async fn accept(&self) -> io::Result<Accepted> {
+        match self {
+            Self::Tcp(listener) => listener.accept().await.map(|(stream, peer)| (stream, Some(peer))),
+            Self::Unix(listener) => {
+                let socket = Socket::from(listener.accept().await?.0.into_std()?);
+                Ok((TcpStream::from_std(socket.into())?, None))
+            }
+        }
+    }
+
+    /// Accepts a connection without waiting, even if the runtime does not know of it yet.
+    pub(super) fn accept_now(&self) -> io::Result<Accepted> {
+        let (socket, peer) = match self {
+            Self::Tcp(listener) => SockRef::from(listener).accept(),
+            Self::Unix(listener) => SockRef::from(listener).accept(),
+        }?;
+        socket.set_nonblocking(true)?;
+        Ok((TcpStream::from_std(socket.into())?, peer.as_socket()))
+    }
 }

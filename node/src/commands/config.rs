@@ -85,7 +85,7 @@ fn set(call: &mut Call<'_>) {
         let result = if changed.contains(&directive.name) {
             Err("duplicate parameter".to_owned())
         } else {
-            try_set(&mut new, directive, &args[i + 1], is_local(call))
+            try_set(&mut new, directive, &args[i + 1], call.session().is_local())
         };
         if let Err(why) = result {
             return call.reply.error(failed(&given, &why));
@@ -106,10 +106,6 @@ fn set(call: &mut Call<'_>) {
         return call.reply.error(failed(name, &why));
     }
     call.reply.ok();
-}
-
-fn is_local(call: &Call<'_>) -> bool {
-    call.session().peer.starts_with("127.") || call.session().peer.starts_with("[::1]")
 }
 
 fn rewrite(call: &mut Call<'_>) {

@@ -20,10 +20,9 @@ pub(super) const SPECS: &[Spec] =
 
 fn debug(call: &mut Call<'_>) {
     let args = call.args;
-    let local = call.session().peer.starts_with("127.") || call.session().peer.starts_with("[::1]");
     let allowed = match call.control.config.bytes(key::ENABLE_DEBUG_COMMAND) {
         b"yes" => true,
-        b"local" => local,
+        b"local" => call.session().is_local(),
         _ => false,
     };
     if !allowed {

@@ -286,8 +286,8 @@ directives! {
     TLS_SESSION_CACHE_TIMEOUT "tls-session-cache-timeout" "" Int(0, i32::MAX as i64) "300" CHANGES IDLE;
     TLS_SESSION_CACHING "tls-session-caching" "" YesNo "yes" CHANGES IDLE;
     TRACKING_TABLE_MAX_KEYS "tracking-table-max-keys" "" Int(0, i64::MAX) "1000000" CHANGES IDLE;
-    UNIXSOCKET "unixsocket" "" Text "" FIXED IDLE;
-    UNIXSOCKETPERM "unixsocketperm" "" Text "0" FIXED IDLE;
+    UNIXSOCKET "unixsocket" "" Text "" FIXED USED;
+    UNIXSOCKETPERM "unixsocketperm" "" Text "0" FIXED USED;
     ZSET_MAX_LISTPACK_ENTRIES "zset-max-listpack-entries" "zset-max-ziplist-entries" Int(0, i64::MAX) "128" CHANGES USED;
     ZSET_MAX_LISTPACK_VALUE "zset-max-listpack-value" "zset-max-ziplist-value" Memory(0, i64::MAX) "64" CHANGES USED;
 }

@@ -39,7 +39,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use slotproof_model::{RouteTable, Slot};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
@@ -195,12 +195,20 @@ pub struct Control {
     pub(crate) this: Weak<RefCell<Engine>>,
 }
 
-/// A socket on which clients are accepted. `address` is its name in `bind` and its port.
+/// A socket on which clients are accepted.
 #[derive(Debug)]
 pub(crate) struct Listening {
-    pub(crate) address: (String, u16),
-    pub(crate) listener: Rc<TcpListener>,
+    /// Its name in `bind` and its port. The Unix socket has none.
+    pub(crate) address: Option<(String, u16)>,
+    pub(crate) listener: Rc<Listener>,
     pub(crate) task: AbortHandle,
+}
+
+/// The kinds of listening sockets.
+#[derive(Debug)]
+pub(crate) enum Listener {
+    Tcp(TcpListener),
+    Unix(UnixListener),
 }
 
 /// What the cluster node does for the engine. [`Server::with_cluster`] and [`Call::with_cluster`]

@@ -3,6 +3,7 @@
 
 use super::slowlog::redacted;
 use super::{Call, Command, Place, Server};
+use crate::config::key;
 use crate::observe::unix_micros;
 use crate::resp::{Args, Reply, quote};
 
@@ -21,7 +22,8 @@ impl Call<'_> {
 pub(super) fn feed(server: &mut Server<'_>, client: Place, command: &'static Command, args: Args<'_>) {
     let micros = unix_micros();
     let session = &server.control.clients[client];
-    let peer = if session.in_script { "lua" } else { &session.peer };
+    let unix = session.is_unix.then(|| format!("unix:{}", server.control.config.text(key::UNIXSOCKET)));
+    let peer = if session.in_script { "lua" } else { unix.as_ref().unwrap_or(&session.peer) };
     let mut line =
         format!("{}.{:06} [{} {peer}]", micros / 1_000_000, micros % 1_000_000, session.db).into_bytes();
     for (i, arg) in args.iter().enumerate() {

@@ -101,6 +101,8 @@ pub struct Session {
     pub peer: String,
     /// The address that it connected to.
     pub local: String,
+    /// Whether it is connected to the Unix socket.
+    pub is_unix: bool,
     /// The number of its socket; -1 without one.
     pub fd: i32,
     /// The name that it has set with CLIENT SETNAME.
@@ -181,6 +183,7 @@ impl Session {
             id,
             peer,
             local,
+            is_unix: false,
             fd: -1,
             name: Vec::new(),
             outbox: Outbox::default(),
@@ -281,6 +284,11 @@ impl Session {
         self.no_touch = false;
     }
 
+    /// Whether the client runs on the host of the server.
+    pub fn is_local(&self) -> bool {
+        self.is_unix || self.peer.starts_with("127.") || self.peer.starts_with("[::1]")
+    }
+
     /// Its line in CLIENT LIST (networking.c `catClientInfoString`), without the line end.
     pub fn describe(&self, now_ms: i64) -> String {
         let marks = [
@@ -291,6 +299,7 @@ impl Session {
             ('x', self.multi.is_some()),
             ('b', self.blocked.is_some()),
             ('c', self.close == Close::AfterReply),
+            ('U', self.is_unix),
             ('r', self.readonly),
             ('e', self.no_evict),
             ('T', self.no_touch),
