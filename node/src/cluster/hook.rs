@@ -32,6 +32,7 @@ impl ClusterHook for Hook {
             cluster.read_limits(server.control);
             let timeout = cluster.node_timeout;
             if timeout != before {
+                cluster.timers.change_node_timeout(before, timeout);
                 cluster.traced(|t| t.write(Event::NodeTimeout(timeout)));
             }
             let config = core_config(server.control);

@@ -261,7 +261,7 @@ impl Cluster {
                 let spread = delay.spread_millis();
                 let late = if spread > 0 { roll() as u64 % spread } else { 0 };
                 let wait = delay.millis(self.node_timeout) + late;
-                self.timers.arm(timer, self.now().saturating_add(wait));
+                self.timers.arm(timer, self.now().saturating_add(wait), delay);
                 if Duration::from_millis(wait) < bus::CRON {
                     self.armed_soon.notify_one();
                 }
