@@ -57,7 +57,8 @@ pub enum Effect {
         stamp: Stamp,
     },
     /// Delete all keys of a slot that was lost to another node (cluster.c `delKeysInSlot`). The
-    /// keyspace has reported that the slot has keys.
+    /// keyspace has reported that the slot has keys. [`crate::Rules::lost_keys_stay_deleted`] says
+    /// whether replicas and the append-only file hear of it.
     DropKeys(Slot),
     /// Delete the whole data set (RESET of a replica).
     FlushAll,

@@ -75,6 +75,10 @@ pub struct Rules {
     /// owner, and imports it from the owner if it has one (`verifyClusterConfigWithData`, 4547;
     /// H16, H44). If it is off, a restart changes no slot, and the keys stay on the node.
     pub restart_opens_slots: bool,
+    /// If a master deletes the keys of a slot that it has lost, it also deletes them in its
+    /// append-only file and at its replicas (`delKeysInSlot`, since 7.2, redis #11084). If it is off,
+    /// they are back after a restart (H16).
+    pub lost_keys_stay_deleted: bool,
     /// Votes for an earlier election count until the node asks for votes again, even if it has won
     /// that election (`failover_auth_count`, 3575; H28). If it is off, only votes for the epoch of
     /// the current request count.
@@ -171,6 +175,7 @@ impl Rules {
             setslot_bumps_only_if_importing: true,
             target_outbids_source: false,
             restart_opens_slots: true,
+            lost_keys_stay_deleted: false,
             old_votes_count: true,
             elections_wait: true,
             new_replicas_announce: false,
@@ -225,6 +230,8 @@ impl Rules {
     ///   `hardened-old-data`), and a slot that is taken without a new epoch is lost to another node
     ///   with all keys that were written meanwhile (H44). The keys stay on the node until an
     ///   operator decides.
+    /// - `lost_keys_stay_deleted` on: the keys of a lost slot do not come back with a restart (H16;
+    ///   world `migration-stolen-crash-newer`).
     /// - `old_votes_count` off: votes for an earlier election do not count (H28; world
     ///   `hardened-late-votes`).
     /// - `importing_ignores_claims` off: a node that imports a slot accepts a new owner of the
@@ -279,6 +286,7 @@ impl Rules {
             old_headers_move_slots: false,
             any_message_raises_epoch: false,
             restart_opens_slots: false,
+            lost_keys_stay_deleted: true,
             old_votes_count: false,
             importing_ignores_claims: false,
             slotless_masters_report: false,

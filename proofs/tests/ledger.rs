@@ -121,6 +121,7 @@ ledger! {
         migration_stuck: ("migration-stuck", 1, 2_471, 17, "L2 9, L5 9"),
         migration_stolen: ("migration-stolen", 0, 238, 11, "S10 3, S6 4"),
         migration_stolen_crash: ("migration-stolen-crash", 0, 414, 13, "L5 7, S10 3, S6 4"),
+        migration_stolen_crash_newer: ("migration-stolen-crash-newer", 0, 408, 13, "S10 3, S6 4"),
         failover_force: ("failover-force", 0, 5_725, 20, ""),
         failover_takeover: ("failover-takeover", 0, 1_220, 14, ""),
         failover_late_votes: ("failover-late-votes", 0, 14_432, 28, "S3 9"),

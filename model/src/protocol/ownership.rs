@@ -21,9 +21,9 @@ impl NodeState {
     ///
     /// - **Source**: `clusterUpdateSlotsConfigWith` (7.0:1867)
     /// - **Switches**: `not_claiming`, `importing_ignores_claims`, `follow_if_all_slots_came`,
-    ///   `follow_masters_master`
+    ///   `follow_masters_master`, `lost_keys_stay_deleted`
     /// - **Worlds**: `gossip-same-slot-claimed`, `migration-stuck`, `hardened-import`,
-    ///   `migration-lost-last-slot`, `failover-chain-behind`
+    ///   `migration-lost-last-slot`, `failover-chain-behind`, `migration-stolen-crash-newer`
     /// - **Seeded faults**: `ClaimAtAnyEpoch` (S10), `RebindLosesSlot` (L2)
     pub(crate) fn claim(
         &mut self,

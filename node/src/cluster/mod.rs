@@ -269,7 +269,10 @@ impl Cluster {
             Effect::Cancel(timer) => self.timers.cancel(timer),
             Effect::Stamp { node, stamp } => self.stamp(node, stamp),
             Effect::DropKeys(slot) => {
-                let keys = server.keyspace().drop_slot(slot) as u64;
+                let keys = match self.config.rules.lost_keys_stay_deleted {
+                    true => server.keyspace().drop_slot(slot) as u64,
+                    false => server.keyspace().drop_slot_silently(slot) as u64,
+                };
                 self.traced(|t| t.write(Event::Dropped { slot, keys }));
             }
             Effect::FlushAll => server.flush_all(),

@@ -558,6 +558,14 @@ impl Keyspace {
         count
     }
 
+    /// Does what [`Self::drop_slot`] does, but [`Self::take_dropped`] does not return these keys.
+    pub fn drop_slot_silently(&mut self, slot: Slot) -> usize {
+        let earlier = self.dropped.take();
+        let count = self.drop_slot(slot);
+        self.dropped = earlier;
+        count
+    }
+
     /// Deletes all keys. With `lazy` another thread frees the memory. Keys that a snapshot still
     /// needs stay in memory.
     pub fn clear(&mut self, lazy: bool) {

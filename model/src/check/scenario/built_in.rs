@@ -121,6 +121,7 @@ pub const BUILT_IN: &[(&str, &str)] = &[
     built_in!("migration-stuck"),
     built_in!("migration-stolen"),
     built_in!("migration-stolen-crash"),
+    built_in!("migration-stolen-crash-newer"),
     built_in!("failover"),
     built_in!("failover-force"),
     built_in!("failover-takeover"),

@@ -605,9 +605,8 @@ impl World {
         let deletes = outcome.drops != 0 || outcome.flushes;
         for (k, spec) in self.scenario.keys.iter().enumerate().filter(|_| deletes) {
             if outcome.drops >> spec.slot & 1 == 1 || outcome.flushes {
-                // Keys that `delKeysInSlot` deletes are back after a restart.
                 next.keys[k].memory[node] = state::Label::None;
-                if outcome.flushes {
+                if outcome.flushes || self.contents.configs[node].rules.lost_keys_stay_deleted {
                     next.keys[k].disk[node] = state::Label::None;
                 }
             }
