@@ -45,6 +45,13 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
+    /// Run a node of a live replay, with the rules and the seeded fault that its world gives it.
+    #[command(hide = true)]
+    VariantNode {
+        variant: slotproof::replay::Variant,
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
 }
 
 fn main() -> ExitCode {
@@ -64,5 +71,6 @@ fn main() -> ExitCode {
         Command::Reshard(args) => cli::reshard::run(&args),
         Command::Torture(args) => cli::torture::run(&args),
         Command::Node { args } => slotproof_node::run(&args),
+        Command::VariantNode { variant, args } => variant.run(&args),
     }
 }

@@ -12,8 +12,8 @@ use slotproof::tools::{Output, run};
 use crate::support::tool;
 
 /// Counterexamples with steps of each kind: commands and clients, MIGRATE, old and queued messages,
-/// power failures, suspicion, and elections.
-const STORIES: [&str; 8] = [
+/// power failures, suspicion, elections, a node that lies, and keys that come back with a restart.
+const STORIES: [&str; 10] = [
     "abort-during-ask/S6",
     "migration-no-replace/S7",
     "migration-stale-header/S10",
@@ -22,6 +22,8 @@ const STORIES: [&str; 8] = [
     "gossip-2-reset/L2",
     "fd-slotless/S5",
     "failover-late-votes/S3",
+    "liar-sends-its-vote-twice/S3",
+    "migration-stolen-crash/L5",
 ];
 
 fn file(story: &str) -> PathBuf {
@@ -57,6 +59,24 @@ fn real_nodes_do_what_the_model_does() -> io::Result<()> {
 #[ignore = "needs redis-server 7.0"]
 fn redis_does_what_the_model_does() -> io::Result<()> {
     all_the_same(Some(Program::Redis))
+}
+
+#[test]
+fn real_nodes_follow_the_switches_of_a_world() -> io::Result<()> {
+    let story = ["failover-replica-with-slots/L2"];
+    assert_eq!(verdicts(&story, setup(None, None))?[0].1, Verdict::Same);
+    let without_switch = verdicts(&story, setup(None, Some("redis_7_0")))?;
+    assert!(matches!(without_switch[0].1, Verdict::Differs { step: 1.., .. }), "{without_switch:?}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn redis_gets_the_counterexample_of_its_own_rules() -> io::Result<()> {
+    let found =
+        verdicts(&["hardened-old-data/S6", "failover-chain-behind/S11"], setup(Some(Program::Redis), None))?;
+    assert_eq!((&found[0].1, &found[1].1), (&Verdict::SameUnderRedis, &Verdict::HoldsUnderRedis));
+    Ok(())
 }
 
 /// The hardened rules fix this problem. The target raises its epoch, which the counterexample does

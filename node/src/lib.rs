@@ -25,5 +25,14 @@ pub mod trace;
 
 /// Runs a node until it ends. `args` are the command-line arguments without the program's name.
 pub fn run(args: &[String]) -> std::process::ExitCode {
-    run::run_with(args, cluster::start)
+    run_variant(args, |_| ())
+}
+
+/// Runs a node with a variant of the protocol that no directive can choose, such as rules of your
+/// own. `adjust` changes the settings of the core each time that they are read from the directives.
+pub fn run_variant(
+    args: &[String],
+    adjust: impl Fn(&mut slotproof_model::Config) + 'static,
+) -> std::process::ExitCode {
+    run::run_with(args, Box::new(|shared| cluster::start(shared, Box::new(adjust))))
 }

@@ -25,7 +25,7 @@ const DAEMON_MARK: &str = "SLOTPROOF_DAEMON";
 
 /// The function that makes a server a cluster node. Before clients are served, it puts its hook
 /// into [`crate::engine::Control::cluster`], publishes a route table and starts its tasks.
-pub(crate) type StartCluster = fn(&Shared) -> Result<(), StartError>;
+pub(crate) type StartCluster = Box<dyn FnOnce(&Shared) -> Result<(), StartError>>;
 
 /// Runs a server until it ends. `args` are the command-line arguments without the program's name.
 /// `start_cluster` is called if `cluster-enabled` is on.

@@ -156,7 +156,7 @@ fn story(args: &Replay, told: &Told, world: &World, setups: &[Setup]) -> Result<
             let server = Path::new(server).file_name().unwrap_or_default().to_string_lossy().into_owned();
             std::fs::write(directory.join(format!("{server}.log")), log)?;
         }
-        good &= verdict == Verdict::Same;
+        good &= verdict.is_same();
     }
     Ok(good)
 }
@@ -193,9 +193,13 @@ fn summary(rows: &[Row], servers: &[String]) -> String {
         rows.iter().filter_map(|row| row.verdicts.get(server)).filter(|v| of(v)).count()
     };
     let line = |(n, name): (usize, &String)| {
-        let (same, not) =
-            (count(n, |v| *v == Verdict::Same), count(n, |v| matches!(v, Verdict::Differs { .. })));
-        format!("- **{name}**: {same} the same, {not} not the same, {} not tried.", rows.len() - same - not)
+        let same = count(n, Verdict::is_same);
+        let differs = count(n, |v| matches!(v, Verdict::Differs { .. }));
+        let holds = count(n, |v| *v == Verdict::HoldsUnderRedis);
+        let untried = rows.len() - same - differs - holds;
+        format!(
+            "- **{name}**: {same} the same, {differs} not the same, {holds} with nothing to replay, {untried} not tried."
+        )
     };
     if servers.is_empty() {
         return format!("The model does what all {} files say.", rows.len());

@@ -145,6 +145,8 @@ pub fn table(rows: &[Row], servers: &[String]) -> String {
 fn cell(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Same => "the same".into(),
+        Verdict::SameUnderRedis => "the same, under the rules of Redis".into(),
+        Verdict::HoldsUnderRedis => "nothing to replay: holds under the rules of Redis".into(),
         Verdict::Differs { step, why } => format!("**not the same**, step {step}: {}", why.replace('|', "/")),
         Verdict::Impossible { why, .. } => format!("not tried: {}", why.replace('|', "/")),
     }

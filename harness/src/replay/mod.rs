@@ -15,6 +15,7 @@ mod reading;
 mod rest;
 mod stage;
 mod time;
+mod variant;
 
 use std::fmt;
 use std::io;
@@ -28,12 +29,19 @@ pub use all::{Row, files, replay_all, table};
 use player::Player;
 pub use stage::Setup;
 use stage::Stage;
+pub use variant::Variant;
 
 /// The result of replaying a story with real nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The nodes behaved like the model, and the property was violated.
     Same,
+    /// The server does not have the rules of the story. Under those of Redis 7.0 the world violates
+    /// the property too, and in that story the nodes behaved like the model.
+    SameUnderRedis,
+    /// The server does not have the rules of the story. Under those of Redis 7.0 the property holds
+    /// in this world, so there is nothing to replay.
+    HoldsUnderRedis,
     /// The nodes behaved differently.
     Differs {
         /// The number of the step. 0 stands for the start. The number after the last step stands
@@ -64,6 +72,19 @@ impl From<io::Error> for Trouble {
     }
 }
 
+impl From<ScenarioError> for Trouble {
+    fn from(e: ScenarioError) -> Self {
+        Self::Impossible(e.0)
+    }
+}
+
+impl Verdict {
+    /// Whether real nodes have violated the property as the model does.
+    pub fn is_same(&self) -> bool {
+        matches!(self, Self::Same | Self::SameUnderRedis)
+    }
+}
+
 impl Trouble {
     fn at(self, step: usize) -> Verdict {
         match self {
@@ -77,6 +98,12 @@ impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Same => f.write_str("The real nodes did the same."),
+            Self::SameUnderRedis => {
+                f.write_str("The real nodes did the same as the model under the rules of Redis 7.0.")
+            }
+            Self::HoldsUnderRedis => {
+                f.write_str("There is nothing to replay: under the rules of Redis 7.0 the property holds.")
+            }
             Self::Differs { step: 0, why } => {
                 write!(f, "The real nodes do not begin as the story does: {why}")
             }
@@ -124,6 +151,20 @@ pub fn live(
     setup: &Setup,
     tell: &mut dyn FnMut(&str),
 ) -> Verdict {
+    if setup.server.is_some() && !variant::has_redis_node(world.scenario()) {
+        tell("        this server has other rules, so the world is explored with those of Redis 7.0");
+        return match variant::under_redis(world.scenario(), told) {
+            Ok(Some((world, told, path))) => match live(&world, &told, &path, setup, tell) {
+                Verdict::Same => Verdict::SameUnderRedis,
+                Verdict::Differs { step, why } => {
+                    Verdict::Differs { step, why: format!("{why} (in the story for the rules of Redis 7.0)") }
+                }
+                other => other,
+            },
+            Ok(None) => Verdict::HoldsUnderRedis,
+            Err(e) => Trouble::from(e).at(0),
+        };
+    }
     let stage = match Stage::start(world, &path.start, setup) {
         Ok(stage) => stage,
         Err(trouble) => return trouble.at(0),
@@ -150,6 +191,9 @@ fn play(player: &mut Player<'_>, told: &Told, tell: &mut dyn FnMut(&str)) -> Ver
             continue;
         }
         let step = told.steps.len() + 1;
+        if player.has_no_election_left() {
+            tell("        no further election is allowed, as in the world; chance would decide its result");
+        }
         match player.rests(property) {
             Ok(Some(found)) => {
                 tell(&format!("        all messages flow, and {property} stays violated: {found}"))

@@ -40,6 +40,14 @@ impl Player<'_> {
         }
         let reply = stage.cluster.nodes[at].connect()?.call(&words)?;
         match (reply, refused) {
+            // Other servers get one command for each slot, as `slotproof cluster` sends them.
+            (Value::Error(e), _) if command == "SETSLOTSRANGE" && e.starts_with("ERR unknown subcommand") => {
+                let arguments: Vec<&str> = text.split_whitespace().skip(1).collect();
+                let bounds: Vec<u16> = arguments.iter().map_while(|word| word.parse().ok()).collect();
+                let action = arguments[bounds.len()..].join(" ");
+                let mut slots = bounds.chunks_exact(2).flat_map(|range| range[0]..=range[1]);
+                slots.try_for_each(|slot| self.command(at, &format!("SETSLOT {slot} {action}"), refused))
+            }
             (Value::Error(e), None) => Err(Trouble::Differs(format!("{} refuses: {e}", self.name(at)))),
             (Value::Error(_), Some(_)) | (_, None) => Ok(()),
             (_, Some(why)) => Err(Trouble::Differs(format!(

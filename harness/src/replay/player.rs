@@ -61,9 +61,13 @@ impl<'a> Player<'a> {
 
     /// Makes the step at this position happen.
     pub(super) fn play(&mut self, n: usize) -> Result<(), Trouble> {
+        if n == 0 {
+            self.leave_replicas_behind()?;
+        }
         self.write_old_heartbeats(n)?;
         self.cut_streams(n)?;
         let deed = self.deeds[n].clone();
+        let hurried = time::forgives(self, n)?;
         self.act(n, &deed)?;
         // Steps that follow by themselves may have happened already.
         let later = (n + 1..self.deeds.len()).take_while(|&next| self.follows(next)).count();
@@ -80,6 +84,7 @@ impl<'a> Player<'a> {
         let waits = matches!(deed, Deed::Copies { .. } | Deed::Timer { .. } | Deed::HasAllData { .. });
         let patience = if waits { LONG_PATIENCE } else { PATIENCE };
         self.stage.look(&self.states[n + 1..=n + 1 + later + usize::from(is_eager)], patience)?;
+        hurried.map(|node| time::calm_down(self, node)).transpose()?;
         self.remember_files(n + 1);
         self.mend_streams(n)?;
         Ok(())
@@ -93,15 +98,42 @@ impl<'a> Player<'a> {
             if self.cut_off.contains(&replica) || !self.misses(n, replica, master) {
                 continue;
             }
-            // The replica can't connect again, because the master has no password.
-            self.stage.set(replica, "masterauth", "none")?;
-            self.stage.cluster.nodes[master].ask("CLIENT KILL TYPE replica")?;
-            let node = &self.stage.cluster.nodes[replica];
-            time::wait("the replica loses its master", || {
-                let info = node.ask("INFO replication")?.text().unwrap_or_default();
-                Ok(info.contains("master_link_status:down"))
-            })?;
-            self.cut_off.push(replica);
+            self.cut_stream(replica, master)?;
+        }
+        Ok(())
+    }
+
+    fn cut_stream(&mut self, replica: usize, master: usize) -> Result<(), Trouble> {
+        // The replica can't connect again, because the master has no password.
+        self.stage.set(replica, "masterauth", "none")?;
+        self.stage.cluster.nodes[master].ask("CLIENT KILL TYPE replica")?;
+        let node = &self.stage.cluster.nodes[replica];
+        time::wait("the replica loses its master", || {
+            let info = node.ask("INFO replication")?.text().unwrap_or_default();
+            Ok(info.contains("master_link_status:down"))
+        })?;
+        self.cut_off.push(replica);
+        Ok(())
+    }
+
+    /// Brings about replicas that have an old value of a key in all of the story. Such a replica gets
+    /// the first value, is cut off, and misses the second one.
+    fn leave_replicas_behind(&mut self) -> Result<(), Trouble> {
+        for key in 0..self.stage.keys.len() {
+            for replica in 0..self.stage.ids.len() {
+                let is_old =
+                    |state: &&WorldState| self.stage.world.copies(state, key)[replica] == Some(Copy::Old);
+                let Some(master) = self.master_of(0, replica).filter(|_| self.states.iter().all(is_old))
+                else {
+                    continue;
+                };
+                if !self.cut_off.contains(&replica) {
+                    self.cut_stream(replica, master)?;
+                }
+                let value = format!("not at {}", self.name(replica));
+                self.stage.request(master, &["SET", &self.stage.keys[key], &value], false)?.ok()?;
+                self.stage.latest[key] = self.stage.digest(master, key)?;
+            }
         }
         Ok(())
     }

@@ -29,6 +29,12 @@ fn free_time(property: &str) -> Option<(&'static str, Duration)> {
 }
 
 impl Player<'_> {
+    /// Whether the story is about votes that are split in each election that its world allows. It
+    /// says nothing about further elections. In all other stories replicas may try again and again.
+    pub(super) fn has_no_election_left(&self) -> bool {
+        self.stage.world.scenario().options.votes_split_again
+    }
+
     /// Delivers all messages, and describes how the property is violated afterwards. Returns `None`
     /// if it holds.
     pub(super) fn rests(&mut self, property: &str) -> io::Result<Option<String>> {
@@ -41,7 +47,7 @@ impl Player<'_> {
         }
         // This must come after all nodes have heard each other: with a short node timeout they
         // would otherwise suspect each other and close their connections.
-        if let Some((timeout, time)) = free_time(property) {
+        if let Some((timeout, time)) = free_time(property).filter(|_| !self.has_no_election_left()) {
             for &node in &running {
                 self.stage.set(node, "cluster-replica-no-failover", "no")?;
                 self.stage.set(node, "cluster-node-timeout", timeout)?;

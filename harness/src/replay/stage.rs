@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::check::properties::Copy;
 use slotproof_model::check::world::{World, WorldState};
-use slotproof_model::{Address, Message, NoStamps, NodeId, Saved, nodes_conf};
+use slotproof_model::mutation::Mutation;
+use slotproof_model::{Address, Message, NoStamps, NodeId, Rules, Saved, nodes_conf};
 
-use super::Trouble;
 use super::bus::Bus;
 use super::reading::{self, Names, key_name};
+use super::{Trouble, Variant};
 use crate::cluster::{Cluster, Program};
 use crate::resp::Value;
 
@@ -61,30 +62,23 @@ impl Setup {
         if is_valkey { CALM_OF_VALKEY } else { CALM }
     }
 
-    /// Returns the program of the node at a position.
+    /// Returns the program of the node at a position. Another server runs only the nodes that
+    /// follow the protocol of Redis.
     fn program(&self, world: &World, node: usize) -> Result<Program, Trouble> {
-        let scenario = world.scenario();
-        let rules = scenario.nodes[node].rules.as_ref().unwrap_or(&scenario.rules);
-        let is_mixed = scenario.nodes.iter().any(|n| n.rules.is_some());
-        let slotproof = |rules: &str| {
-            let leading = ["node", "--cluster-rules", rules].map(str::to_string).to_vec();
-            Program::Slotproof(self.tool.clone(), leading)
-        };
-        if scenario.mutation.is_some() || scenario.nodes.iter().any(|n| n.mutation.is_some()) {
-            return Err(Trouble::Impossible("no server breaks a rule on purpose".into()));
+        let mut variant = Variant::of(world.scenario(), node)?;
+        if let Some(server) = self.server.as_ref().filter(|_| variant.is_redis()) {
+            return Ok(server.clone());
         }
-        if let Some((switch, on)) = scenario.switches.iter().next() {
-            let value = if *on { "on" } else { "off" };
-            return Err(Trouble::Impossible(format!("no server follows the rules with {switch} {value}")));
+        if matches!(variant.mutation, Some(Mutation::MigrateKeepsKey | Mutation::MigrateDeletesOnError)) {
+            return Err(Trouble::Impossible("no fault can be seeded into the MIGRATE of a node".into()));
         }
-        match &self.server {
-            None => Ok(slotproof(self.rules.as_ref().unwrap_or(rules))),
-            Some(server) if rules == "redis_7_0" => Ok(server.clone()),
-            // In a world with mixed rules, the other server runs only the nodes with the rules of
-            // Redis.
-            Some(_) if is_mixed => Ok(slotproof(rules)),
-            Some(_) => Err(Trouble::Impossible(format!("this server does not follow the rules {rules}"))),
+        if let Some(name) = &self.rules {
+            let unknown =
+                || Trouble::Impossible(format!("no rules {name:?}; there are {}", Rules::NAMES.join(", ")));
+            variant.rules = Rules::named(name).ok_or_else(unknown)?;
         }
+        let variant = serde_json::to_string(&variant).map_err(io::Error::other)?;
+        Ok(Program::Slotproof(self.tool.clone(), vec!["variant-node".into(), variant]))
     }
 }
 

@@ -35,7 +35,7 @@ impl ClusterHook for Hook {
                 cluster.timers.change_node_timeout(before, timeout);
                 cluster.traced(|t| t.write(Event::NodeTimeout(timeout)));
             }
-            let config = core_config(server.control);
+            let config = core_config(server.control, &cluster.adjust);
             if config != cluster.config {
                 cluster.config = config.clone();
                 cluster.traced(|t| t.write(Event::Config(Box::new(config))));

@@ -38,13 +38,14 @@ use hook::Hook;
 use links::Links;
 use pace::LinkAge;
 use persist::NodesConf;
-use settings::{bus_port, core_config};
+use settings::{Adjust, bus_port, core_config};
 use timers::Timers;
 
 /// A cluster node: the protocol core, and what the shell keeps for it.
 pub(crate) struct Cluster {
     core: NodeState,
     config: Config,
+    adjust: Adjust,
     clocks: Clocks,
     links: Links,
     timers: Timers,
@@ -68,10 +69,10 @@ pub(crate) struct Cluster {
 
 /// Makes the server a cluster node: reads nodes.conf, and listens on the port of the bus. The node
 /// sends nothing to other nodes until its data is loaded ([`Hook`]).
-pub(crate) fn start(shared: &Shared) -> Result<(), StartError> {
+pub(crate) fn start(shared: &Shared, adjust: Adjust) -> Result<(), StartError> {
     let mut engine = shared.borrow_mut();
     let mut server = engine.server();
-    let cluster = Cluster::new(&mut server)?;
+    let cluster = Cluster::new(&mut server, adjust)?;
     let port = bus_port(server.control).ok_or_else(|| {
         StartError(
             "Redis port number too high for cluster mode: the bus port is the port + 10000; set cluster-port"
@@ -110,8 +111,8 @@ fn roll() -> u128 {
 }
 
 impl Cluster {
-    fn new(server: &mut Server<'_>) -> Result<Self, StartError> {
-        let config = core_config(server.control);
+    fn new(server: &mut Server<'_>, adjust: Adjust) -> Result<Self, StartError> {
+        let config = core_config(server.control, &adjust);
         let path = server.control.config.text(key::CLUSTER_CONFIG_FILE).into_owned();
         let busy = |e: std::io::Error| {
             StartError(format!("Sorry, the cluster configuration file {path} can't be used: {e}"))
@@ -131,6 +132,7 @@ impl Cluster {
         let mut cluster = Self {
             core,
             config,
+            adjust,
             clocks: Clocks::default(),
             links: Links::default(),
             timers: Timers::default(),

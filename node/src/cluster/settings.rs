@@ -5,6 +5,9 @@ use slotproof_model::{Address, Config, EndpointType, Rules};
 use crate::config::{Key, key};
 use crate::engine::Control;
 
+/// Changes the settings of the core: see [`crate::run_variant`].
+pub(crate) type Adjust = Box<dyn Fn(&mut Config)>;
+
 /// Returns the port of the cluster bus, or `None` if it is out of range.
 pub(super) fn bus_port(server: &Control) -> Option<u16> {
     match server.config.int(key::CLUSTER_PORT) {
@@ -14,13 +17,13 @@ pub(super) fn bus_port(server: &Control) -> Option<u16> {
 }
 
 /// Returns the part of the configuration that the core needs.
-pub(super) fn core_config(server: &Control) -> Config {
+pub(super) fn core_config(server: &Control, adjust: &Adjust) -> Config {
     let config = &server.config;
     let port = |key: Key<i64>, default: u16| {
         u16::try_from(config.int(key)).ok().filter(|&p| p != 0).unwrap_or(default)
     };
     let hostname = config.text(key::CLUSTER_ANNOUNCE_HOSTNAME);
-    Config {
+    let mut core = Config {
         announce: Address {
             ip: config.text(key::CLUSTER_ANNOUNCE_IP).into(),
             port: port(key::CLUSTER_ANNOUNCE_PORT, server.port),
@@ -41,5 +44,7 @@ pub(super) fn core_config(server: &Control) -> Config {
         },
         rules: Rules::named(&config.text(key::CLUSTER_RULES)).unwrap_or_default(),
         ..Config::default()
-    }
+    };
+    adjust(&mut core);
+    core
 }

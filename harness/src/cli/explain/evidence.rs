@@ -134,6 +134,10 @@ pub(crate) fn replays(world: &str, property: &str, steps: usize) -> Vec<Replay> 
 fn meaning(result: &str, why: &str) -> String {
     if result == "the same" {
         "Nodes of this server have the fault, if they follow these rules.".into()
+    } else if result.starts_with("the same") {
+        "This server has other rules, and violates the property in this world too.".into()
+    } else if result.starts_with("nothing to replay") {
+        "The fault needs rules that Redis 7.0 does not have.".into()
     } else if result.starts_with("not tried") {
         "It is not known whether nodes of this server have the fault.".into()
     } else if why.is_empty() {
@@ -179,7 +183,7 @@ mod tests {
         assert!(rows.len() > 100, "{} replays", rows.len());
         for line in rows {
             let results = row(REPLAYED, line).into_iter().skip(3);
-            let forms = ["the same", "**not the same**", "not tried"];
+            let forms = ["the same", "**not the same**", "nothing to replay", "not tried"];
             let unknown: Vec<_> =
                 results.filter(|(_, result)| !forms.iter().any(|form| result.starts_with(*form))).collect();
             assert!(unknown.is_empty(), "{line}: {unknown:?}");

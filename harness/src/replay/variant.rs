@@ -1,0 +1,98 @@
+//! Variants of the protocol in a live replay: rules with switches of their own, and seeded faults.
+//!
+//! A Slotproof node can run each of them. Another server has its own rules only, so it gets the
+//! counterexample that the same world has under the rules of Redis 7.0.
+
+use std::process::ExitCode;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use slotproof_model::Rules;
+use slotproof_model::check::explore::{Explorable, Explorer, Outcome, Path};
+use slotproof_model::check::retrace::{Told, ToldStep};
+use slotproof_model::check::scenario::{Scenario, ScenarioError};
+use slotproof_model::check::world::World;
+use slotproof_model::mutation::Mutation;
+
+/// The search for a counterexample under the rules of Redis ends at this number of states.
+const MOST_STATES: usize = 5_000_000;
+
+/// The protocol that one node follows. It reaches the process of the node as JSON.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Variant {
+    pub(super) rules: Rules,
+    pub(super) mutation: Option<Mutation>,
+}
+
+impl Variant {
+    /// Returns the variant of the node at a position.
+    pub(super) fn of(scenario: &Scenario, node: usize) -> Result<Self, ScenarioError> {
+        let node = &scenario.nodes[node];
+        Ok(Self {
+            rules: scenario.rules_of(node.rules.as_deref())?,
+            mutation: node.mutation.or(scenario.mutation),
+        })
+    }
+
+    /// Whether this is the protocol of Redis 7.0.
+    pub(super) fn is_redis(&self) -> bool {
+        self.rules == Rules::redis_7_0() && self.mutation.is_none()
+    }
+
+    /// Runs a node with this variant until it ends. `args` are those of redis-server.
+    pub fn run(self, args: &[String]) -> ExitCode {
+        slotproof_node::run_variant(args, move |config| {
+            (config.rules, config.mutation) = (self.rules, self.mutation)
+        })
+    }
+}
+
+impl FromStr for Variant {
+    type Err = serde_json::Error;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        serde_json::from_str(text)
+    }
+}
+
+/// Whether any node of a scenario follows the protocol of Redis 7.0.
+pub(super) fn has_redis_node(scenario: &Scenario) -> bool {
+    (0..scenario.nodes.len()).any(|node| Variant::of(scenario, node).is_ok_and(|variant| variant.is_redis()))
+}
+
+/// Explores a scenario under the rules of Redis 7.0. Returns that world with a counterexample of
+/// one of the told properties that is violated there, or `None` if all of them hold.
+pub(super) fn under_redis(
+    scenario: &Scenario,
+    told: &Told,
+) -> Result<Option<(World, Told, Path<World>)>, ScenarioError> {
+    let mut scenario = Scenario { rules: "redis_7_0".into(), mutation: None, ..scenario.clone() };
+    scenario.switches.clear();
+    scenario.nodes.iter_mut().for_each(|node| node.rules = None);
+    if !has_redis_node(&scenario) {
+        return Err(ScenarioError("each node breaks a rule on purpose, which this server can't do".into()));
+    }
+    let world = World::new(scenario)?;
+    let names = || told.properties.iter().map(|(name, _)| name);
+    let properties = world.all_properties().into_iter().filter(|p| names().any(|name| name == p.name()));
+    let search = Explorer::new(&world).properties(properties).stop_at_violation().max_states(MOST_STATES);
+    let report = World::explored(search, 1);
+    let is_complete = report.complete();
+    let violated = report.findings.into_iter().find_map(|finding| match finding.outcome {
+        Outcome::Violated(found) => Some((finding.name, found)),
+        _ => None,
+    });
+    let Some((name, found)) = violated else {
+        let why = "under the rules of Redis 7.0 the world was not explored to its end";
+        return if is_complete { Ok(None) } else { Err(ScenarioError(why.into())) };
+    };
+    let path = &found.path;
+    let before = std::iter::once(&path.start).chain(path.steps.iter().map(|step| &step.state));
+    let texts = before.zip(&path.steps).map(|(from, step)| world.tell_step(from, &step.action));
+    let told = Told {
+        properties: vec![(name.clone(), world.story(&name, &found).complaint)],
+        steps: texts.map(|text| ToldStep { text, details: Vec::new() }).collect(),
+        ..Told::default()
+    };
+    Ok(Some((world, told, found.path)))
+}
