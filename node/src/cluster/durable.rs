@@ -15,6 +15,8 @@ use crate::rdb::crc64;
 
 /// The first bytes of each half. Then follow the age of the content, its length and a checksum.
 const MAGIC: &[u8; 8] = b"SLOTCONF";
+/// The first bytes of a half whose content begins with [`Kept::replaces`].
+const MAGIC_AHEAD: &[u8; 8] = b"SLOTNEXT";
 const HEADER: usize = 32;
 /// The size of a half, unless the content needs more, in bytes.
 const SMALLEST_HALF: usize = 8 * 1024;
@@ -27,6 +29,9 @@ const LARGEST_FILE: u64 = 64 * 1024 * 1024;
 pub(super) struct Kept {
     pub(super) stamp: u64,
     pub(super) content: Vec<u8>,
+    /// The checksum of a nodes.conf that is older than this state, whatever its time stamp says. A
+    /// program that copies the directory may change time stamps.
+    pub(super) replaces: Option<u64>,
 }
 
 /// The file with the durable copy.
@@ -80,13 +85,27 @@ impl Durable {
         here.is_some_and(|here| there.is_ok_and(|there| there == here.ino()))
     }
 
+    /// Whether the file has a copy, and its path still exists. Unlike [`Self::has_copy`] this reads no
+    /// time stamps, after which Linux would have to record the exact time of the next write.
+    pub(super) fn is_in_place(&self) -> bool {
+        self.file.is_some() && rustix::fs::access(&self.path, rustix::fs::Access::EXISTS).is_ok()
+    }
+
     /// Makes a state durable. If this fails, the last copy is still there.
     pub(super) fn write(&mut self, stamp: u64, content: &[u8]) -> io::Result<()> {
-        let bytes = encode(stamp, content);
+        self.put(&encode(MAGIC, stamp, content))
+    }
+
+    /// Like [`Self::write`], while nodes.conf still has the content with the checksum `replaces`.
+    pub(super) fn write_ahead(&mut self, stamp: u64, content: &[u8], replaces: u64) -> io::Result<()> {
+        self.put(&encode(MAGIC_AHEAD, stamp, &[&replaces.to_le_bytes(), content].concat()))
+    }
+
+    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
         let Some(file) = self.file.as_ref().filter(|_| bytes.len() <= self.half) else {
-            return self.create(&bytes);
+            return self.create(bytes);
         };
-        file.write_all_at(&bytes, self.next * self.half as u64)?;
+        file.write_all_at(bytes, self.next * self.half as u64)?;
         file.sync_data()?;
         self.next = 1 - self.next;
         Ok(())
@@ -126,9 +145,9 @@ fn write_new(path: &Path, start: &[u8], len: usize) -> io::Result<File> {
     Ok(file)
 }
 
-fn encode(stamp: u64, content: &[u8]) -> Vec<u8> {
+fn encode(magic: &[u8; 8], stamp: u64, content: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER + content.len());
-    bytes.extend(MAGIC);
+    bytes.extend(magic);
     bytes.extend(stamp.to_le_bytes());
     bytes.extend((content.len() as u64).to_le_bytes());
     bytes.extend(checksum(&bytes, content).to_le_bytes());
@@ -141,8 +160,15 @@ fn decode(half: &[u8]) -> Option<Kept> {
     let (header, rest) = half.split_at_checked(HEADER)?;
     let number = |at: usize| header[at..at + 8].try_into().ok().map(u64::from_le_bytes);
     let content = rest.get(..usize::try_from(number(16)?).ok()?)?;
-    let is_whole = header.starts_with(MAGIC) && number(24)? == checksum(&header[..24], content);
-    Some(Kept { stamp: number(8)?, content: content.to_vec() }).filter(|_| is_whole)
+    let is_whole = number(24)? == checksum(&header[..24], content);
+    let (replaces, content) = match header.first_chunk()? {
+        MAGIC => (None, content),
+        MAGIC_AHEAD => {
+            content.split_first_chunk().map(|(sum, rest)| (Some(u64::from_le_bytes(*sum)), rest))?
+        }
+        _ => return None,
+    };
+    Some(Kept { stamp: number(8)?, content: content.to_vec(), replaces }).filter(|_| is_whole)
 }
 
 fn checksum(header: &[u8], content: &[u8]) -> u64 {
@@ -165,13 +191,13 @@ mod tests {
         assert_eq!((none, durable.has_copy()), (None, false));
         for stamp in 1..=5 {
             durable.write(stamp, format!("state {stamp}\n").as_bytes()).expect("written");
-            let copy = Kept { stamp, content: format!("state {stamp}\n").into() };
+            let copy = Kept { stamp, content: format!("state {stamp}\n").into(), replaces: None };
             assert_eq!(last(&path), Some(copy));
         }
         // The power fails while the sixth copy is written.
         let (torn, _) = Durable::open(path.clone()).expect("a file or none");
         let file = torn.file.as_ref().expect("a file");
-        file.write_all_at(&encode(6, b"state 6\n")[..HEADER + 3], torn.next * torn.half as u64)
+        file.write_all_at(&encode(MAGIC, 6, b"state 6\n")[..HEADER + 3], torn.next * torn.half as u64)
             .expect("written");
         assert_eq!(last(&path).expect("a copy").stamp, 5);
         let (mut durable, _) = Durable::open(path.clone()).expect("a file or none");
@@ -196,7 +222,7 @@ mod tests {
     fn a_damaged_file_counts_as_absent() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("durable");
-        let mut wrong = encode(1, b"state\n");
+        let mut wrong = encode(MAGIC, 1, b"state\n");
         wrong[16..24].copy_from_slice(&u64::MAX.to_le_bytes());
         wrong.resize(2 * SMALLEST_HALF, 0);
         for bytes in [vec![], b"text\n".to_vec(), vec![0; 2 * SMALLEST_HALF], wrong] {

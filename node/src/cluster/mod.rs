@@ -334,6 +334,7 @@ impl Cluster {
 
     /// Writes nodes.conf outside a step, durably.
     fn save_again(&mut self) {
+        self.file.end_burst();
         let result = self.write_file(true);
         self.was_saved(result);
     }
@@ -551,6 +552,11 @@ impl Cluster {
                 receivers.into_iter().for_each(|id| self.ping(server, id));
             }
         }
+        if self.file.is_behind() && self.unsaved.is_none() {
+            self.written = None;
+            // If this fails, the durable copy still has the state, and the next cron tries again.
+            let _ = self.write_file(false);
+        }
         if self.crons.is_multiple_of(10) {
             if self.unsaved.is_some() {
                 self.save_again();
@@ -647,7 +653,7 @@ fn write_file(
     let connected = |id: &NodeId| links.outbound(id).is_some();
     let text = nodes_conf::render(&saved, &Shown { clocks, connected: &connected });
     *written = None;
-    file.replace(&text, fsync).map_err(|e| -> Box<str> {
+    file.save(&text, fsync, Instant::now()).map_err(|e| -> Box<str> {
         let text = e.to_string();
         text.split(" (os error").next().unwrap_or(&text).into()
     })?;

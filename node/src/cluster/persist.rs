@@ -5,20 +5,27 @@
 //! before its content is on disk. After a power failure it may then be empty, or have holes, or be an
 //! older one. So a save that has to survive a power failure also writes its content to
 //! `nodes.conf.durable`. The later of the two files counts, if it is complete.
+//!
+//! Replacing the file takes longer than writing that copy. While an operator moves one slot after
+//! another, durable saves therefore write only the copy, and the file follows ten times a second.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::durable::{Durable, Kept};
 use crate::disk::sync_directory;
+use crate::rdb::crc64;
 
 /// File systems keep files in blocks of this size, or of a multiple of it, in bytes.
 const BLOCK: usize = 512;
+/// A burst begins after this number of saves, if each follows the one before within [`GAP`].
+const BURST: u32 = 32;
+const GAP: Duration = Duration::from_millis(50);
 
 /// A nodes.conf that belongs to this process.
 #[derive(Debug)]
@@ -33,6 +40,13 @@ pub(super) struct NodesConf {
     durable: Durable,
     /// Whether the last content survives a power failure.
     is_durable: bool,
+    /// The number of saves that have followed each other closely, and the time of the last one.
+    series: (u32, Instant),
+    /// Whether only the copy has the last content.
+    is_behind: bool,
+    /// The checksum of the file's content, and the one that the copy may name as outdated.
+    checksum: u64,
+    outdated: Option<u64>,
 }
 
 impl NodesConf {
@@ -68,10 +82,25 @@ impl NodesConf {
                     kept = None;
                 }
                 let stamp = stamp_of(&file)?;
-                let mut opened = Self { path, locked: file, stamp, owner: None, durable, is_durable: true };
-                let counts = |kept: &Kept| is_torn(&bytes) || kept.stamp > stamp;
+                let checksum = crc64(0, &bytes);
+                let mut opened = Self {
+                    path,
+                    locked: file,
+                    stamp,
+                    owner: None,
+                    durable,
+                    is_durable: true,
+                    series: (0, Instant::now()),
+                    is_behind: false,
+                    checksum,
+                    outdated: kept.as_ref().and_then(|kept| kept.replaces),
+                };
+                let counts =
+                    |kept: &Kept| is_torn(&bytes) || kept.stamp > stamp || kept.replaces == Some(checksum);
                 match kept {
-                    Some(kept) if counts(&kept) => (opened.stamp, bytes) = (kept.stamp, kept.content),
+                    Some(kept) if counts(&kept) => {
+                        (opened.stamp, bytes, opened.is_behind) = (kept.stamp, kept.content, true)
+                    }
                     kept => opened.is_durable = kept.is_some_and(|kept| kept.content == bytes),
                 }
                 opened.owner = owner(&bytes).map(Into::into);
@@ -80,13 +109,54 @@ impl NodesConf {
         }
     }
 
+    /// Saves a new content, so that the next start finds it. With `fsync` it survives a power
+    /// failure. In a burst the file itself may stay [behind](Self::is_behind).
+    pub(super) fn save(&mut self, text: &str, fsync: bool, now: Instant) -> io::Result<()> {
+        let (saves, last) = self.series;
+        self.series = (if now.duration_since(last) < GAP { saves.saturating_add(1) } else { 1 }, now);
+        // There is a copy only if time stamps tell which of both files is the later one.
+        if fsync
+            && self.series.0 > BURST
+            && self.owner.as_deref() == owner(text.as_bytes())
+            && self.durable.is_in_place()
+        {
+            // If the write fails, the file gets a later stamp than what may have reached the disk.
+            self.stamp = self.next_stamp();
+            self.outdated = Some(self.checksum);
+            if self.durable.write_ahead(self.stamp, text.as_bytes(), self.checksum).is_ok() {
+                (self.is_durable, self.is_behind) = (true, true);
+                return Ok(());
+            }
+        }
+        self.replace(text, fsync)
+    }
+
+    /// Whether the file has an older content than the last one that was saved.
+    pub(super) fn is_behind(&self) -> bool {
+        self.is_behind
+    }
+
+    /// Makes sure that the next save replaces the file itself.
+    pub(super) fn end_burst(&mut self) {
+        self.series.0 = 0;
+    }
+
+    fn next_stamp(&self) -> u64 {
+        // The clock may have been set back.
+        nanos(SystemTime::now()).max(self.stamp + 1)
+    }
+
     /// Replaces the file by a new one, which is locked before others can see it. With `fsync` the
     /// new content survives a power failure.
-    pub(super) fn replace(&mut self, text: &str, fsync: bool) -> io::Result<()> {
+    fn replace(&mut self, text: &str, fsync: bool) -> io::Result<()> {
         let temporary = beside(&self.path, &format!("tmp-{}", std::process::id()));
-        let written = self.write(&temporary, text, fsync);
+        let checksum = crc64(0, text.as_bytes());
+        // If the state returns to one that the copy calls outdated, the copy has to change too.
+        let written = self.write(&temporary, text, fsync || self.outdated == Some(checksum));
         if written.is_err() {
             let _ = std::fs::remove_file(&temporary);
+        } else {
+            (self.is_behind, self.checksum) = (false, checksum);
         }
         written
     }
@@ -96,8 +166,7 @@ impl NodesConf {
             OpenOptions::new().read(true).write(true).create(true).truncate(true).open(temporary)?;
         file.lock()?;
         file.write_all(text.as_bytes())?;
-        // The clock may have been set back.
-        let stamp = nanos(SystemTime::now()).max(self.stamp + 1);
+        let stamp = self.next_stamp();
         // Some file systems round time stamps, or do not let every user set them. Then nothing tells
         // which file is the later one.
         let is_set = file.set_modified(UNIX_EPOCH + Duration::from_nanos(stamp)).is_ok();
@@ -245,6 +314,38 @@ mod tests {
         std::fs::remove_file(path).unwrap();
         assert_eq!(open().1, b"", "somebody wants a new node");
         assert_eq!(open().1, b"");
+    }
+
+    #[test]
+    fn a_burst_loses_nothing_although_the_file_is_behind() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("nodes.conf");
+        let open = || NodesConf::open(path.to_str().unwrap()).unwrap();
+        let in_file = || std::fs::read_to_string(&path).unwrap();
+        let now = Instant::now();
+        let burst = |mine: &mut NodesConf| {
+            mine.end_burst();
+            (1..=BURST + 5).for_each(|n| mine.save(&format!("{n}\n"), true, now).unwrap());
+            assert_eq!((in_file(), mine.is_behind()), (format!("{BURST}\n"), true));
+        };
+        let mut mine = open().0;
+        burst(&mut mine);
+        let earlier = in_file();
+        mine.save(&earlier, false, now).unwrap();
+        drop(mine);
+        assert_eq!(open().1, earlier.as_bytes(), "the state has returned to that of the file");
+        burst(&mut open().0);
+        // An operator copies the directory, which gives the file a new time stamp.
+        File::options().write(true).open(&path).unwrap().set_modified(SystemTime::now() + GAP).unwrap();
+        let (mut mine, content) = open();
+        assert_eq!((content, mine.is_behind()), (format!("{}\n", BURST + 5).into_bytes(), true));
+        for (text, fsync, time) in
+            [("not durable\n", false, now), ("later\n", true, now + GAP), (&line('b'), true, now)]
+        {
+            burst(&mut mine);
+            mine.save(text, fsync, time).unwrap();
+            assert_eq!((in_file().as_str(), mine.is_behind()), (text, false));
+        }
     }
 
     /// The name of a node, with its flags.

@@ -18,6 +18,9 @@ pub(super) fn command(cluster: &mut Cluster, call: &mut Call<'_>) {
                 let master = cluster.core.myself().master;
                 *connected = master.is_some_and(|id| cluster.links.outbound(&id).is_some());
             }
+            if command == Command::SaveConfig {
+                cluster.file.end_burst();
+            }
             let dice = cluster.roll();
             let answer = cluster.input(&mut call.server(), Input::Command { command, dice }, None);
             let is_refused = matches!(answer, Some(Answer::Error(_)));
