@@ -392,6 +392,53 @@ fn an_update_may_arrive_at_once_where_masters_contend() {
     assert!(with.is_subset(&without));
 }
 
+/// Both forms reach equal sets of running nodes and of dead nodes' claims, with equal verdicts.
+fn same_without_views_of_dead(name: &str) {
+    let [with, without] = [true, false].map(|keeps| {
+        let mut scenario = built_in(name);
+        scenario.options.keep_views_of_dead = keeps;
+        let world = World::new(scenario).expect("a world");
+        let mut seen = HashMap::new();
+        let search = Explorer::new(&world).properties(world.all_properties());
+        let report = World::explored_states(search, &mut |s| {
+            let nodes: Vec<_> = (0..)
+                .zip(world.node_states(s))
+                .map(|(n, (node, keys))| (node, keys, world.is_down(s, n)))
+                .collect();
+            let places: Vec<_> =
+                nodes.iter().map(|(node, keys, down)| (Arc::as_ptr(node), *keys, *down)).collect();
+            seen.entry(places).or_insert(nodes);
+        });
+        assert!(report.complete(), "{name}: explored to the end");
+        let read = |(node, keys, is_down): (Arc<NodeState>, u8, bool)| {
+            let me = node.myself();
+            let claim = (me.master, me.slots.clone(), me.is_master().then_some(me.config_epoch));
+            (claim, keys, (!is_down).then_some(node))
+        };
+        let seen: HashSet<Vec<_>> =
+            seen.into_values().map(|nodes| nodes.into_iter().map(read).collect()).collect();
+        let steps = |property: &String| report.counterexample(property).map(|found| found.path.steps.len());
+        (report.states, world.scenario().expect.keys().map(steps).collect::<Vec<_>>(), seen)
+    });
+    eprintln!("{name}: {} and {} states", with.0, without.0);
+    assert!(without.0 < with.0, "{name}: the world is smaller");
+    assert_eq!(with.1, without.1, "{name}: the lengths of the counterexamples");
+    assert!(with.2 == without.2, "{name}: {} and {} node states", with.2.len(), without.2.len());
+}
+
+#[test]
+fn dead_nodes_may_forget_their_views() {
+    ["failover-old-master-dies", "hardened-old-master-dies"].into_iter().for_each(same_without_views_of_dead);
+}
+
+#[test]
+#[ignore = "takes long"]
+fn dead_nodes_may_forget_their_views_in_larger_worlds() {
+    ["hardened-manual-deaths", "failover-manual", "failover-target-untold"]
+        .into_iter()
+        .for_each(same_without_views_of_dead);
+}
+
 /// Leaves out messages whose epoch is over, or keeps them.
 fn leave_out_outdated(s: &mut Scenario, left_out: bool) {
     s.options.outdated_messages = !left_out;

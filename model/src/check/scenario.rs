@@ -283,6 +283,10 @@ pub struct Options {
     /// Nodes keep failure reports that no later step can read. The world is smaller if they do not.
     /// A test compares both ways.
     pub keep_unread_reports: bool,
+    /// A node that dies for good keeps all that it knew. If it does not, it keeps only what
+    /// properties read: its role, its slots and imports, and the epochs of its claim and of its
+    /// election. The world is smaller then. A test compares both ways.
+    pub keep_views_of_dead: bool,
     /// The nodes that may be suspected. The default is all nodes. What nodes think of one node does
     /// not depend on what they think of another. So a world of failure detection may be explored
     /// for one node at a time, and a test compares both ways. Only the cluster state depends on all
@@ -337,6 +341,7 @@ impl Default for Options {
             late_failures: false,
             clear_reports: false,
             keep_unread_reports: true,
+            keep_views_of_dead: true,
             suspicion_of: None,
             fail_to_subject: true,
             fail_bits: false,

@@ -82,6 +82,23 @@ impl NodeState {
         }
     }
 
+    /// Returns what a world still reads of a node that never runs again: its own line of nodes.conf,
+    /// its imports, and the epoch of its election.
+    #[cfg(feature = "check")]
+    pub(crate) fn without_view(&self, config: &Config) -> Self {
+        let mut saved = Saved {
+            current_epoch: Epoch::ZERO,
+            last_vote_epoch: Epoch::ZERO,
+            migrating: BTreeMap::new(),
+            importing: self.importing.clone(),
+            ..self.saved()
+        };
+        saved.nodes.retain(|node| node.id == self.me || self.importing.values().any(|id| *id == node.id));
+        let mut left = Self::from_saved(&saved, config);
+        left.election.epoch = self.election.epoch;
+        left
+    }
+
     /// The config epoch that is shown for a node. For a replica with a known master it is that of
     /// the master.
     pub fn shown_epoch(&self, p: &Peer) -> Epoch {

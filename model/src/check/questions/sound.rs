@@ -10,6 +10,16 @@ const SUMS: [Fact; 3] = [Fact::ClusterOk, Fact::Serves, Fact::Get];
 const NUMBERS: [Fact; 4] = [Fact::Epoch, Fact::CurrentEpoch, Fact::LastVoteEpoch, Fact::SeenEpoch];
 /// Facts that depend on which writes count as acknowledged.
 const WRITES: [Fact; 3] = [Fact::Written, Fact::Copy, Fact::Get];
+/// Facts that a dead node forgets if the option `keep_views_of_dead` is off.
+const VIEWS: [Fact; 7] = [
+    Fact::Sees,
+    Fact::Owner,
+    Fact::Migrating,
+    Fact::ClusterOk,
+    Fact::Epoch,
+    Fact::CurrentEpoch,
+    Fact::LastVoteEpoch,
+];
 
 impl Condition {
     fn reads(&self, facts: &[Fact]) -> bool {
@@ -34,6 +44,12 @@ impl Condition {
                     names.join(", ")
                 ));
             }
+        }
+        if !options.keep_views_of_dead && self.reads(&VIEWS) {
+            return wrong(
+                "with `keep_views_of_dead = false` only the roles, claims and keys of nodes can be read"
+                    .into(),
+            );
         }
         if options.known_failures && self.reads(&[Fact::SeenPfail]) {
             return wrong("with the option `known_failures` no node is ever PFAIL; ask for `fail`".into());

@@ -313,6 +313,7 @@ pub(super) struct Contents {
     steps: Table<StepKey, Outcome, Mix>,
     beats: Table<StepKey, Beats, Mix>,
     bare: Table<StepKey, u32, Mix>,
+    without_views: Table<u32, u32, Mix>,
     /// Sets of masters that may vote.
     pub(super) voters: Interner<BTreeSet<NodeId>, Mix>,
     /// Whether S5 holds in a step, by the numbers of the step and of the voters.
@@ -339,6 +340,7 @@ impl Contents {
             steps: Table::new(),
             beats: Table::new(),
             bare: Table::new(),
+            without_views: Table::new(),
             voters: Interner::new(),
             s5_holds: Table::new(),
         }
@@ -403,6 +405,13 @@ impl Contents {
             state.forget_reports(|of| position_of(of).is_some_and(|i| these >> i & 1 == 0));
             self.intern(state)
         })
+    }
+
+    /// Returns what is left of a dead node if the option `keep_views_of_dead` is off.
+    pub(super) fn without_view(&self, node: usize, id: u32) -> u32 {
+        *self
+            .without_views
+            .answer(id, |_| self.intern(self.facts(id).state.without_view(&self.configs[node])))
     }
 
     fn find_facts(&self, state: Arc<NodeState>) -> Facts {

@@ -90,6 +90,9 @@ impl World {
         let cell = &mut base.nodes[node];
         cell.life = if for_good { Life::Dead } else { Life::Down };
         cell.suspectable_after_pause = 0;
+        if for_good && !self.scenario.options.keep_views_of_dead {
+            cell.state = self.contents.without_view(node, cell.state);
+        }
         // What could not be saved is lost. Nothing reads the disk of a node that never starts
         // again.
         cell.disk = if for_good || cell.disk == Disk::Free { Disk::Free } else { Disk::Full };
