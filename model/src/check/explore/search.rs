@@ -316,7 +316,7 @@ impl<'a, M: Explorable> Search<'a, M> {
     /// that could not be stored.
     fn add_successors(&mut self, batch: &Batch, results: &[Expanded]) -> Vec<u32> {
         /// The number of states whose successors are looked up together.
-        const TOGETHER: usize = 4;
+        const TOGETHER: usize = 8;
         let steps = |&(task, at): &(usize, usize)| {
             let Expanded { places, targets, fair, .. } = &results[task];
             (&targets[places[at].clone()], &fair[places[at].clone()])

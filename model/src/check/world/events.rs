@@ -13,6 +13,7 @@ use std::ops::Range;
 use super::super::explore::{Mix, Pair, Parts, StepKind, Taken};
 use super::direct::Direct;
 use super::edit::{Bound, Edit, Next, Room};
+use super::memo::{Answers, Column};
 use super::messages::{Item, Messages};
 use super::state::{Label, Rest, TransferCell, WorldState};
 use super::symmetry::Symmetry;
@@ -145,7 +146,7 @@ pub struct Memory {
     /// when a message is next that may tell its receiver nothing.
     audiences: Column<u32>,
     /// The events of a rest with an arriving message, and those of a rest with losses on a link.
-    of_message: HashMap<(u32, u64), Range<u32>, Quick>,
+    of_message: Answers<u64, (u32, u32)>,
     of_loss: HashMap<(u32, u64), Range<u32>, Quick>,
     /// The events of a rest with a FAIL that is kept as a bit, by its receiver and its subject.
     of_fail: HashMap<(u32, (u8, u8)), Range<u32>, Quick>,
@@ -154,16 +155,16 @@ pub struct Memory {
     of_messages: Column<(u32, u32)>,
     after: Vec<After>,
     /// The results of applying an edit to messages, by both numbers.
-    edited: Answers<(u32, u32)>,
+    edited: Answers<u32, (u32, u32)>,
     /// The messages that are left when each PONG has arrived that tells its receiver nothing, by
     /// the numbers of the audience and of the messages.
-    heard: Answers<u32>,
+    heard: Answers<u32, u32>,
     /// The messages without the first one of a link.
     popped: HashMap<(u32, u32), u32, Quick>,
     /// Each rest with exchangeable nodes in order, and the ways that lead to this order.
     ordered: Column<(u32, u32)>,
     /// The messages after these ways, by the numbers of the messages and of the ways.
-    renamed: Answers<u32>,
+    renamed: Answers<u32, u32>,
     /// Whether a message tells its receiver nothing new, by the audience and the message.
     known_messages: HashMap<(u32, u64), bool, Quick>,
     /// The numbers of states whose rest was remembered (`shared`) and was new (`alone`).
@@ -172,63 +173,6 @@ pub struct Memory {
 }
 
 type Quick = BuildHasherDefault<Mix>;
-
-/// A map from two numbers to an answer. The answers that were used last are found with one memory
-/// access.
-struct Answers<T> {
-    recent: Box<[((u32, u32), T)]>,
-    all: HashMap<(u32, u32), T, Quick>,
-}
-
-impl<T: Copy + Default> Default for Answers<T> {
-    fn default() -> Self {
-        Self { recent: vec![(Self::NOBODY, T::default()); Self::RECENT].into(), all: HashMap::default() }
-    }
-}
-
-impl<T: Copy + Default> Answers<T> {
-    /// The number of answers that are found quickly. It is a power of two.
-    const RECENT: usize = 1 << 14;
-    /// A free place. No question has these two numbers.
-    const NOBODY: (u32, u32) = (u32::MAX, u32::MAX);
-
-    fn place(question: (u32, u32)) -> usize {
-        let both = u64::from(question.0) << 32 | u64::from(question.1);
-        (both.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as usize & (Self::RECENT - 1)
-    }
-
-    #[inline]
-    fn get(&mut self, question: (u32, u32)) -> Option<T> {
-        let recent = &mut self.recent[Self::place(question)];
-        if recent.0 != question {
-            *recent = (question, *self.all.get(&question)?);
-        }
-        Some(recent.1)
-    }
-
-    fn insert(&mut self, question: (u32, u32), answer: T) {
-        self.all.insert(question, answer);
-        self.recent[Self::place(question)] = (question, answer);
-    }
-}
-
-/// A value for each number, if one is known.
-#[derive(Default)]
-struct Column<T>(Vec<Option<T>>);
-
-impl<T: Copy> Column<T> {
-    fn get(&self, number: u32) -> Option<T> {
-        self.0.get(number as usize).copied().flatten()
-    }
-
-    fn set(&mut self, number: u32, value: T) {
-        let at = number as usize;
-        if self.0.len() <= at {
-            self.0.resize(at + 1, None);
-        }
-        self.0[at] = Some(value);
-    }
-}
 
 /// The message that is next on its link.
 #[derive(Clone, Copy)]
@@ -249,7 +193,7 @@ struct After {
 
 impl Memory {
     /// The greatest number of entries in a table.
-    const MOST: usize = 1 << 20;
+    const MOST: usize = 1 << 23;
 
     /// When this number of rests was new, more states must have had a remembered one. Otherwise
     /// remembering takes longer than it saves.
@@ -261,7 +205,7 @@ impl Memory {
 
     fn make_room(&mut self) {
         let lists = self.events.len().max(self.after.len()).max(self.firsts.len());
-        let answers = self.heard.all.len().max(self.renamed.all.len());
+        let answers = self.heard.len().max(self.renamed.len());
         if lists.max(self.known_messages.len()).max(answers) > Self::MOST {
             *self = Self { shared: self.shared, alone: self.alone, ..Self::default() };
         }
@@ -562,11 +506,11 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
 
     fn events_of_message(&mut self, number: u32, item: Item) -> Range<u32> {
         let key = (number, item.packed());
-        if let Some(known) = self.memory.of_message.get(&key) {
-            return known.clone();
+        if let Some((start, end)) = self.memory.of_message.get(key) {
+            return start..end;
         }
         let found = self.find(number, |world, rest, events| world.arrives(rest, item, events));
-        self.memory.of_message.insert(key, found.clone());
+        self.memory.of_message.insert(key, (found.start, found.end));
         found
     }
 
@@ -660,10 +604,13 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
     }
 
     /// Returns the number of a rest's [`World::audience`].
+    #[inline]
     fn audience_of(&mut self, rest: u32) -> u32 {
-        if let Some(known) = self.memory.audiences.get(rest) {
-            return known;
-        }
+        self.memory.audiences.get(rest).unwrap_or_else(|| self.find_audience(rest))
+    }
+
+    #[cold]
+    fn find_audience(&mut self, rest: u32) -> u32 {
         let audience = self.world.audience(&self.world.rest(self.parts, rest));
         let number = self.world.number_of_rest(self.parts, &audience, &mut Vec::with_capacity(64));
         self.memory.audiences.set(rest, number);

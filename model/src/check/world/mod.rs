@@ -27,6 +27,7 @@ mod few;
 mod init;
 mod judge;
 mod links;
+mod memo;
 mod messages;
 mod moment;
 mod operators;
