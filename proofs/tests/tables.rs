@@ -136,6 +136,8 @@ const AREAS: [(&str, &[&str]); 12] = [
             "trace",
             "shutdown-*",
             "crash-*",
+            "use-exit-on-panic",
+            "watchdog-period",
             "always-show-logo",
             "set-proc-title",
             "proc-title-template",

@@ -29,7 +29,7 @@ fn debug(call: &mut Call<'_>) {
         return call.reply.error(
             "DEBUG command not allowed. If the enable-debug-command option is set to \"local\", you can run it from \
              a local connection, otherwise you need to set this option in the configuration file, and then restart \
-             the call.control.",
+             the server.",
         );
     }
     let word = args[1].to_ascii_lowercase();
@@ -48,6 +48,10 @@ fn debug(call: &mut Call<'_>) {
         }
         (b"set-disable-deny-scripts", 3) => {
             call.control.scripts.allow_all = parse_i64(&args[2]).unwrap_or(0) != 0;
+            call.reply.ok();
+        }
+        (b"set-skip-checksum-validation", 3) => {
+            call.control.skips_checksums = parse_i64(&args[2]).unwrap_or(0) != 0;
             call.reply.ok();
         }
         (b"pause-cron", 3) => {
@@ -92,7 +96,7 @@ fn debug(call: &mut Call<'_>) {
 }
 
 fn debug_help(reply: &mut Reply) {
-    const LINES: [&str; 20] = [
+    const LINES: [&str; 21] = [
         "DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         "AOF-FLUSH-SLEEP <microseconds>: delays each write to the append-only file.",
         "CHANGE-REPL-ID: gives the data set another replication id.",
@@ -111,6 +115,7 @@ fn debug_help(reply: &mut Reply) {
         "REPLICATE <command> [<arg> ...]: tells the replicas this, as if it had run.",
         "SET-ACTIVE-EXPIRE <0|1>: lets keys expire that no command meets, or not.",
         "SET-DISABLE-DENY-SCRIPTS <0|1>: lets scripts run all commands, or not.",
+        "SET-SKIP-CHECKSUM-VALIDATION <0|1>: lets RESTORE read payloads with a wrong checksum, or not.",
         "SLEEP <seconds>: stops the whole server for so long.",
         "HELP: lists this.",
     ];

@@ -6,7 +6,8 @@ use super::{Spec, text};
 use crate::config::key;
 use crate::data::{EventKind, Expiry};
 use crate::engine::{Call, Flag};
-use crate::rdb::{dump as payload_of, restore_within, verify};
+use crate::observe::Level;
+use crate::rdb::{dump as payload_of, restore_within, with_right_checksum};
 use crate::resp::parse_i64;
 
 /// The commands of this family.
@@ -83,12 +84,13 @@ fn restore(call: &mut Call<'_>) {
         Some(..0) => return call.reply.error("Invalid TTL value, must be >= 0"),
         Some(ttl) => ttl,
     };
-    if let Err(e) = verify(&args[3]) {
-        return call.reply.error(e.to_string());
-    }
-    let value = match restore_within(&args[3], &limits, most) {
+    let resealed = call.control.skips_checksums.then(|| with_right_checksum(&args[3]));
+    let value = match restore_within(resealed.as_deref().unwrap_or(&args[3]), &limits, most) {
         Ok(value) => value,
-        Err(e) => return call.reply.error(e.to_string()),
+        Err(e) => {
+            call.control.log.line(Level::Verbose, &format!("RESTORE: integrity check failed: {e}"));
+            return call.reply.error(e.to_string());
+        }
     };
     let expiry = match ttl {
         0 => Expiry::Never,

@@ -288,18 +288,22 @@ directives! {
     TRACKING_TABLE_MAX_KEYS "tracking-table-max-keys" "" Int(0, i64::MAX) "1000000" CHANGES IDLE;
     UNIXSOCKET "unixsocket" "" Text "" FIXED USED;
     UNIXSOCKETPERM "unixsocketperm" "" Text "0" FIXED USED;
+    USE_EXIT_ON_PANIC "use-exit-on-panic" "" YesNo "no" CHANGES IDLE;
+    WATCHDOG_PERIOD "watchdog-period" "" Int(0, i32::MAX as i64) "0" CHANGES IDLE;
     ZSET_MAX_LISTPACK_ENTRIES "zset-max-listpack-entries" "zset-max-ziplist-entries" Int(0, i64::MAX) "128" CHANGES USED;
     ZSET_MAX_LISTPACK_VALUE "zset-max-listpack-value" "zset-max-ziplist-value" Memory(0, i64::MAX) "64" CHANGES USED;
 }
 
 /// Directives that CONFIG GET shows only if their full name is given: those for tests of Redis, and
 /// those that Redis does not have.
-pub const HIDDEN: [&str; 5] = [
+pub const HIDDEN: [&str; 7] = [
     key::CLUSTER_RULES.name,
     key::KEY_LOAD_DELAY.name,
     key::LOADING_PROCESS_EVENTS_INTERVAL_BYTES.name,
     key::RDB_KEY_SAVE_DELAY.name,
     key::TRACE.name,
+    key::USE_EXIT_ON_PANIC.name,
+    key::WATCHDOG_PERIOD.name,
 ];
 
 /// Finds a directive by its current or older name, in upper or lower case.

@@ -67,6 +67,12 @@ impl Dump {
         (lock(&self.output).keys, self.total)
     }
 
+    /// Returns how many keys are in the pieces that were taken. Keys that were written early count
+    /// for the next piece, so they do not shorten the breaks of `rdb-key-save-delay`.
+    pub fn taken_keys(&self) -> u64 {
+        lock(&self.output).taken_keys
+    }
+
     /// Returns how many bytes were copied early because clients were about to change them. The
     /// copy-on-write of a forked process would have copied this data.
     pub fn copied(&self) -> usize {

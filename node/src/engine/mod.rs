@@ -178,6 +178,8 @@ pub struct Control {
     pub stop: Rc<Notify>,
     /// Whether DEBUG PAUSE-CRON has stopped the periodic work.
     pub is_cron_paused: bool,
+    /// Whether RESTORE ignores the checksum of a payload (DEBUG SET-SKIP-CHECKSUM-VALIDATION).
+    pub skips_checksums: bool,
     /// The type of cluster bus messages that are ignored (DEBUG DROP-CLUSTER-PACKET-FILTER).
     pub dropped_packets: Option<u16>,
     pub(crate) limits: CachedLimits,
@@ -376,6 +378,7 @@ impl Engine {
             shutdown_waits_until: None,
             stopping: false,
             is_cron_paused: false,
+            skips_checksums: false,
             dropped_packets: None,
             stop: Rc::new(Notify::new()),
             limits: CachedLimits::default(),

@@ -123,6 +123,12 @@ fn sealed(mut payload: Vec<u8>) -> Vec<u8> {
     payload
 }
 
+/// Returns a copy of a payload with the checksum that fits its other bytes.
+pub fn with_right_checksum(payload: &[u8]) -> Vec<u8> {
+    let body = &payload[..payload.len().saturating_sub(8)];
+    [body, &crc64(0, body).to_le_bytes()].concat()
+}
+
 /// Returns the payload of FUNCTION DUMP for these libraries.
 pub fn dump_libraries<'a>(texts: impl Iterator<Item = &'a [u8]>, compress: bool) -> Vec<u8> {
     let limits = EncodingLimits::default();
@@ -359,6 +365,7 @@ mod tests {
             &[kind::STRING, 0xc3, 0xc0, 1, 1],
             &[kind::STRING, 0xc4, 1],
             &[kind::STRING, 0x82, 1],
+            &[kind::LIST_QUICKLIST_2, 1, 1, 0],
             &[99, 1, b'a'],
         ] {
             assert_eq!(restore(&sealed(body)), Err(BadPayload::Format), "{body:?}");

@@ -188,7 +188,12 @@ impl<'a> Reader<'a> {
         };
         match is_packed {
             true => self.packed(listpack::read, LIST_ELEMENT),
-            false => Some(vec![self.element(LIST_ELEMENT)?.into_owned().into()]),
+            false => {
+                // Only a large element gets a node of its own, so Redis refuses an empty one.
+                let element =
+                    self.element(LIST_ELEMENT).filter(|bytes| form == kind::LIST || !bytes.is_empty())?;
+                Some(vec![element.into_owned().into()])
+            }
         }
     }
 

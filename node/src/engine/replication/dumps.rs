@@ -357,9 +357,9 @@ impl Server<'_> {
         let Some(mut source) = dump.source.take() else { return (DumpStep::Lost, Duration::ZERO) };
         source.bound(untaken + dump.pieces.len(), most);
         source.limit_keys(if delay.is_zero() { u64::MAX } else { 1 });
-        let before = source.keys().0;
+        let before = source.taken_keys();
         let step = self.go_on_with_dump(&mut source);
-        let keys = u32::try_from(source.keys().0 - before).unwrap_or(u32::MAX);
+        let keys = u32::try_from(source.taken_keys() - before).unwrap_or(u32::MAX);
         if let Some(dump) = &mut self.control.replication.dump
             && !matches!(step, DumpStep::Done(_))
         {
@@ -370,6 +370,7 @@ impl Server<'_> {
 
     /// Adds the next piece, and wakes the connections of the replicas.
     fn add_to_dump(&mut self, step: DumpStep) {
+        let takers = self.replicas_at(Stage::TakesDump);
         let Some(dump) = &mut self.control.replication.dump else { return };
         match step {
             DumpStep::More(piece) => dump.pieces.push(&piece),
@@ -377,10 +378,18 @@ impl Server<'_> {
                 dump.pieces.push(&piece);
                 dump.pieces.push(dump.mark.as_bytes());
                 dump.is_whole = true;
+                if !dump.mark.is_empty() {
+                    // Tools look for these words of Redis, which gets its dump through a pipe.
+                    let line = format!(
+                        "Diskless rdb transfer, done reading from pipe, {} replicas still up.",
+                        takers.len()
+                    );
+                    self.control.log.warning(&line);
+                }
             }
             DumpStep::Lost => return self.lose_dump(LOST),
         }
-        for client in self.replicas_at(Stage::TakesDump) {
+        for client in takers {
             self.control.clients[client].outbox.wake.notify_one();
         }
     }
