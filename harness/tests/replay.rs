@@ -113,3 +113,27 @@ fn a_wrong_step_is_refused() -> io::Result<()> {
     assert_eq!(empty.status.code(), Some(2), "{}", empty.text());
     Ok(())
 }
+
+#[test]
+fn the_answer_to_a_question_is_replayed() -> io::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let [world, story] =
+        ["world.toml", "story.txt"].map(|name| directory.path().join(name).display().to_string());
+    let ask = |state: &str| {
+        let question = format!("[[reach]]\nname = 'D takes over'\nstate = '{state}'\nat_rest = true");
+        std::fs::write(&world, format!("like = 'failover-takeover'\n{question}"))
+    };
+    ask("D.claims(0)")?;
+    let checked =
+        run(&tool().to_string_lossy(), &["check", &world], "", Duration::from_secs(60))?.success()?;
+    std::fs::write(&story, checked.stdout)?;
+    let same = replay(&[&story, "--world", &world, "--live"])?.success()?;
+    for line in ["the nodes stay as they are", "this has happened: D takes over"] {
+        assert!(same.stdout.contains(line), "{}", same.text());
+    }
+    ask("A.claims(0)")?;
+    let other = replay(&[&story, "--world", &world])?;
+    assert_eq!(other.status.code(), Some(1), "{}", other.text());
+    assert!(other.stdout.contains("not so after the last step"), "{}", other.text());
+    Ok(())
+}

@@ -142,6 +142,9 @@ fn story(args: &Replay, told: &Told, world: &World, setups: &[Setup]) -> Result<
             out::line(format_args!("The model does the same. {property} is violated: {complaint}"));
         }
     }
+    if let Some(question) = &told.question {
+        out::line(format_args!("The model does the same. This happens: {question}"));
+    }
     let mut good = true;
     for (setup, server) in setups.iter().zip(&args.server) {
         out::line(format_args!("\nBetween real nodes ({server}):\n"));

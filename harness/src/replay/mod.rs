@@ -205,5 +205,15 @@ fn play(player: &mut Player<'_>, told: &Told, tell: &mut dyn FnMut(&str)) -> Ver
             Err(e) => return Trouble::from(e).at(step),
         }
     }
+    let mut questions = player.stage.world.questions().iter();
+    if let Some(question) = questions.find(|question| told.question.as_ref() == Some(&question.name)) {
+        if question.at_rest {
+            if let Err(trouble) = player.stays() {
+                return trouble.at(told.steps.len() + 1);
+            }
+            tell("        all messages flow, and the nodes stay as they are");
+        }
+        tell(&format!("        this has happened: {}", question.name));
+    }
     Verdict::Same
 }

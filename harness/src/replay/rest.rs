@@ -8,8 +8,10 @@ use slotproof_model::check::properties::{Cluster, KeyView, NodeView};
 use slotproof_model::check::world::judge_nodes;
 use slotproof_model::{Config, Effects, Input, NoKeys, NodeState, RouteTable, Saved, Slot, Timer};
 
+use super::Trouble;
 use super::player::Player;
 use super::reading::{self, worth};
+use super::stage::PATIENCE;
 
 /// How long nodes get to agree. Meanwhile each node hears all others several times.
 const FREE: Duration = Duration::from_millis(1_500);
@@ -41,10 +43,7 @@ impl Player<'_> {
         let end = self.states.len() - 1;
         let running: Vec<usize> =
             (0..self.stage.ids.len()).filter(|&n| self.stage.world.is_up(self.states[end], n)).collect();
-        for _ in 0..ROUNDS {
-            self.stage.bus.open();
-            std::thread::sleep(FREE / ROUNDS);
-        }
+        self.let_messages_flow();
         // This must come after all nodes have heard each other: with a short node timeout they
         // would otherwise suspect each other and close their connections.
         if let Some((timeout, time)) = free_time(property).filter(|_| !self.has_no_election_left()) {
@@ -63,6 +62,19 @@ impl Player<'_> {
                 return self.judge(property, &now);
             }
             last = now;
+        }
+    }
+
+    /// Delivers all messages, and checks that the nodes still show the last state of the story.
+    pub(super) fn stays(&self) -> Result<(), Trouble> {
+        self.let_messages_flow();
+        self.stage.look(&self.states[self.states.len() - 1..], PATIENCE)
+    }
+
+    fn let_messages_flow(&self) {
+        for _ in 0..ROUNDS {
+            self.stage.bus.open();
+            std::thread::sleep(FREE / ROUNDS);
         }
     }
 

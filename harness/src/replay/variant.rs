@@ -73,7 +73,7 @@ pub(super) fn under_redis(
         return Err(ScenarioError("each node breaks a rule on purpose, which this server can't do".into()));
     }
     let world = World::new(scenario)?;
-    let names = || told.properties.iter().map(|(name, _)| name);
+    let names = || told.properties.iter().map(|(name, _)| name).chain(&told.question);
     let properties = world.all_properties().into_iter().filter(|p| names().any(|name| name == p.name()));
     let search = Explorer::new(&world).properties(properties).stop_at_violation().max_states(MOST_STATES);
     let report = World::explored(search, 1);
@@ -89,8 +89,11 @@ pub(super) fn under_redis(
     let path = &found.path;
     let before = std::iter::once(&path.start).chain(path.steps.iter().map(|step| &step.state));
     let texts = before.zip(&path.steps).map(|(from, step)| world.tell_step(from, &step.action));
+    let question = told.question.clone().filter(|question| *question == name);
+    let violated = question.is_none().then(|| (name.clone(), world.story(&name, &found).complaint));
     let told = Told {
-        properties: vec![(name.clone(), world.story(&name, &found).complaint)],
+        question,
+        properties: violated.into_iter().collect(),
         steps: texts.map(|text| ToldStep { text, details: Vec::new() }).collect(),
         ..Told::default()
     };

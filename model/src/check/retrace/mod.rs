@@ -46,7 +46,7 @@ pub enum Departure {
     },
     /// All steps are possible, but the property is not violated. The text says why.
     NotViolated(String),
-    /// The text names no property of this world.
+    /// The text names no property and no question of this world.
     NoProperty,
 }
 
@@ -74,13 +74,18 @@ pub fn follow(world: &World, told: &Told) -> (Path<World>, Option<Departure>) {
             Err(departure) => return (path_to(&levels, 0), Some(departure)),
         }
     }
-    if told.properties.is_empty() {
+    let question = world.questions().iter().find(|question| told.question.as_ref() == Some(&question.name));
+    if told.properties.is_empty() && question.is_none() {
         return (path_to(&levels, 0), Some(Departure::NoProperty));
     }
     let mut why = None;
     for end in 0..levels[levels.len() - 1].len() {
         let path = path_to(&levels, end);
-        match told.properties.iter().find_map(|(name, _)| world.judge_run(name, &path).err()) {
+        let unmet = question.filter(|question| !world.meets(path.end(), &question.state));
+        let unmet = unmet.map(|question| format!("this is not so after the last step: {}", question.name));
+        match unmet
+            .or_else(|| told.properties.iter().find_map(|(name, _)| world.judge_run(name, &path).err()))
+        {
             None => return (path, None),
             Some(reason) => why = why.or(Some(reason)),
         }

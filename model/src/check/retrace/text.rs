@@ -12,6 +12,8 @@ pub struct Told {
     pub rules: Option<String>,
     /// The violated properties, each with a sentence that says what is wrong.
     pub properties: Vec<(String, String)>,
+    /// The name of the question (`[[reach]]` or `[[never]]`) whose state the steps lead to.
+    pub question: Option<String>,
     /// The facts at the start, a line each.
     pub start: Vec<String>,
     /// The steps, in order.
@@ -89,6 +91,8 @@ pub fn read(text: &str) -> Result<Vec<Told>, TextError> {
             next.rules.clone_from(&all[all.len() - 1].rules);
         } else if let Some(violated) = violated(line) {
             next.properties.push(violated);
+        } else if let Some(question) = question(line) {
+            next.question = Some(question.to_string());
         } else if let Some(rules) = line.strip_prefix("rules: ") {
             next.rules = Some(rules.to_string());
         } else if let Some(world) = world(line) {
@@ -119,6 +123,16 @@ fn violated(line: &str) -> Option<(String, String)> {
     let (name, complaint) = line.split_once(" is violated: ")?;
     let is_name = crate::check::scenario::PROPERTIES.contains(&name);
     is_name.then(|| (name.to_string(), complaint.to_string()))
+}
+
+/// Reads the name of a question from a line such as `can happen, after 3 steps: NAME`, unless the
+/// line refers to the steps of a property.
+fn question(line: &str) -> Option<&str> {
+    let line = line.trim();
+    let (answer, name) = line.strip_prefix("NOT EXPECTED: ").unwrap_or(line).split_once(": ")?;
+    let is_found =
+        ["can happen, ", "must not happen and does, "].iter().any(|start| answer.starts_with(start));
+    (is_found && !name.ends_with(" for the steps)")).then_some(name)
 }
 
 /// Reads the name of the world from a line such as `NAME: what it is about`, or from a line of
