@@ -141,6 +141,7 @@ async fn run_server(
     }
     let listeners = listen(&config, &log, &[])?;
     let (unix, _socket_file) = listen_unix(&config)?.unzip();
+    let socket_path = unix.is_some().then(|| config.text(key::UNIXSOCKET).into_owned());
     let pidfile = write_pidfile(&config, &log);
     let supervised = matches!(config.bytes(key::SUPERVISED), b"systemd" | b"auto");
     let port = config.int(key::PORT);
@@ -155,6 +156,9 @@ async fn run_server(
     log.notice("Server initialized");
     if cluster {
         start_cluster(&shared)?;
+    }
+    if listeners.is_empty() && unix.is_none() {
+        return Err(StartError("Configured to not listen anywhere, exiting.".into()));
     }
     {
         let control = &mut shared.borrow_mut().control;
@@ -177,6 +181,9 @@ async fn run_server(
         load_at_start(&shared).await?;
         shared.borrow_mut().server().with_cluster(|cluster, server| cluster.loaded(server)).transpose()?;
         log.notice("Ready to accept connections");
+        if let Some(path) = socket_path {
+            log.notice(&format!("The server is now ready to accept connections at {path}"));
+        }
         if supervised {
             notify_supervisor(&log);
         }
@@ -214,6 +221,8 @@ async fn run_server(
         }
     }
     let mut engine = shared.borrow_mut();
+    // A client that sees its connection end must not get a new one.
+    engine.control.listening.iter().for_each(|listening| listening.listener.stop());
     engine.server().with_cluster(|cluster, server| cluster.shutdown(server));
     if pidfile.is_some() {
         log.notice("Removing the pid file.");

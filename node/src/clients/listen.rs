@@ -94,12 +94,22 @@ impl Listener {
         }
     }
 
+    /// Refuses all further connections, although the socket is not closed yet.
+    pub(crate) fn stop(&self) {
+        // Where this is not supported, connections are refused a moment later.
+        let _ = self.socket().shutdown(std::net::Shutdown::Both);
+    }
+
+    fn socket(&self) -> SockRef<'_> {
+        match self {
+            Self::Tcp(listener) => listener.into(),
+            Self::Unix(listener) => listener.into(),
+        }
+    }
+
     /// Accepts a connection without waiting, even if the runtime does not know of it yet.
     pub(super) fn accept_now(&self) -> io::Result<Accepted> {
-        let (socket, peer) = match self {
-            Self::Tcp(listener) => SockRef::from(listener).accept(),
-            Self::Unix(listener) => SockRef::from(listener).accept(),
-        }?;
+        let (socket, peer) = self.socket().accept()?;
         socket.set_nonblocking(true)?;
         Ok((TcpStream::from_std(socket.into())?, peer.as_socket()))
     }
