@@ -352,6 +352,10 @@ impl<'a> Player<'a> {
             Deed::ToldFail { node, subject } => {
                 let teller = self.others(n, *node).into_iter().find(|other| other != subject);
                 let teller = teller.ok_or_else(|| Trouble::Impossible("no other node runs".into()))?;
+                if self.master_of(n, *node).is_some() && self.master_of(n + 1, *node).is_none() {
+                    // The replica takes over without an election, by votes that it still has.
+                    time::allow_failover(self, *node)?;
+                }
                 self.stage.bus.fail(*node, *subject, teller)?;
             }
             Deed::Connects { node, to } => self.connect(n, *node, *to)?,

@@ -49,7 +49,7 @@ pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -
             if elects_again(&player.deeds[n + 1..], node) {
                 hurry(player, n, node)?;
             }
-            stage.set(node, NO_FAILOVER, "no")?;
+            allow_failover(player, node)?;
         }
         Timer::ElectionTimeout if elects_again(&player.deeds[n..], node) => pass(VOTES),
         Timer::ElectionRetry if is_delayed_again(&player.deeds[n..], node) => {
@@ -79,11 +79,16 @@ pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -
     Ok(())
 }
 
+/// Allows a replica to replace its failed master.
+pub(super) fn allow_failover(player: &Player<'_>, node: usize) -> io::Result<()> {
+    player.stage.set(node, NO_FAILOVER, "no")
+}
+
 /// Waits until a replica has planned its next election. The story decides when it goes on.
 fn plans_election(player: &Player<'_>, node: usize) -> Result<(), Trouble> {
     let stage = &player.stage;
     let before = delays(&stage.cluster.nodes[node])?;
-    stage.set(node, NO_FAILOVER, "no")?;
+    allow_failover(player, node)?;
     wait("the replica begins a new election", || Ok(delays(&stage.cluster.nodes[node])? > before))?;
     Ok(stage.set(node, NO_FAILOVER, "yes")?)
 }
