@@ -6,6 +6,9 @@ use super::Server;
 use crate::config::key;
 use crate::data::{Draw, EventKind, Pick, Usage};
 
+/// The limit may be exceeded by an eighth for a short time.
+const SHARE: usize = 8;
+
 /// Which keys may be evicted, and which of them first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Policy {
@@ -72,6 +75,8 @@ impl Server<'_> {
     }
 
     fn evict_some(&mut self) -> Room {
+        // Whatever is added while no key may be evicted is removed step by step later.
+        let ceiling = std::mem::replace(&mut self.control.limits.ceiling, usize::MAX);
         if self.control.loading.is_some() || self.paused().is_some() {
             // As in Redis, no key is evicted while the data set is loaded or writes are paused.
             return Room::Enough;
@@ -82,7 +87,12 @@ impl Server<'_> {
             // The master decides which keys are evicted.
             return Room::Enough;
         }
-        let found = self.evict();
+        let found = self.evict(ceiling);
+        self.control.limits.ceiling = match found {
+            Room::Enough => 0,
+            Room::Later => ceiling.min(self.memory_that_counts()),
+            Room::None => usize::MAX,
+        };
         let now = self.data.now_ms;
         if found == Room::Enough {
             let since = self.control.stats.exceeded_since.take();
@@ -95,7 +105,11 @@ impl Server<'_> {
     }
 
     /// Evicts keys until there is room or the time for it is over. Then the task `sweep` continues.
-    fn evict(&mut self) -> Room {
+    /// One large value can take more memory than is freed in that time. So the eviction takes
+    /// longer if the memory in use has grown beyond `ceiling`.
+    fn evict(&mut self, ceiling: usize) -> Room {
+        /// At most this number of keys is evicted after the time is over.
+        const OVERTIME: u64 = 1 << 16;
         /// The clock is read once for this number of keys.
         const BETWEEN_LOOKS: u64 = 16;
         if self.has_room() {
@@ -105,6 +119,7 @@ impl Server<'_> {
         let (now, begun) = (self.data.now_ms, Instant::now());
         let draw =
             Draw { pick: policy.pick, volatile: policy.volatile, samples: self.control.limits.samples };
+        let most = self.control.stats.evicted + OVERTIME;
         loop {
             let Some((db, key)) = self.control.candidates.next(&self.data.dbs, draw, now) else {
                 return Room::None;
@@ -119,6 +134,7 @@ impl Server<'_> {
             }
             if self.control.stats.evicted.is_multiple_of(BETWEEN_LOOKS)
                 && begun.elapsed() > self.control.limits.eviction_time
+                && (self.control.stats.evicted >= most || !self.has_outgrown(ceiling))
             {
                 self.control.overdue.notify_one();
                 return Room::Later;
@@ -130,8 +146,6 @@ impl Server<'_> {
     /// is not known how much memory they take. Meanwhile the limit is exceeded by up to one
     /// `SHARE`.
     fn has_room(&self) -> bool {
-        /// The limit may be exceeded by an eighth.
-        const SHARE: usize = 8;
         let limit = self.control.limits.max_memory;
         // The order matters. If the thread finishes after this line, its last value counts as
         // pending but not as memory in use, which does no harm. In the other order the value would
@@ -140,14 +154,22 @@ impl Server<'_> {
             0 => limit,
             _ => limit.saturating_add(limit / SHARE),
         };
-        let used = self.control.used_memory();
-        if used <= most {
-            return true;
-        }
+        self.control.used_memory() <= most || self.memory_that_counts() <= most
+    }
+
+    /// Whether the memory in use is certainly far above the limit, and above `ceiling`.
+    fn has_outgrown(&self, ceiling: usize) -> bool {
+        let limit = self.control.limits.max_memory;
+        self.control.garbage.pending() == 0
+            && self.memory_that_counts() > ceiling.max(limit.saturating_add(limit / SHARE))
+    }
+
+    /// Returns the memory that is compared with the limit.
+    fn memory_that_counts(&self) -> usize {
         // Slow replicas may need a large backlog. No key is evicted for that, because its DEL would
         // make the backlog larger. Much of the memory of Lua can be garbage, which it collects
         // later.
         let apart = self.control.replication.excess(&self.control.config) + self.control.scripts.lua_memory();
-        used.saturating_sub(apart) <= most
+        self.control.used_memory().saturating_sub(apart)
     }
 }

@@ -310,6 +310,8 @@ pub(crate) struct CachedLimits {
     pub(crate) password: bool,
     /// `maxmemory`, or `usize::MAX` without a limit.
     pub(crate) max_memory: usize,
+    /// The least memory in use that eviction has reached since the limit was exceeded or changed.
+    pub(crate) ceiling: usize,
     /// `maxmemory-clients`, or `usize::MAX` without a limit.
     pub(crate) clients_memory: usize,
     pub(crate) policy: Option<Policy>,
@@ -484,6 +486,7 @@ impl Server<'_> {
             query_buffer: size(key::CLIENT_QUERY_BUFFER_LIMIT),
             password: self.control.config.has_password(),
             max_memory,
+            ceiling: usize::MAX,
             clients_memory: limits::clients_limit(
                 self.control.config.bytes(key::MAXMEMORY_CLIENTS),
                 max_memory,

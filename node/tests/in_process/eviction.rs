@@ -53,3 +53,22 @@ fn eviction_has_a_limit_while_garbage_is_pending() {
     let used = server.control.used_memory();
     assert!(most < used && used < most + most / 7, "{most} {used}");
 }
+
+#[test]
+fn large_values_do_not_outrun_the_eviction_of_small_keys() {
+    // With this tenacity the time for a command is always over, on a machine of any speed.
+    let mut node = Node::new(&[("maxmemory-policy", "allkeys-random"), ("maxmemory-eviction-tenacity", "0")]);
+    let (client, mut server, large) = (node.client, node.engine.server(), "x".repeat(200_000));
+    for n in 0..100_000 {
+        server.keyspace().set(format!("k{n}").as_bytes(), Value::string(b"v"), Expiry::Never, 0);
+    }
+    let most = server.control.used_memory() * 3 / 4;
+    limit_memory(&mut server, most);
+    assert_eq!(request(&mut server, client, ["SET", "small", "v"]), "+OK");
+    assert!(server.keyspace().len() > 99_900, "a lower limit is reached step by step");
+    let before = server.control.used_memory();
+    for n in 0..100 {
+        assert_eq!(request(&mut server, client, ["SET", &format!("large{n}"), &large]), "+OK");
+        assert!(server.control.used_memory() < before + 3 * large.len(), "after {n} values");
+    }
+}
