@@ -247,8 +247,8 @@ fn with_always_no_acknowledged_write_is_lost_by_a_power_failure() {
 #[test]
 #[ignore = "takes more than a minute"]
 fn no_acknowledged_write_is_lost_by_hundreds_of_kills() {
-    kill_rounds(60, 1000, "everysec", |_| {});
-    kill_rounds(60, 2000, "always", Home::power_failure);
+    kill_rounds(100, 1000, "everysec", |_| {});
+    kill_rounds(100, 2000, "always", Home::power_failure);
 }
 
 #[test]

@@ -384,6 +384,32 @@ fn shut_down(mut server: TestServer) -> u16 {
 }
 
 #[test]
+fn a_killed_master_follows_its_successor_from_its_last_snapshot() {
+    for writes_again in [false, true] {
+        let dir = TempDir::new().expect("a directory");
+        let (master, successor) = (start_in(&dir, &[]), start(&[]));
+        let (mut old, mut new) = (master.client(), successor.client());
+        follow(&mut new, &master);
+        for request in ["SELECT 2", "SET saved 1", "SAVE", "SET unsaved 1"] {
+            assert_eq!(old.run(request), "+OK");
+        }
+        wait_until_equal(&mut old, &mut new);
+        drop(master);
+        for request in ["REPLICAOF NO ONE", "SET later 1"] {
+            assert_eq!(new.run(request), "+OK");
+        }
+        let master = start_in(&dir, &[]);
+        let mut old = master.client();
+        if writes_again {
+            assert_eq!(old.run("SET apart 1"), "+OK");
+        }
+        follow(&mut old, &successor);
+        wait_until_equal(&mut new, &mut old);
+        assert_eq!(info(&mut new, "sync_full"), usize::from(writes_again));
+    }
+}
+
+#[test]
 fn a_restart_costs_no_full_synchronisation() {
     let dirs = [0; 2].map(|_| TempDir::new().expect("a directory"));
     let (master, replica) = (start_in(&dirs[0], &[]), start_in(&dirs[1], &[]));

@@ -79,6 +79,13 @@ impl History {
         self.second = Some((id.to_owned(), first));
     }
 
+    /// Takes the former id again, if it belongs to all of the stream up to `position`. Returns
+    /// whether it does.
+    pub fn return_at(&mut self, position: u64) -> bool {
+        let former = self.second.take_if(|(_, first)| u64::try_from(*first - 1) == Ok(position));
+        former.map(|(id, _)| self.id = id).is_some()
+    }
+
     /// Checks whether a replica with the history `id` can continue at `offset`.
     pub fn check(&self, id: &[u8], offset: i64) -> Result<(), Mismatch> {
         if id.eq_ignore_ascii_case(self.id.as_bytes()) {

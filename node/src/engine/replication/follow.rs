@@ -152,7 +152,12 @@ impl Server<'_> {
                     "Before turning into a replica, using my own master parameters to synthesize a cached master: I \
                      may be able to synchronize with the new master with just a partial transfer.",
                 );
-                (0, true, None)
+                // A master that has written nothing since its start is still in the history of its
+                // file. The replica that has replaced it knows only that one.
+                let replication = &mut self.control.replication;
+                let position = replication.position();
+                let db = replication.loaded_db.take().filter(|_| replication.history.return_at(position));
+                (db.unwrap_or(0), true, None)
             }
         };
         log.notice(&format!("Connecting to MASTER {host}:{port}"));

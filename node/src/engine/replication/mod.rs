@@ -38,6 +38,9 @@ const LEAST_BACKLOG: i64 = 16 * 1024;
 /// What a server knows of its replicas and of its master.
 #[derive(Debug, Default)]
 pub struct Replication {
+    /// The database that the stream had selected when the loaded file was saved. It is present until
+    /// this master gets a replica or becomes one.
+    loaded_db: Option<usize>,
     history: History,
     /// The last part of the stream. Absent until a replica or a loaded file needs it.
     backlog: Option<Backlog>,
@@ -268,6 +271,7 @@ impl Server<'_> {
             replication.history.adopt(&position.id);
         } else {
             replication.history.remember(&position.id, offset);
+            replication.loaded_db = Some(position.db.min(self.data.dbs.len() - 1));
             replication.begin_backlog();
             replication.alone_since_ms = now;
             self.propagate_to_replicas(true);

@@ -271,6 +271,7 @@ impl Server<'_> {
         let bytes = backlog.end() - position;
         control.clients[client].replica =
             Some(Box::new(Replica::new(Stage::Online, position, self.data.now_ms)));
+        control.replication.loaded_db = None;
         control.replication.replicas.push(client);
         control.replication.joined = true;
         control.log.notice(&format!(
@@ -295,6 +296,7 @@ impl Server<'_> {
         {
             stream.borrow().set_nodelay(false);
         }
+        self.control.replication.loaded_db = None;
         self.control.replication.replicas.push(client);
         if !only_dump {
             self.begin_stream();
