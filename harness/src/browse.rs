@@ -5,6 +5,7 @@
 use std::fmt::Write;
 
 use slotproof_model::check::explore::{Explorable, Explorer, Path, PathStep};
+use slotproof_model::check::questions::Asks;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::{Change, Event, World, WorldState};
 use stateright::Model;
@@ -51,7 +52,8 @@ impl Browser {
         let world = World::new(scenario)?;
         let search = Explorer::new(&world).properties(world.all_properties()).max_states(MAX_SEARCHED);
         let report = World::explored(search, 1);
-        let names: Vec<&String> = world.scenario().expect.keys().collect();
+        let nevers = world.questions().iter().filter(|q| q.asks == Asks::Never).map(|q| &q.name);
+        let names: Vec<&String> = world.scenario().expect.keys().chain(nevers).collect();
         let ways = names.into_iter().filter_map(|name| {
             let path = &report.counterexample(name)?.path;
             let start = world.init_states().iter().position(|state| *state == path.start)?;
@@ -102,6 +104,7 @@ impl Browser {
             let _ = write!(body, "<a id=\"back\" href=\"/{back}\">back</a>");
         }
         for (property, address) in &self.violated {
+            let property = escaped(property);
             let steps = address.matches('.').count();
             let _ = write!(
                 body,

@@ -85,6 +85,17 @@ pub struct Property {
 }
 
 impl Checked {
+    /// Returns the names of the violated properties and `[[never]]` questions.
+    pub fn violated(&self) -> impl Iterator<Item = &str> {
+        let properties = self.properties.iter().filter(|p| p.outcome == "violated").map(|p| p.name.as_str());
+        properties.chain(self.questions.iter().filter(|q| q.answer == "violated").map(|q| q.name.as_str()))
+    }
+
+    /// Returns the number of steps up to which all runs were checked. The start has the depth 1.
+    pub fn complete_steps(&self) -> usize {
+        self.complete_depth.saturating_sub(1)
+    }
+
     /// Whether all states were explored and the results are those that the scenario expects.
     pub fn as_expected(&self) -> bool {
         self.verdict == "as expected"
@@ -128,7 +139,7 @@ pub fn check(
     let report = World::explored(explorer, threads);
     let mut checked = told(&world, &report, watch.took());
     if !report.finished() {
-        let violated = limits.first_violation && report.verdict() == Verdict::Violated;
+        let violated = limits.first_violation && !report.bounds.contains("states");
         let other = if violated { Limit::FirstViolation } else { Limit::States };
         limits::correct(&mut checked, &report, watch.reached().unwrap_or(other));
     }

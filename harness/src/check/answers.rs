@@ -128,6 +128,22 @@ mod tests {
     }
 
     #[test]
+    fn only_an_unwanted_answer_ends_a_search_for_the_first_violation() {
+        let first = |question: &str| {
+            let text = format!(
+                "like = 'abort-during-ask'\n{question}\nname = 'open'\nstate = 'B.importing(1) == A'"
+            );
+            let limits = Limits { first_violation: true, ..Limits::default() };
+            let checked = check(&Scenario::parse(&text).expect("a scenario"), &[], 1, &limits, |_| ())
+                .expect("it runs");
+            (checked.violated().collect::<Vec<_>>().join(" "), checked.complete_steps())
+        };
+        assert_eq!(first("[[reach]]"), ("S6".into(), 6));
+        assert_eq!(first("[[reach]]\nexpect = 'no'"), (String::new(), 1));
+        assert_eq!(first("[[never]]"), ("open".into(), 1));
+    }
+
+    #[test]
     fn answers_are_compared_with_what_is_expected() {
         let reach =
             |state: &str, expect: &str| answers(&format!("[[reach]]\nstate = '{state}'\n{expect}"), None);

@@ -389,7 +389,7 @@ pub(crate) fn summary(c: &Checked) -> String {
     };
     let verdict = if c.is_finished() { c.verdict.clone() } else { so_far(c) };
     format!(
-        "{:<30} {:>9} states, depth {:>2}, {whole} at stale_headers={}, {:.1} s, {} MB: {verdict}{}{}{}",
+        "{:<30} {:>9} states, depth {:>2}, {whole} at stale_headers={}, {:.1} s, {} MB: {verdict}{}{}{}{}",
         c.scenario,
         c.states,
         c.depth,
@@ -398,13 +398,18 @@ pub(crate) fn summary(c: &Checked) -> String {
         c.rss_bytes >> 20,
         list("violated"),
         list("holds"),
+        list("not violated yet"),
         list("not judged"),
     )
 }
 
 /// Says what is certain after a search that a limit has ended.
 fn so_far(c: &Checked) -> String {
-    let other = if c.properties.iter().any(|p| p.outcome == "violated") { "other " } else { "" };
+    let other = if c.violated().next().is_some() { "other " } else { "" };
     let unexpected = if c.verdict == "not finished" { "" } else { "not as expected, " };
-    format!("{unexpected}no {other}violation up to depth {}, which is complete", c.complete_depth)
+    format!(
+        "{unexpected}no {other}violation up to depth {}, which is complete (runs of up to {} steps)",
+        c.complete_depth,
+        c.complete_steps()
+    )
 }

@@ -174,8 +174,7 @@ fn replays(c: &Checked, p: &Property) -> Vec<Replay> {
 
 /// The names of the violated properties.
 fn violated_by(c: &Checked) -> String {
-    let names = c.properties.iter().filter(|p| p.outcome == "violated").map(|p| escaped(&p.name));
-    let names: Vec<String> = names.collect();
+    let names: Vec<String> = c.violated().map(escaped).collect();
     if names.is_empty() { "nothing".into() } else { names.join(" ") }
 }
 

@@ -227,7 +227,7 @@ fn tried(trial: &Trial, checked: &Checked) -> Tried {
         hazard: trial.hazard.filter(|_| is_loss),
         states: checked.states,
         complete: checked.complete && checked.stopped_by.is_none(),
-        depth: checked.complete_depth,
+        depth: checked.complete_steps(),
         bounds: stopped
             .chain(checked.bounds.iter().filter(|_| checked.stopped_by.is_none()).cloned())
             .collect(),

@@ -75,7 +75,10 @@ pub(super) fn under_redis(
     let world = World::new(scenario)?;
     let names = || told.properties.iter().map(|(name, _)| name).chain(&told.question);
     let properties = world.all_properties().into_iter().filter(|p| names().any(|name| name == p.name()));
-    let search = Explorer::new(&world).properties(properties).stop_at_violation().max_states(MOST_STATES);
+    let search = Explorer::new(&world)
+        .properties(properties.map(|p| p.harmless(false)))
+        .stop_at_violation()
+        .max_states(MOST_STATES);
     let report = World::explored(search, 1);
     let is_complete = report.complete();
     let violated = report.findings.into_iter().find_map(|finding| match finding.outcome {

@@ -12,6 +12,7 @@ pub struct Property<M: Model> {
     pub(super) test: Test<M>,
     /// For a property of steps: the bits of [`super::Successor::suspect`] that it has to judge.
     pub(super) judges: u8,
+    pub(super) is_harmless: bool,
 }
 
 pub(super) enum Test<M: Model> {
@@ -37,7 +38,12 @@ impl<M: Model> Property<M> {
         name: impl Into<String>,
         test: impl Fn(&M, &M::State) -> bool + Send + Sync + 'static,
     ) -> Self {
-        Property { name: name.into(), test: Test::Always(Box::new(test)), judges: u8::MAX }
+        Property {
+            name: name.into(),
+            test: Test::Always(Box::new(test)),
+            judges: u8::MAX,
+            is_harmless: false,
+        }
     }
 
     /// A property that must hold for every possible step `(from, action, to)`, including steps that
@@ -46,7 +52,12 @@ impl<M: Model> Property<M> {
         name: impl Into<String>,
         test: impl Fn(&M, &M::State, &M::Action, &M::State) -> bool + Send + Sync + 'static,
     ) -> Self {
-        Property { name: name.into(), test: Test::EachStep(Box::new(test)), judges: u8::MAX }
+        Property {
+            name: name.into(),
+            test: Test::EachStep(Box::new(test)),
+            judges: u8::MAX,
+            is_harmless: false,
+        }
     }
 
     /// Limits a property of steps to steps whose [`super::Successor::suspect`] has one of these
@@ -63,7 +74,19 @@ impl<M: Model> Property<M> {
         name: impl Into<String>,
         test: impl Fn(&M, &M::State) -> bool + Send + Sync + 'static,
     ) -> Self {
-        Property { name: name.into(), test: Test::EventuallyAlways(Box::new(test)), judges: u8::MAX }
+        Property {
+            name: name.into(),
+            test: Test::EventuallyAlways(Box::new(test)),
+            judges: u8::MAX,
+            is_harmless: false,
+        }
+    }
+
+    /// Says whether a counterexample is only an example that was asked for. Such an example does not
+    /// end a search that [stops at a violation](super::Explorer::stop_at_violation).
+    pub fn harmless(mut self, is_harmless: bool) -> Self {
+        self.is_harmless = is_harmless;
+        self
     }
 
     /// Returns the name under which the property is reported.

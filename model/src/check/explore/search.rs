@@ -344,7 +344,8 @@ impl<'a, M: Explorable> Search<'a, M> {
     }
 
     fn is_violated(&self) -> bool {
-        self.failures.iter().any(Option::is_some) || self.quiescent_not_bottom.is_some()
+        self.failures.iter().flatten().any(|failure| !self.properties[failure.property].is_harmless)
+            || self.quiescent_not_bottom.is_some()
     }
 
     fn report_progress(&mut self) -> ControlFlow<()> {

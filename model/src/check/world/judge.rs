@@ -10,6 +10,7 @@ use super::links::{is_reply, source, target};
 use super::messages::What;
 use super::state::{Actor, Label, Life, Rest, WorldState};
 use super::{Move, Step, World};
+use crate::check::questions::Asks;
 use crate::check::scenario::{FaultKind, ScriptStep};
 use crate::state::NodeState;
 use crate::types::id::NodeId;
@@ -73,10 +74,11 @@ impl World {
     fn property_of_question(&self, number: usize) -> Property<Self> {
         let question = &self.questions[number];
         let is_other = move |w: &Self, s: &WorldState| !w.is_so(s, &w.questions[number].state);
-        match question.at_rest {
+        let property = match question.at_rest {
             true => Property::eventually_always(&question.name, is_other),
             false => Property::always(&question.name, is_other),
-        }
+        };
+        property.harmless(question.asks == Asks::Reach && question.expected != Some(false))
     }
 
     fn property(&self, name: &str) -> Option<Property<Self>> {

@@ -59,8 +59,8 @@ fn shard(head: &str, a: &str, others: &str, r: &str) -> World {
 
 /// Returns the number of steps to the nearest state that the only question asks for.
 fn nearest(world: &World) -> Option<usize> {
-    let report =
-        World::explored(Explorer::new(world).properties(world.all_properties()).stop_at_violation(), 1);
+    let properties = world.all_properties().into_iter().map(|property| property.harmless(false));
+    let report = World::explored(Explorer::new(world).properties(properties).stop_at_violation(), 1);
     let found = report.counterexample("it").map(|c| c.path.steps.len());
     assert!(found.is_some() || report.complete(), "{:?}", report.bounds);
     found
