@@ -51,7 +51,7 @@ fn described(masters: usize, replicas: &[usize], info: &'static str) -> io::Resu
         scripted(listener, 'n', &Heard::default(), move |request, _| match request {
             "CLUSTER NODES" => bulk(&view),
             "CLUSTER INFO" => bulk(&format!("cluster_state:ok\r\ncluster_current_epoch:{masters}\r\n")),
-            "INFO" => bulk(info),
+            "INFO" | "INFO keyspace" => bulk(info),
             _ => ":0\r\n".into(),
         });
     }
@@ -63,6 +63,20 @@ fn a_reshard_of_a_hundred_nodes_is_planned_in_time() -> io::Result<()> {
     let entry = described(50, &(0..50).collect::<Vec<_>>(), REDIS)?;
     let out = plan_in_time(&[&entry, "reshard", "--from", &id(3), "--to", &id(7), "--slots", "100"])?;
     assert!(out.stdout.contains("Explored:"), "{}", out.text());
+    Ok(())
+}
+
+#[test]
+fn no_slot_moves_while_a_further_database_has_keys() -> io::Result<()> {
+    let entry =
+        described(3, &[], "valkey_version:9.1.2\r\ndb0:keys=5,expires=0\r\ndb2:keys=1,expires=0\r\n")?;
+    let (from, to, why) = (id(0), id(1), "has keys in database 2");
+    refused(&["reshard", &entry, "--from", &from, "--to", &to, "--slots", "1", "--yes", "--no-plan"], why);
+    refused(&["fix", &entry, "--yes"], why);
+    for words in [&[&entry, "fix"][..], &[&entry, "reshard", "--from", &from, "--to", &to]] {
+        let out = plan(words)?;
+        assert!(out.status.code() == Some(2) && out.text().contains(why), "{}", out.text());
+    }
     Ok(())
 }
 

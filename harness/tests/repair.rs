@@ -454,6 +454,15 @@ fn nodes_that_forgot_each_other_meet_again() -> io::Result<()> {
     checked(&cluster, 0)
 }
 
+#[test]
+fn a_master_that_the_entry_has_forgotten_keeps_its_slots() -> io::Result<()> {
+    let cluster = formed(&ours())?;
+    let keys = keys_at(&cluster.nodes[0], 3)?;
+    ask(&cluster.nodes[1], &format!("CLUSTER FORGET {}", cluster.nodes[0].id()?))?;
+    done(&["fix", &cluster.nodes[1].address(), "--yes"])?;
+    whole(&cluster, &keys, 0)
+}
+
 /// Moves a slot back and forth faster than nodes learn each other's epochs.
 fn to_and_fro(kinds: &Kinds) -> io::Result<()> {
     let cluster = formed(kinds)?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use slotproof_model::NodeId;
 
 use crate::manager::parallel::side_by_side;
-use crate::manager::{Absent, Member, Survey};
+use crate::manager::{Absent, Member, Survey, further_database};
 use crate::reshard::short;
 use crate::resp::Value;
 
@@ -124,6 +124,9 @@ impl Facts {
     }
 
     fn fields(&mut self, text: &str) {
+        if let Some(db) = further_database(text) {
+            self.refused.push(format!("it has keys in database {db}, and only database 0 was examined"));
+        }
         let lines = text.lines().filter(|line| line.len() <= MAX_FIELD).take(MAX_FIELDS);
         let fields = lines.filter_map(|line| line.trim_end().split_once(':'));
         self.info.extend(fields.map(|(name, value)| (name.to_string(), value.to_string())));

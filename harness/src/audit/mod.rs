@@ -46,7 +46,7 @@ pub fn audit(entry: &str, access: &Access) -> io::Result<Report> {
 }
 
 fn look(entry: &str, access: &Access) -> io::Result<Report> {
-    let mut survey = Survey::take_all(entry, access)?;
+    let mut survey = Survey::take(entry, access)?;
     let facts = Facts::read_all(&mut survey);
     let health = slots::health(&survey, &facts);
     let mut findings = Findings::default();

@@ -46,6 +46,7 @@ pub fn fix(
     how: &MoveOptions,
 ) -> io::Result<()> {
     let (mut survey, mut health) = wait_for_agreement(entry, access)?;
+    survey.uses_one_database()?;
     report(console, &survey, &health, wanted.search_multiple_owners);
     if let Some(text) = left_unfinished(&mut survey)? {
         let other =
@@ -167,7 +168,7 @@ pub(crate) fn introduce(
 }
 
 /// Returns the bus port that a node announces, or its client port + 10000.
-fn bus_port(survey: &Survey, id: &NodeId) -> u16 {
+pub(crate) fn bus_port(survey: &Survey, id: &NodeId) -> u16 {
     let member = survey.member(id);
     let own = member.and_then(|m| m.view.iter().find(|n| n.id == *id));
     own.map(|n| n.address.cport)

@@ -28,15 +28,15 @@ pub use choose::{Rebalance, Reshard};
 pub(crate) use create::left_unfinished;
 pub use create::{Create, create};
 pub use failover::{Way, failover};
-pub(crate) use fix::introduce;
 pub use fix::{Fix, fix};
+pub(crate) use fix::{bus_port, introduce};
 pub(crate) use health::wait_for_agreement;
 pub use health::{Health, OpenSlot, check, info};
 pub use members::{Add, NodeFilter, add_node, call, del_node};
 pub use moves::{rebalance, reshard};
 pub use plan::{Transfer, balance, portions};
 pub use survey::{Absent, Member, Seen, Survey};
-pub(crate) use survey::{ranges_text, set_of};
+pub(crate) use survey::{further_database, ranges_text, set_of};
 
 /// How long nodes may take to agree before a disagreement is reported.
 pub(crate) const AGREEMENT: Duration = Duration::from_secs(3);

@@ -103,6 +103,7 @@ fn in_order(
     what: &str,
 ) -> io::Result<Survey> {
     let (mut survey, mut health) = wait_for_agreement(entry, access)?;
+    survey.uses_one_database()?;
     report(console, &survey, &health, false);
     let unfinished: Vec<Move> = health.open.iter().filter_map(finishable).collect();
     if !unfinished.is_empty() && unfinished.len() == health.open.len() {

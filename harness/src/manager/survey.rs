@@ -12,7 +12,7 @@ use super::parallel::side_by_side;
 use crate::reshard::{Access, Operator, Peer};
 use crate::resp::split_address;
 
-/// How often [`Survey::take_all`] asks nodes that were found in the last answers.
+/// How often [`Survey::take`] asks nodes that were found in the last answers.
 const MAX_WAVES: usize = 4;
 
 /// A node as it is described by another node or by itself.
@@ -214,24 +214,12 @@ impl Member {
 }
 
 impl Survey {
-    /// Surveys the cluster of the node at `entry` (`host:port`). Only nodes that this node knows
-    /// are asked.
+    /// Surveys the cluster of the node at `entry` (`host:port`). Nodes that only other nodes know
+    /// are asked too: otherwise the slots of a master that it has forgotten would seem to be free.
     ///
     /// # Errors
     /// When that node cannot be asked. Other nodes that cannot be asked are listed in `absent`.
     pub fn take(entry: &str, access: &Access) -> io::Result<Self> {
-        Self::look(entry, access, 1)
-    }
-
-    /// Like [`Survey::take`], but also asks nodes that only other nodes know.
-    ///
-    /// # Errors
-    /// As [`Survey::take`].
-    pub fn take_all(entry: &str, access: &Access) -> io::Result<Self> {
-        Self::look(entry, access, MAX_WAVES)
-    }
-
-    fn look(entry: &str, access: &Access, waves: usize) -> io::Result<Self> {
         let pool = Pool::default();
         let (words, shared) = ((entry.to_string(), access.clone()), Arc::clone(&pool));
         let first = side_by_side(vec![words], limit(access), move |(entry, access)| {
@@ -242,7 +230,7 @@ impl Survey {
         let mut named = BTreeSet::from([first.id]);
         let mut wave = unheard(&first.view, &mut named);
         let (mut members, mut silent) = (Vec::new(), Vec::new());
-        for _ in 0..waves {
+        for _ in 0..MAX_WAVES {
             let (shared, access) = (Arc::clone(&pool), access.clone());
             let reached =
                 side_by_side(wave.clone(), limit(&access), move |node| node.reach(&access, &shared));
@@ -278,6 +266,25 @@ impl Survey {
     /// As [`Survey::take`].
     pub fn again(&self) -> io::Result<Self> {
         Self::take(&self.entry, &self.access)
+    }
+
+    /// Checks that all keys are in database 0. Valkey 9 can have further databases in a cluster.
+    /// Their keys would stay behind when a slot gets a new owner, and be deleted.
+    ///
+    /// # Errors
+    /// When a master has such keys, or does not answer.
+    pub fn uses_one_database(&mut self) -> io::Result<()> {
+        for member in self.members.iter_mut().filter(|m| m.is_master()) {
+            let info = member.peer.call(&["INFO", "keyspace"])?.text().unwrap_or_default();
+            if let Some(db) = further_database(&info) {
+                return Err(io::Error::other(format!(
+                    "{} has keys in database {db}. This tool moves only those of database 0, and the others would be \
+                     destroyed, so nothing is done. CLUSTER MIGRATESLOTS of Valkey moves all of them",
+                    member.address()
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the masters that answer.
@@ -354,6 +361,12 @@ impl Survey {
         });
         Ok(Operator::of(masters.collect::<io::Result<_>>()?, &self.access))
     }
+}
+
+/// Returns the first database other than 0 that has keys, according to a reply to INFO.
+pub(crate) fn further_database(info: &str) -> Option<u32> {
+    let number = |line: &str| line.strip_prefix("db")?.split_once(":keys=")?.0.parse().ok();
+    info.lines().filter_map(number).find(|db| *db != 0)
 }
 
 /// Opens a connection to `host:port`.

@@ -111,10 +111,12 @@ pub fn plan(entry: &str, access: &Access, change: &Change, limits: &Limits) -> i
     let parts: Vec<Box<dyn Part>> = match change {
         Change::Reshard(wanted) => {
             in_order(&survey, &health)?;
+            survey.uses_one_database()?;
             moves(&wanted.moves(&survey)?)
         }
         Change::Rebalance(wanted) => {
             in_order(&survey, &health)?;
+            survey.uses_one_database()?;
             moves(&wanted.moves(&survey)?)
         }
         Change::AddNode(wanted) => {

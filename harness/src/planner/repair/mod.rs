@@ -131,6 +131,7 @@ pub fn carry_out(
 
 fn examine(entry: &str, access: &Access, limits: &Limits) -> io::Result<(Survey, Repair)> {
     let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
+    survey.uses_one_database()?;
     if let Some(text) = manager::left_unfinished(&mut survey)? {
         return Err(io::Error::other(text));
     }
@@ -183,11 +184,20 @@ fn examine(entry: &str, access: &Access, limits: &Limits) -> io::Result<(Survey,
 /// because no command can name an unknown node.
 fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result<()> {
     for (viewer, node) in &health.strangers {
+        if let Some((slot, _)) = health.shared.iter().find(|(_, owners)| owners.contains(node)) {
+            return Err(io::Error::other(format!(
+                "slot {slot} has several owners, and not all nodes know {}. When they meet, all owners but one delete its keys. \
+                 slotproof cluster fix {} --search-multiple-owners moves the keys to one of them first",
+                survey.called(node),
+                survey.entry
+            )));
+        }
+        let bus = manager::bus_port(survey, node);
         let (ip, port) = survey.peer(node)?.for_nodes()?;
         let at = survey.peer(viewer)?;
         repair
             .introductions
-            .push(format!("redis-cli -h {} -p {} cluster meet {ip} {port}", at.host, at.port));
+            .push(format!("redis-cli -h {} -p {} cluster meet {ip} {port} {bus}", at.host, at.port));
     }
     repair.strangers.clone_from(&health.strangers);
     Ok(())
