@@ -5,8 +5,11 @@ use std::io;
 use std::net::TcpListener;
 
 use crate::support::script::{Heard, bulk, scripted};
-use crate::support::{LIMIT, PLAN_LIMIT, done, operate, refused, slotproof, tool, with_rules_of_redis};
+use crate::support::{
+    LIMIT, PLAN_LIMIT, done, operate, ours, refused, slotproof, started, tool, with_rules_of_redis,
+};
 use slotproof::cluster::{Cluster, Node, Program};
+use slotproof::resp::Value;
 use slotproof::tools::{Output, run};
 
 /// Runs `slotproof plan WORDS...` with its usual time limit.
@@ -204,4 +207,38 @@ fn moves_that_a_crash_makes_unsafe_are_refused() -> io::Result<()> {
 #[ignore = "needs redis-server 7.0"]
 fn moves_of_redis_that_a_crash_makes_unsafe_are_refused() -> io::Result<()> {
     unsafe_moves_are_refused(&Program::Redis, "Set cluster-replica-no-failover to yes at")
+}
+
+/// Runs the commands that `plan fix` prints in a shell, with a password and with odd names of keys.
+#[test]
+#[ignore = "needs redis-cli"]
+fn printed_commands_move_any_key_and_stop_at_an_error() -> io::Result<()> {
+    let cluster = started(&ours())?;
+    cluster.form(3)?;
+    let (entry, port) = (cluster.nodes[0].address(), cluster.nodes[1].port.to_string());
+    let (mut source, mut target) = (cluster.nodes[0].connect()?, cluster.nodes[1].connect()?);
+    let odd = ["{b}x\ny", "{b} \"'\\\0", "{b}twice"].map(String::from);
+    for key in (0..150).map(|n| format!("{{b}}{n}")).chain(odd) {
+        source.ask(&["SET", &key, "old"])?;
+    }
+    target.ask(&["CLUSTER", "SETSLOT", "3300", "IMPORTING", &cluster.nodes[0].id()?])?;
+    source.ask(&["CLUSTER", "SETSLOT", "3300", "MIGRATING", &cluster.nodes[1].id()?])?;
+    source.ask(&["MIGRATE", "127.0.0.1", &port, "{b}twice", "0", "60000", "COPY"])?;
+    source.ask(&["SET", "{b}twice", "new"])?;
+    cluster.nodes.iter().try_for_each(|node| node.ask("CONFIG SET requirepass secret").map(drop))?;
+    [&mut source, &mut target].into_iter().try_for_each(|node| node.ask(&["AUTH", "secret"]).map(drop))?;
+
+    let printed = plan(&[&entry, "fix", "-a", "secret"])?.stdout;
+    let lines = printed.lines().skip_while(|line| line.trim() != "(").take_while(|line| line.trim() != ")");
+    let script = format!("export REDISCLI_AUTH=secret\n{}\n)", lines.collect::<Vec<_>>().join("\n"));
+    let stopped = run("sh", &["-c", &script], "", LIMIT)?;
+    assert!(!stopped.status.success() && stopped.text().contains("BUSYKEY"), "{printed}{}", stopped.text());
+    assert_eq!(source.ask(&["GET", "{b}twice"])?.text().as_deref(), Some("new"));
+
+    target.ask(&["ASKING"])?;
+    target.ask(&["DEL", "{b}twice"])?;
+    run("sh", &["-c", &script], "", LIMIT)?.success()?;
+    assert_eq!(target.ask(&["DBSIZE"])?, Value::Int(153));
+    assert_eq!(target.ask(&["GET", "{b}twice"])?.text().as_deref(), Some("new"));
+    Ok(())
 }

@@ -15,6 +15,10 @@ use super::survey::{Member, Survey, ranges_text, set_of};
 use super::{Console, MoveOptions, accepted, counted, failed};
 use crate::reshard::{Gathered, Keep, Move, MoveStep, Operator};
 
+/// The warning before misplaced keys are moved.
+pub(crate) const FOUND_AGAIN: &str =
+    "Clients will find these keys again, also those that they have deleted at the owner in the meantime.";
+
 /// The greatest number of keys with two values that are printed.
 const MAX_SHOWN: usize = 10;
 
@@ -119,9 +123,7 @@ pub(super) fn bring_home(
     let keys = counted(all.iter().map(|m| m.keys).sum(), "key");
     // A cancelled import leaves keys that only this node has. A lost reply to MIGRATE leaves copies
     // of keys that clients may have deleted since.
-    console.say(format_args!(
-        "Clients will find these keys again, also those that they have deleted at the owner in the meantime."
-    ));
+    console.say(format_args!("{FOUND_AGAIN}"));
     if !accepted(console, how.yes, "Bring them to the owners of their slots? (type 'yes' to accept): ")? {
         return Err(failed(format!("not brought to the owners of their slots: {keys}")));
     }

@@ -8,7 +8,7 @@ use slotproof_model::NodeId;
 use super::super::cast::Cast;
 use super::super::snapshot::{Node, Snapshot};
 use crate::manager::Survey;
-use crate::reshard::{Move, Operator};
+use crate::reshard::{Access, Move, Operator};
 
 /// What a command does with a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,23 +66,39 @@ impl Command {
         }
     }
 
-    /// Returns lines for a shell, in which `$slot` is the slot.
-    pub(super) fn shell(&self, snapshot: &Snapshot) -> Vec<String> {
-        let tool = |id: &NodeId| {
+    /// Returns lines for a shell, in which `$slot` is the slot. They end the shell at the first
+    /// error, because a slot that gets its new owner too early loses the keys that have not moved.
+    pub(super) fn shell(&self, snapshot: &Snapshot, access: &Access) -> Vec<String> {
+        let address = |id: &NodeId| {
             let address = snapshot.node(id).map_or("?", |n: &Node| &n.address);
-            let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
-            (format!("redis-cli -h {host} -p {port}"), format!("{host} {port}"))
+            address.rsplit_once(':').unwrap_or((address, ""))
         };
-        let one = |id: &NodeId| match (&self.verb, self.words("$slot", ToString::to_string)) {
-            (Verb::Move(to), _) => {
-                let ((at, _), (_, to)) = (tool(id), tool(to));
+        let user = access.user.as_ref().map(|user| format!("'{}'", user.replace('\'', r"'\''")));
+        let login = match (&user, &access.password) {
+            (_, None) => String::new(),
+            (None, Some(_)) => r#" auth "$REDISCLI_AUTH""#.into(),
+            (Some(user), Some(_)) => format!(r#" auth2 {user} "$REDISCLI_AUTH""#),
+        };
+        let user = user.map_or(String::new(), |user| format!(" --user {user}"));
+        let one = |id: &NodeId| {
+            let (host, port) = address(id);
+            let at = format!("redis-cli -e -h {host} -p {port}{user}");
+            let Verb::Move(to) = &self.verb else {
+                let words = self.words("$slot", ToString::to_string).unwrap_or_default();
+                return vec![format!("{at} cluster {words} || exit")];
+            };
+            let (host, port) = address(to);
+            // The names of keys pass the shell in quotes, so they may contain any bytes.
+            vec![
+                format!(r#"until [ "$({at} cluster countkeysinslot $slot)" = 0 ]; do"#),
+                format!("    {at} --no-raw cluster getkeysinslot $slot 100 | sed -n 's/^ *[0-9]*) //p' |"),
                 format!(
-                    "{at} cluster getkeysinslot $slot 1000000 | xargs -r -d '\\n' {at} migrate {to} '' 0 60000 keys"
-                )
-            }
-            (_, words) => format!("{} cluster {}", tool(id).0, words.unwrap_or_default()),
+                    r#"        xargs -d '\n' {at} --quoted-input migrate {host} {port} '""' 0 60000{login} keys || exit"#
+                ),
+                "done".into(),
+            ]
         };
-        self.at.iter().map(one).collect()
+        self.at.iter().flat_map(one).collect()
     }
 
     /// Carries out the command for one slot.

@@ -38,6 +38,8 @@ pub struct Treatment {
     /// Whether both values of a key may stay where they are, if a client writes the key before it
     /// has moved.
     pub may_stop: bool,
+    /// Whether keys come back that clients do not find now, and may have deleted at the owner.
+    pub may_revive: bool,
     #[serde(skip)]
     steps: Vec<Command>,
     #[serde(skip)]
@@ -121,7 +123,9 @@ pub fn carry_out(
         for treatment in &repair.treatments {
             for slot in treatment.set.iter() {
                 for step in &treatment.steps {
-                    step.send(&mut survey, &mut operator, slot.into())?;
+                    step.send(&mut survey, &mut operator, slot.into()).map_err(|e| {
+io::Error::new(e.kind(), format!("{e}\nThe repair has stopped. slotproof cluster fix {entry} goes on with it, and has the option --replace"))
+})?;
                 }
             }
         }
@@ -170,7 +174,8 @@ fn examine(entry: &str, access: &Access, limits: &Limits) -> io::Result<(Survey,
         repair.treatments.push(Treatment {
             slots: shown(&slots),
             trouble: trouble.sentence(&snapshot),
-            commands: lines(&snapshot, &steps, &slots),
+            commands: in_subshell(lines(&snapshot, access, &steps, &slots)),
+            may_revive: trouble.has_hidden_keys(),
             states,
             may_stop,
             steps,
@@ -213,16 +218,28 @@ fn promote(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Res
     Ok(())
 }
 
+/// Gives commands a shell of their own, so that an error does not end the one of the operator.
+fn in_subshell(lines: Vec<String>) -> Vec<String> {
+    if lines.is_empty() {
+        return lines;
+    }
+    ["(".into()]
+        .into_iter()
+        .chain(lines.iter().map(|line| format!("    {line}")))
+        .chain([")".into()])
+        .collect()
+}
+
 /// Returns the shell commands for all slots with one kind of trouble.
-fn lines(snapshot: &Snapshot, steps: &[Command], slots: &SlotSet) -> Vec<String> {
+fn lines(snapshot: &Snapshot, access: &Access, steps: &[Command], slots: &SlotSet) -> Vec<String> {
     let ranges = || slots.ranges().map(|(a, b)| (u16::from(a), u16::from(b)));
     if steps.iter().all(|s| matches!(s.verb, Verb::Add | Verb::Bump)) {
         let bounds: Vec<String> = ranges().map(|(a, b)| format!("{a} {b}")).collect();
         let whole =
             |line: String| line.replace("ADDSLOTS $slot", &format!("ADDSLOTSRANGE {}", bounds.join(" ")));
-        return steps.iter().flat_map(|step| step.shell(snapshot)).map(whole).collect();
+        return steps.iter().flat_map(|step| step.shell(snapshot, access)).map(whole).collect();
     }
-    let commands = steps.iter().flat_map(|step| step.shell(snapshot));
+    let commands = steps.iter().flat_map(|step| step.shell(snapshot, access));
     if let (1, Some(slot)) = (slots.len(), slots.iter().next()) {
         return commands.map(|line| line.replace("$slot", &slot.to_string())).collect();
     }
@@ -267,6 +284,9 @@ impl fmt::Display for Repair {
                 t.states
             )?;
             t.commands.iter().try_for_each(|line| write!(f, "\n    {line}"))?;
+            if t.may_revive {
+                write!(f, "\n    {}", manager::misplaced::FOUND_AGAIN)?;
+            }
             if t.may_stop {
                 write!(
                     f,

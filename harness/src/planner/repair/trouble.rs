@@ -36,6 +36,13 @@ impl Trouble {
             && self.mistaken.is_empty()
     }
 
+    /// Whether a node holds keys although the owner sends no client there.
+    pub(super) fn has_hidden_keys(&self) -> bool {
+        let is_asked =
+            |id: &NodeId| self.owners.contains(id) || self.migrating.iter().any(|(_, to)| to == id);
+        !self.owners.is_empty() && !self.holders.iter().all(is_asked)
+    }
+
     /// Returns all nodes that are involved.
     pub(super) fn nodes(&self) -> BTreeSet<NodeId> {
         let open = self.migrating.iter().chain(&self.importing).flat_map(|(a, b)| [*a, *b]);
