@@ -6,7 +6,7 @@ use std::net::TcpListener;
 
 use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{
-    LIMIT, PLAN_LIMIT, done, operate, ours, refused, slotproof, started, tool, with_rules_of_redis,
+    LIMIT, PLAN_LIMIT, done, operate, ours, refused, says, slotproof, started, tool, with_rules_of_redis,
 };
 use slotproof::cluster::{Cluster, Node, Program};
 use slotproof::resp::Value;
@@ -129,6 +129,12 @@ fn small(program: &Program) -> io::Result<Cluster> {
     cluster.wait("all nodes know the replica", |c| {
         c.all(|node| Ok(node.view()?.iter().any(|seen| seen.flags.contains("slave"))))
     })?;
+    cluster.wait("the replica has the data", |c| {
+        Ok(c.nodes[3]
+            .ask("INFO replication")?
+            .text()
+            .is_some_and(|info| info.contains("master_link_status:up")))
+    })?;
     cluster.add(program)?;
     Ok(cluster)
 }
@@ -168,6 +174,40 @@ fn every_change_of_a_live_cluster_is_planned() -> io::Result<()> {
 #[ignore = "needs redis-server 7.0"]
 fn every_change_of_a_redis_cluster_is_planned() -> io::Result<()> {
     plan_changes(&Program::Redis)
+}
+
+#[test]
+fn a_forced_failover_is_safe_only_if_the_master_is_down() -> io::Result<()> {
+    let mut cluster = small(&slotproof())?;
+    let replica = cluster.nodes[3].address();
+    let forced = [&replica, "failover", "--force", "--crashes", "0"];
+    says(
+        &plan(&forced)?,
+        &["\nNOT SAFE, even without a fault: a key is lost", "- Use neither --force nor --takeover"],
+    );
+    cluster.nodes[3].ask("CONFIG SET cluster-replica-no-failover yes")?;
+    cluster.nodes[0].kill();
+    says(&plan(&forced)?, &["which is down", "\nSAFE without a fault"]);
+    let agreed = plan(&forced[..2])?;
+    assert!(agreed.text().contains("--force does not wait for the master"), "{}", agreed.text());
+    Ok(())
+}
+
+#[test]
+fn a_plan_names_masters_that_lose_keys_in_a_restart() -> io::Result<()> {
+    let volatile = planned(&[], "slotproof_version:0.1.0\r\naof_enabled:0\r\n", &[])?;
+    says(
+        &volatile,
+        &[
+            "SAFE against one crash, if a restart keeps the data:",
+            " and 2 other masters: `appendonly` is off",
+        ],
+    );
+    says(
+        &planned(&[], "slotproof_version:0.1.0\r\naof_enabled:1\r\n", &[])?,
+        &["\nSAFE against one crash: "],
+    );
+    Ok(())
 }
 
 /// A reshard that can lose keys if something crashes is refused, until the operator accepts that or

@@ -53,6 +53,9 @@ pub struct Answer {
     pub alike: usize,
     /// Ways to avoid a loss.
     pub remedies: Vec<Remedy>,
+    /// The masters without an append-only file, if restarts were explored. In the worlds a restart
+    /// keeps all keys, which these nodes do not promise.
+    pub without_append_only_file: Vec<String>,
     /// Events that were not explored.
     pub not_tried: Vec<String>,
 }
@@ -74,7 +77,11 @@ impl Answer {
             let changes = "what later versions of Redis and Valkey have changed, where nodes of different versions meet";
             not_tried.push(changes.into());
         }
+        let restarts = limits.faults.crashes > 0 || limits.faults.power_failures > 0;
+        let volatile =
+            snapshot.nodes.iter().filter(|n| restarts && n.is_master() && n.is_volatile && !n.is_down);
         Self {
+            without_append_only_file: volatile.map(|n| n.address.clone()).collect(),
             entry: entry.into(),
             nodes: snapshot.nodes.len(),
             masters: snapshot.voters().count(),
@@ -141,12 +148,34 @@ impl Answer {
         text
     }
 
+    /// Warns of masters that lose keys if they start again.
+    pub(super) fn restart_warning(&self) -> Option<String> {
+        let (first, others) = self.without_append_only_file.split_first()?;
+        let others = if others.is_empty() {
+            String::new()
+        } else {
+            format!(" and {}", counted(others.len(), "other master"))
+        };
+        Some(format!(
+            "[WARNING] A restart does not keep the data of {first}{others}: `appendonly` is off. What came after the last snapshot \
+             is lost then, also keys that have just moved there. Set `appendonly yes` first."
+        ))
+    }
+
     /// Returns the verdict as a sentence.
     pub(super) fn headline(&self) -> String {
         let against = self.faults.against();
         let far = if self.complete { "" } else { ", as far as it was explored" };
+        let condition =
+            if self.without_append_only_file.is_empty() { "" } else { ", if a restart keeps the data" };
+        let except = match self.trials.iter().any(|tried| tried.unreplicated_writes_lost) {
+            true => ", except what a master had not sent to its replica when it ended",
+            false => "",
+        };
         match (self.safe, self.without_faults >= Harm::Unreachable) {
-            (true, _) => format!("SAFE {against}{far}: clients find every key that they have written."),
+            (true, _) => format!(
+                "SAFE {against}{far}{condition}: clients find every key that they have written{except}."
+            ),
             (false, true) => format!("NOT SAFE, even without a fault: {}.", self.without_faults.sentence()),
             (false, false) => format!("NOT SAFE {against}: {}.", self.with_faults.sentence()),
         }
@@ -175,6 +204,7 @@ impl fmt::Display for Answer {
         writeln!(f, "The change, as {} makes it:", self.by)?;
         self.change.iter().try_for_each(|part| writeln!(f, "    {part}"))?;
         writeln!(f, "\n{}", self.headline())?;
+        self.restart_warning().iter().try_for_each(|warning| writeln!(f, "{warning}"))?;
         let problem = |tried: &Tried| {
             tried.findings.first().map(|worst| (tried.fault.clone(), worst.harm, worst.property.clone()))
         };

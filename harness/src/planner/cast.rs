@@ -122,6 +122,12 @@ impl<'a> Cast<'a> {
         }
     }
 
+    /// Returns the rules of the scenario. Only nodes with other rules name their own, so that
+    /// `slotproof check --rules` can replace these.
+    pub(super) fn usual_rules(&self) -> &'static str {
+        if self.nodes.iter().all(|n| n.server.rules == "hardened") { "hardened" } else { "redis_7_0" }
+    }
+
     fn epoch(&self, epoch: u64) -> u64 {
         self.epochs.get(&epoch).copied().unwrap_or(epoch)
     }
@@ -146,7 +152,9 @@ impl<'a> Cast<'a> {
         let epoch = if node.is_master() { self.epoch(node.epoch) } else { 0 };
         let _ = writeln!(text, "[[node]]\nname = \"node_{i}\"\nepoch = {epoch}\nslots = {slots:?}");
         let _ = writeln!(text, "current_epoch = {}", self.epoch(node.current_epoch));
-        let _ = writeln!(text, "rules = \"{}\"", rules.unwrap_or(node.server.rules));
+        if rules.is_none() && node.server.rules != self.usual_rules() {
+            let _ = writeln!(text, "rules = \"{}\"", node.server.rules);
+        }
         if node.is_down {
             let _ = writeln!(text, "down = true");
         }

@@ -101,6 +101,7 @@ impl<'a> Draft<'a> {
         let _ = writeln!(text, "name = \"plan\"\nfamily = \"slot-migration\"\nabout = {:?}", self.about);
         let slots = self.cast.classes.len().max(1);
         let _ = writeln!(text, "slots = {slots}\nstale_headers = {}\nclients = {}", self.d, self.clients);
+        let _ = writeln!(text, "rules = {:?}", self.rules.unwrap_or(self.cast.usual_rules()));
         if !self.forgotten.is_empty() {
             let _ = writeln!(text, "forgotten = {:?}", self.forgotten);
         }

@@ -19,6 +19,8 @@ pub(super) struct Successor {
     replica: NodeId,
     master: NodeId,
     how: manager::Way,
+    /// Whether the master does not answer.
+    master_is_down: bool,
     /// The slots that are open at the master.
     open: BTreeSet<u16>,
     /// The other nodes at which these slots are open.
@@ -34,23 +36,41 @@ impl Successor {
     /// Returns the replica that was given as the entry to the cluster.
     ///
     /// # Errors
-    /// When it is a master, or its master does not answer.
-    pub(super) fn find(survey: &Survey, how: manager::Way) -> io::Result<Self> {
-        let entry = &survey.entry;
+    /// When it is a master, or can't replace its master in this way.
+    pub(super) fn find(survey: &mut Survey, how: manager::Way) -> io::Result<Self> {
+        let entry = survey.entry.clone();
         let replica = survey.members.first().ok_or_else(|| io::Error::other("no node answers"))?;
         let Some(id) = replica.master.filter(|_| replica.flags.any(Flags::REPLICA)) else {
             return Err(io::Error::other(format!(
                 "{entry} is a master: name the replica that is to replace its master"
             )));
         };
-        let master = survey.member(&id).ok_or_else(|| {
-            io::Error::other(format!(
-                "the master of {entry} does not answer. A dead master is replaced without an operator"
-            ))
-        })?;
-        let open = master.migrating.iter().chain(&master.importing);
+        let replica = replica.id;
+        let info = survey.peer(&replica)?.text(&["INFO", "replication"])?;
+        let master = survey.member(&id);
+        let voters = survey.masters().filter(|m| !m.slots.is_empty()).count();
+        let silent_voters = survey.absent.iter().filter(|a| a.is_master && a.has_slots).count();
+        let obstacle = match how {
+            _ if info.contains("master_link_down_since_seconds:-1") => {
+                Some("it has not reached its master since its start, so it may lack all keys")
+            }
+            manager::Way::Agreed if master.is_none() => {
+                Some("its master does not answer. --force does not wait for the master")
+            }
+            manager::Way::Agreed if info.contains("master_link_status:down") => {
+                Some("it gets no data from its master, so it can't catch up")
+            }
+            manager::Way::Agreed | manager::Way::Force if voters <= silent_voters => {
+                Some("too few masters answer for a majority. --takeover needs no votes")
+            }
+            _ => None,
+        };
+        if let Some(why) = obstacle {
+            return Err(io::Error::other(format!("{entry} is not ready to replace its master: {why}")));
+        }
+        let open = master.iter().flat_map(|master| master.migrating.iter().chain(&master.importing));
         let (open, partners) = open.map(|(slot, node)| (*slot, *node)).unzip();
-        Ok(Self { replica: replica.id, master: id, how, open, partners })
+        Ok(Self { replica, master: id, how, master_is_down: master.is_none(), open, partners })
     }
 
     fn draft<'a>(&self, cast: &'a Cast<'a>, way: &Way) -> Draft<'a> {
@@ -82,7 +102,7 @@ impl Successor {
             },
             keys,
             script: vec![format!("{replica}: FAILOVER{word}")],
-            options: REPLACEMENT.to_vec(),
+            options: [&REPLACEMENT[..], &["keep_views_of_dead = false"]].concat(),
             rules: way.rules,
             ..Draft::new(cast, "A replica replaces its master, as slotproof plan was asked.")
         }
@@ -97,7 +117,12 @@ impl Part for Successor {
         } else {
             format!(", while {} of its slots are open", self.open.len())
         };
-        format!("{} replaces its master {}{open}", called(&self.replica), called(&self.master))
+        let down = if self.master_is_down {
+            ", which is down. Writes that the replica does not have are lost already"
+        } else {
+            ""
+        };
+        format!("{} replaces its master {}{open}{down}", called(&self.replica), called(&self.master))
     }
 
     fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
@@ -113,18 +138,23 @@ impl Part for Successor {
         // The world needs three voting masters, or all if there are fewer.
         for voter in snapshot.voters() {
             let voting = ids.iter().filter(|id| snapshot.voters().any(|v| v.id == **id)).count();
-            if voting < 3 && !ids.contains(&voter.id) {
+            if voting + usize::from(self.master_is_down) < 3 && !ids.contains(&voter.id) {
                 ids.push(voter.id);
             }
         }
         let cast = Cast::new(snapshot, &ids, |slot| if self.open.contains(&slot) { OPEN } else { 0 });
         let quiet = self.draft(&cast, way);
-        let mut trials = vec![Trial::new("", &quiet)];
+        // S6m excuses writes that are lost because replication is asynchronous. If nothing fails,
+        // the change itself is the reason for such a loss.
+        let strict = quiet.properties.iter().map(|&name| if name == "S6m" { "S6" } else { name });
+        let mut trials = vec![Trial::new("", &Draft { properties: strict.collect(), ..quiet.clone() })];
         let crashes = [
             (self.master, "deaths", "ends for good meanwhile"),
             (self.replica, "crashes", "ends meanwhile and starts again"),
         ];
-        for (id, kind, what) in crashes.into_iter().filter(|_| faults.crashes > 0) {
+        for (id, kind, what) in
+            crashes.into_iter().skip(self.master_is_down.into()).filter(|_| faults.crashes > 0)
+        {
             let address = snapshot.node(&id).map_or("?", |n| &n.address);
             let (times, node) = (faults.crashes, cast.name(&id));
             let faults = vec![format!("{kind} = {{ times = {times}, nodes = [{node:?}] }}")];
@@ -137,7 +167,7 @@ impl Part for Successor {
 
     fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
         let mut ways = Vec::new();
-        if self.how != manager::Way::Agreed {
+        if self.how != manager::Way::Agreed && !self.master_is_down {
             let text = "Use neither --force nor --takeover: the master then stops all writes until the replica has them";
             ways.push((text.to_string(), Way { agreed: true, ..way.clone() }));
         }

@@ -35,21 +35,24 @@ pub(crate) fn guard(
         let text = format!("the moves can't be planned: {e}. With --no-plan they are made all the same");
         io::Error::new(e.kind(), text)
     })?;
-    let entry = &survey.entry;
+    let plan = format!("`slotproof plan {}` with the same change", survey.entry);
+    if let Some(warning) = answer.restart_warning() {
+        console.say(format_args!("{warning}"));
+    }
     if answer.safe {
-        console.say(format_args!("[OK] {}", answer.headline()));
-        console.say(format_args!("Not tried: {MORE}. slotproof plan {entry} can try them."));
-        if !answer.complete {
-            console.say(format_args!(
-                "[WARNING] Not everything was explored in this time. --plan-time gives it more."
-            ));
+        match answer.complete {
+            true => console.say(format_args!("[OK] {}", answer.headline())),
+            false => console.say(format_args!(
+                "[WARNING] It is not known whether this is safe: not everything was explored in this time. --plan-time gives it more."
+            )),
         }
+        console.say(format_args!("Not tried: {MORE}. {plan} can try them."));
         return Ok(());
     }
     console.say(format_args!("[WARNING] {}", answer.briefly()));
     if answer.without_faults >= Harm::Unreachable {
         return Err(io::Error::other(format!(
-            "this would not be safe, even if nothing fails, so no slot was moved. slotproof plan {entry} shows why. \
+            "this would not be safe, even if nothing fails, so no slot was moved. {plan} shows why. \
              With --no-plan the slots are moved nevertheless"
         )));
     }
@@ -57,7 +60,7 @@ pub(crate) fn guard(
         return Ok(());
     }
     Err(io::Error::other(format!(
-        "this would not be safe if something crashes meanwhile, so no slot was moved. slotproof plan {entry} shows why, \
+        "this would not be safe if something crashes meanwhile, so no slot was moved. {plan} shows why, \
          and can also try {MORE}. With --accept-crashes the slots are moved nevertheless"
     )))
 }

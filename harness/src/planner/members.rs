@@ -126,8 +126,8 @@ impl Leaver {
     /// Finds the member with this name or address.
     ///
     /// # Errors
-    /// When there is no such node, or it owns slots.
-    pub(super) fn find(survey: &Survey, name: &str) -> io::Result<Self> {
+    /// When there is no such node, or it is a master with slots or keys.
+    pub(super) fn find(survey: &mut Survey, name: &str) -> io::Result<Self> {
         let member = survey
             .find(name)
             .ok_or_else(|| io::Error::other(format!("there is no node {name} that answers")))?;
@@ -135,7 +135,14 @@ impl Leaver {
             let (address, slots) = (member.address(), member.slots.len());
             return Err(io::Error::other(format!("{address} has {slots} slots: move them away first")));
         }
-        Ok(Self { id: member.id })
+        let (id, address) = (member.id, member.address());
+        if member.is_master() && survey.peer(&id)?.count(&["DBSIZE"])? > 0 {
+            let entry = &survey.entry;
+            return Err(io::Error::other(format!(
+                "{address} has no slots, but keys. First: slotproof plan {entry} fix"
+            )));
+        }
+        Ok(Self { id })
     }
 }
 

@@ -123,8 +123,8 @@ pub fn plan(entry: &str, access: &Access, change: &Change, limits: &Limits) -> i
             in_order(&survey, &health)?;
             return members::add(&mut survey, wanted, limits);
         }
-        Change::DelNode(name) => vec![Box::new(members::Leaver::find(&survey, name)?)],
-        Change::Failover(way) => vec![Box::new(failover::Successor::find(&survey, *way)?)],
+        Change::DelNode(name) => vec![Box::new(members::Leaver::find(&mut survey, name)?)],
+        Change::Failover(way) => vec![Box::new(failover::Successor::find(&mut survey, *way)?)],
     };
     answer(&Snapshot::read(&mut survey)?, entry, &parts, limits)
 }

@@ -15,9 +15,10 @@ pub struct Server {
 
 /// Switches of the rules that a version of Redis or Valkey has changed, as `Rules` describes them.
 /// A change holds for the named version and all later ones.
-const CHANGES: [(Product, Version, &str, bool); 20] = {
+const CHANGES: [(Product, Version, &str, bool); 22] = {
     use Product::{Redis, Valkey};
     [
+        (Redis, [7, 2, 0], "lost_keys_stay_deleted", true),
         (Redis, [7, 2, 0], "forget_tolerates_blacklisted", true),
         (Redis, [7, 2, 3], "reset_clears_blacklist", true),
         (Redis, [7, 2, 4], "del_slot_clears_not_claiming", true),
@@ -26,6 +27,7 @@ const CHANGES: [(Product, Version, &str, bool); 20] = {
         (Redis, [7, 4, 0], "gossip_excludes_receiver", true),
         (Redis, [7, 4, 0], "gossip_ignores_myself", true),
         (Redis, [7, 4, 0], "demotion_unbinds_slots", false),
+        (Valkey, [7, 2, 5], "lost_keys_stay_deleted", true),
         (Valkey, [7, 2, 5], "forget_tolerates_blacklisted", true),
         (Valkey, [7, 2, 5], "reset_clears_blacklist", true),
         (Valkey, [7, 2, 5], "del_slot_clears_not_claiming", true),

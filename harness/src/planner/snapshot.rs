@@ -37,6 +37,8 @@ pub struct Node {
     pub server: Server,
     /// Whether it never replaces its master by itself (`cluster-replica-no-failover`).
     pub no_failover: bool,
+    /// Whether it has no append-only file, so that a restart loses its latest keys.
+    pub is_volatile: bool,
     /// Whether it does not answer. Then all fields are known only from another node.
     pub is_down: bool,
 }
@@ -83,6 +85,7 @@ impl Node {
             view: member.view.clone(),
             server,
             no_failover,
+            is_volatile: field("aof_enabled") == Some("0"),
             is_down: false,
         })
     }

@@ -42,6 +42,7 @@ fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &
         view: view.clone(),
         server: server.clone(),
         no_failover: false,
+        is_volatile: false,
         is_down: false,
     };
     Snapshot { nodes: nodes.iter().enumerate().map(node).collect() }
