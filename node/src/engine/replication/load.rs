@@ -203,7 +203,7 @@ pub(super) async fn receive_dump(
         (collected, source.file) = (Some(file), Some(reader));
     }
     // Redis loads a small dump before it serves any client. Here clients are served from the old
-    // data for that time.
+    // data for that time, and no command gets the error LOADING.
     let is_quick = !beside && collected.is_some() && source.read <= SMALL_DUMP && !is_delayed;
     if !beside {
         log.notice("MASTER <-> REPLICA sync: Flushing old data");
@@ -212,12 +212,12 @@ pub(super) async fn receive_dump(
         shared.borrow_mut().server().drop_old_data();
     }
     log.notice("MASTER <-> REPLICA sync: Loading DB in memory");
-    {
+    if !is_quick {
         let control = &mut shared.borrow_mut().control;
         control.begin_loading(size);
         if let Some(loading) = &mut control.loading {
             // Clients may use the old data if it belongs to the same history.
-            loading.is_async = is_quick || beside && is_same_history;
+            loading.is_async = beside && is_same_history;
         }
     }
     let mut hidden = Hidden::new(&mut shared.borrow_mut().server());
