@@ -120,9 +120,9 @@ pub fn in_full(rows: &[Row], further: &[Row], left: &[(&str, &str)]) -> String {
 }
 
 /// Whether the counterexamples of a row are in `docs/counterexamples`. It has those of each world
-/// at the world's own bound, except for worlds that only `--all` explores.
+/// at the world's own bound.
 fn has_files(world: &World) -> bool {
-    !world.scenario.long && world.row.1 == world.scenario.stale_headers
+    world.row.1 == world.scenario.stale_headers
 }
 
 fn line(world: &World) -> [String; 9] {

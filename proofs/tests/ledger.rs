@@ -3,7 +3,7 @@
 //!
 //! The commit that changes a number explains the change. Both explorers find equal numbers.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use slotproof_model::check::explore::{Explorable, Parts, spawn_bfs_counts};
 use slotproof_model::check::scenario::{BUILT_IN, Expect};
@@ -14,16 +14,21 @@ use slotproof_proofs::{
 
 use crate::faults::CAUGHT;
 
+static ALONE: Mutex<()> = Mutex::new(());
+
 /// Makes each row a test of its own, so that the tests run in parallel. Only the full tests explore
 /// large worlds, which take more than five seconds of a processor.
 /// The largest of these are explored only with `SLOTPROOF_LONG`: each takes more than a minute.
+/// So are the further worlds, which `slotproof check` explores only with `--all`.
 macro_rules! ledger {
     (
         every_day { $($test:ident: $row:expr,)* }
         large { $($large:ident: $large_row:expr,)* }
         largest { $($largest:ident: $largest_row:expr,)* }
+        further { $($further:ident: $further_row:expr,)* }
     ) => {
         pub(crate) const LEDGER: &[Row] = &[$($row,)* $($large_row,)* $($largest_row,)*];
+        const FURTHER: &[Row] = &[$($further_row,)*];
         $(#[test]
         fn $test() {
             compare($row);
@@ -38,6 +43,15 @@ macro_rules! ledger {
         fn $largest() {
             if long() {
                 compare($largest_row);
+            }
+        })*
+        $(#[test]
+        #[ignore = "takes minutes and gigabytes: only with SLOTPROOF_LONG"]
+        fn $further() {
+            if long() {
+                // One world at a time, so that the memory is enough.
+                let _alone = ALONE.lock();
+                compare($further_row);
             }
         })*
     };
@@ -160,6 +174,8 @@ ledger! {
         failover_new_master_dies: ("failover-new-master-dies", 0, 461, 23, "L4 4"),
         hardened_new_master_dies: ("hardened-new-master-dies", 0, 1_279, 17, ""),
         failover_both_replicas: ("failover-both-replicas", 0, 1_223, 19, "S6m 16"),
+        failover_back_to_dead_master: ("failover-back-to-dead-master", 1, 107_691, 18, ""),
+        hardened_back_to_dead_master: ("hardened-back-to-dead-master", 1, 128_499, 17, ""),
         failover_replica_with_slots: ("failover-replica-with-slots", 0, 1_370, 14, "L2 7"),
         failover_moved_key: ("failover-moved-key", 0, 4_246, 27, "S6m 19"),
         hardened_moved_key: ("hardened-moved-key", 0, 90_224, 23, ""),
@@ -251,6 +267,26 @@ ledger! {
         gossip_collision_4: ("gossip-collision-4", 1, 2_082_021, 17, ""),
         fd_5_2_crashes: ("fd-5-2-crashes", 0, 2_039_340, 29, ""),
     }
+    further {
+        fd_5_crash_late: ("fd-5-crash-late", 1, 609_849, 24, ""),
+        fd_5_death_pause: ("fd-5-death-pause", 0, 433_077, 30, ""),
+        fd_5_death_cut_out: ("fd-5-death-cut-out", 0, 433_075, 30, ""),
+        fd_5_death_cut_in: ("fd-5-death-cut-in", 0, 433_078, 30, ""),
+        fd_5_2_pauses: ("fd-5-2-pauses", 0, 493_870, 31, ""),
+        fd_5_pause_cut_out: ("fd-5-pause-cut-out", 0, 939_171, 31, ""),
+        fd_5_pause_cut_in: ("fd-5-pause-cut-in", 0, 939_174, 31, ""),
+        fd_5_2_cuts_out: ("fd-5-2-cuts-out", 0, 466_547, 31, ""),
+        fd_5_2_cuts_in: ("fd-5-2-cuts-in", 0, 466_550, 31, ""),
+        fd_5_cut_both: ("fd-5-cut-both", 0, 911_851, 31, ""),
+        gossip_3_ring: ("gossip-3-ring", 0, 7_806_219, 36, ""),
+        gossip_3_restart: ("gossip-3-restart", 0, 6_494_540, 40, "L2 11"),
+        migration_crash_2_slots_client: ("migration-crash-2-slots-client", 0, 14_360_361, 38, "S6 12, S7 9, S8 10"),
+        migration_power_2_slots_client: ("migration-power-2-slots-client", 0, 36_383_714, 42, "L1 19, L2 19, S10 10, S6 12, S7 9, S8 11, S9 8"),
+        failover_second_promotion: ("failover-second-promotion", 0, 4_313_211, 38, "L2 16, S11 16"),
+        hardened_second_promotion: ("hardened-second-promotion", 0, 6_820_398, 38, ""),
+        failover_there_and_back_deaths: ("failover-there-and-back-deaths", 0, 5_133_072, 51, "L2 26, S3 22, S9 22"),
+        hardened_there_and_back_deaths: ("hardened-there-and-back-deaths", 0, 9_986_203, 52, ""),
+    }
 }
 
 /// Large worlds with a smaller bound, at which they still show their violations. These run every
@@ -268,25 +304,6 @@ fn large_worlds_have_their_counts_at_a_smaller_bound() {
     SMALLER.into_iter().for_each(compare);
 }
 
-/// Worlds with more than 20 million states, or which take too long for every day.
-/// `slotproof check --all` explores them.
-const FURTHER: [Row; 14] = [
-    ("fd-5-crash-late", 1, 609_849, 24, ""),
-    ("fd-5-death-pause", 0, 433_077, 30, ""),
-    ("fd-5-death-cut-out", 0, 433_075, 30, ""),
-    ("fd-5-death-cut-in", 0, 433_078, 30, ""),
-    ("fd-5-2-pauses", 0, 493_870, 31, ""),
-    ("fd-5-pause-cut-out", 0, 939_171, 31, ""),
-    ("fd-5-pause-cut-in", 0, 939_174, 31, ""),
-    ("fd-5-2-cuts-out", 0, 466_547, 31, ""),
-    ("fd-5-2-cuts-in", 0, 466_550, 31, ""),
-    ("fd-5-cut-both", 0, 911_851, 31, ""),
-    ("gossip-3-ring", 0, 7_806_219, 36, ""),
-    ("gossip-3-restart", 0, 6_495_420, 40, "L2 11"),
-    ("migration-crash-2-slots-client", 0, 14_360_361, 38, "S6 12, S7 9, S8 10"),
-    ("migration-power-2-slots-client", 0, 15_810_605, 39, "L1 19, L2 19, S10 10, S6 12, S7 9, S8 11, S9 8"),
-];
-
 /// Worlds that never come to rest in some runs: two nodes send each other messages without end.
 const ENDLESS: [&str; 1] = ["migration-bystander"];
 
@@ -294,6 +311,11 @@ const ENDLESS: [&str; 1] = ["migration-bystander"];
 fn violated(e: &Explored) -> String {
     let found = e.violated();
     found.iter().map(|p| format!("{p} {}", e.steps(p).unwrap_or_default())).collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the row of each world at the bound that its file names.
+fn at_own_bounds() -> Vec<Row> {
+    LEDGER.iter().chain(FURTHER).copied().filter(|row| row.1 == built_in(row.0).stale_headers).collect()
 }
 
 fn compare((name, stale, states, depth, violated): Row) {
@@ -327,14 +349,14 @@ fn compare((name, stale, states, depth, violated): Row) {
         let found = e.steps(&question.name).is_some();
         assert!(question.expected.is_none_or(|expected| expected == found), "{name}: {}", question.name);
     }
-    if LEDGER.iter().any(|row| (row.0, row.1) == (name, stale)) {
+    if stale == built_in(name).stale_headers {
         counterexamples::compare(&e);
     }
 }
 
 #[test]
 fn each_violated_property_has_its_counterexample_in_docs() {
-    counterexamples::compare_names(LEDGER);
+    counterexamples::compare_names(&at_own_bounds());
 }
 
 #[test]
@@ -361,15 +383,6 @@ fn a_counterexample_is_the_same_with_any_number_of_threads() {
         assert!(!told[0].is_empty(), "{name} violates something");
         assert_eq!(told[0], told[1], "{name}: 1 and 2 threads");
         assert_eq!(told[0], told[2], "{name}: 1 and 4 threads");
-    }
-}
-
-#[test]
-#[ignore = "takes minutes and gigabytes"]
-fn the_largest_worlds_have_their_counts() {
-    // Each of these takes minutes.
-    if long() {
-        FURTHER.into_iter().for_each(compare);
     }
 }
 
@@ -404,7 +417,7 @@ fn every_built_in_scenario_is_in_the_ledger() {
         let scenario = built_in(name);
         assert_eq!(scenario.name, *name);
         assert_eq!(scenario.long, !LEDGER.iter().any(|r| r.0 == *name), "{name}: every day, or not");
-        let mut rows = LEDGER.iter().chain(&FURTHER).filter(|r| r.0 == *name).map(|r| r.1);
+        let mut rows = LEDGER.iter().chain(FURTHER).filter(|r| r.0 == *name).map(|r| r.1);
         assert_eq!(
             rows.next(),
             Some(scenario.stale_headers),
@@ -416,14 +429,14 @@ fn every_built_in_scenario_is_in_the_ledger() {
 
 #[test]
 fn tables_of_worlds_are_current() {
-    pages::compare("README.md", &[("worlds", worlds::by_family(LEDGER))]);
+    pages::compare("README.md", &[("worlds", worlds::by_family(&at_own_bounds()))]);
     let legend = format!("```\n{LEGEND}\n```");
-    let parts = [("legend", legend), ("index", counterexamples::index(LEDGER))];
+    let parts = [("legend", legend), ("index", counterexamples::index(&at_own_bounds()))];
     pages::compare("docs/counterexamples/README.md", &parts);
     pages::compare("docs/seeded-faults/README.md", &[("index", seeded::index(CAUGHT))]);
     let parts = [("rules", rules::in_full(LEDGER, CAUGHT)), ("switches", rules::of_switches())];
     pages::compare("docs/rules.md", &parts);
-    pages::compare("docs/worlds.md", &[("worlds", worlds::in_full(LEDGER, &FURTHER, LEFT))]);
+    pages::compare("docs/worlds.md", &[("worlds", worlds::in_full(LEDGER, FURTHER, LEFT))]);
 }
 
 /// The properties that are violated with the hardened rules too.
@@ -471,7 +484,7 @@ const LEFT: &[(&str, &str)] = &[
 #[ignore = "takes minutes"]
 fn hardened_rules_leave_only_the_known_violations() {
     let is_long = long();
-    let rows = LEDGER.iter().chain(&FURTHER).filter(|row| worlds::is_hardened_too(row));
+    let rows = LEDGER.iter().chain(FURTHER).filter(|row| worlds::is_hardened_too(row));
     let mut wrong = Vec::new();
     for row in rows.filter(|row| is_long || worlds::is_hardened_soon(row)) {
         let mut scenario = built_in(row.0);

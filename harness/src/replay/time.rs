@@ -57,8 +57,7 @@ pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -
             plans_election(player, node)?;
             let next = player.deeds[n..].iter().position(|deed| is(deed, node, Timer::ElectionDelay));
             if !elects_again(&player.deeds[n + next.unwrap_or(0) + 1..], node) {
-                stage.set(node, NODE_TIMEOUT, stage.calm)?;
-                stage.bus.assure(node, Vec::new());
+                calm_down(player, node)?;
             }
         }
         Timer::VoteExpires(_) if votes_later(&player.deeds[n..], node) => pass(VOTES),
@@ -151,8 +150,7 @@ pub(super) fn suspects(player: &Player<'_>, n: usize, node: usize, peer: usize) 
         Ok(view.iter().any(|seen| seen.id == id && fails(&seen.flags)))
     };
     wait("the node suspects the other one", is_suspected)?;
-    stage.set(node, NODE_TIMEOUT, stage.calm)?;
-    stage.bus.assure(node, Vec::new());
+    calm_down(player, node)?;
     // The node may have closed a silent connection, which it opens again in its next cron run.
     pass(CRON);
     Ok(stage.bus.is_connected(node, peer)?)
@@ -163,6 +161,30 @@ pub(super) fn suspects(player: &Player<'_>, n: usize, node: usize, peer: usize) 
 fn hurry(player: &Player<'_>, n: usize, node: usize) -> io::Result<()> {
     player.stage.bus.assure(node, player.others(n, node));
     player.stage.set(node, NODE_TIMEOUT, ELECTION)
+}
+
+/// Gives a node its long node timeout again.
+pub(super) fn calm_down(player: &Player<'_>, node: usize) -> io::Result<()> {
+    player.stage.set(node, NODE_TIMEOUT, player.stage.calm)?;
+    player.stage.bus.assure(node, Vec::new());
+    Ok(())
+}
+
+/// Prepares a node that takes back the FAIL of a master with slots in this step, which it does only
+/// after two node timeouts. Returns that node, which has to [`calm_down`] after the step.
+pub(super) fn forgives(player: &Player<'_>, n: usize) -> io::Result<Option<usize>> {
+    let world = player.stage.world;
+    let [before, after] = [n, n + 1].map(|at| world.node_states(player.states[at]));
+    let node = (0..before.len()).filter(|&node| world.is_up(player.states[n], node)).find(|&node| {
+        let mut failed = before[node].0.peers().iter().filter(|peer| peer.is_fail() && peer.is_voting());
+        failed.any(|peer| after[node].0.peer(&peer.id).is_some_and(|now| !now.is_fail()))
+    });
+    let node = node.filter(|&node| world.is_up(player.states[n + 1], node));
+    if let Some(node) = node {
+        hurry(player, n, node)?;
+        pass(VOTES);
+    }
+    Ok(node)
 }
 
 fn is(deed: &Deed, node: usize, timer: Timer) -> bool {

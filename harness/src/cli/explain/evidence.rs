@@ -200,6 +200,6 @@ mod tests {
         assert!(told("abort-during-ask", "S6", 6).iter().any(|line| line == same));
         assert!(told("abort-during-ask", "S6", 5).is_empty(), "this is another counterexample");
         let differs = told("migration-stolen-crash", "L5", 7).join("\n");
-        assert!(differs.contains("The reason: a Slotproof node writes"), "{differs}");
+        assert!(differs.contains("The reason: Valkey writes"), "{differs}");
     }
 }
