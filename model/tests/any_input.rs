@@ -1,12 +1,14 @@
 //! A node may get any inputs in any order. It does not panic, its table stays consistent, and its
 //! digest stays right.
 
-use quickcheck::{Arbitrary, Gen, QuickCheck};
+use quickcheck::{Arbitrary, Gen};
 use slotproof_model::{
     Address, Body, Command, Config, Dice, Effect, Effects, Epoch, Flags, GossipEntry, Header, Heartbeat,
     Input, Keyspace, Link, Message, NodeId, NodeState, Receipt, Rules, SetSlot, Slot, SlotList, SlotSet,
     Timer,
 };
+
+use crate::seeded::quickcheck;
 
 const SLOTS: u16 = 4;
 
@@ -184,6 +186,14 @@ fn orderly(input: &Input, out: &Effects) {
     assert_eq!(out.reply().is_some(), matches!(input, Input::Command { .. }));
 }
 
+/// Checks that a step does not lower the config epoch of the node itself. Only a new name has a new
+/// epoch, and SET-CONFIG-EPOCH needs the epoch 0.
+fn epoch_does_not_go_back(before: &NodeState, after: &NodeState, input: &Input) {
+    let (old, new) = (before.myself().config_epoch, after.myself().config_epoch);
+    let is_reset = matches!(input, Input::Command { command: Command::Reset { hard: true }, .. });
+    assert!(is_reset || old <= new, "{old} becomes {new} by {input:?}");
+}
+
 /// Checks that inputs, effects and states can be written to a trace and read again. A state keeps
 /// its digest.
 #[cfg(feature = "serde")]
@@ -216,6 +226,7 @@ fn a_run_by(rules: Rules, inputs: Vec<Any>) {
         state.step(&config, input.clone(), &Odd, &mut out);
         again.step(&config, input.clone(), &Odd, &mut out_again);
         assert_eq!((&state, &out), (&again, &out_again), "a step is a function");
+        epoch_does_not_go_back(&follower, &state, &input);
         follower.clone_from(&state);
         assert_eq!(follower, state, "a copy in place is a copy");
         sane(&follower);
@@ -274,10 +285,45 @@ fn a_run_with_a_full_disk(inputs: Vec<Any>, full: Vec<bool>) -> bool {
 #[test]
 fn a_node_promises_nothing_that_is_not_saved() {
     let run = a_run_with_a_full_disk as fn(Vec<Any>, Vec<bool>) -> bool;
-    QuickCheck::new().rng(Gen::new(200)).tests(2_000).quickcheck(run);
+    quickcheck(2_000, 200, run);
 }
 
 #[test]
 fn nothing_that_comes_in_breaks_a_node() {
-    QuickCheck::new().rng(Gen::new(200)).tests(2_000).quickcheck(a_run_of_anything as fn(Vec<Any>) -> bool);
+    quickcheck(2_000, 200, a_run_of_anything as fn(Vec<Any>) -> bool);
+}
+
+/// An UPDATE gives the node a config epoch above its current epoch. Then the node has to take a new
+/// epoch, because another master has the same one.
+#[test]
+fn a_collision_does_not_lower_an_epoch_that_an_update_has_raised() {
+    let config = Config { slots: SLOTS, ..Config::default() };
+    let mut names = [1, 2].map(NodeId::from_seed);
+    names.sort();
+    let [mut node, peer] = names.map(|name| NodeState::new(name, &config));
+    let mut saved = node.saved();
+    saved.nodes.extend(peer.saved().nodes);
+    node = NodeState::from_saved(&saved, &config);
+    let header = Header {
+        sender: peer.me(),
+        current_epoch: Epoch(3),
+        config_epoch: Epoch(9),
+        offset: 0,
+        slots: SlotSet::new(SLOTS),
+        master: None,
+        address: Address::default(),
+        flags: Flags::MASTER,
+        state_ok: true,
+        paused: false,
+        force_ack: false,
+    };
+    let update = Body::Update { node: node.me(), config_epoch: Epoch(9), slots: SlotSet::new(SLOTS) };
+    let ping = Body::Heartbeat { kind: Heartbeat::Ping, gossip: Vec::new(), hostname: None };
+    for (body, epoch) in [(update, 9), (ping, 10)] {
+        let message = Box::new(Message { header: header.clone(), body });
+        let receipt = Receipt::default();
+        let input = Input::Receive { link: Link::Inbound(None), message, receipt, dice: Dice::Least };
+        node.step(&config, input, &Odd, &mut Effects::new());
+        assert_eq!(node.myself().config_epoch, Epoch(epoch));
+    }
 }

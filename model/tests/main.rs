@@ -7,4 +7,5 @@ mod check;
 mod pair;
 mod redis_server;
 mod route;
+mod seeded;
 mod vocabulary;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quickcheck::{Arbitrary, Gen, QuickCheck};
+use quickcheck::{Arbitrary, Gen};
 use slotproof_model::{SLOTS, Slot, SlotSet, crc16, hash_tag, key_slot};
 
 /// Computes CRC16 by long division of polynomials. It is the remainder of the message with sixteen
@@ -56,7 +56,7 @@ fn the_checksum_is_the_remainder_of_a_division() {
     fn agrees(bytes: Vec<u8>) -> bool {
         crc16(&bytes) == remainder(&bytes)
     }
-    QuickCheck::new().tests(2_000).quickcheck(agrees as fn(Vec<u8>) -> bool);
+    crate::seeded::quickcheck(2_000, 100, agrees as fn(Vec<u8>) -> bool);
     let long: Vec<u8> = (0..100_000u32).map(|i| ((i * 31) >> 3) as u8).collect();
     assert!(agrees(long));
 }
@@ -67,11 +67,11 @@ fn a_slot_is_that_of_the_hash_tag() {
         let tag = hashed(&key.0);
         hash_tag(&key.0) == tag && key_slot(&key.0).index() == usize::from(remainder(&tag) % SLOTS)
     }
-    QuickCheck::new().tests(20_000).quickcheck(agrees as fn(Braced) -> bool);
+    crate::seeded::quickcheck(20_000, 100, agrees as fn(Braced) -> bool);
     fn agrees_on_any(key: Vec<u8>) -> bool {
         agrees(Braced(key))
     }
-    QuickCheck::new().tests(2_000).quickcheck(agrees_on_any as fn(Vec<u8>) -> bool);
+    crate::seeded::quickcheck(2_000, 100, agrees_on_any as fn(Vec<u8>) -> bool);
 }
 
 /// A change of a set.
@@ -139,7 +139,7 @@ fn a_set_of_slots_is_a_set() {
             && asked.iter().map(|s| s % SLOTS).all(|s| set.contains(Slot::new(s)) == tree.contains(&s))
             && SlotSet::from_words(set.words().into()) == set
     }
-    QuickCheck::new().tests(1_000).quickcheck(agrees as fn(Vec<Change>, Vec<u16>) -> bool);
+    crate::seeded::quickcheck(1_000, 100, agrees as fn(Vec<Change>, Vec<u16>) -> bool);
 }
 
 #[test]
@@ -156,5 +156,5 @@ fn differences_of_two_sets_are_those_of_trees() {
             && (a == b) == differing.is_empty()
             && copy == a
     }
-    QuickCheck::new().tests(1_000).quickcheck(agrees as fn(Vec<Change>, Vec<Change>, Vec<Change>) -> bool);
+    crate::seeded::quickcheck(1_000, 100, agrees as fn(Vec<Change>, Vec<Change>, Vec<Change>) -> bool);
 }

@@ -57,10 +57,12 @@ impl NodeState {
         }
     }
 
-    /// Raises the current epoch by one, and makes it my config epoch. Returns `false` if there is
-    /// no greater epoch.
+    /// Raises the current epoch, and makes it my config epoch. Returns `false` if there is no
+    /// greater epoch.
     fn take_next_epoch(&mut self) -> bool {
-        let Some(next) = self.current_epoch.next() else { return false };
+        // An UPDATE of a peer that lies can raise my config epoch above the current epoch. Redis
+        // would lower the config epoch again here.
+        let Some(next) = self.current_epoch.max(self.myself().config_epoch).next() else { return false };
         self.promises_epoch();
         self.current_epoch = next;
         self.myself_mut().config_epoch = next;

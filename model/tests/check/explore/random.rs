@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use quickcheck::{Arbitrary, Gen, QuickCheck};
+use quickcheck::{Arbitrary, Gen};
 use slotproof_model::check::explore::{
     Counterexample, Explorer, Path, Property, Report, StepKind, spawn_bfs_counts,
 };
@@ -251,7 +251,7 @@ fn check_bottoms(case: &Case, reference: &Reference, report: &Report<Drawn>) {
 
 #[test]
 fn random_graphs_agree_with_a_naive_reference() {
-    QuickCheck::new().tests(20_000).max_tests(20_000).quickcheck(agrees as fn(Case) -> bool);
+    crate::seeded::quickcheck(20_000, 100, agrees as fn(Case) -> bool);
 }
 
 /// Stateright counts an initial state that is listed twice, and its steps, twice. So repeated ones
@@ -266,5 +266,5 @@ fn random_graphs_have_the_counts_of_stateright() {
         (counts.states, counts.generated as u64, counts.depth)
             == (report.states, report.generated, report.depth)
     }
-    QuickCheck::new().tests(1_000).max_tests(1_000).quickcheck(agrees as fn(Case) -> bool);
+    crate::seeded::quickcheck(1_000, 100, agrees as fn(Case) -> bool);
 }
