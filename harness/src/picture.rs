@@ -77,6 +77,7 @@ fn draw(title: &str, story: &Story) -> (String, Vec<Area>) {
         y = p.event(n + 1, event, y, width);
     }
     let legend = "An arrow has the colour of the node that opened the connection. It is dashed if it goes back to that node. \
+                  A thick arrow is a key of a MIGRATE, or the answer to it. \
                   The marked step decides: from there on the property stays violated.";
     let bottom = y;
     y = p.lines(PADDING, y + PADDING, "faint", &wrapped(legend, all)) + PADDING;
@@ -229,9 +230,10 @@ impl Picture<'_> {
         let (from, to) = (self.middle(arrow.from), self.middle(arrow.to));
         let colour = colour(arrow.opener);
         let dashes = if arrow.opener == arrow.to { " stroke-dasharray=\"6 4\"" } else { "" };
+        let width = if arrow.is_migrate { 5 } else { 2 };
         let back = if from < to { to - 8 } else { to + 8 };
         self.add(format_args!(
-            "<line x1=\"{from}\" y1=\"{y}\" x2=\"{back}\" y2=\"{y}\" stroke=\"{colour}\" stroke-width=\"2\"{dashes}/>"
+            "<line x1=\"{from}\" y1=\"{y}\" x2=\"{back}\" y2=\"{y}\" stroke=\"{colour}\" stroke-width=\"{width}\"{dashes}/>"
         ));
         self.add(format_args!(
             "<path d=\"M{to} {y}L{back} {}L{back} {}Z\" fill=\"{colour}\"/>",
@@ -325,6 +327,14 @@ mod tests {
     }
 
     #[test]
+    fn a_key_that_moves_has_an_arrow_and_so_has_the_answer() {
+        let story = story("migration-crash", "S7");
+        let arrows = story.events.iter().filter_map(|event| event.arrow).filter(|arrow| arrow.is_migrate);
+        assert_eq!(arrows.map(|a| (a.from, a.to, a.opener)).collect::<Vec<_>>(), [(0, 1, 0), (1, 0, 0)]);
+        assert_eq!(picture("", &story).matches("stroke-width=\"5\"").count(), 2);
+    }
+
+    #[test]
     fn five_nodes_and_forty_steps_have_room() {
         let mut long = story("power-loss-after-takeover", "S6");
         for name in ["a-node-with-a-name-that-is-longer-than-its-column", "E"] {
@@ -333,7 +343,7 @@ mod tests {
         let events = long.events.clone();
         long.events = events.into_iter().cycle().take(40).collect();
         for (i, event) in long.events.iter_mut().enumerate() {
-            event.arrow = Some(Arrow { from: i % 5, to: (i + 2) % 5, opener: i % 5 });
+            event.arrow = Some(Arrow { from: i % 5, to: (i + 2) % 5, opener: i % 5, is_migrate: i % 2 == 0 });
         }
         assert!(is_clear(&draw("long", &long).1));
     }

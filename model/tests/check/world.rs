@@ -146,7 +146,11 @@ fn a_property_of_steps_is_decided_by_the_last_one() {
     let story = story("fd-slotless", "S5");
     assert!(story.events.last().expect("steps").is_deciding);
     assert_eq!(story.events.iter().filter(|e| e.is_deciding).count(), 1);
-    assert_eq!(story.events[2].arrow, Some(Arrow { from: 1, to: 3, opener: 1 }), "a PING of B to F");
+    assert_eq!(
+        story.events[2].arrow,
+        Some(Arrow { from: 1, to: 3, opener: 1, is_migrate: false }),
+        "a PING of B to F"
+    );
     let shown = story.steps().to_string();
     assert!(
         shown.contains("F: A's status PFAIL -> FAIL") && !shown.contains("B: A's status PFAIL ->"),

@@ -67,6 +67,8 @@ pub struct Arrow {
     pub to: usize,
     /// The node that opened the connection.
     pub opener: usize,
+    /// Whether it is the connection of a MIGRATE, and not one of the cluster bus.
+    pub is_migrate: bool,
 }
 
 impl World {
@@ -142,7 +144,7 @@ impl World {
         let (changes, sent) = self.scene(from).changes(&scene);
         Event {
             text: self.text_of(from, &step.action),
-            arrow: arrow(step.action.what),
+            arrow: arrow(from, step.action.what),
             is_fault: step.kind == StepKind::Fault,
             is_deciding: false,
             changes,
@@ -216,16 +218,26 @@ impl World {
 }
 
 /// Returns the message that a step delivers.
-fn arrow(what: Move) -> Option<Arrow> {
+fn arrow(s: &WorldState, what: Move) -> Option<Arrow> {
     let of_link = |l: u8| {
         let (from, to) = (source(l), target(l));
-        Arrow { from, to, opener: if is_reply(l) { to } else { from } }
+        Arrow { from, to, opener: if is_reply(l) { to } else { from }, is_migrate: false }
+    };
+    let of_transfer = |transfer: u8| {
+        let transfer = s.transfers[usize::from(transfer)];
+        let (from, to) = (transfer.from.into(), transfer.to.into());
+        Arrow { from, to, opener: from, is_migrate: true }
     };
     match what {
         Move::Heartbeat { from, to, reply, .. } => Some(of_link(link(from.into(), to.into(), reply))),
         Move::Parked { link, .. } | Move::Message { link, .. } => Some(of_link(link)),
         Move::WrongName { node, there, .. } if node != there => {
             Some(of_link(link(there.into(), node.into(), true)))
+        }
+        Move::Restore { transfer } => Some(of_transfer(transfer)),
+        Move::Answer { transfer } => {
+            let request = of_transfer(transfer);
+            Some(Arrow { from: request.to, to: request.from, ..request })
         }
         _ => None,
     }
