@@ -81,6 +81,39 @@ fn a_replica_of_redis_is_elected() -> io::Result<()> {
     a_replica_takes_over([&slotproof(), &Program::Redis])
 }
 
+/// H50: a replica comes from a shard with a greater offset, and can't get the data of its new master.
+/// It must replace that master neither at the wish of an operator, nor when the master dies.
+#[test]
+fn a_replica_with_the_data_of_another_shard_is_not_elected() -> io::Result<()> {
+    let mut cluster = created([&slotproof(), &slotproof()])?;
+    let (old, new, moved, other) = (0, 1, 3, 4);
+    let key = crate::support::key_of(6000, 0);
+    let writes =
+        [(old, crate::support::key_of(0, 0), "long".repeat(1000)), (new, key.clone(), "kept".into())];
+    for (master, key, value) in &writes {
+        cluster.wait("a replica has confirmed the write", |c| {
+            let mut client = c.nodes[*master].connect()?;
+            client.ask(&["SET", key, value])?;
+            Ok(client.ask(&["WAIT", "1", "1000"])? == Value::Int(1))
+        })?;
+    }
+    let replica = &cluster.nodes[moved];
+    // The master has no password, so it refuses this one.
+    replica.ask("CONFIG SET masterauth wrong")?;
+    replica.ask(&format!("CLUSTER REPLICATE {}", cluster.nodes[new].id()?))?;
+    replica.ask("CLUSTER FAILOVER")?;
+    cluster
+        .wait("the failover has ended", |_| Ok(logged(replica, "that an operator wanted is over")? > 0))?;
+    assert_eq!(logged(replica, "I have all data of my master")?, 0);
+    cluster.nodes[new].kill();
+    cluster
+        .wait("the other replica is elected", |c| Ok(role(&c.nodes[other])?.as_deref() == Some("master")))?;
+    assert_eq!(logged(&cluster.nodes[moved], "I ask the masters for their votes")?, 0);
+    cluster.wait("it serves the key", |c| {
+        Ok(c.nodes[other].connect()?.ask(&["GET", &key])?.text().as_deref() == Some("kept"))
+    })
+}
+
 /// Returns the positions of the master and of the replica in a pair of nodes, or `None` if the
 /// roles are not clear.
 fn roles(cluster: &Cluster, pair: [usize; 2]) -> io::Result<Option<[usize; 2]>> {

@@ -64,6 +64,9 @@ pub enum Effect {
     FlushAll,
     /// Replicate the data of this master, or of none.
     Replicate(Option<NodeId>),
+    /// The master of the last [`Effect::Replicate`] belongs to another shard than my data. Until the
+    /// data of this master is here, [`crate::Input::Replicated`] has the offset 0 and is `outdated`.
+    JoinedShard,
     /// The part of the state that [`crate::RouteTable`] is built from has changed.
     RoutesChanged,
     /// Report my slots ([`crate::NodeState::own_slots`]) to my replicas in the stream of the data,

@@ -72,8 +72,9 @@ pub enum Input {
     Replicated {
         /// The offset of the last byte. Other nodes learn it from the header of each message.
         offset: u64,
-        /// Whether I am a replica that has been without its master for so long that it must not
-        /// replace it (`cluster-replica-validity-factor`).
+        /// Whether I am a replica that must not replace its master. It has been without the master
+        /// for too long (`cluster-replica-validity-factor`), or it still has the data of another
+        /// shard ([`crate::Effect::JoinedShard`]).
         outdated: bool,
     },
 }

@@ -127,6 +127,10 @@ pub struct Rules {
     /// (Valkey since 8.0, in another form; H49). It waits for half a second at most, and only with
     /// `imports_reach_replicas`.
     pub new_slots_reach_replicas: bool,
+    /// A node that joins another shard does not replace its new master before it has the data of
+    /// that master, unless an operator forces it to (Valkey since 8.0, in another form, valkey #885;
+    /// H50). If it is off, the offset and the age of its former data count.
+    pub new_shard_needs_data: bool,
     /// What SETSLOT did is durable before the command is answered, if other nodes can't restore it
     /// (H21). In Redis it is durable only if the command raises the config epoch.
     pub setslot_fsyncs: bool,
@@ -188,6 +192,7 @@ impl Rules {
             stopped_master_keeps_slots: false,
             imports_reach_replicas: false,
             new_slots_reach_replicas: false,
+            new_shard_needs_data: false,
             setslot_fsyncs: false,
             migrating_tryagain: true,
             forget_tolerates_blacklisted: false,
@@ -269,6 +274,8 @@ impl Rules {
     /// - `new_slots_reach_replicas` on: if a node dies while it takes a slot, its replica takes the
     ///   slot too. So the node does not win it back with old data when it returns (H49; world
     ///   `hardened-unheard-owner`).
+    /// - `new_shard_needs_data` on: a replica that comes from another shard is not elected with the
+    ///   data of that shard (H50; world `hardened-other-shard`).
     /// - `setslot_fsyncs` on: what a SETSLOT did survives a power failure (H21; world
     ///   `hardened-power`).
     /// - `link_names_sender` off: a node that answers at the address of another node does not count
@@ -303,6 +310,7 @@ impl Rules {
             stopped_master_keeps_slots: true,
             imports_reach_replicas: true,
             new_slots_reach_replicas: true,
+            new_shard_needs_data: true,
             setslot_fsyncs: true,
             ..Self::redis_7_0()
         }

@@ -33,7 +33,7 @@ const fn bug(hazard: &'static str, product: Product, from: Version, until: Optio
 }
 
 /// Bugs that depend on the version. Faults that every version of the protocol has are left out.
-const BUGS: [Bug; 17] = {
+const BUGS: [Bug; 19] = {
     use Product::{Redis, Valkey};
     [
         bug("H10", Redis, [0, 0, 0], Some([7, 0, 13])),
@@ -53,6 +53,8 @@ const BUGS: [Bug; 17] = {
         bug("H40d", Redis, [0, 0, 0], Some([7, 2, 0])),
         bug("H45", Redis, [7, 0, 13], None),
         bug("H46", Redis, [0, 0, 0], None),
+        bug("H50", Redis, [0, 0, 0], None),
+        bug("H50", Valkey, [0, 0, 0], Some([8, 0, 0])),
     ]
 };
 
@@ -137,8 +139,8 @@ mod tests {
             let bugs = BUGS.iter().filter(|bug| bug.affects(product, version));
             bugs.map(|bug| bug.hazard).collect::<Vec<_>>()
         };
-        assert_eq!(of(Product::Redis, [7, 0, 15]), ["H35", "H38", "H40d", "H45", "H46"]);
-        assert_eq!(of(Product::Redis, [7, 0, 12]), ["H10", "H35", "H38", "H40d", "H46"]);
+        assert_eq!(of(Product::Redis, [7, 0, 15]), ["H35", "H38", "H40d", "H45", "H46", "H50"]);
+        assert_eq!(of(Product::Redis, [7, 0, 12]), ["H10", "H35", "H38", "H40d", "H46", "H50"]);
         assert_eq!(of(Product::Valkey, [8, 0, 4]), ["H33", "H36"]);
         assert_eq!(of(Product::Valkey, [8, 0, 5]), ["H36"]);
         assert_eq!(of(Product::Valkey, [9, 0, 4]), [""; 0]);

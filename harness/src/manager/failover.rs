@@ -107,14 +107,19 @@ fn obstacle(survey: &mut Survey, replica: &slotproof_model::NodeId) -> io::Resul
         return Ok(Some("its directive cluster-replica-no-failover is yes".into()));
     }
     let number = |text: Option<String>| text.and_then(|t| t.parse::<u64>().ok());
-    let silent = number(field(peer, &["INFO", "replication"], "master_link_down_since_seconds")?);
+    let silent = field(peer, &["INFO", "replication"], "master_link_down_since_seconds")?;
     let (factor, timeout) = (
         number(setting(peer, "cluster-replica-validity-factor")?).unwrap_or(10),
         number(setting(peer, "cluster-node-timeout")?).unwrap_or(15_000),
     );
     let period = number(setting(peer, "repl-ping-replica-period")?).unwrap_or(10);
     let most = period + timeout * (factor + 1) / 1000;
-    if let Some(silent) = silent.filter(|silent| factor != 0 && *silent > most) {
+    if factor != 0 && silent.as_deref() == Some("-1") {
+        return Ok(Some(
+            "it has not got the data of this master since it started or joined its shard".into(),
+        ));
+    }
+    if let Some(silent) = number(silent).filter(|silent| factor != 0 && *silent > most) {
         return Ok(Some(format!(
             "its data is too old: it lost its master {silent} s ago, and {most} s are allowed \
              (cluster-replica-validity-factor)"

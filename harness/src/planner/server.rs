@@ -15,7 +15,7 @@ pub struct Server {
 
 /// Switches of the rules that a version of Redis or Valkey has changed, as `Rules` describes them.
 /// A change holds for the named version and all later ones.
-const CHANGES: [(Product, Version, &str, bool); 22] = {
+const CHANGES: [(Product, Version, &str, bool); 23] = {
     use Product::{Redis, Valkey};
     [
         (Redis, [7, 2, 0], "lost_keys_stay_deleted", true),
@@ -40,6 +40,7 @@ const CHANGES: [(Product, Version, &str, bool); 22] = {
         (Valkey, [8, 0, 0], "slotless_masters_report", false),
         (Valkey, [8, 0, 0], "meet_once", false),
         (Valkey, [8, 0, 0], "replicas_know_open_slots", true),
+        (Valkey, [8, 0, 0], "new_shard_needs_data", true),
     ]
 };
 

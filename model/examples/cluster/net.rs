@@ -207,7 +207,7 @@ impl Net {
             // A shell with replication begins or stops to copy a master's data set here.
             Effect::Replicate(_) => {}
             // This example has no replicas.
-            Effect::StopWrites(_) | Effect::TellReplicas => {}
+            Effect::StopWrites(_) | Effect::TellReplicas | Effect::JoinedShard => {}
             Effect::Log(note) => {
                 let line = format!("{}: {note}", node.name);
                 self.tell(line);

@@ -119,7 +119,8 @@ impl NodeState {
         &self.election
     }
 
-    /// Whether this node is a replica whose data is too old to replace its master.
+    /// Whether this node is a replica whose data is too old to replace its master, or is that of
+    /// another shard.
     pub fn is_outdated(&self) -> bool {
         self.outdated
     }

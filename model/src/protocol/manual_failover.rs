@@ -7,7 +7,7 @@
 //! - **Source**: the command FAILOVER (7.0:5784), `clusterHandleManualFailover` (7.0:3914),
 //!   `manualFailoverCheckTimeout` (7.0:3905), `resetManualFailover` (7.0:3892), the message MFSTART
 //!   (7.0:2584)
-//! - **Switches**: `votes_wait_after_takeover`, `elections_wait`
+//! - **Switches**: `votes_wait_after_takeover`, `elections_wait`, `new_shard_needs_data`
 //! - **Worlds**: `failover-manual`, `failover-there-and-back`, `hardened-there-and-back`,
 //!   `failover-force`, `failover-takeover`
 //! - **Seeded faults**: `StartsBehind` (S6)
@@ -169,9 +169,15 @@ impl NodeState {
 
     /// Notes whether this replica has all data of its master, which has stopped all writes.
     pub(crate) fn go_on_with_manual_failover(&mut self, cx: &mut StepContext<'_>) {
+        let ManualFailover::CatchingUp(needed) = self.manual else { return };
         let offset = self.myself().offset;
-        let is_behind = |needed| needed > offset && !mutation!(cx.config, StartsBehind);
-        if matches!(self.manual, ManualFailover::CatchingUp(needed) if !is_behind(needed)) {
+        let has_all = match cx.config.rules.new_shard_needs_data {
+            // A master that loses a slot meanwhile still writes to its stream.
+            true => offset >= needed && !self.outdated,
+            // A greater offset may be that of another shard.
+            false => offset == needed,
+        };
+        if has_all || mutation!(cx.config, StartsBehind) {
             self.manual = ManualFailover::Ready;
             cx.out.push(Effect::Log(Note::CaughtUp));
         }

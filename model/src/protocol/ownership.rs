@@ -125,7 +125,8 @@ impl NodeState {
     /// - **Switches**: `replaced_master_yields`
     /// - **Worlds**: `failover-equal-takeover`, `hardened-equal-takeover`
     pub(crate) fn is_replaced_by(&self, sender: &NodeId, cx: &StepContext<'_>) -> bool {
-        cx.config.rules.replaced_master_yields && self.scratch.successor.as_ref() == Some(sender)
+        let is_successor = self.is_master() && self.scratch.successor.as_ref() == Some(sender);
+        cx.config.rules.replaced_master_yields && is_successor
     }
 
     /// Changes the target of my migrations from these nodes to the node that has replaced them: it
@@ -337,7 +338,7 @@ impl NodeState {
         }
         let (id, me) = (self.peers[i].id, self.me);
         let left = self.peer_at(i).master.take();
-        if left == Some(me) {
+        if left.is_some_and(|left| left == me || self.myself().master == Some(left)) {
             self.scratch.successor = Some(id);
         }
         let peer = self.peer_at(i);
@@ -378,8 +379,25 @@ impl NodeState {
         self.joined_master(&master);
         self.routes_changed();
         cx.out.push(Effect::Replicate(Some(master)));
+        if left != Some(master) {
+            self.wait_for_data_of(master, cx);
+        }
         if cx.config.rules.new_replicas_announce {
             self.broadcast_pong(Dice::Least, cx);
+        }
+    }
+
+    /// Notes that my data is not that of my new master, unless this master has just been promoted in
+    /// my own shard. I do not ask for votes then, until I have its data.
+    ///
+    /// - **Source**: none, Redis 7.0 has no such rule
+    /// - **Switches**: `new_shard_needs_data`
+    /// - **Worlds**: `failover-other-shard`, `hardened-other-shard`
+    fn wait_for_data_of(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
+        if cx.config.rules.new_shard_needs_data && self.scratch.successor != Some(master) {
+            self.outdated = true;
+            self.myself_mut().offset = 0;
+            cx.out.push(Effect::JoinedShard);
         }
     }
 

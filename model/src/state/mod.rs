@@ -141,7 +141,7 @@ pub(crate) struct Scratch {
     pub(crate) promise: Promise,
     /// Whether this step ends with a heartbeat to all nodes about slots that I have taken.
     pub(crate) announces_slots: bool,
-    /// A replica of mine that has become a master, as I have learned in this step.
+    /// A replica of my shard that has become a master, as I have learned in this step.
     pub(crate) successor: Option<NodeId>,
 }
 

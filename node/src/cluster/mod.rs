@@ -279,6 +279,7 @@ impl Cluster {
             }
             Effect::FlushAll => server.flush_all(),
             Effect::Replicate(_) => server.follow(self.master_address()),
+            Effect::JoinedShard => server.control.replication.note_other_shard(),
             Effect::TellReplicas => server.propagate_slots(|| self.core.own_slots().to_string()),
             Effect::StopWrites(stop) => server.hold_writes(stop),
             Effect::Log(note) => self.log.notice(&note.to_string()),
@@ -607,7 +608,8 @@ impl Cluster {
             ping_period_ms: config.int(key::REPL_PING_REPLICA_PERIOD).unsigned_abs() * 1000,
         };
         let age = server.control.data_age_ms(server.data.now_ms);
-        let outdated = age.is_some_and(|age| validity.is_outdated(age.unsigned_abs()));
+        let outdated = server.control.replication.has_data_of_other_shard()
+            || age.is_some_and(|age| validity.is_outdated(age.unsigned_abs()));
         if self.core.myself().offset != offset || self.core.is_outdated() != outdated {
             self.input(server, Input::Replicated { offset, outdated }, None);
         }

@@ -67,6 +67,8 @@ pub struct Master {
     pub(super) db: usize,
     /// Whether the stream can continue where it ended. It can not if a dump was incomplete.
     pub(super) resumes: bool,
+    /// Whether the data of this server is still that of another shard.
+    pub(super) is_of_other_shard: bool,
     /// Whether the master has asked for the offset of this server.
     pub(super) ack_requested: bool,
     task: Option<AbortHandle>,
@@ -180,6 +182,7 @@ impl Server<'_> {
             client: None,
             db,
             resumes,
+            is_of_other_shard: before.is_some_and(|old| old.is_of_other_shard),
             ack_requested: false,
             task,
         });
@@ -285,7 +288,7 @@ impl Server<'_> {
         let master = replication.master.as_mut()?;
         (master.client, master.link) = (Some(client), Link::Connected);
         (master.heard_ms, master.down_since_ms) = (now, None);
-        (master.read, master.resumes) = (position, true);
+        (master.read, master.resumes, master.is_of_other_shard) = (position, true, false);
         Some(client)
     }
 

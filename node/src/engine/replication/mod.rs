@@ -97,6 +97,18 @@ impl Replication {
         self.alone_since_ms = now_ms;
     }
 
+    /// Notes that the data of this server belongs to another shard than its new master.
+    pub(crate) fn note_other_shard(&mut self) {
+        if let Some(master) = self.master.as_mut().filter(|master| master.link != Link::Connected) {
+            (master.is_of_other_shard, master.down_since_ms) = (true, None);
+        }
+    }
+
+    /// Whether this server has joined a shard, and has not got its data yet.
+    pub(crate) fn has_data_of_other_shard(&self) -> bool {
+        self.master.as_ref().is_some_and(|master| master.is_of_other_shard)
+    }
+
     /// The ids under which the stream can be continued.
     pub fn history(&self) -> &History {
         &self.history
@@ -186,7 +198,8 @@ impl Control {
     /// a dump of its master, or has only a part of the data. Then peers do not send clients here
     /// (`replicationGetSlaveOffset` of Redis).
     pub fn cluster_offset(&self) -> u64 {
-        let is_incomplete = |master: &Master| master.link == Link::Transfer || !master.resumes;
+        let is_incomplete =
+            |master: &Master| master.link == Link::Transfer || !master.resumes || master.is_of_other_shard;
         match self.replication.master.as_ref().is_some_and(is_incomplete) {
             true => 0,
             false => self.replication.position(),
