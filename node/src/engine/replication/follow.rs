@@ -56,6 +56,8 @@ pub struct Master {
     pub down_since_ms: Option<i64>,
     /// The size of the dump that is received, in bytes; 0 if that is not known.
     pub dump_size: u64,
+    /// Whether the dump that is received belongs to the same history as the data of this server.
+    pub(super) is_same_history: bool,
     /// How many bytes of the dump have arrived.
     pub dump_read: u64,
     /// How many bytes of the stream have arrived. All before [`super::Replication::position`] have
@@ -177,6 +179,7 @@ impl Server<'_> {
             heard_ms: self.data.now_ms,
             down_since_ms,
             dump_size: 0,
+            is_same_history: false,
             dump_read: 0,
             read: self.control.replication.position(),
             client: None,

@@ -130,8 +130,10 @@ async fn connect(shared: &Shared, host: &str, port: u16) -> Result<Infallible, E
             with_master(shared, |master| master.db)
         }
         Answer::Dump { id, position } => {
+            let is_same_history = shared.borrow().control.replication.history.id() == id;
             with_master(shared, |master| {
                 (master.link, master.dump_size, master.dump_read) = (Link::Transfer, 0, 0);
+                master.is_same_history = is_same_history;
             });
             receive_dump(shared, &mut wire, &id, position).await?
         }

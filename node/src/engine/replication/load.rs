@@ -177,7 +177,7 @@ pub(super) async fn receive_dump(
     let (is_empty, way, is_same_history, is_delayed) = {
         let engine = shared.borrow();
         let way = engine.control.config.bytes(key::REPL_DISKLESS_LOAD).to_vec();
-        let is_same = engine.control.replication.history().id() == id;
+        let is_same = engine.control.replication.master().is_some_and(|master| master.is_same_history);
         let is_delayed = engine.control.config.int(key::KEY_LOAD_DELAY) != 0;
         (engine.data.dbs.iter().all(Keyspace::is_empty), way, is_same, is_delayed)
     };

@@ -194,12 +194,15 @@ impl Control {
         i64::try_from(self.replication.position()).unwrap_or(i64::MAX)
     }
 
-    /// Returns the offset that this node reports to the cluster. It is 0 while the server receives
-    /// a dump of its master, or has only a part of the data. Then peers do not send clients here
-    /// (`replicationGetSlaveOffset` of Redis).
+    /// Returns the offset that this node reports to the cluster. It is 0 if the server has only a
+    /// part of the data, or data of another history than its master. Then peers do not send clients
+    /// here (`replicationGetSlaveOffset` of Redis). A replica that has only fallen behind keeps its
+    /// offset until it drops its data for the dump.
     pub fn cluster_offset(&self) -> u64 {
-        let is_incomplete =
-            |master: &Master| master.link == Link::Transfer || !master.resumes || master.is_of_other_shard;
+        let is_incomplete = |master: &Master| {
+            let differs = master.link == Link::Transfer && !master.is_same_history;
+            differs || !master.resumes || master.is_of_other_shard
+        };
         match self.replication.master.as_ref().is_some_and(is_incomplete) {
             true => 0,
             false => self.replication.position(),
