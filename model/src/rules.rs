@@ -337,10 +337,10 @@ impl Rules {
     /// The names of the sets of rules.
     pub const NAMES: [&str; 2] = ["redis_7_0", "hardened"];
 
-    /// The rules with one of these [names](Self::NAMES).
+    /// The rules with one of these [names](Self::NAMES). `redis` is short for `redis_7_0`.
     pub fn named(name: &str) -> Option<Self> {
         match name {
-            "redis_7_0" => Some(Self::redis_7_0()),
+            "redis_7_0" | "redis" => Some(Self::redis_7_0()),
             "hardened" => Some(Self::hardened()),
             _ => None,
         }

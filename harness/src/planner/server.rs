@@ -1,5 +1,7 @@
 //! Derives the rules of the protocol that a server follows from its fields of INFO.
 
+use slotproof_model::Rules;
+
 use crate::audit::versions::{Product, Version, version};
 
 /// The program that a node runs.
@@ -7,7 +9,7 @@ use crate::audit::versions::{Product, Version, version};
 pub struct Server {
     /// Its name and version, like `redis 7.0.15`.
     pub name: String,
-    /// The name of its rules, one of [`slotproof_model::Rules::NAMES`].
+    /// The name of its rules, one of [`Rules::NAMES`].
     pub rules: &'static str,
     /// The switches of these rules that differ in its version.
     pub switches: Vec<(&'static str, bool)>,
@@ -49,7 +51,8 @@ impl Server {
     /// if it has one.
     pub(super) fn new<'a>(field: impl Fn(&str) -> Option<&'a str>, rules: Option<&str>) -> Self {
         if let Some(own) = field("slotproof_version") {
-            let rules = slotproof_model::Rules::NAMES.into_iter().find(|name| Some(*name) == rules);
+            let rules = rules.and_then(Rules::named);
+            let rules = Rules::NAMES.into_iter().find(|name| Rules::named(name) == rules);
             let rules = rules.unwrap_or("hardened");
             return Self { name: format!("slotproof {own}, cluster-rules {rules}"), rules, switches: vec![] };
         }
@@ -91,10 +94,10 @@ mod tests {
         assert_eq!(old.switches, [("not_claiming", false)]);
         let valkey = of(&[("redis_version", "7.2.4"), ("valkey_version", "9.1.2")], None);
         assert!(valkey.switches.contains(&("replicas_know_open_slots", true)), "{valkey:?}");
-        let own = of(&[("redis_version", "7.0.15"), ("slotproof_version", "0.1.0")], Some("redis_7_0"));
+        let own = of(&[("redis_version", "7.0.15"), ("slotproof_version", "0.1.0")], Some("redis"));
         assert!(own.can_be_hardened());
         assert!(!redis.can_be_hardened());
-        let rules = slotproof_model::Rules::default();
+        let rules = Rules::default();
         let table = serde_json::to_value(rules).expect("switches");
         for (.., switch, on) in CHANGES {
             assert_eq!(table[switch], !on, "{switch} is changed");

@@ -162,7 +162,7 @@ directives! {
     CLUSTER_REPLICA_NO_FAILOVER "cluster-replica-no-failover" "cluster-slave-no-failover" YesNo "no" CHANGES USED;
     CLUSTER_REPLICA_VALIDITY_FACTOR "cluster-replica-validity-factor" "cluster-slave-validity-factor" Int(0, i32::MAX as i64) "10" CHANGES USED;
     CLUSTER_REQUIRE_FULL_COVERAGE "cluster-require-full-coverage" "" YesNo "yes" CHANGES USED;
-    CLUSTER_RULES "cluster-rules" "" Word(&Rules::NAMES) "hardened" FIXED USED;
+    CLUSTER_RULES "cluster-rules" "" Word(&[Rules::NAMES[0], Rules::NAMES[1], "redis"]) "hardened" FIXED USED;
     CRASH_LOG_ENABLED "crash-log-enabled" "" YesNo "yes" CHANGES IDLE;
     CRASH_MEMCHECK_ENABLED "crash-memcheck-enabled" "" YesNo "yes" CHANGES IDLE;
     DAEMONIZE "daemonize" "" YesNo "no" FIXED USED;
