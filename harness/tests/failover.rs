@@ -108,6 +108,7 @@ fn a_replica_with_the_data_of_another_shard_is_not_elected() -> io::Result<()> {
     cluster.nodes[new].kill();
     cluster
         .wait("the other replica is elected", |c| Ok(role(&c.nodes[other])?.as_deref() == Some("master")))?;
+    cluster.wait("the log says why", |c| Ok(logged(&c.nodes[moved], "I have not got its data")? > 0))?;
     assert_eq!(logged(&cluster.nodes[moved], "I ask the masters for their votes")?, 0);
     cluster.wait("it serves the key", |c| {
         Ok(c.nodes[other].connect()?.ask(&["GET", &key])?.text().as_deref() == Some("kept"))

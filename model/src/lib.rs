@@ -115,7 +115,8 @@
 //!   of the data, in order with the writes. The replica's shell gives them to the core as
 //!   [`Input::MasterSlots`] before it executes any later write. When a replica begins to read the
 //!   stream, its master gets [`Input::ReplicaJoined`], at the latest before the next
-//!   [`Body::ManualFailoverStart`].
+//!   [`Body::ManualFailoverStart`]. Before a message for which [`NodeState::is_ahead_of_me`] holds, a
+//!   master gets its exact offset.
 //! - **Bounds.** The shell limits the size of a message, and the bytes that wait to be sent on a
 //!   connection. The core limits the size of the table of nodes.
 #![forbid(unsafe_code)]

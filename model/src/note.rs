@@ -64,6 +64,31 @@ pub enum Note {
     /// A node speaks from another address than before. If two nodes have the same name, that
     /// happens again and again.
     AddressChanged(NodeId, Address),
+    /// A message has the name of this node as its sender.
+    OwnName,
+    /// A replica of this master announces more data than the master has written.
+    OffsetAhead {
+        /// The replica.
+        replica: NodeId,
+        /// The offset that it announces.
+        offset: u64,
+        /// The offset of this master.
+        own: u64,
+    },
+    /// A master with slots opens a connection, and has a lower config epoch than before.
+    EpochWentBack {
+        /// The master.
+        node: NodeId,
+        /// The epoch that it announces.
+        epoch: Epoch,
+        /// The epoch that is recorded for it.
+        known: Epoch,
+    },
+    /// The master of this replica is FAIL, and the replica does not ask for votes.
+    NoCandidate {
+        /// Whether its data is the reason. Otherwise a directive forbids it.
+        outdated: bool,
+    },
 }
 
 /// Why a vote does not count.
@@ -156,6 +181,27 @@ impl fmt::Display for Note {
             Self::AddressChanged(node, address) => {
                 write!(f, "Address updated for node {node}, now {}:{}", address.ip, address.port)
             }
+            Self::OwnName => f.write_str(
+                "A message has my own name as its sender, and changes nothing. Either I have met myself, or \
+                 another node runs with a copy of my nodes.conf.",
+            ),
+            Self::OffsetAhead { replica, offset, own } => write!(
+                f,
+                "The replica {replica} announces the offset {offset}, and I have written only {own} bytes. Its \
+                 offset does not count until it has my data."
+            ),
+            Self::EpochWentBack { node, epoch, known } => write!(
+                f,
+                "The node {node} announces the config epoch {epoch}, and had {known} before. It may have started \
+                 from an old backup: `slotproof audit` shows what that has done."
+            ),
+            Self::NoCandidate { outdated: true } => f.write_str(
+                "My master is FAIL, but I do not ask for votes: I have not got its data, or it is too old \
+                 (cluster-replica-validity-factor). CLUSTER FAILOVER FORCE promotes me all the same.",
+            ),
+            Self::NoCandidate { outdated: false } => f.write_str(
+                "My master is FAIL, but I do not ask for votes: cluster-replica-no-failover is yes.",
+            ),
         }
     }
 }

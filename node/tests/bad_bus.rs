@@ -296,7 +296,7 @@ fn a_stranger_that_does_not_read_its_answers_is_closed() {
 
 #[test]
 fn a_peer_that_claims_the_name_of_the_node_changes_nothing() {
-    let (_node, bus, mut client) = node("15000");
+    let (mut node, bus, mut client) = node("15000");
     let mut mirror = Peer::new(5);
     mirror.name = NodeId::parse(client.run("cluster myid").trim_matches('"').as_bytes()).expect("a name");
     // A node keeps the address at which another node reached it.
@@ -312,6 +312,9 @@ fn a_peer_that_claims_the_name_of_the_node_changes_nothing() {
         message.header.master = Some(NodeId::from_seed(3));
         assert!(mirror.says_and_is_heard(&mut stream, &encode(&message)));
     }
+    // This is a vote of the node for itself.
+    assert!(mirror.says_and_is_heard(&mut stream, &encode(&mirror.says(Body::AuthAck))));
+    node.wait_for("A message has my own name as its sender, and changes nothing");
     assert_eq!(client.run("cluster nodes"), before);
     assert_eq!(field(&mut client, "cluster info", "cluster_current_epoch"), "0");
     is_well(&mut client, "1");
@@ -347,6 +350,30 @@ fn lies_of_a_known_peer_are_refused_and_named() {
         assert_eq!(client.run("set k v"), "+OK", "writes go on");
         is_well(&mut client, "2");
     }
+    // The peer calls itself a replica of the node, with more data than the node has written.
+    let mut replica = peer.beat(Heartbeat::Ping);
+    (replica.header.master, replica.header.offset) = (Some(me), 1_000_000);
+    mine.write_all(&encode(&replica)).expect("sent");
+    node.wait_for(&format!(
+        "The replica {name} announces the offset 1000000, and I have written only 0 bytes"
+    ));
+    assert!(client.run("cluster nodes").contains(&format!("slave {me}")));
+    assert!(!client.run("cluster slots").contains(name.as_str()), "no client is sent there");
+}
+
+#[test]
+fn a_master_whose_epoch_went_back_is_named() {
+    let (mut node, bus, mut client) = node("15000");
+    assert_eq!(client.run("cluster delslots 0"), "+OK");
+    let peer = Peer::new(7);
+    let (_theirs, mut mine) = peer.joins(&mut client, bus);
+    let mut claim = peer.beat(Heartbeat::Ping);
+    claim.header.slots.insert(Slot::new(0));
+    (claim.header.current_epoch, claim.header.config_epoch) = (Epoch(9), Epoch(9));
+    assert!(peer.says_and_is_heard(&mut mine, &encode(&claim)));
+    claim.header.config_epoch = Epoch(4);
+    assert!(peer.says_and_is_heard(&mut connect(bus), &encode(&claim)));
+    node.wait_for(&format!("The node {} announces the config epoch 4, and had 9 before", peer.name));
 }
 
 #[test]

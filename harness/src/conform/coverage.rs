@@ -5,12 +5,15 @@ use std::collections::BTreeMap;
 use slotproof_model::{Body, Command, Effect, Effects, Heartbeat, Input, NodeState, Note, SetSlot, Timer};
 
 /// The rules that can be recognised in a trace.
-pub const RULES: [&str; 56] = [
+pub const RULES: [&str; 60] = [
     "handshake: a MEET was sent",
     "handshake: a stranger's MEET was taken in",
     "handshake: completed",
     "handshake: ran out of time",
     "handshake: a node has a new address",
+    "heartbeat: a message had the name of its receiver",
+    "heartbeat: a replica was ahead of its master",
+    "heartbeat: the epoch of a master went back",
     "heartbeat: PING",
     "heartbeat: PONG",
     "gossip: a node was learned",
@@ -32,6 +35,7 @@ pub const RULES: [&str; 56] = [
     "ownership: a source was outbid",
     "ownership: a master told its replicas of its slots",
     "ownership: a replica was told of its master's slots",
+    "election: a replica was no candidate",
     "election: the delay began",
     "election: votes were asked for",
     "election: no majority in time",
@@ -85,6 +89,10 @@ fn rule_of(note: &Note) -> &'static str {
         Note::VoteIgnored { .. } => "election: a vote did not count",
         Note::CalledFailed(_) => "failure: a node was told of its own FAIL",
         Note::AddressChanged(..) => "handshake: a node has a new address",
+        Note::OwnName => "heartbeat: a message had the name of its receiver",
+        Note::OffsetAhead { .. } => "heartbeat: a replica was ahead of its master",
+        Note::EpochWentBack { .. } => "heartbeat: the epoch of a master went back",
+        Note::NoCandidate { .. } => "election: a replica was no candidate",
     }
 }
 

@@ -171,6 +171,12 @@ impl NodeState {
         ((may || self.manual == ManualFailover::Ready) && master.slot_count > 0).then_some(master.id)
     }
 
+    /// Whether this node would ask for votes, if its data or a directive did not forbid it.
+    pub(crate) fn is_held_back(&self, config: &crate::Config) -> bool {
+        let has_failed = |id: NodeId| self.peer(&id).is_some_and(|p| p.is_fail() && p.slot_count > 0);
+        (self.outdated || config.replica_no_failover) && self.myself().master.is_some_and(has_failed)
+    }
+
     /// Returns how many replicas ask for votes before this one. These are the replicas of the same
     /// master with newer data. Without `elections_wait`, names decide between replicas with equal
     /// data, and replicas that are FAIL do not count. Each other FAIL master with a smaller name

@@ -30,9 +30,14 @@ impl NodeState {
     ) {
         let header = &message.header;
         let sender = self.sender_of(link, header, cx);
+        if header.sender == self.me {
+            cx.out.push(Effect::Log(Note::OwnName));
+        }
         if let Some(id) = sender {
             let brings_slots = matches!(message.body, Body::Heartbeat { .. });
+            self.note_lower_epoch(link, id, header, cx);
             self.header_of_known(&id, header, brings_slots, cx);
+            self.refuse_offset_ahead(id, header, cx);
             self.master_stopped(&id, header);
         }
         match &message.body {
@@ -127,6 +132,33 @@ impl NodeState {
             peer.config_epoch = header.config_epoch;
             self.report_is_older(sender);
             self.save_fsync();
+        }
+    }
+
+    /// Logs that a master with slots has a lower config epoch than before. On a connection that is
+    /// not new this is normal, because a message on the other connection may have overtaken this one.
+    fn note_lower_epoch(&self, link: Link, node: NodeId, header: &Header, cx: &mut StepContext<'_>) {
+        let master = self.peer(&node).filter(|p| link == Link::Inbound(None) && p.is_voting());
+        if let Some(known) = master.map(|p| p.config_epoch).filter(|known| *known > header.config_epoch) {
+            cx.out.push(Effect::Log(Note::EpochWentBack { node, epoch: header.config_epoch, known }));
+        }
+    }
+
+    /// Whether a header says that its sender is my replica, and has more of my data than I have
+    /// written. The shell gives me my exact offset before such a message.
+    pub fn is_ahead_of_me(&self, header: &Header) -> bool {
+        self.is_master() && header.master == Some(self.me) && header.offset > self.myself().offset
+    }
+
+    /// Records no offset for a replica that is ahead of me. It lies, or its data is of another
+    /// history. So CLUSTER SLOTS sends no client there.
+    fn refuse_offset_ahead(&mut self, replica: NodeId, header: &Header, cx: &mut StepContext<'_>) {
+        let own = self.myself().offset;
+        if self.is_ahead_of_me(header)
+            && let Some(peer) = self.peer_mut(&replica)
+        {
+            peer.offset = 0;
+            cx.out.push(Effect::Log(Note::OffsetAhead { replica, offset: header.offset, own }));
         }
     }
 

@@ -44,6 +44,7 @@ impl NodeState {
         let mut cx = StepContext { config, keys, out };
         let sleeps = !config.split_before_sleep || matches!(input, Input::BeforeSleep);
         let was_stopped = self.successor().is_some();
+        let was_held_back = self.is_held_back(config);
         match input {
             Input::Start => self.start(&mut cx),
             Input::Receive { link, message, receipt, dice } => {
@@ -72,6 +73,9 @@ impl NodeState {
         if was_stopped && self.successor().is_none() {
             // My slots may have changed while I reported nothing.
             self.own_slots_changed(&mut cx);
+        }
+        if !was_held_back && self.is_held_back(config) {
+            cx.out.push(Effect::Log(crate::note::Note::NoCandidate { outdated: self.outdated }));
         }
         if sleeps {
             self.before_sleep(start, &mut cx);

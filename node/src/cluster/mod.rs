@@ -404,6 +404,9 @@ impl Cluster {
             }
         };
         self.prepare_manual_failover(server, &message);
+        if self.core.is_ahead_of_me(&message.header) {
+            self.report_replication(server);
+        }
         let now = self.now();
         let Some(link) = self.links.get(number) else { return false };
         let at = match (link.outbound, link.peer) {
