@@ -378,7 +378,7 @@ fn a_master_whose_epoch_went_back_is_named() {
 
 #[test]
 fn a_known_name_that_somebody_else_claims_goes_back_to_its_owner() {
-    let (node, bus, mut client) = node("2000");
+    let (_node, bus, mut client) = node("2000");
     let (other, other_bus) = TestServer::start_node(&["--cluster-node-timeout", "2000"]);
     let mut second = other.client();
     let name = second.run("cluster myid").trim_matches('"').to_owned();
@@ -386,11 +386,6 @@ fn a_known_name_that_somebody_else_claims_goes_back_to_its_owner() {
     let place = format!("{name} 127.0.0.1:{}@{other_bus} master - ", other.port);
     wait_for("they know each other", || client.run("cluster nodes").contains(&place));
     wait_for("both ways", || field(&mut second, "cluster info", "cluster_known_nodes") == "2");
-    let me = client.run("cluster myid").trim_matches('"').to_owned();
-    let file = other.dir.path().join("nodes.conf");
-    wait_for("it has saved that", || {
-        std::fs::read_to_string(&file).is_ok_and(|text| text.contains(&format!("{me} 127.0.0.1:")))
-    });
     // A process at another address uses the name of the other node.
     let mut liar = Peer::new(5);
     liar.name = NodeId::parse(name.as_bytes()).expect("a name");
@@ -402,23 +397,6 @@ fn a_known_name_that_somebody_else_claims_goes_back_to_its_owner() {
         let nodes = client.run("cluster nodes");
         nodes.contains(&place) && nodes.split(&name).nth(1).is_some_and(|line| line.contains(" connected"))
     };
-    wait_for("the owner is where it was", || is_back(&mut client));
-    is_well(&mut client, "2");
-
-    // This repeats the test with a node that was started with a copy of the other node's file.
-    let copy = tempfile::tempdir().expect("a directory");
-    std::fs::copy(&file, copy.path().join("nodes.conf")).expect("copied");
-    let dir = copy.path().to_str().expect("a path");
-    let (double, _) = TestServer::start_node(&["--cluster-node-timeout", "2000", "--dir", dir]);
-    let mut third = double.client();
-    assert_eq!(third.run("cluster myid").trim_matches('"'), name);
-    wait_for("the double has spoken", || {
-        !field(&mut third, "cluster info", "cluster_stats_messages_pong_received").is_empty()
-    });
-    for server in [&node, &other] {
-        assert_eq!(server.client().run("ping"), "+PONG");
-    }
-    drop((third, double));
     wait_for("the owner is where it was", || is_back(&mut client));
     is_well(&mut client, "2");
     assert_eq!(second.run("cluster myid").trim_matches('"'), name);

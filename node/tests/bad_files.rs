@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::support::{TestServer, free_port};
+use crate::support::{TestServer, field, free_port, wait_for};
 use slotproof_model::nodes_conf::parse;
 
 const FILE: &str = "\
@@ -110,4 +110,54 @@ fn the_second_node_with_one_nodes_conf_ends() {
     std::os::unix::fs::symlink(&path, other.path().join("nodes.conf")).expect("a link");
     let text = fails(other.path());
     assert!(text.contains("another process uses it"), "{text}");
+}
+
+#[test]
+fn a_copy_of_the_file_of_a_running_node_is_refused() {
+    let (node, bus) = TestServer::start_node(&[]);
+    let (other, _) = TestServer::start_node(&[]);
+    assert_eq!(other.client().run(&format!("cluster meet 127.0.0.1 {} {bus}", node.port)), "+OK");
+    let mut client = node.client();
+    wait_for("the node knows its address", || {
+        field(&mut client, "cluster info", "cluster_known_nodes") == "2"
+    });
+    assert_eq!(client.run("cluster saveconfig"), "+OK");
+    let name = client.run("cluster myid");
+    let copy = tempfile::tempdir().expect("a directory");
+    std::fs::copy(node.dir.path().join("nodes.conf"), copy.path().join("nodes.conf")).expect("copied");
+    let text = fails(copy.path());
+    assert!(text.contains(&format!("which runs at 127.0.0.1:{}. Two nodes", node.port)), "{text}");
+    // When the first node has ended, the node may move to another address.
+    drop((client, node));
+    let (moved, _) = TestServer::start_node(&["--dir", copy.path().to_str().expect("a path")]);
+    assert_eq!(moved.client().run("cluster myid"), name);
+}
+
+#[test]
+fn an_old_backup_of_nodes_conf_is_refused() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (path, options) = (dir.path().join("nodes.conf"), ["--dir", dir.path().to_str().expect("a path")]);
+    let epoch_after_start =
+        || field(&mut TestServer::start_node(&options).0.client(), "cluster info", "cluster_current_epoch");
+    std::fs::write(&path, FILE).expect("written");
+    assert_eq!(TestServer::start_node(&options).0.client().run("cluster bumpepoch"), "+BUMPED 7");
+    // The clock of a file system is coarse, so the file might get the time of the last save.
+    let put_back = || {
+        std::fs::write(&path, FILE).expect("written");
+        let later = std::time::SystemTime::now() + std::time::Duration::from_secs(1);
+        std::fs::File::options()
+            .write(true)
+            .open(&path)
+            .and_then(|file| file.set_modified(later))
+            .expect("set");
+    };
+    put_back();
+    let text = fails(dir.path());
+    assert!(text.contains("is an old backup: its current epoch is 6, and this node has had 7"), "{text}");
+    // Both ways that the message names work.
+    std::fs::write(&path, "").expect("written");
+    assert_eq!(epoch_after_start(), "7");
+    put_back();
+    std::fs::remove_file(dir.path().join("nodes.conf.durable")).expect("removed");
+    assert_eq!(epoch_after_start(), "6");
 }

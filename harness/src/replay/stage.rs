@@ -317,6 +317,8 @@ impl<'a> Stage<'a> {
     /// Replaces the nodes.conf of a node that is down.
     pub(super) fn replace_file(&self, node: usize, saved: &Saved) -> io::Result<()> {
         let text = file_text(&self.cluster, &self.bus, &self.ids, node, saved.clone());
+        // A Slotproof node refuses a file that is older than its durable copy.
+        let _ = std::fs::remove_file(self.file(node).with_extension("conf.durable"));
         std::fs::write(self.file(node), text)
     }
 }

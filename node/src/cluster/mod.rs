@@ -7,6 +7,7 @@
 
 mod bus;
 mod clocks;
+mod copied;
 mod durable;
 mod hook;
 mod links;
@@ -38,7 +39,7 @@ use hook::Hook;
 use links::Links;
 use pace::LinkAge;
 use persist::NodesConf;
-use settings::{Adjust, bus_port, core_config};
+use settings::{Adjust, announces_saved_address, bus_port, core_config};
 use timers::Timers;
 
 /// A cluster node: the protocol core, and what the shell keeps for it.
@@ -121,7 +122,13 @@ impl Cluster {
         let loaded = nodes_conf::parse(&bytes).map_err(|e| {
             StartError(format!("Unrecoverable error: corrupted cluster config file {path}: {e}"))
         })?;
-        if loaded.is_some() {
+        if let Some(loaded) = &loaded {
+            if let Some(durable) = file.overruled.take() {
+                copied::refuse_old_backup(&loaded.saved, &durable, &path).map_err(StartError)?;
+            }
+            if !announces_saved_address(server.control, &loaded.saved, &config) {
+                copied::refuse_second_node(&loaded.saved, &path).map_err(StartError)?;
+            }
             file.keep(&bytes).map_err(busy)?;
         }
         let wall_us = u64::try_from(unix_micros()).unwrap_or(0);

@@ -47,6 +47,8 @@ pub(super) struct NodesConf {
     /// The checksum of the file's content, and the one that the copy may name as outdated.
     checksum: u64,
     outdated: Option<u64>,
+    /// The content of the durable copy at the start, if the file counted in its place.
+    pub(super) overruled: Option<Vec<u8>>,
 }
 
 impl NodesConf {
@@ -94,6 +96,7 @@ impl NodesConf {
                     is_behind: false,
                     checksum,
                     outdated: kept.as_ref().and_then(|kept| kept.replaces),
+                    overruled: None,
                 };
                 let counts =
                     |kept: &Kept| is_torn(&bytes) || kept.stamp > stamp || kept.replaces == Some(checksum);
@@ -101,7 +104,10 @@ impl NodesConf {
                     Some(kept) if counts(&kept) => {
                         (opened.stamp, bytes, opened.is_behind) = (kept.stamp, kept.content, true)
                     }
-                    kept => opened.is_durable = kept.is_some_and(|kept| kept.content == bytes),
+                    kept => {
+                        opened.overruled = kept.map(|kept| kept.content);
+                        opened.is_durable = opened.overruled.as_ref() == Some(&bytes);
+                    }
                 }
                 opened.owner = owner(&bytes).map(Into::into);
                 return Ok((opened, bytes));

@@ -1,6 +1,6 @@
 //! Reads the directives for the core and for the bus.
 
-use slotproof_model::{Address, Config, EndpointType, Rules};
+use slotproof_model::{Address, Config, EndpointType, Rules, Saved};
 
 use crate::config::{Key, key};
 use crate::engine::Control;
@@ -14,6 +14,16 @@ pub(super) fn bus_port(server: &Control) -> Option<u16> {
         0 => server.port.checked_add(10_000),
         port => u16::try_from(port).ok(),
     }
+}
+
+/// Whether directives announce the address that nodes.conf has for this node. That address leads to
+/// this node then, for example through a proxy, which would accept a connection and not answer.
+pub(super) fn announces_saved_address(server: &Control, saved: &Saved, core: &Config) -> bool {
+    let announced = &core.announce;
+    let is_set = !announced.ip.is_empty() || server.config.int(key::CLUSTER_ANNOUNCE_BUS_PORT) != 0;
+    let is_same =
+        |old: &Address| old.cport == announced.cport && (announced.ip.is_empty() || old.ip == announced.ip);
+    is_set && saved.nodes.iter().any(|node| node.id == saved.me && is_same(&node.address))
 }
 
 /// Returns the part of the configuration that the core needs.
