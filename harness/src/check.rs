@@ -138,6 +138,10 @@ pub fn check(
     }
     let report = World::explored(explorer, threads);
     let mut checked = told(&world, &report, watch.took());
+    if !without.is_empty() && report.complete() {
+        checked.untried.push(format!("--without leaves nothing out: no step has the text {without:?}"));
+        checked.verdict = "not as expected".into();
+    }
     if !report.finished() {
         let violated = limits.first_violation && !report.bounds.contains("states");
         let other = if violated { Limit::FirstViolation } else { Limit::States };
@@ -162,7 +166,12 @@ fn told(world: &World, report: &Report<World>, took: Duration) -> Checked {
         let story = violated.map(|c| world.story(name, c));
         properties.push(Property {
             name: name.clone(),
-            outcome: if violated.is_some() { "violated" } else { "holds" }.into(),
+            outcome: match violated {
+                Some(_) => "violated",
+                None if report.complete() => "holds",
+                None => "not violated yet",
+            }
+            .into(),
             expected: violated.is_some() == (*expect == Expect::Violated),
             steps: violated.map(|c| c.path.steps.len()),
             complaint: story.as_ref().map(|story| story.complaint.clone()),
@@ -254,6 +263,31 @@ fn memory(which: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn nothing_holds_if_steps_are_left_out() {
+        let scenario = Scenario::built_in("abort-during-ask").expect("it ships");
+        let without =
+            |text: &str| check(&scenario, &[text.into()], 1, &Limits::default(), |_| ()).expect("a world");
+        let cut = without("follows its ASK");
+        assert!(cut.properties.iter().all(|p| p.outcome == "not violated yet"), "{:?}", cut.properties);
+        let mistyped = without("folows its ASK");
+        assert!(!mistyped.as_expected() && mistyped.untried[0].contains("no step has the text"));
+    }
+
+    #[test]
+    fn a_question_about_a_fault_that_cannot_happen_is_no_proof() {
+        for state in ["A.down && B.serves(k)", "A.sees(B).fail", "A.paused", "A.disk_full"] {
+            let text = format!("like = 'abort-during-ask'\n[[never]]\nstate = '{state}'");
+            let scenario = Scenario::parse(&text).expect("a scenario");
+            let checked = check(&scenario, &[], 1, &Limits::default(), |_| ()).expect("a world");
+            assert!(
+                !checked.as_expected() && checked.untried[0].contains("[faults]"),
+                "{:?}",
+                checked.untried
+            );
+        }
+    }
 
     #[test]
     fn a_client_that_no_node_serves_is_named_with_the_cause() {

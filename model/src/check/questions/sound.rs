@@ -2,7 +2,7 @@
 
 use super::condition::Condition;
 use super::names::Fact;
-use crate::check::scenario::{Scenario, ScenarioError};
+use crate::check::scenario::{Belief, NodeSpec, Scenario, ScenarioError};
 
 /// Facts that depend on what a node thinks of all other nodes.
 const SUMS: [Fact; 3] = [Fact::ClusterOk, Fact::Serves, Fact::Get];
@@ -30,6 +30,26 @@ impl Condition {
     /// a write whose loss is excused does not count from then on.
     pub fn reads_writes(&self) -> bool {
         self.reads(&WRITES)
+    }
+
+    /// Returns an event that the condition asks about, and that the scenario has no fault for.
+    pub(crate) fn impossible_fault(&self, scenario: &Scenario) -> Option<&'static str> {
+        let faults = &scenario.faults;
+        let ends = [&faults.crashes, &faults.power_failures, &faults.deaths];
+        let may_be_down = ends.iter().any(|b| !b.is_empty()) || scenario.nodes.iter().any(|n| n.down);
+        let is_suspicion = |belief: &Belief| belief.flag.is_some();
+        let suspects = |node: &NodeSpec| node.mutation.is_some() || node.believes.iter().any(is_suspicion);
+        let may_suspect = may_be_down
+            || faults.is_any_given()
+            || scenario.mutation.is_some()
+            || scenario.nodes.iter().any(suspects);
+        let events: [(&[Fact], bool, &str); 4] = [
+            (&[Fact::Down], may_be_down, "a node that is down"),
+            (&[Fact::Paused], !faults.pauses.is_empty(), "a node that is paused"),
+            (&[Fact::DiskFull], !faults.full_disks.is_empty(), "a full disk"),
+            (&[Fact::SeenPfail, Fact::SeenFail], may_suspect, "a node that is suspected"),
+        ];
+        events.into_iter().find(|(facts, may, _)| !may && self.reads(facts)).map(|(.., event)| event)
     }
 
     /// Refuses a condition that reads something which the options of the scenario leave out.

@@ -195,6 +195,11 @@ impl Faults {
             ("more_elections", FaultKind::MoreElections, &self.more_elections),
         ]
     }
+
+    /// Whether there is a budget of any kind.
+    pub(crate) fn is_any_given(&self) -> bool {
+        self.kinds().iter().any(|(.., budgets)| !budgets.is_empty())
+    }
 }
 
 impl Scenario {

@@ -153,6 +153,15 @@ impl World {
         for ((property, why), _) in premises.filter(|(_, tested)| !is(tested)) {
             all.insert((*property).into(), format!("{property} is never put to the test: {why}"));
         }
+        for question in &self.questions {
+            if let Some(event) = question.state.impossible_fault(&self.scenario) {
+                let name = &question.name;
+                let what = format!(
+                    "the question `{name}` is about {event}, and [faults] has nothing that causes this"
+                );
+                all.insert(name.clone(), what);
+            }
+        }
         self.untried_steps(&mut all);
         for operator in (0..self.shape.operators).filter(|&n| !is(&self.tried.finished[n])) {
             let name = format!("operator {}", operator + 1);
