@@ -2,12 +2,13 @@
 //! events that led to it, and all steps that can follow. The address of a page contains these
 //! steps, so it can be saved and sent to others.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use slotproof_model::check::explore::{Explorable, Explorer, Path, PathStep};
 use slotproof_model::check::questions::Asks;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
-use slotproof_model::check::world::{Change, Event, World, WorldState};
+use slotproof_model::check::world::{Change, Event, Story, World, WorldState};
 use stateright::Model;
 
 use crate::picture::{escaped, picture};
@@ -40,6 +41,8 @@ addEventListener('keydown', event => {
 pub struct Browser {
     world: World,
     violated: Vec<(String, String)>,
+    /// The counterexamples of properties, by their addresses.
+    stories: BTreeMap<String, Story>,
     is_complete: bool,
 }
 
@@ -66,8 +69,16 @@ impl Browser {
             }
             Some((name.clone(), address))
         });
-        let violated = ways.collect();
-        Ok(Self { violated, is_complete: report.complete(), world })
+        let violated: Vec<(String, String)> = ways.collect();
+        // If properties have the same counterexample, the first one is told.
+        let of_properties =
+            violated.iter().rev().filter(|(name, _)| world.scenario().expect.contains_key(name));
+        let stories = of_properties
+            .filter_map(|(name, address)| {
+                Some((address.clone(), world.story(name, report.counterexample(name)?)))
+            })
+            .collect();
+        Ok(Self { violated, stories, is_complete: report.complete(), world })
     }
 
     /// Returns the page at an address, or `None` if there is no such page. An address is `/`, or
@@ -115,12 +126,14 @@ impl Browser {
             let _ = write!(body, "<span>Only {MAX_SEARCHED} states were searched for violations.</span>");
         }
         let _ = writeln!(body, "</nav>");
-        let mut story = self.world.story_so_far(path);
-        story.complaint = match path.steps.len() {
-            0 => "The start".into(),
-            1 => "After 1 step".into(),
-            n => format!("After {n} steps"),
-        };
+        let story = self.stories.get(&format!("/{here}")).cloned().unwrap_or_else(|| Story {
+            complaint: match path.steps.len() {
+                0 => "The start".into(),
+                1 => "After 1 step".into(),
+                n => format!("After {n} steps"),
+            },
+            ..self.world.story_so_far(path)
+        });
         let _ = writeln!(body, "<figure>\n{}</figure>", picture(&title, &story));
         self.complaints(path, &mut body);
         let next = steps(&self.world, path.end());
@@ -217,6 +230,8 @@ mod tests {
             browser.page(violated).is_some_and(|page| page.contains("<p><b>S6</b>: ")),
             "it says what is wrong"
         );
+        let page = browser.page(violated).expect("it is there");
+        assert!(page.contains("<title>S6 is violated: ") && page.contains("class=\"mark\""), "{page}");
     }
 
     #[test]
