@@ -150,7 +150,7 @@ fn plan_changes(program: &Program) -> io::Result<()> {
         (vec![&first, "add-node", &alone, "--slave"], format!("{alone} joins as a replica of")),
         (vec![&first, "del-node", &empty], format!("{empty} leaves")),
         (vec![&first, "rebalance", "--use-empty-masters", "--crashes", "0"], format!("to {empty}")),
-        (vec![&replica, "failover", "--crashes", "0"], format!("{replica} replaces its master {first}")),
+        (vec![&replica, "failover"], format!("{replica} replaces its master {first}")),
     ] {
         let out = plan(&words)?;
         assert!(out.status.success(), "{words:?}: {}", out.text());
@@ -207,6 +207,50 @@ fn a_plan_names_masters_that_lose_keys_in_a_restart() -> io::Result<()> {
         &planned(&[], "slotproof_version:0.1.0\r\naof_enabled:1\r\n", &[])?,
         &["\nSAFE against one crash: "],
     );
+    Ok(())
+}
+
+/// Two masters hold a key of a slot that the third one owns.
+#[test]
+fn misplaced_keys_are_brought_home_before_their_slot_moves() -> io::Result<()> {
+    let cluster = started(&ours())?;
+    cluster.form(3)?;
+    let (entry, from, to) = (cluster.nodes[0].address(), cluster.nodes[0].id()?, cluster.nodes[1].id()?);
+    let keys = [1, 2].map(|n| format!("{{{}}}{n}", crate::support::key_of(0, 0)));
+    for (holder, key) in cluster.nodes[1..3].iter().zip(&keys) {
+        let mut client = holder.connect()?;
+        client.ask(&["CLUSTER", "SETSLOT", "0", "IMPORTING", &from])?;
+        client.ask(&["ASKING"])?;
+        client.ask(&["SET", key, "old"])?;
+        client.ask(&["CLUSTER", "SETSLOT", "0", "STABLE"])?;
+    }
+    let (moves, why) =
+        (["--from", &from, "--to", &to, "--slots", "5"], "holds 1 key of slots that it is to get: [0]");
+    refused(&[&["reshard", &entry, "--yes"], &moves[..]].concat(), why);
+    let out = plan(&[&[&entry, "reshard"], &moves[..]].concat())?;
+    assert!(out.status.code() == Some(2) && out.text().contains(why), "{}", out.text());
+    plan(&[&entry, "fix", "--yes"])?.success()?;
+    assert_eq!(cluster.nodes[0].ask(&format!("EXISTS {}", keys.join(" ")))?, Value::Int(2));
+    Ok(())
+}
+
+#[test]
+fn the_removal_of_a_dead_node_is_planned() -> io::Result<()> {
+    let mut cluster = small(&slotproof())?;
+    let dead = cluster.nodes[4].id()?;
+    cluster.nodes[4].kill();
+    let out = plan(&[&cluster.nodes[0].address(), "del-node", &dead])?.success()?;
+    says(&out, &["which does not answer, leaves", "\nSAFE against one crash"]);
+    Ok(())
+}
+
+#[test]
+fn the_advice_names_the_replicas_of_all_masters_that_take_part() -> io::Result<()> {
+    let entry = described(4, &[0, 1, 2, 3], REDIS)?;
+    let out = plan(&[&entry, "reshard", "--from", "all", "--to", &id(0), "--slots", "30"])?;
+    let advice: Vec<&str> =
+        out.stdout.lines().filter(|line| line.contains("- Set cluster-replica-no-failover")).collect();
+    assert!(matches!(advice[..], [line] if line.matches("127.0.0.1:").count() == 4), "{}", out.text());
     Ok(())
 }
 

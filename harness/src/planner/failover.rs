@@ -73,6 +73,27 @@ impl Successor {
         Ok(Self { replica, master: id, how, master_is_down: master.is_none(), open, partners })
     }
 
+    /// Returns the worlds in which the master or the replica crashes.
+    fn crashes(&self, snapshot: &Snapshot, quiet: &Draft<'_>, times: u8) -> Vec<Trial> {
+        let mut trials = Vec::new();
+        for id in [self.master, self.replica].iter().skip(self.master_is_down.into()) {
+            let address = snapshot.node(id).map_or("?", |n| &n.address);
+            let budget =
+                |kind: &str| format!("{kind} = {{ times = {times}, nodes = [{:?}] }}", quiet.cast.name(id));
+            let mut dies = Draft { faults: vec![budget("deaths")], ..quiet.clone() };
+            if *id == self.replica {
+                // The old master may follow the dead replica, and ask for votes again and again.
+                dies.faults.push("more_elections = 1".into());
+                dies.clients = 0;
+            }
+            trials.push(Trial::new(format!("{address} ends for good meanwhile"), &dies));
+            let mut restarts = Draft { clients: 0, ..quiet.with_short_fault("crashes", times) };
+            restarts.faults = vec![budget("crashes")];
+            trials.push(Trial::new(format!("{address} ends meanwhile and starts again at once"), &restarts));
+        }
+        trials
+    }
+
     fn draft<'a>(&self, cast: &'a Cast<'a>, way: &Way) -> Draft<'a> {
         let (replica, master) = (cast.name(&self.replica), cast.name(&self.master));
         let word = match self.how {
@@ -148,17 +169,8 @@ impl Part for Successor {
         // the change itself is the reason for such a loss.
         let strict = quiet.properties.iter().map(|&name| if name == "S6m" { "S6" } else { name });
         let mut trials = vec![Trial::new("", &Draft { properties: strict.collect(), ..quiet.clone() })];
-        let crashes = [
-            (self.master, "deaths", "ends for good meanwhile"),
-            (self.replica, "crashes", "ends meanwhile and starts again"),
-        ];
-        for (id, kind, what) in
-            crashes.into_iter().skip(self.master_is_down.into()).filter(|_| faults.crashes > 0)
-        {
-            let address = snapshot.node(&id).map_or("?", |n| &n.address);
-            let (times, node) = (faults.crashes, cast.name(&id));
-            let faults = vec![format!("{kind} = {{ times = {times}, nodes = [{node:?}] }}")];
-            trials.push(Trial::new(format!("{address} {what}"), &Draft { faults, ..quiet.clone() }));
+        if faults.crashes > 0 {
+            trials.extend(self.crashes(snapshot, &quiet, faults.crashes));
         }
         trials.extend(faults.power(&quiet, ""));
         trials.extend(faults.cut(&quiet));
@@ -176,6 +188,10 @@ impl Part for Successor {
     }
 
     fn left_out(&self, _: By) -> Vec<&'static str> {
-        vec!["other nodes that end"]
+        vec![
+            "other nodes that end",
+            "nodes that start again after the node timeout",
+            "requests of clients while the replica ends or the master starts again, when a write can be lost that no replica has confirmed",
+        ]
     }
 }

@@ -66,6 +66,7 @@ pub(crate) fn guard(
 }
 
 fn planned(survey: &mut Survey, moves: &[Move], limits: &Limits) -> io::Result<Answer> {
+    super::targets_hold_no_keys(survey, moves)?;
     let snapshot = Snapshot::read(survey)?;
     super::answer(&snapshot, &survey.entry, &super::moves(moves), limits)
 }

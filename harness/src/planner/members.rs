@@ -123,14 +123,16 @@ impl Part for Joiner {
 }
 
 impl Leaver {
-    /// Finds the member with this name or address.
+    /// Finds the member with this name or address, or the node with this name that does not answer.
     ///
     /// # Errors
     /// When there is no such node, or it is a master with slots or keys.
     pub(super) fn find(survey: &mut Survey, name: &str) -> io::Result<Self> {
-        let member = survey
-            .find(name)
-            .ok_or_else(|| io::Error::other(format!("there is no node {name} that answers")))?;
+        if let Some(absent) = survey.absent.iter().find(|a| a.id.as_str() == name.to_lowercase()) {
+            let why = format!("{} has slots: start it, or let a replica replace it", absent.address);
+            return if absent.has_slots { Err(io::Error::other(why)) } else { Ok(Self { id: absent.id }) };
+        }
+        let member = survey.find(name).ok_or_else(|| io::Error::other(format!("there is no node {name}")))?;
         if !member.slots.is_empty() {
             let (address, slots) = (member.address(), member.slots.len());
             return Err(io::Error::other(format!("{address} has {slots} slots: move them away first")));
@@ -148,8 +150,10 @@ impl Leaver {
 
 impl Part for Leaver {
     fn sentence(&self, snapshot: &Snapshot) -> String {
-        let node = snapshot.node(&self.id).map_or("?", |n| &n.address);
-        format!("{node} leaves: all other nodes forget it, and it is reset")
+        match snapshot.node(&self.id).map_or(("?", false), |n| (&n.address, n.is_down)) {
+            (node, false) => format!("{node} leaves: all other nodes forget it, and it is reset"),
+            (node, true) => format!("{node}, which does not answer, leaves: all other nodes forget it"),
+        }
     }
 
     fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
@@ -165,7 +169,9 @@ impl Part for Leaver {
             script.push(format!("{}: REPLICATE {}", cast.name(&replica), cast.name(&master.id)));
         }
         script.extend(others.iter().map(|node| format!("{node}?: FORGET {leaver}")));
-        script.push(format!("{leaver}: RESET SOFT"));
+        if snapshot.node(&self.id).is_some_and(|n| !n.is_down) {
+            script.push(format!("{leaver}: RESET SOFT"));
+        }
         let keys = a_key(&cast, &self.id);
         let draft = Draft {
             script,

@@ -22,8 +22,11 @@ mod tests;
 mod trial;
 mod words;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
+
+use slotproof_model::NodeId;
 
 use crate::manager::{self, Add, Health, Rebalance, Reshard, Survey};
 use crate::reshard::{Access, Move};
@@ -112,12 +115,16 @@ pub fn plan(entry: &str, access: &Access, change: &Change, limits: &Limits) -> i
         Change::Reshard(wanted) => {
             in_order(&survey, &health)?;
             survey.uses_one_database()?;
-            moves(&wanted.moves(&survey)?)
+            let wanted = wanted.moves(&survey)?;
+            targets_hold_no_keys(&mut survey, &wanted)?;
+            moves(&wanted)
         }
         Change::Rebalance(wanted) => {
             in_order(&survey, &health)?;
             survey.uses_one_database()?;
-            moves(&wanted.moves(&survey)?)
+            let wanted = wanted.moves(&survey)?;
+            targets_hold_no_keys(&mut survey, &wanted)?;
+            moves(&wanted)
         }
         Change::AddNode(wanted) => {
             in_order(&survey, &health)?;
@@ -131,6 +138,27 @@ pub fn plan(entry: &str, access: &Access, change: &Change, limits: &Limits) -> i
 
 fn moves(moves: &[Move]) -> Vec<Box<dyn Part>> {
     slots::pairs(moves).into_iter().map(|pair| Box::new(pair) as Box<dyn Part>).collect()
+}
+
+/// Returns an error if a target has keys of a slot before the slot moves there. The worlds of a move
+/// begin without such keys.
+fn targets_hold_no_keys(survey: &mut Survey, moves: &[Move]) -> io::Result<()> {
+    let mut slots: BTreeMap<NodeId, Vec<u16>> = BTreeMap::new();
+    moves.iter().for_each(|it| slots.entry(it.to).or_default().push(it.slot));
+    for (target, slots) in slots {
+        let held = survey.peer(&target)?.keys_in_slots(&slots)?;
+        if !held.is_empty() {
+            return Err(io::Error::other(format!(
+                "{} holds {} of slots that it is to get: {}. After the move clients would find these old keys, also \
+                 those that they have deleted. First: slotproof plan {} fix",
+                survey.called(&target),
+                manager::counted(held.values().sum(), "key"),
+                cast::shown(&manager::set_of(held.into_keys())),
+                survey.entry
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Returns an error if slots cannot be moved in this cluster.

@@ -1,7 +1,7 @@
 //! Builds the small worlds for a reshard. One slot of each pair of masters moves, while clients
 //! write and nodes fail.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use slotproof_model::{NodeId, SlotSet};
 
@@ -21,6 +21,8 @@ pub(super) struct Pair {
     pub(super) slots: SlotSet,
     /// Whether several slots move to the target.
     with_others: bool,
+    /// All masters that give or take slots in the whole change.
+    masters: BTreeSet<NodeId>,
 }
 
 /// The mark of the slot that moves.
@@ -47,7 +49,14 @@ pub(super) fn pairs(moves: &[Move]) -> Vec<Pair> {
     let mut slots: BTreeMap<(NodeId, NodeId), Vec<u16>> = BTreeMap::new();
     moves.iter().for_each(|it| slots.entry((it.from, it.to)).or_default().push(it.slot));
     let several = |to: NodeId| moves.iter().filter(|it| it.to == to).nth(1).is_some();
-    let pair = |((from, to), slots)| Pair { from, to, slots: set_of(slots), with_others: several(to) };
+    let masters: BTreeSet<NodeId> = moves.iter().flat_map(|it| [it.from, it.to]).collect();
+    let pair = |((from, to), slots)| Pair {
+        from,
+        to,
+        slots: set_of(slots),
+        with_others: several(to),
+        masters: masters.clone(),
+    };
     slots.into_iter().map(pair).collect()
 }
 
@@ -76,11 +85,10 @@ impl Part for Pair {
             Way { bump_first: true, ..way.clone() },
         ));
         ways.extend(super::remedy::hardened(snapshot, way));
-        let replicas =
-            [&self.from, &self.to].map(|id| snapshot.nodes.iter().filter(|n| n.master == Some(*id)));
-        let may_replace = |n: &&Node| !n.no_failover;
+        // The worlds of this pair stand for those of other pairs too, so the advice is for all.
+        let may_replace = |n: &&Node| n.master.is_some_and(|id| self.masters.contains(&id)) && !n.no_failover;
         let replicas: Vec<&str> =
-            replicas.into_iter().flatten().filter(may_replace).map(|n| n.address.as_str()).collect();
+            snapshot.nodes.iter().filter(may_replace).map(|n| n.address.as_str()).collect();
         if !replicas.is_empty() {
             let text = format!(
                 "Set cluster-replica-no-failover to yes at {} while the slots move. If a master ends meanwhile, start it again: \

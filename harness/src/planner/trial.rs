@@ -16,6 +16,9 @@ use crate::check::{Checked, check};
 /// The greatest number of states of one world. They take about a gigabyte.
 const MAX_STATES: usize = 8_000_000;
 
+/// The reason for a search that was not finished.
+const TIME_WAS_OVER: &str = "the time was over";
+
 /// How much harm a change can do. Later values are worse.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -149,8 +152,9 @@ impl Laboratory {
         self.until.saturating_duration_since(Instant::now())
     }
 
-    /// Explores all these trials, and keeps the time `keep` for later. Each trial gets an equal
-    /// share of the time that is left.
+    /// Explores all these trials, and keeps the time `keep` for later if one finds a loss. Each trial
+    /// gets an equal share of the time that is left. Most need less, so those that were not finished
+    /// are explored again if there is more time for them now.
     ///
     /// # Errors
     /// When a scenario is invalid, which is a bug of the planner.
@@ -159,6 +163,19 @@ impl Laboratory {
         for (n, trial) in trials.iter().enumerate() {
             let share = self.left().saturating_sub(keep) / (trials.len() - n) as u32;
             all.push(self.one(trial, share)?);
+        }
+        let keep =
+            if all.iter().any(|tried| tried.harm() >= Harm::Unreachable) { keep } else { Duration::ZERO };
+        let is_open = |tried: &Tried| tried.bounds == [TIME_WAS_OVER] && tried.states < MAX_STATES;
+        let open: Vec<usize> = (0..all.len()).filter(|&n| is_open(&all[n])).collect();
+        for (done, &n) in open.iter().enumerate() {
+            let share = self.left().saturating_sub(keep) / (open.len() - done) as u32;
+            if share.as_secs_f64() > all[n].seconds {
+                let again = self.one(&trials[n], share)?;
+                if again.states >= all[n].states {
+                    all[n] = again;
+                }
+            }
         }
         Ok(all)
     }
@@ -220,7 +237,7 @@ fn tried(trial: &Trial, checked: &Checked) -> Tried {
     }
     findings.sort_by_key(|f| (std::cmp::Reverse(f.harm), f.steps.len()));
     let is_loss = findings.first().is_some_and(|worst| worst.harm >= Harm::Unreachable);
-    let stopped = checked.stopped_by.iter().map(|_| "the time was over".to_string());
+    let stopped = checked.stopped_by.iter().map(|_| TIME_WAS_OVER.to_string());
     Tried {
         fault: trial.fault.clone(),
         findings,

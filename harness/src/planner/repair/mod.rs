@@ -275,7 +275,10 @@ impl fmt::Display for Repair {
             let count = counted(t.set.len(), "slot");
             write!(f, "\n\n{count}, {}: {}.", t.slots, t.trouble)?;
             if t.commands.is_empty() {
-                write!(f, "\n    No safe repair was found in time.")?;
+                write!(
+                    f,
+                    "\n    No safe repair was found: there is none, or the time was over (--max-time)."
+                )?;
                 continue;
             }
             write!(

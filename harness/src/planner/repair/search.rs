@@ -219,18 +219,31 @@ impl<'a> Patient<'a> {
             never: vec![("a command is refused", "operator(1).stopped")],
             ..Draft::new(&self.cast, "A slot is repaired.")
         };
-        let mut explore = |clients| {
-            let trial = Trial::new("", &Draft { clients, ..quiet.clone() });
+        let mut explore = |clients, keys: &[Key]| {
+            let trial = Trial::new("", &Draft { clients, keys: keys.to_vec(), ..quiet.clone() });
             laboratory.one(&trial, laboratory.left().saturating_sub(keep).min(LIMIT))
         };
         // Most unsuitable repairs already fail without clients, which is faster to explore.
-        let alone = explore(0)?;
+        let alone = explore(0, &quiet.keys)?;
         if !alone.complete || alone.harm() > Harm::None {
             return Ok(None);
         }
-        let tried = explore(1)?;
-        let is_safe = tried.complete && tried.harm() <= Harm::Untidy;
-        Ok(is_safe.then(|| Found { commands, states: tried.states, may_stop: tried.harm() > Harm::None }))
+        // If MIGRATE refuses one misplaced key, the commands end, and other misplaced keys stay as
+        // hidden as they were. That is no loss, so each key is explored by itself. This needs a slot
+        // that keeps its owner all the time.
+        let only_gathers = self.trouble.owners.len() == 1
+            && self.trouble.migrating.is_empty()
+            && commands.iter().all(|c| matches!(c.verb, Verb::Importing(_) | Verb::Move(_) | Verb::Stable));
+        let mut found = Found { commands, states: 0, may_stop: false };
+        for keys in quiet.keys.chunks(if only_gathers { 1 } else { KEYS.len() }) {
+            let tried = explore(1, keys)?;
+            if !tried.complete || tried.harm() > Harm::Untidy {
+                return Ok(None);
+            }
+            found.states += tried.states;
+            found.may_stop |= tried.harm() > Harm::None;
+        }
+        Ok(Some(found))
     }
 }
 
