@@ -2,8 +2,8 @@
 //!
 //! A durable save overwrites a part of this file, which takes one write to the disk. A new file in
 //! place of nodes.conf would also need changes of the directory on disk, which take five times as
-//! long. The file has two halves, which are overwritten in turn. So one complete copy is there at
-//! any moment.
+//! long. The file has four parts. Durable saves overwrite the first two in turn, so one complete copy
+//! is on the disk at any moment. The other two take saves in a burst that need not wait for the disk.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -13,15 +13,16 @@ use std::path::{Path, PathBuf};
 use crate::disk::sync_directory;
 use crate::rdb::crc64;
 
-/// The first bytes of each half. Then follow the age of the content, its length and a checksum.
+/// The first bytes of each part. Then follow the age of the content, its length and a checksum.
 const MAGIC: &[u8; 8] = b"SLOTCONF";
-/// The first bytes of a half whose content begins with [`Kept::replaces`].
+/// The first bytes of a part whose content begins with [`Kept::replaces`].
 const MAGIC_AHEAD: &[u8; 8] = b"SLOTNEXT";
 const HEADER: usize = 32;
-/// The size of a half, unless the content needs more, in bytes.
-const SMALLEST_HALF: usize = 8 * 1024;
+/// The size of a part, unless the content needs more, in bytes.
+const SMALLEST_PART: usize = 8 * 1024;
+const PARTS: usize = 4;
 /// A file that is larger than this was not written by a node.
-const LARGEST_FILE: u64 = 64 * 1024 * 1024;
+const LARGEST_FILE: u64 = 128 * 1024 * 1024;
 
 /// A state of nodes.conf. A later one has a greater `stamp`, which is also the time stamp of
 /// nodes.conf, in nanoseconds since 1970.
@@ -32,6 +33,8 @@ pub(super) struct Kept {
     /// The checksum of a nodes.conf that is older than this state, whatever its time stamp says. A
     /// program that copies the directory may change time stamps.
     pub(super) replaces: Option<u64>,
+    /// Whether it was forced to the disk.
+    pub(super) is_durable: bool,
 }
 
 /// The file with the durable copy.
@@ -40,15 +43,17 @@ pub(super) struct Durable {
     path: PathBuf,
     /// Absent until the first copy is written.
     file: Option<File>,
-    half: usize,
-    /// Which half is overwritten next.
-    next: u64,
+    /// The size of a part, in bytes.
+    part: usize,
+    /// The part that is overwritten next: by a durable save, and by another one.
+    next_durable: usize,
+    next_other: usize,
 }
 
 impl Durable {
     /// Opens the file at the path, and returns the last copy. Whatever is damaged counts as absent.
     pub(super) fn open(path: PathBuf) -> io::Result<(Self, Option<Kept>)> {
-        let mut opened = Self { path, file: None, half: 0, next: 0 };
+        let mut opened = Self { path, file: None, part: 0, next_durable: 0, next_other: 2 };
         match opened.read() {
             Ok(kept) => Ok((opened, kept)),
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok((opened, None)),
@@ -64,15 +69,17 @@ impl Durable {
         }
         let mut bytes = vec![0; usize::try_from(len).unwrap_or(0)];
         file.read_exact_at(&mut bytes, 0)?;
-        let half = bytes.len() / 2;
-        if half < SMALLEST_HALF {
+        let part = bytes.len() / PARTS;
+        if part < SMALLEST_PART {
             return Ok(None);
         }
-        let copies = [decode(&bytes[..half]), decode(&bytes[half..])];
-        let [first, second] = copies.each_ref().map(|copy| copy.as_ref().map(|copy| copy.stamp));
+        let copies: [_; PARTS] = std::array::from_fn(|n| decode(&bytes[n * part..][..part], n < 2));
+        let stamps = copies.each_ref().map(|copy| copy.as_ref().map(|copy| copy.stamp));
+        let older = |first: usize| first + usize::from(stamps[first] > stamps[first + 1]);
         let newest = copies.into_iter().flatten().max_by_key(|copy| copy.stamp);
         if newest.is_some() {
-            (self.file, self.half, self.next) = (Some(file), half, u64::from(first > second));
+            (self.file, self.part, self.next_durable, self.next_other) =
+                (Some(file), part, older(0), older(2));
         }
         Ok(newest)
     }
@@ -93,31 +100,41 @@ impl Durable {
 
     /// Makes a state durable. If this fails, the last copy is still there.
     pub(super) fn write(&mut self, stamp: u64, content: &[u8]) -> io::Result<()> {
-        self.put(&encode(MAGIC, stamp, content))
+        self.put(&encode(MAGIC, stamp, content), true)
     }
 
-    /// Like [`Self::write`], while nodes.conf still has the content with the checksum `replaces`.
-    pub(super) fn write_ahead(&mut self, stamp: u64, content: &[u8], replaces: u64) -> io::Result<()> {
-        self.put(&encode(MAGIC_AHEAD, stamp, &[&replaces.to_le_bytes(), content].concat()))
+    /// Saves a state while nodes.conf still has the content with the checksum `replaces`. With `fsync`
+    /// the state is durable.
+    pub(super) fn write_ahead(
+        &mut self,
+        stamp: u64,
+        content: &[u8],
+        replaces: u64,
+        fsync: bool,
+    ) -> io::Result<()> {
+        self.put(&encode(MAGIC_AHEAD, stamp, &[&replaces.to_le_bytes(), content].concat()), fsync)
     }
 
-    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let Some(file) = self.file.as_ref().filter(|_| bytes.len() <= self.half) else {
+    fn put(&mut self, bytes: &[u8], fsync: bool) -> io::Result<()> {
+        let Some(file) = self.file.as_ref().filter(|_| bytes.len() <= self.part) else {
             return self.create(bytes);
         };
-        file.write_all_at(bytes, self.next * self.half as u64)?;
-        file.sync_data()?;
-        self.next = 1 - self.next;
+        let next = if fsync { &mut self.next_durable } else { &mut self.next_other };
+        file.write_all_at(bytes, (*next * self.part) as u64)?;
+        if fsync {
+            file.sync_data()?;
+        }
+        *next ^= 1;
         Ok(())
     }
 
     /// Creates a file that is large enough, with its first copy. All of it is written, so that later
     /// copies need no new place on the disk.
     fn create(&mut self, copy: &[u8]) -> io::Result<()> {
-        let half = copy.len().next_power_of_two().max(SMALLEST_HALF);
+        let part = copy.len().next_power_of_two().max(SMALLEST_PART);
         let mut temporary = self.path.clone().into_os_string();
         temporary.push(".tmp");
-        let created = write_new(Path::new(&temporary), copy, 2 * half).and_then(|file| {
+        let created = write_new(Path::new(&temporary), copy, PARTS * part).and_then(|file| {
             std::fs::rename(&temporary, &self.path)?;
             sync_directory(&self.path)?;
             Ok(file)
@@ -125,7 +142,7 @@ impl Durable {
         if created.is_err() {
             let _ = std::fs::remove_file(&temporary);
         }
-        (self.file, self.half, self.next) = (Some(created?), half, 1);
+        (self.file, self.part, self.next_durable) = (Some(created?), part, 1);
         Ok(())
     }
 
@@ -155,9 +172,9 @@ fn encode(magic: &[u8; 8], stamp: u64, content: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Reads the copy of one half, if it is complete.
-fn decode(half: &[u8]) -> Option<Kept> {
-    let (header, rest) = half.split_at_checked(HEADER)?;
+/// Reads the copy of one part, if it is complete.
+fn decode(part: &[u8], is_durable: bool) -> Option<Kept> {
+    let (header, rest) = part.split_at_checked(HEADER)?;
     let number = |at: usize| header[at..at + 8].try_into().ok().map(u64::from_le_bytes);
     let content = rest.get(..usize::try_from(number(16)?).ok()?)?;
     let is_whole = number(24)? == checksum(&header[..24], content);
@@ -168,7 +185,7 @@ fn decode(half: &[u8]) -> Option<Kept> {
         }
         _ => return None,
     };
-    Some(Kept { stamp: number(8)?, content: content.to_vec(), replaces }).filter(|_| is_whole)
+    Some(Kept { stamp: number(8)?, content: content.to_vec(), replaces, is_durable }).filter(|_| is_whole)
 }
 
 fn checksum(header: &[u8], content: &[u8]) -> u64 {
@@ -191,14 +208,18 @@ mod tests {
         assert_eq!((none, durable.has_copy()), (None, false));
         for stamp in 1..=5 {
             durable.write(stamp, format!("state {stamp}\n").as_bytes()).expect("written");
-            let copy = Kept { stamp, content: format!("state {stamp}\n").into(), replaces: None };
+            let copy =
+                Kept { stamp, content: format!("state {stamp}\n").into(), replaces: None, is_durable: true };
             assert_eq!(last(&path), Some(copy));
         }
         // The power fails while the sixth copy is written.
         let (torn, _) = Durable::open(path.clone()).expect("a file or none");
         let file = torn.file.as_ref().expect("a file");
-        file.write_all_at(&encode(MAGIC, 6, b"state 6\n")[..HEADER + 3], torn.next * torn.half as u64)
-            .expect("written");
+        file.write_all_at(
+            &encode(MAGIC, 6, b"state 6\n")[..HEADER + 3],
+            (torn.next_durable * torn.part) as u64,
+        )
+        .expect("written");
         assert_eq!(last(&path).expect("a copy").stamp, 5);
         let (mut durable, _) = Durable::open(path.clone()).expect("a file or none");
         durable.write(7, b"state 7\n").expect("written");
@@ -206,11 +227,29 @@ mod tests {
     }
 
     #[test]
+    fn saves_without_fsync_overwrite_no_durable_copy() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("durable");
+        Durable::open(path.clone()).expect("no file").0.write(1, b"durable\n").expect("written");
+        for stamp in 2..=6 {
+            let mut durable = Durable::open(path.clone()).expect("a file").0;
+            durable.write_ahead(stamp, b"later\n", 0, false).expect("written");
+            assert_eq!(last(&path).map(|copy| (copy.stamp, copy.is_durable)), Some((stamp, false)));
+        }
+        // The process ends while it writes one part, and then the power fails while both are written.
+        let file = OpenOptions::new().write(true).open(&path).expect("a file");
+        for (part, stamp) in [(3, 6), (2, 1)] {
+            file.write_all_at(b"torn", (part * SMALLEST_PART + HEADER) as u64).expect("written");
+            assert_eq!(last(&path).expect("a copy").stamp, stamp);
+        }
+    }
+
+    #[test]
     fn a_long_state_gets_a_larger_file() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("durable");
         let mut durable = Durable::open(path.clone()).expect("no file").0;
-        let lengths = [10, SMALLEST_HALF - HEADER, SMALLEST_HALF, 5 * SMALLEST_HALF, 10];
+        let lengths = [10, SMALLEST_PART - HEADER, SMALLEST_PART, 5 * SMALLEST_PART, 10];
         for (stamp, len) in (1..).zip(lengths) {
             durable.write(stamp, &vec![b'x'; len]).expect("written");
             assert_eq!(last(&path).map(|copy| copy.content.len()), Some(len));
@@ -224,8 +263,8 @@ mod tests {
         let path = dir.path().join("durable");
         let mut wrong = encode(MAGIC, 1, b"state\n");
         wrong[16..24].copy_from_slice(&u64::MAX.to_le_bytes());
-        wrong.resize(2 * SMALLEST_HALF, 0);
-        for bytes in [vec![], b"text\n".to_vec(), vec![0; 2 * SMALLEST_HALF], wrong] {
+        wrong.resize(PARTS * SMALLEST_PART, 0);
+        for bytes in [vec![], b"text\n".to_vec(), vec![0; PARTS * SMALLEST_PART], wrong] {
             std::fs::write(&path, bytes).expect("written");
             let (mut durable, none) = Durable::open(path.clone()).expect("a file or none");
             assert_eq!((none, durable.has_copy()), (None, false));

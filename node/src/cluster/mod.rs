@@ -342,7 +342,7 @@ impl Cluster {
 
     /// Writes nodes.conf outside a step, durably.
     fn save_again(&mut self) {
-        self.file.end_burst();
+        self.file.catch_up();
         let result = self.write_file(true);
         self.was_saved(result);
     }
@@ -565,6 +565,7 @@ impl Cluster {
         }
         if self.file.is_behind() && self.unsaved.is_none() {
             self.written = None;
+            self.file.catch_up();
             // If this fails, the durable copy still has the state, and the next cron tries again.
             let _ = self.write_file(false);
         }

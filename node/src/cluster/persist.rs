@@ -7,7 +7,7 @@
 //! `nodes.conf.durable`. The later of the two files counts, if it is complete.
 //!
 //! Replacing the file takes longer than writing that copy. While an operator moves one slot after
-//! another, durable saves therefore write only the copy, and the file follows ten times a second.
+//! another, saves therefore write only the copy, and the file follows ten times a second.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
@@ -44,6 +44,8 @@ pub(super) struct NodesConf {
     series: (u32, Instant),
     /// Whether only the copy has the last content.
     is_behind: bool,
+    /// Whether the next save replaces the file, even in a burst.
+    catches_up: bool,
     /// The checksum of the file's content, and the one that the copy may name as outdated.
     checksum: u64,
     outdated: Option<u64>,
@@ -94,6 +96,7 @@ impl NodesConf {
                     is_durable: true,
                     series: (0, Instant::now()),
                     is_behind: false,
+                    catches_up: false,
                     checksum,
                     outdated: kept.as_ref().and_then(|kept| kept.replaces),
                     overruled: None,
@@ -102,11 +105,13 @@ impl NodesConf {
                     |kept: &Kept| is_torn(&bytes) || kept.stamp > stamp || kept.replaces == Some(checksum);
                 match kept {
                     Some(kept) if counts(&kept) => {
-                        (opened.stamp, bytes, opened.is_behind) = (kept.stamp, kept.content, true)
+                        (opened.is_durable, opened.is_behind) = (kept.is_durable, true);
+                        (opened.stamp, bytes) = (kept.stamp, kept.content);
                     }
                     kept => {
+                        opened.is_durable =
+                            kept.as_ref().is_some_and(|kept| kept.is_durable && kept.content == bytes);
                         opened.overruled = kept.map(|kept| kept.content);
-                        opened.is_durable = opened.overruled.as_ref() == Some(&bytes);
                     }
                 }
                 opened.owner = owner(&bytes).map(Into::into);
@@ -121,7 +126,7 @@ impl NodesConf {
         let (saves, last) = self.series;
         self.series = (if now.duration_since(last) < GAP { saves.saturating_add(1) } else { 1 }, now);
         // There is a copy only if time stamps tell which of both files is the later one.
-        if fsync
+        if !std::mem::take(&mut self.catches_up)
             && self.series.0 > BURST
             && self.owner.as_deref() == owner(text.as_bytes())
             && self.durable.is_in_place()
@@ -129,8 +134,8 @@ impl NodesConf {
             // If the write fails, the file gets a later stamp than what may have reached the disk.
             self.stamp = self.next_stamp();
             self.outdated = Some(self.checksum);
-            if self.durable.write_ahead(self.stamp, text.as_bytes(), self.checksum).is_ok() {
-                (self.is_durable, self.is_behind) = (true, true);
+            if self.durable.write_ahead(self.stamp, text.as_bytes(), self.checksum, fsync).is_ok() {
+                (self.is_durable, self.is_behind) = (fsync, true);
                 return Ok(());
             }
         }
@@ -143,8 +148,8 @@ impl NodesConf {
     }
 
     /// Makes sure that the next save replaces the file itself.
-    pub(super) fn end_burst(&mut self) {
-        self.series.0 = 0;
+    pub(super) fn catch_up(&mut self) {
+        self.catches_up = true;
     }
 
     fn next_stamp(&self) -> u64 {
@@ -330,13 +335,14 @@ mod tests {
         let in_file = || std::fs::read_to_string(&path).unwrap();
         let now = Instant::now();
         let burst = |mine: &mut NodesConf| {
-            mine.end_burst();
+            mine.series.0 = 0;
             (1..=BURST + 5).for_each(|n| mine.save(&format!("{n}\n"), true, now).unwrap());
             assert_eq!((in_file(), mine.is_behind()), (format!("{BURST}\n"), true));
         };
         let mut mine = open().0;
         burst(&mut mine);
         let earlier = in_file();
+        mine.catch_up();
         mine.save(&earlier, false, now).unwrap();
         drop(mine);
         assert_eq!(open().1, earlier.as_bytes(), "the state has returned to that of the file");
@@ -345,9 +351,12 @@ mod tests {
         File::options().write(true).open(&path).unwrap().set_modified(SystemTime::now() + GAP).unwrap();
         let (mut mine, content) = open();
         assert_eq!((content, mine.is_behind()), (format!("{}\n", BURST + 5).into_bytes(), true));
-        for (text, fsync, time) in
-            [("not durable\n", false, now), ("later\n", true, now + GAP), (&line('b'), true, now)]
-        {
+        burst(&mut mine);
+        mine.save("not durable\n", false, now).unwrap();
+        drop(mine);
+        let (mut mine, content) = open();
+        assert_eq!((&content[..], mine.is_behind(), mine.is_durable), (&b"not durable\n"[..], true, false));
+        for (text, fsync, time) in [("later\n", true, now + GAP), (&line('b'), true, now)] {
             burst(&mut mine);
             mine.save(text, fsync, time).unwrap();
             assert_eq!((in_file().as_str(), mine.is_behind()), (text, false));

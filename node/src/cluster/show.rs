@@ -19,7 +19,7 @@ pub(super) fn command(cluster: &mut Cluster, call: &mut Call<'_>) {
                 *connected = master.is_some_and(|id| cluster.links.outbound(&id).is_some());
             }
             if command == Command::SaveConfig {
-                cluster.file.end_burst();
+                cluster.file.catch_up();
             }
             let dice = cluster.roll();
             let answer = cluster.input(&mut call.server(), Input::Command { command, dice }, None);
