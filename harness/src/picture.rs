@@ -328,7 +328,7 @@ mod tests {
 
     #[test]
     fn a_key_that_moves_has_an_arrow_and_so_has_the_answer() {
-        let story = story("migration-crash", "S7");
+        let story = story("power-loss-after-takeover", "S6");
         let arrows = story.events.iter().filter_map(|event| event.arrow).filter(|arrow| arrow.is_migrate);
         assert_eq!(arrows.map(|a| (a.from, a.to, a.opener)).collect::<Vec<_>>(), [(0, 1, 0), (1, 0, 0)]);
         assert_eq!(picture("", &story).matches("stroke-width=\"5\"").count(), 2);

@@ -155,7 +155,8 @@ fn a_key_with_two_values_does_not_hold_up_the_other_slots_of_its_group() -> io::
     target.ask("CLUSTER SETSLOT 1 STABLE")?;
 
     let (entry, from, to) = (other.address(), source.id()?, target.id()?);
-    let words = ["reshard", &entry, "--from", &from, "--to", &to, "--slots", "3", "--yes"];
+    // A plan would refuse the move, because the target has the key before.
+    let words = ["reshard", &entry, "--from", &from, "--to", &to, "--slots", "3", "--yes", "--no-plan"];
     let out = refused(&words, "moving slot 1: 1 of 1 keys are at both nodes with different values");
     assert!(out.stderr.contains("2 of 3 slots are moved"), "{}", out.text());
     assert_eq!(values(source, &keys[1..2])?[&keys[1]].as_deref(), Some("v"), "nothing was replaced");
