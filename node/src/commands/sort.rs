@@ -1,5 +1,6 @@
 //! SORT and SORT_RO (sort.c).
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use super::collections::{Outcome, Refusal, int};
@@ -101,16 +102,8 @@ impl<'a> Request<'a> {
     }
 }
 
-/// An element with the value that it is sorted by.
-struct Item {
-    element: Vec<u8>,
-    weight: Weight,
-}
-
-enum Weight {
-    Number(f64),
-    Text(Option<Vec<u8>>),
-}
+/// An element of the collection. Only the numbers of a small set have to be copied.
+type Element<'a> = Cow<'a, [u8]>;
 
 fn sort(call: &mut Call<'_>) -> Outcome {
     run(call, false)
@@ -124,17 +117,19 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
     let args = call.args;
     let mut request = Request::parse(args, readonly, call.control.cluster_enabled())?;
     let now = call.data.now_ms;
-    let (mut elements, ordered) = match call.data.read(&args[1]) {
+    let is_defined = request.store.is_some() || call.session().in_script;
+    let exists = call.data.read(&args[1]).is_some();
+    let db = &*call.data.db();
+    let value = db.get_even_expired(&args[1]).filter(|_| exists).map(|(value, _)| value);
+    let (mut elements, ordered): (Vec<Element<'_>>, bool) = match value {
         None => (Vec::new(), true),
-        Some(ValueRef::List(list)) => (list.iter().map(<[u8]>::to_vec).collect(), true),
-        Some(ValueRef::Zset(zset)) => (zset.iter().map(|(m, _)| m.to_vec()).collect(), true),
-        Some(ValueRef::Set(set)) => (set.iter().map(|m| m.into_owned()).collect::<Vec<_>>(), false),
+        Some(ValueRef::List(list)) => (list.iter().map(Cow::Borrowed).collect(), true),
+        Some(ValueRef::Zset(zset)) => (zset.iter().map(|(m, _)| Cow::Borrowed(m)).collect(), true),
+        Some(ValueRef::Set(set)) => (set.iter().collect(), false),
         Some(ValueRef::Str(_) | ValueRef::Hash(_) | ValueRef::Stream(_)) => {
             return Err(text::WRONG_TYPE.into());
         }
     };
-    let is_defined = request.store.is_some() || call.session().in_script;
-    let db = call.data.db();
     if request.unsorted && !ordered && is_defined {
         // A stored result must have a defined order. As in Redis, scripts get this order too.
         (request.unsorted, request.alpha, request.by) = (false, true, None);
@@ -146,10 +141,10 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
     }
     let (from, to) = request.part(elements.len());
     let part = &elements[from..to];
-    let values: Vec<Option<Vec<u8>>> = if request.get.is_empty() {
-        part.iter().map(|e| Some(e.clone())).collect()
+    let values: Vec<Option<Element<'_>>> = if request.get.is_empty() {
+        part.iter().map(|e| Some(Cow::Borrowed(&**e))).collect()
     } else {
-        part.iter().flat_map(|e| request.get.iter().map(|p| lookup(db, now, p, e))).collect()
+        part.iter().flat_map(|e| request.get.iter().map(|p| lookup(db, now, p, e).map(Cow::Owned))).collect()
     };
     match request.store {
         None => {
@@ -171,41 +166,37 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
     Ok(())
 }
 
-fn sorted(
+fn sorted<'a>(
     db: &Keyspace,
     now: i64,
     request: &Request<'_>,
-    elements: Vec<Vec<u8>>,
-) -> Result<Vec<Vec<u8>>, Refusal> {
-    let mut items = Vec::with_capacity(elements.len());
-    for element in elements {
-        let by = request.by.map(|pattern| lookup(db, now, pattern, &element));
-        let weight = if request.alpha {
-            // Without a pattern the elements themselves are compared below.
-            Weight::Text(by.flatten())
-        } else {
-            let weight = by.as_ref().map_or(Some(&element), Option::as_ref);
-            // As in Redis, a missing or empty weight counts as zero.
-            let number = weight.filter(|w| !w.is_empty()).map_or(Some(0.0), |w| parse_f64(w));
-            Weight::Number(number.ok_or("One or more scores can't be converted into double")?)
-        };
-        items.push(Item { element, weight });
+    mut elements: Vec<Element<'a>>,
+) -> Result<Vec<Element<'a>>, Refusal> {
+    let directed = |order: Ordering| if request.down { order.reverse() } else { order };
+    match (request.alpha, request.by) {
+        (true, None) => {
+            elements.sort_unstable_by(|a, b| directed(a.cmp(b)));
+            Ok(elements)
+        }
+        (true, Some(pattern)) => {
+            let mut items: Vec<_> = elements.into_iter().map(|e| (lookup(db, now, pattern, &e), e)).collect();
+            // Elements with equal texts keep their order.
+            items.sort_by(|(a, _), (b, _)| directed(a.cmp(b)));
+            Ok(items.into_iter().map(|(_, element)| element).collect())
+        }
+        (false, pattern) => {
+            let mut items = Vec::with_capacity(elements.len());
+            for element in elements {
+                let by = pattern.map(|pattern| lookup(db, now, pattern, &element));
+                let weight = by.as_ref().map_or(Some(&*element), Option::as_deref);
+                // As in Redis, a missing or empty weight counts as zero.
+                let number = weight.filter(|w| !w.is_empty()).map_or(Some(0.0), parse_f64);
+                items.push((number.ok_or("One or more scores can't be converted into double")?, element));
+            }
+            items.sort_unstable_by(|a, b| directed(a.partial_cmp(b).unwrap_or(Ordering::Equal)));
+            Ok(items.into_iter().map(|(_, element)| element).collect())
+        }
     }
-    // Elements with equal texts of a pattern keep their order.
-    items.sort_by(|a, b| {
-        let order = match (&a.weight, &b.weight) {
-            (Weight::Number(a), Weight::Number(b)) => a.partial_cmp(b).unwrap_or(Ordering::Equal),
-            (Weight::Text(a), Weight::Text(b)) => a.cmp(b),
-            _ => Ordering::Equal,
-        };
-        let order = if request.by.is_none() || !request.alpha {
-            order.then_with(|| a.element.cmp(&b.element))
-        } else {
-            order
-        };
-        if request.down { order.reverse() } else { order }
-    });
-    Ok(items.into_iter().map(|item| item.element).collect())
 }
 
 /// Returns the value that a pattern names for an element. The element replaces the first `*`, which

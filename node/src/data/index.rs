@@ -105,6 +105,18 @@ impl Index {
         }
     }
 
+    /// Gives each entry the place that `new_place` returns, or removes it. For many entries this is
+    /// faster than a look-up of each, because it reads the tables in order and needs no keys.
+    pub(super) fn renumber(&mut self, new_place: impl Fn(u32) -> Option<u32>) {
+        for table in &mut self.tables {
+            table.retain(|entry| new_place(entry.at).map(|at| entry.at = at).is_some());
+        }
+        self.len = self.tables.iter().map(HashTable::len).sum();
+        while self.tables.len() > 1 && self.len < self.tables.len() * MEAN * 2 / 3 {
+            self.merge();
+        }
+    }
+
     /// Visits `count` places in the order of their hashes, from the hash `from` on, and all places
     /// with the last of these hashes. Returns the hash for the next call, or `None` at the end.
     pub(super) fn scan(&self, mut from: u32, count: usize, mut visit: impl FnMut(u32)) -> Option<u32> {

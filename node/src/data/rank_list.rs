@@ -293,7 +293,7 @@ impl RankList {
             gone.iter().for_each(|&at| self.note_leaving_rank(at, from));
         }
         self.unlink_range(from, to);
-        self.compact(gone);
+        self.compact(&gone);
     }
 
     /// Unlinks the nodes with ranks `from..to`. They stay in their places.
@@ -315,30 +315,22 @@ impl RankList {
     }
 
     /// Deletes nodes that are unlinked, and fills the gaps with nodes from the end.
-    fn compact(&mut self, mut gone: Vec<u32>) {
-        // In this order the memory of the nodes is read from one end to the other.
-        gone.sort_unstable();
-        for &at in &gone {
-            self.index.remove(hash(&self.nodes[at as usize].member), at);
-        }
+    fn compact(&mut self, gone: &[u32]) {
         let left = self.nodes.len() - gone.len();
-        // The new places of the nodes that stood after the new end.
-        let mut places = vec![NONE; gone.len()];
-        let mut gaps = gone.iter().take_while(|&&at| (at as usize) < left);
-        let mut dropped = gone.iter().skip_while(|&&at| (at as usize) < left).peekable();
-        for at in left..self.nodes.len() {
-            if dropped.next_if(|&&gone| gone as usize == at).is_none()
-                && let Some(&gap) = gaps.next()
-            {
-                self.index.relocate(hash(&self.nodes[at].member), at as u32, gap);
-                self.nodes.swap(at, gap as usize);
-                places[at - left] = gap;
-            }
+        // The new place of each node, or `NONE` if it is deleted.
+        let mut places: Vec<u32> = (0..self.nodes.len() as u32).collect();
+        gone.iter().for_each(|&at| places[at as usize] = NONE);
+        let (first, last) = places.split_at_mut(left);
+        let gaps = (0..left).filter(|&at| first[at] == NONE);
+        for (gap, place) in gaps.zip(last.iter_mut().filter(|place| **place != NONE)) {
+            self.nodes.swap(*place as usize, gap);
+            *place = gap as u32;
         }
         self.nodes.truncate(left);
+        self.index.renumber(|at| Some(places[at as usize]).filter(|at| *at != NONE));
         let moved = |at: &mut u32| {
             if *at != NONE && *at as usize >= left {
-                *at = places[*at as usize - left];
+                *at = places[*at as usize];
             }
         };
         self.head.iter_mut().for_each(|link| moved(&mut link.next));
