@@ -123,6 +123,9 @@
 
 #[macro_use]
 mod clone_in_place;
+#[cfg(test)]
+#[path = "../tests/seeded.rs"]
+mod seeded;
 
 #[cfg(feature = "check")]
 pub mod check;

@@ -21,6 +21,8 @@ pub mod rdb;
 pub mod replication;
 pub mod resp;
 mod run;
+#[cfg(test)]
+mod seeded;
 pub mod trace;
 
 /// Runs a node until it ends. `args` are the command-line arguments without the program's name.

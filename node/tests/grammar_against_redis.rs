@@ -193,9 +193,7 @@ fn comparable(name: &str, reply: Value) -> Value {
 #[test]
 #[ignore = "needs redis-server"]
 fn requests_that_the_grammar_allows_are_answered_as_by_redis() {
-    let now =
-        std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(1, |d| d.as_nanos() as u64);
-    let seed = std::env::var("SLOTPROOF_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(now);
+    let seed = std::env::var("SLOTPROOF_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(1);
     let mut dice = Dice(seed);
     let options = ["--proto-max-bulk-len", "1mb"];
     let (ours, theirs) = (TestServer::start(&options), TestServer::start_redis(&options));

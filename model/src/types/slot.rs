@@ -266,26 +266,36 @@ mod tests {
         assert!(!set.contains(Slot::new(64)) && set.contains(Slot::new(65)));
     }
 
-    quickcheck::quickcheck! {
-        fn runs_are_maximal_and_cover_the_set(slots: Vec<(u16, u8)>) -> bool {
+    #[test]
+    fn runs_are_maximal_and_cover_the_set() {
+        fn holds(slots: Vec<(u16, u8)>) -> bool {
             let mut set = SlotSet::new(SLOTS);
             for (first, len) in slots {
                 let first = first % SLOTS;
-                (first..(first + u16::from(len)).min(SLOTS)).for_each(|s| { set.insert(Slot(s)); });
+                (first..(first + u16::from(len)).min(SLOTS)).for_each(|s| {
+                    set.insert(Slot(s));
+                });
             }
             let runs: Vec<(Slot, Slot)> = set.ranges().collect();
             let listed: Vec<Slot> = runs.iter().flat_map(|(a, b)| (a.0..=b.0).map(Slot)).collect();
             runs.windows(2).all(|w| w[0].1.0 + 1 < w[1].0.0) && listed == set.iter().collect::<Vec<_>>()
         }
+        crate::seeded::quickcheck(100, 100, holds as fn(Vec<(u16, u8)>) -> bool);
+    }
 
-        fn a_set_is_its_slots_ascending(slots: Vec<u16>) -> bool {
+    #[test]
+    fn a_set_is_its_slots_ascending() {
+        fn holds(slots: Vec<u16>) -> bool {
             let mut set = SlotSet::new(SLOTS);
             let mut want: Vec<u16> = slots.iter().map(|s| s % SLOTS).collect();
-            want.iter().for_each(|&s| { set.insert(Slot::new(s)); });
+            want.iter().for_each(|&s| {
+                set.insert(Slot::new(s));
+            });
             want.sort_unstable();
             want.dedup();
             set.iter().map(u16::from).collect::<Vec<_>>() == want && set.len() == want.len()
         }
+        crate::seeded::quickcheck(100, 100, holds as fn(Vec<u16>) -> bool);
     }
 
     #[test]
@@ -304,7 +314,7 @@ mod tests {
             let differing: Vec<Slot> = all().filter(|&s| one.contains(s) != other.contains(s)).collect();
             one.iter_beyond(&other).eq(beyond) && one.iter_differing(&other).eq(differing)
         }
-        quickcheck::quickcheck(agrees as fn(Vec<u16>, Vec<u16>) -> bool);
+        crate::seeded::quickcheck(100, 100, agrees as fn(Vec<u16>, Vec<u16>) -> bool);
         let mut small = SlotSet::new(3);
         small.insert(Slot(2));
         assert!(

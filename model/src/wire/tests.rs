@@ -1,6 +1,6 @@
 //! Round trips, and packets with a wrong field, with wrong lengths, or cut at any place.
 
-use quickcheck::{Arbitrary, Gen, QuickCheck};
+use quickcheck::{Arbitrary, Gen};
 
 use super::*;
 use crate::message::{GossipEntry, Header};
@@ -169,7 +169,7 @@ fn bytes_and_messages_round_trip() {
         let bytes = encode(&message);
         frame_length(&bytes, bytes.len()) == Ok(Some(bytes.len())) && decode(&bytes) == Ok(message)
     }
-    QuickCheck::new().tests(2_000).quickcheck(holds as fn(Message) -> bool);
+    crate::seeded::quickcheck(2_000, 100, holds as fn(Message) -> bool);
 }
 
 #[test]

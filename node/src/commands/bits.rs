@@ -272,7 +272,7 @@ fn bitop(call: &mut Call<'_>) {
 mod tests {
     use super::*;
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn set_bits_are_found(bytes: Vec<u8>, start: i8, end: i8, in_bits: bool, wanted: bool) -> bool {
             let Some((first, last)) = range(start.into(), end.into(), in_bits, bytes.len()) else { return true };
             let count = (first..=last).filter(|&i| bit(&bytes, i)).count() as i64;

@@ -68,7 +68,7 @@ impl Census {
 mod tests {
     use super::*;
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn each_number_finds_one_key(counts: Vec<(u16, u8)>) -> bool {
             let mut census = Census::default();
             let mut plain = std::collections::BTreeMap::new();

@@ -151,7 +151,7 @@ mod tests {
 
     use super::*;
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn a_dict_behaves_like_a_set(steps: Vec<(bool, u8)>) -> bool {
             let (mut dict, mut set) = (Dict::<Box<[u8]>>::default(), BTreeSet::new());
             for (add, member) in steps {

@@ -106,7 +106,7 @@ mod tests {
         }
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn any_pattern_takes_limited_time(pattern: Vec<u8>, text: Vec<u8>) -> bool {
             glob_match(&pattern, &text);
             glob_match(b"*", &text)

@@ -235,7 +235,7 @@ mod tests {
 
     use super::*;
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn a_field_keeps_its_value(field: Vec<u8>, times: u16, first: Vec<u8>, second: Vec<u8>) -> bool {
             let field = field.repeat(usize::from(times % 300));
             let mut entry = Field::new(&field, &first);

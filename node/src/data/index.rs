@@ -203,7 +203,7 @@ mod tests {
         assert_eq!((index.len, index.tables.len()), (0, 1), "the memory is given back");
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         /// A scan meets what stays, whatever else is added and removed meanwhile.
         fn a_scan_finds_all_entries_that_stay(first: u16, steps: Vec<(bool, u16)>, count: u8) -> bool {
             let first = u32::from(first % 4000);

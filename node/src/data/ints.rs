@@ -87,7 +87,7 @@ impl Ints {
 mod tests {
     use super::*;
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn ints_behave_like_a_set(steps: Vec<(bool, i8, u8)>) -> bool {
             let (mut ints, mut plain) = (Ints::default(), std::collections::BTreeSet::new());
             for (add, n, shift) in steps {

@@ -454,7 +454,7 @@ mod tests {
         assert_eq!(list.peek(End::Right), model.back().map(|e| &e[..]));
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         /// A copy that shares the memory of a list does not change with it.
         fn a_shared_copy_stays_as_it_was(len: u16, steps: Vec<(u8, u16)>) -> bool {
             let mut list = List::default();

@@ -306,7 +306,7 @@ mod tests {
         assert!(there_and_back(&all));
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn any_elements_are_read_back(elements: Vec<Vec<u8>>, numbers: Vec<i64>) -> bool {
             there_and_back(&[elements, numbers.iter().map(|n| n.to_string().into_bytes()).collect()].concat())
         }

@@ -448,7 +448,7 @@ mod tests {
         assert_eq!(list.tail == NONE, list.len() == 0);
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn a_range_is_removed(members: Vec<(u8, i8)>, many: bool, from: u16, to: u16) -> bool {
             let mut list = RankList::new();
             for (member, score) in members {

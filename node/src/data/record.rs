@@ -433,7 +433,7 @@ mod tests {
         }
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         /// A record keeps its key, value and expiry through any sequence of changes.
         fn a_record_keeps_its_parts(key: Vec<u8>, long_key: bool, steps: Vec<(u8, u8, Option<i64>)>) -> bool {
             let key = if long_key { b"k".repeat(70_000) } else { key };

@@ -154,7 +154,7 @@ impl<'a> Iterator for Pairs<'a> {
 mod tests {
     use super::*;
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn a_row_behaves_like_a_vector(steps: Vec<(u8, u8, u16)>) -> bool {
             let (mut row, mut plain) = (Row::default(), Vec::<Vec<u8>>::new());
             for (what, at, len) in steps {

@@ -231,7 +231,7 @@ mod tests {
 
     use super::*;
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn a_set_behaves_like_a_model(steps: Vec<(bool, i16, bool)>, word_after: usize, many: bool) -> bool {
             let limits = EncodingLimits { set_ints: 8, ..EncodingLimits::default() };
             let (mut set, mut model) = (Set::default(), BTreeSet::new());

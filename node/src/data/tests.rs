@@ -292,7 +292,7 @@ fn a_small_key_and_its_value_are_one_allocation() {
     assert_eq!(keyspace.size(b"a key of 16 byte", 0), Some(48 + 9));
 }
 
-quickcheck::quickcheck! {
+crate::seeded::quickcheck! {
     /// A slot with few or many keys lists them in order and expires them in time. A scan meets all
     /// keys that stay.
     fn a_slot_is_in_order_however_many_it_holds(first: u8, ops: Vec<(u8, u8)>) -> bool {

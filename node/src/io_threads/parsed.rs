@@ -267,7 +267,7 @@ mod tests {
         sent
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn requests_do_not_depend_on_the_thread_that_parses(
             parts: Vec<(u8, Vec<Vec<u8>>)>,
             sizes: Vec<u16>,

@@ -61,7 +61,7 @@ mod tests {
         assert_eq!(crc64(0, b"123456789"), 0xe9c6_d914_c4b8_d9ca);
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn crc64_of_pieces_equals_crc64_byte_by_byte(a: Vec<u8>, b: Vec<u8>) -> bool {
             let bytewise = a.iter().chain(&b).fold(0, |crc, &b| {
                 (crc >> 8) ^ TABLES[0][(crc as u8 ^ b) as usize]

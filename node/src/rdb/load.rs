@@ -743,7 +743,7 @@ mod tests {
         }
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn any_bytes_are_read_or_refused(entries: Vec<u8>, kind: u8, piece: u8) -> bool {
             let file = [b"REDIS0010", &[kind % 21, 1, b'k'][..], &entries].concat();
             let _ = read(&file, usize::from(piece) + 1);

@@ -138,7 +138,7 @@ mod tests {
         }
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn compressed_text_is_read_back(bytes: Vec<u8>, times: u8) -> bool {
             let input: Vec<u8> = bytes.repeat(usize::from(times) % 9 + 1).iter().map(|b| b % 5).collect();
             compress(&input).is_none_or(|packed| decompress(&packed, input.len()) == Some(input))

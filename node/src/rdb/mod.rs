@@ -441,7 +441,7 @@ mod tests {
         assert!(dump(&list.into_value(), true).len() < 200);
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn dumped_values_are_restored(bytes: Vec<u8>, times: u8, compress: bool) -> bool {
             let value = Value::string(&bytes.repeat(usize::from(times) % 20 + 1));
             restore(&dump(&value, compress)) == Ok(value)

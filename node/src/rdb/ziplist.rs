@@ -161,7 +161,7 @@ mod tests {
         assert_eq!(read_zipmap(b"\x01\x03foo\x03\x00ba\xff"), None);
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn sets_of_integers_are_read_back(numbers: std::collections::BTreeSet<i64>) -> bool {
             let ints: Vec<i64> = numbers.into_iter().collect();
             read_ints(&write_ints(&ints, 8)) == Some((ints, 8))

@@ -93,7 +93,7 @@ impl Backlog {
 mod tests {
     use super::*;
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn every_reader_reads_the_stream(pieces: Vec<u16>, keep: u16) -> bool {
             let byte = |position: u64| (position % 251) as u8;
             // Any part of the stream begins in the first 251 bytes of this.

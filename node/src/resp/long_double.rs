@@ -366,7 +366,7 @@ mod tests {
         assert!(value("1e-400") > 0.0 && value("-1e-400") < 0.0);
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn whole_numbers_add_up(a: i64, b: i64) -> bool {
             let (a, b) = (i128::from(a / 2), i128::from(b / 2));
             let read = |n: i128| LongDouble::parse(n.to_string().as_bytes()).expect("a number");

@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(parse_f64(b"0e5"), Some(0.0));
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn a_double_is_read_as_it_was(value: f64) -> bool {
             value.is_nan() || parse_f64(double_text(value).as_bytes()) == Some(value)
         }

@@ -583,7 +583,7 @@ mod tests {
         assert!(parser.wanted() > 500_000_000);
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn any_bytes_are_read_or_refused(stream: Vec<u8>, step: u8) -> bool {
             requests(&stream, usize::from(step) + 1, &LIMITS);
             let arrays: Vec<u8> = [b"*2\r\n$3\r\n".as_slice(), &stream].concat();

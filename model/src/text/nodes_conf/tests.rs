@@ -1,6 +1,6 @@
 use std::fmt::Write;
 
-use quickcheck::{Arbitrary, Gen, QuickCheck};
+use quickcheck::{Arbitrary, Gen};
 
 use super::*;
 use crate::text::node_line::NoStamps;
@@ -234,5 +234,5 @@ fn text_and_saved_round_trip() {
     fn holds(AnySaved(saved): AnySaved) -> bool {
         parse(render(&saved, &NoStamps).as_bytes()).map(|l| l.map(|l| l.saved)) == Ok(Some(saved))
     }
-    QuickCheck::new().tests(500).quickcheck(holds as fn(AnySaved) -> bool);
+    crate::seeded::quickcheck(500, 100, holds as fn(AnySaved) -> bool);
 }

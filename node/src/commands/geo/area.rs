@@ -148,7 +148,7 @@ impl Bounds {
 mod tests {
     use super::*;
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         /// This holds for areas of up to 1,000 km that are not near the poles.
         fn all_positions_of_an_area_are_in_its_cells(
             centre: (i32, i32),

@@ -205,7 +205,7 @@ mod tests {
         assert_eq!(&PALERMO.geohash(), b"sqc8b49rny0");
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn bits_are_separated_and_joined(number: u32) -> bool {
             with_gaps(number) & 0xaaaa_aaaa_aaaa_aaaa == 0 && every_other_bit(with_gaps(number)) == number
         }

@@ -106,7 +106,7 @@ fn pivot<T>(items: &[T], compare: &impl Fn(&T, &T) -> Ordering) -> usize {
 mod tests {
     use super::*;
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn the_first_items_are_right(items: Vec<u8>, many: bool, wanted: usize) -> bool {
             // Few different keys, and enough items to divide them several times.
             let keys = items.iter().cycle().take(if many { 20 * items.len() } else { items.len() });

@@ -177,7 +177,7 @@ fn pack([a, b, c, d]: [u8; 4]) -> [u8; 3] {
 mod tests {
     use super::*;
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn both_forms_have_equal_registers(elements: Vec<u16>, most: u8) -> bool {
             let (mut first, mut dense) = (empty(), empty());
             assert_eq!(make_dense(&mut dense), Ok(true));

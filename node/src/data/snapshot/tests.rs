@@ -111,7 +111,7 @@ fn all(keys: &Keyspace) -> BTreeMap<Vec<u8>, (Value, Option<i64>)> {
     keys.iter().map(|(key, value, expiry)| (key.to_vec(), (value.to_value(), expiry))).collect()
 }
 
-quickcheck::quickcheck! {
+crate::seeded::quickcheck! {
     /// A snapshot contains the keys of its start, whatever changes meanwhile, in slots with one
     /// and with many keys.
     fn a_snapshot_has_the_keys_of_its_start(changes: Vec<(u8, u8, u8)>, steps: u8) -> bool {
@@ -236,7 +236,7 @@ fn change(keys: &mut Keyspace, (what, n, m): (u8, u16, u8)) {
     }
 }
 
-quickcheck::quickcheck! {
+crate::seeded::quickcheck! {
     /// Large values arrive in parts, and as they were when the snapshot began. A second snapshot
     /// begins in between.
     fn a_snapshot_has_large_values_as_they_were(changes: Vec<(u8, u16, u8)>, room: usize) -> bool {

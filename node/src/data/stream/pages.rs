@@ -216,7 +216,7 @@ mod tests {
         StreamId { ms: u64::from(n / 8), seq: u64::from(n % 8) }
     }
 
-    quickcheck::quickcheck! {
+    crate::seeded::quickcheck! {
         fn pages_behave_like_a_map(steps: Vec<(u8, u16, u16)>) -> bool {
             let (mut pages, mut map) = (Pages::default(), BTreeMap::new());
             let mut copies = Vec::new();

@@ -25,7 +25,7 @@ fn append(stream: &mut Stream, id: StreamId, words: &str, limits: &EncodingLimit
     stream.entries.append(id, OwnedArgs::new(words.split(' ')).args(), limits);
 }
 
-quickcheck::quickcheck! {
+crate::seeded::quickcheck! {
     /// Entries are added, deleted and trimmed like the items of a vector, in blocks of any size.
     fn entries_behave_like_a_vector(steps: Vec<(u8, u8, u8)>, per_block: u8) -> bool {
         let limits = EncodingLimits { stream_entries: usize::from(per_block % 7), ..EncodingLimits::default() };
