@@ -81,6 +81,35 @@ fn a_replica_of_redis_is_elected() -> io::Result<()> {
     a_replica_takes_over([&slotproof(), &Program::Redis])
 }
 
+/// A replica has fallen behind the backlog of its master, and waits for a dump. It still has its old
+/// data, so clients may still be sent to it.
+#[test]
+fn a_replica_keeps_its_offset_while_it_waits_for_a_dump() -> io::Result<()> {
+    let cluster = created([&slotproof(), &slotproof()])?;
+    let (master, replica) = (&cluster.nodes[0], &cluster.nodes[3]);
+    let (key, id) = (crate::support::key_of(0, 0), replica.id()?);
+    let mut client = master.connect()?;
+    wait_for("the replica has confirmed a write", || {
+        client.ask(&["SET", &key, "old"])?;
+        Ok(client.ask(&["WAIT", "1", "1000"])? == Value::Int(1))
+    })?;
+    master.ask("CONFIG SET repl-backlog-size 16384 rdb-key-save-delay 600000000")?;
+    client.ask(&["MULTI"])?;
+    client.ask(&["CLIENT", "KILL", "TYPE", "replica"])?;
+    client.ask(&["SET", &key, &"new".repeat(100_000)])?;
+    client.ask(&["EXEC"])?;
+    cluster.wait("the dump has begun", |_| {
+        Ok(replica
+            .ask("INFO replication")?
+            .text()
+            .is_some_and(|info| info.contains("master_sync_in_progress:1")))
+    })?;
+    let Value::Array(ranges) = replica.ask("CLUSTER SLOTS")? else { panic!("an array") };
+    let names = |node: &Value| matches!(node, Value::Array(fields) if fields[2].text().as_ref() == Some(&id));
+    assert!(matches!(&ranges[0], Value::Array(range) if range.iter().any(names)), "{ranges:?}");
+    Ok(())
+}
+
 /// H50: a replica comes from a shard with a greater offset, and can't get the data of its new master.
 /// It must replace that master neither at the wish of an operator, nor when the master dies.
 #[test]
