@@ -192,8 +192,8 @@ impl fmt::Display for Note {
             ),
             Self::EpochWentBack { node, epoch, known } => write!(
                 f,
-                "The node {node} announces the config epoch {epoch}, and had {known} before. It may have started \
-                 from an old backup: `slotproof audit` shows what that has done."
+                "The node {node} announces the config epoch {epoch}, and had {known} before. Either this message \
+                 was delayed, or the node has started from an old backup. `slotproof audit` shows any harm."
             ),
             Self::NoCandidate { outdated: true } => f.write_str(
                 "My master is FAIL, but I do not ask for votes: I have not got its data, or it is too old \
