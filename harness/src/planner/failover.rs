@@ -80,13 +80,12 @@ impl Successor {
             let address = snapshot.node(id).map_or("?", |n| &n.address);
             let budget =
                 |kind: &str| format!("{kind} = {{ times = {times}, nodes = [{:?}] }}", quiet.cast.name(id));
-            let mut dies = Draft { faults: vec![budget("deaths")], ..quiet.clone() };
-            if *id == self.replica {
-                // The old master may follow the dead replica, and ask for votes again and again.
-                dies.faults.push("more_elections = 1".into());
-                dies.clients = 0;
+            // If the replica ends for good, the old master may ask for votes again and again under the
+            // rules of Redis. That world has no end.
+            if *id == self.master {
+                let dies = Draft { faults: vec![budget("deaths")], ..quiet.clone() };
+                trials.push(Trial::new(format!("{address} ends for good meanwhile"), &dies));
             }
-            trials.push(Trial::new(format!("{address} ends for good meanwhile"), &dies));
             let mut restarts = Draft { clients: 0, ..quiet.with_short_fault("crashes", times) };
             restarts.faults = vec![budget("crashes")];
             trials.push(Trial::new(format!("{address} ends meanwhile and starts again at once"), &restarts));
@@ -189,9 +188,9 @@ impl Part for Successor {
 
     fn left_out(&self, _: By) -> Vec<&'static str> {
         vec![
-            "other nodes that end",
+            "a replica that ends for good, and other nodes that end",
             "nodes that start again after the node timeout",
-            "requests of clients while the replica ends or the master starts again, when a write can be lost that no replica has confirmed",
+            "requests of clients while a node starts again, when a write can be lost that no replica has confirmed",
         ]
     }
 }
