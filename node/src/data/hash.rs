@@ -17,10 +17,18 @@ enum Form {
     Table(Box<Dict<Field>>),
 }
 
-/// A field with its value, in one allocation: the length of the field, the field, and the value. A
+/// A field with its value, as one row of bytes: the length of the field, the field, and the value. A
 /// length below 255 takes one byte. Others take nine: 255 itself and a number of 8 bytes.
 #[derive(Clone, Debug)]
-struct Field(Box<[u8]>);
+enum Field {
+    /// The number of bytes, and the bytes. They need no allocation, which would take more memory than
+    /// they do.
+    Short(u8, [u8; SHORT]),
+    Allocated(Box<[u8]>),
+}
+
+/// The number of bytes that fit into a [`Field`] of three words.
+const SHORT: usize = 22;
 
 impl Field {
     const LONG: u8 = 255;
@@ -31,12 +39,28 @@ impl Field {
             true => &len[..1],
             false => &[&[Self::LONG], &len[..]].concat(),
         };
-        Self([head, field, value].concat().into())
+        let parts = [head, field, value];
+        if parts.iter().map(|part| part.len()).sum::<usize>() > SHORT {
+            return Self::Allocated(parts.concat().into());
+        }
+        let (mut bytes, mut end) = ([0; SHORT], 0);
+        for part in parts {
+            bytes[end..end + part.len()].copy_from_slice(part);
+            end += part.len();
+        }
+        Self::Short(end as u8, bytes)
+    }
+
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Short(len, bytes) => &bytes[..usize::from(*len)],
+            Self::Allocated(bytes) => bytes,
+        }
     }
 
     /// Returns the field and its value.
     fn split(&self) -> (&[u8], &[u8]) {
-        match &*self.0 {
+        match self.bytes() {
             [Self::LONG, rest @ ..] => {
                 let (len, rest) = rest.split_first_chunk().unwrap_or((&[0; 8], rest));
                 rest.split_at(usize::from_le_bytes(*len))
@@ -48,11 +72,11 @@ impl Field {
 
     fn set(&mut self, value: &[u8]) {
         let (field, old) = self.split();
-        if old.len() == value.len() {
-            let start = self.0.len() - value.len();
-            self.0[start..].copy_from_slice(value);
-        } else {
+        if old.len() != value.len() || matches!(self, Self::Short(..)) {
             *self = Self::new(field, value);
+        } else if let Self::Allocated(bytes) = self {
+            let start = bytes.len() - value.len();
+            bytes[start..].copy_from_slice(value);
         }
     }
 }
@@ -234,6 +258,17 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+
+    #[test]
+    fn short_and_long_values_replace_each_other() {
+        let mut entry = Field::new(b"field", b"");
+        for (n, len) in [0, 16, 16, 17, 17, 16, 1].into_iter().enumerate() {
+            let value = vec![n as u8; len];
+            entry.set(&value);
+            assert_eq!(entry.split(), (&b"field"[..], &*value));
+            assert_eq!(matches!(entry, Field::Short(..)), len <= 16);
+        }
+    }
 
     crate::seeded::quickcheck! {
         fn a_field_keeps_its_value(field: Vec<u8>, times: u16, first: Vec<u8>, second: Vec<u8>) -> bool {
