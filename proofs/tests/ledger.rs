@@ -445,7 +445,7 @@ fn tables_of_worlds_are_current() {
 /// The properties that are violated with the hardened rules too.
 const LEFT: &[(&str, &str)] = &[
     ("gossip-same-slot-keys", "S10 4, S6 4"),
-    ("gossip-rejoin", "S10 1, S6 5"),
+    ("gossip-rejoin", "S10 1, S6 6"),
     ("gossip-forget-missed", "L7 1"),
     ("gossip-forget-late", "L7 6"),
     ("gossip-full-disk", "S4 5"),

@@ -217,7 +217,7 @@ impl World {
             ManualFailover::Ready => list.condition("manual failover", "ready"),
         }
         if state.is_outdated() {
-            list.condition("", "with data that is too old to replace its master");
+            list.condition("", "with data that is too old, or of another shard");
         }
         match state.rejoin {
             Rejoin::No => {}
