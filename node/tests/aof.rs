@@ -48,10 +48,16 @@ impl Home {
 
     /// Starts a server that must refuse the files. Returns its output.
     fn refused(&self) -> String {
-        let (mut command, _) = self.command(env!("CARGO_BIN_EXE_slotproof-node"));
-        let output = command.stdin(Stdio::null()).output().expect("it ends");
-        assert!(!output.status.success());
-        String::from_utf8_lossy(&output.stdout).into_owned()
+        loop {
+            let (mut command, _) = self.command(env!("CARGO_BIN_EXE_slotproof-node"));
+            let output = command.stdin(Stdio::null()).output().expect("it ends");
+            assert!(!output.status.success());
+            let said = String::from_utf8_lossy(&output.stdout).into_owned();
+            // Another test may have taken the port first.
+            if !said.contains("Address already in use") {
+                return said;
+            }
+        }
     }
 
     pub(crate) fn files(&self) -> Vec<String> {

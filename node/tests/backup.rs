@@ -275,6 +275,31 @@ fn a_client_that_takes_nothing_of_a_dump_is_closed() {
     assert_eq!(client.run("DBSIZE"), ":40000");
 }
 
+/// Both share a dump, so the quick one has to wait while the other one takes nothing.
+#[test]
+fn a_replica_is_not_closed_for_the_silence_of_another() {
+    let options =
+        [["--repl-timeout", "1"], ["--rdbcompression", "no"], ["--repl-diskless-sync-max-replicas", "2"]];
+    let mut server =
+        TestServer::start(&[&options.concat()[..], &["--repl-diskless-sync-delay", "1000"]].concat());
+    let mut client = server.client();
+    let value = "x".repeat(1000);
+    pipeline(&mut client, &(0..40_000).map(|i| format!("SET {i} {value}")).collect::<Vec<_>>());
+    let [mut quick, _silent] = [(); 2].map(|()| {
+        let mut stream = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
+        stream.write_all(b"REPLCONF capa eof\r\n").expect("sent");
+        stream.read_exact(&mut [0; 5]).expect("an answer");
+        stream.write_all(b"PSYNC ? -1\r\n").expect("sent");
+        stream
+    });
+    server.wait_for("Starting BGSAVE for SYNC");
+    // This write waits for both replicas.
+    assert_eq!(client.run("SET later 1"), "+OK");
+    let taken = std::io::copy(&mut (&mut quick).take(40_000_000), &mut std::io::sink());
+    assert_eq!(taken.ok(), Some(40_000_000));
+    server.wait_for("Disconnecting timedout replica (full sync)");
+}
+
 #[test]
 fn replconf_is_checked_before_a_dump() {
     let server = TestServer::start(&["--requirepass", "secret", "--repl-diskless-sync-delay", "0"]);

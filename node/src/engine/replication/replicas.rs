@@ -414,6 +414,7 @@ impl Server<'_> {
         let limit = self.control.config.int(key::REPL_TIMEOUT).saturating_mul(1000);
         let now = self.data.now_ms;
         let is_collected = self.control.replication.dump.as_ref().is_some_and(|dump| dump.is_collected);
+        let made = self.control.replication.dump.as_ref().map_or(0, |dump| dump.pieces.end());
         for i in 0..self.control.replication.replicas.len() {
             let client = self.control.replication.replicas[i];
             let session = &self.control.clients[client];
@@ -423,14 +424,20 @@ impl Server<'_> {
             let (since, kind) = match replica.stage {
                 Stage::Online if replica.is_old => continue,
                 Stage::Online => (replica.heard_ms, "streaming sync"),
+                Stage::TakesDump if !is_collected && replica.dump_taken >= made => {
+                    // It has taken all that there is, and waits for a slower replica.
+                    if let Some(replica) = &mut self.control.clients[client].replica {
+                        replica.taken_ms = now;
+                    }
+                    continue;
+                }
                 Stage::TakesDump if !is_collected => (replica.taken_ms, "full sync"),
                 Stage::Waiting | Stage::TakesDump => {
                     self.control.clients[client].outbox.send(b"\n");
                     continue;
                 }
             };
-            let waits = replica.stage == Stage::Online || self.control.replication.waiting_for(replica) > 0;
-            if waits && now - since > limit {
+            if now - since > limit {
                 let name = session.replica_name();
                 self.control.log.warning(&format!("Disconnecting timedout replica ({kind}): {name}"));
                 self.control.clients[client].kill();
