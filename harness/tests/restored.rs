@@ -1,5 +1,5 @@
-//! Tests of a node that is started with an old backup of its own files, after the cluster has
-//! changed.
+//! Tests of a node that is started without its data, with an old backup of its own files, or with a
+//! copy of another node's files.
 
 use std::io;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::support::{LIMIT, PLAN_LIMIT, checked, done, key_of, operate, refused, says, slotproof, tool};
 use slotproof::audit::{Kind, audit};
 use slotproof::client::Client;
-use slotproof::cluster::{Cluster, Node, Seen};
+use slotproof::cluster::{Cluster, Node, Program, Seen, wait_for};
 use slotproof::reshard::Access;
 use slotproof::tools::{Output, run};
 
@@ -21,7 +21,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         let (path, name) = (entry.path(), entry.file_name());
         if path.is_dir() {
             copy(&path, &to.join(name))?;
-        } else if !name.to_string_lossy().ends_with(".trace") {
+        } else if !name.to_string_lossy().starts_with("log-") {
             std::fs::copy(&path, to.join(name))?;
         }
     }
@@ -30,9 +30,14 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Starts a cluster with three masters, and writes keys to some slots of the first.
 fn created(timeout: &str, nodes: usize) -> io::Result<Cluster> {
-    let options =
-        ["--cluster-node-timeout", timeout, "--appendonly", "yes", "--repl-diskless-sync-delay", "0"];
-    let cluster = Cluster::start(nodes, &slotproof(), &options, false)?;
+    created_with(&["--cluster-node-timeout", timeout, "--appendonly", "yes"], &vec![slotproof(); nodes])
+}
+
+/// Like [`created`], with these options, and a node for each program.
+fn created_with(options: &[&str], programs: &[Program]) -> io::Result<Cluster> {
+    let mut cluster = Cluster::new(&[options, &["--repl-diskless-sync-delay", "0"]].concat(), false)?;
+    programs.iter().try_for_each(|program| cluster.add(program).map(drop))?;
+    let nodes = programs.len();
     let addresses: Vec<String> = cluster.nodes.iter().map(Node::address).collect();
     let replicas = (nodes / 3 - 1).to_string();
     let words =
@@ -124,17 +129,136 @@ fn wait_for_replica(cluster: &Cluster, node: usize) -> io::Result<()> {
     })
 }
 
-/// Lets the first node follow its replica and replace it again, and then starts the first node with
-/// a backup from the time in between. Each of the two nodes follows the other then. Returns the
-/// position of the former replica, which has the newest data.
-fn without_master() -> io::Result<(Cluster, usize)> {
-    let mut cluster = created("15000", 6)?;
+/// Returns the position of the replica of the first master, when it has the data.
+fn replica_of_first(cluster: &Cluster) -> io::Result<usize> {
     let first = cluster.nodes[0].id()?;
     let follows_it = |seen: &Seen| seen.flags.contains("myself") && seen.master == first;
     let other = (3..6).find(|n| cluster.nodes[*n].view().is_ok_and(|view| view.iter().any(follows_it)));
     let other = other.ok_or_else(|| io::Error::other("the first master has no replica"))?;
-    let second = cluster.nodes[other].id()?;
-    wait_for_replica(&cluster, other)?;
+    wait_for_replica(cluster, other).map(|()| other)
+}
+
+/// Writes a value to each key, and waits until this replica has it.
+fn replicate(cluster: &Cluster, replica: usize, value: &str) -> io::Result<()> {
+    write(cluster, value)?;
+    cluster.wait("the replica has the last value", |c| {
+        let mut client = c.nodes[replica].connect()?;
+        client.ask(&["READONLY"])?;
+        Ok(client.ask(&["GET", &key_of(2 * MOVED - 1, 0)])?.text().as_deref() == Some(value))
+    })
+}
+
+/// Returns what a node has logged in all its lives.
+fn log_of(node: &Node) -> String {
+    (1..).map_while(|life| std::fs::read_to_string(node.dir.join(format!("log-{life}"))).ok()).collect()
+}
+
+/// Waits until a node has logged this text.
+fn logs(cluster: &Cluster, node: usize, text: &str) -> io::Result<()> {
+    cluster.wait(text, |c| Ok(log_of(&c.nodes[node]).contains(text)))
+}
+
+/// Starts the first node again. It must say why it stays out, and come back as a replica with all data.
+fn is_replaced(mut cluster: Cluster, why: &str) -> io::Result<()> {
+    cluster.nodes[0].restart()?;
+    logs(&cluster, 0, why)?;
+    wait_for_replica(&cluster, 0)?;
+    cluster.wait_settled()?;
+    all_have(&cluster, "new")?;
+    checked(&cluster, usize::from(2 * MOVED))
+}
+
+/// The first master starts again at once, without a file or with an old snapshot (H40e).
+fn lost_data_is_not_copied(replicas: &Program, has_snapshot: bool) -> io::Result<()> {
+    let programs = [vec![slotproof(); 3], vec![replicas.clone(); 3]].concat();
+    let cluster = created_with(&["--cluster-node-timeout", "1500"], &programs)?;
+    let replica = replica_of_first(&cluster)?;
+    if has_snapshot {
+        cluster.nodes[0].ask("SAVE")?;
+    }
+    replicate(&cluster, replica, "new")?;
+    is_replaced(cluster, "has writes that are not in my files. I do not join")
+}
+
+#[test]
+fn a_master_without_its_data_lets_its_replica_replace_it() -> io::Result<()> {
+    lost_data_is_not_copied(&slotproof(), false)
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn a_master_without_its_data_lets_a_redis_server_replace_it() -> io::Result<()> {
+    lost_data_is_not_copied(&Program::Redis, false)
+}
+
+#[test]
+fn a_master_with_an_old_snapshot_lets_its_replica_replace_it() -> io::Result<()> {
+    lost_data_is_not_copied(&slotproof(), true)
+}
+
+/// Nothing but the data has changed since the backup. With its own files the master stays the master.
+#[test]
+fn a_master_with_an_old_append_only_file_lets_its_replica_replace_it() -> io::Result<()> {
+    let mut cluster = created("3000", 6)?;
+    let replica = replica_of_first(&cluster)?;
+    replicate(&cluster, replica, "older")?;
+    // The request for the offset of the replica is in the stream, but not in the file.
+    let mut client = cluster.nodes[0].connect()?;
+    client.ask(&["SET", &key_of(0, 0), "confirmed"])?;
+    client.ask(&["WAIT", "1", "0"])?;
+    cluster.nodes[0].restart()?;
+    logs(&cluster, 0, "DB loaded from append only file")?;
+    cluster.wait_settled()?;
+    assert!(!log_of(&cluster.nodes[0]).contains("not in my files"));
+    replicate(&cluster, replica, "old")?;
+    let backup = tempfile::tempdir()?;
+    copy(&cluster.nodes[0].dir, backup.path())?;
+    replicate(&cluster, replica, "new")?;
+    cluster.nodes[0].kill();
+    copy(backup.path(), &cluster.nodes[0].dir)?;
+    is_replaced(cluster, "has writes that are not in my files. I do not join")
+}
+
+/// Ends the first master, lets `damage` change its append-only directory, and starts it twice. The second
+/// start must not take the files that the first one has left for good ones.
+fn stays_out_twice(damage: impl Fn(&Path) -> io::Result<()>) -> io::Result<()> {
+    let mut cluster = created("15000", 6)?;
+    let replica = replica_of_first(&cluster)?;
+    ["old", "new"].into_iter().try_for_each(|value| replicate(&cluster, replica, value))?;
+    cluster.nodes[0].kill();
+    damage(&cluster.nodes[0].dir.join("appendonlydir"))?;
+    for starts in [1, 2] {
+        cluster.nodes[0].restart()?;
+        cluster
+            .wait("it stays out", |c| Ok(log_of(&c.nodes[0]).matches("I do not join").count() == starts))?;
+    }
+    cluster.nodes[replica].ask("CLUSTER FAILOVER FORCE")?;
+    wait_for_replica(&cluster, 0)?;
+    cluster.wait_settled()?;
+    all_have(&cluster, "new")
+}
+
+#[test]
+fn a_master_without_its_append_only_file_stays_out() -> io::Result<()> {
+    stays_out_twice(|dir| std::fs::remove_dir_all(dir))
+}
+
+/// The file ends within a mark, as after a power failure.
+#[test]
+fn a_master_with_a_torn_append_only_file_stays_out() -> io::Result<()> {
+    stays_out_twice(|dir| {
+        let path = dir.join("appendonly.aof.1.incr.aof");
+        let text = std::fs::read_to_string(&path)?;
+        let first = text.find("\r\nnew\r\n#AT").ok_or_else(|| io::Error::other("no mark"))?;
+        std::fs::write(path, &text[..first + 10])
+    })
+}
+
+/// Lets the first node follow its replica and replace it again. Then it ends, and gets a backup from
+/// the time in between. Returns the position of its replica, which has the newest data.
+fn with_backup_of_replica(timeout: &str) -> io::Result<(Cluster, usize)> {
+    let mut cluster = created(timeout, 6)?;
+    let other = replica_of_first(&cluster)?;
     done(&["failover", &cluster.nodes[other].address()])?;
     wait_for_replica(&cluster, 0)?;
     let backup = tempfile::tempdir()?;
@@ -145,15 +269,70 @@ fn without_master() -> io::Result<(Cluster, usize)> {
     done(&["failover", &cluster.nodes[0].address()])?;
     wait_for_replica(&cluster, other)?;
     cluster.wait_settled()?;
-    write(&cluster, "new")?;
-    cluster.wait("the replica has the last value", |c| {
-        let mut client = c.nodes[other].connect()?;
-        client.ask(&["READONLY"])?;
-        Ok(client.ask(&["GET", &key_of(2 * MOVED - 1, 0)])?.text().as_deref() == Some("new"))
-    })?;
+    replicate(&cluster, other, "new")?;
     cluster.nodes[0].kill();
     copy(backup.path(), &cluster.nodes[0].dir)?;
+    Ok((cluster, other))
+}
+
+#[test]
+fn a_master_with_a_backup_from_its_time_as_a_replica_stays_out() -> io::Result<()> {
+    is_replaced(with_backup_of_replica("2000")?.0, "My files are an old backup")
+}
+
+/// H51: the other masters are paused, so the replica gets no majority while its master starts again.
+#[test]
+fn a_master_that_starts_during_a_manual_failover_waits_for_its_end() -> io::Result<()> {
+    let mut cluster = created("15000", 6)?;
+    let replica = replica_of_first(&cluster)?;
+    replicate(&cluster, replica, "new")?;
+    cluster.nodes[1..3].iter().try_for_each(Node::pause)?;
+    // A manual failover ends after five seconds, and a busy machine may need longer for the restart.
+    wait_for("the master waits for the failover", || {
+        cluster.nodes[replica].ask("CLUSTER FAILOVER FORCE")?;
+        cluster.nodes[0].restart()?;
+        wait_for("it has decided", || {
+            let log = log_of(&cluster.nodes[0]);
+            Ok(log.contains("I do not join") || cluster.nodes[0].id().is_ok())
+        })?;
+        Ok(log_of(&cluster.nodes[0]).contains("to replace me. I do not join"))
+    })?;
+    cluster.nodes[1..3].iter().try_for_each(Node::resume)?;
+    cluster.wait_settled()?;
+    all_have(&cluster, "new")
+}
+
+/// A replica ends, and a copy of it starts at another address. Then the first one starts again.
+#[test]
+fn a_node_stays_out_while_its_copy_runs() -> io::Result<()> {
+    let mut cluster = created("15000", 6)?;
+    let (name, second) = (cluster.nodes[3].id()?, cluster.add(&slotproof())?);
+    [3, second].into_iter().for_each(|node| cluster.nodes[node].kill());
+    copy(&cluster.nodes[3].dir, &cluster.nodes[second].dir)?;
+    let is_seen_at = |cluster: &Cluster, node: usize| {
+        let is_there =
+            |seen: &Seen| seen.id == name && seen.address.starts_with(&cluster.nodes[node].address());
+        cluster.wait("all masters know the address", |c| {
+            c.nodes[..3].iter().try_fold(true, |all, node| Ok(all && node.view()?.iter().any(is_there)))
+        })
+    };
+    cluster.nodes[second].restart()?;
+    is_seen_at(&cluster, second)?;
+    cluster.nodes[3].restart()?;
+    logs(&cluster, 3, &format!("Another node with my name runs at {}", cluster.nodes[second].address()))?;
+    cluster.nodes[second].kill();
+    is_seen_at(&cluster, 3)
+}
+
+/// An operator lets the node with the backup of a replica join all the same. Each of the two nodes
+/// follows the other then. Returns the position of the one with the newest data.
+fn without_master() -> io::Result<(Cluster, usize)> {
+    let (mut cluster, other) = with_backup_of_replica("15000")?;
     cluster.nodes[0].restart()?;
+    logs(&cluster, 0, "To join all the same: CONFIG SET cluster-start-asks-peers no")?;
+    cluster.nodes[0].ask("CONFIG SET cluster-start-asks-peers no")?;
+    cluster.wait("it has joined", |c| c.nodes[0].id().map(|_| true))?;
+    let (first, second) = (cluster.nodes[0].id()?, cluster.nodes[other].id()?);
     cluster.wait("all nodes know that the two follow each other", |c| {
         let has =
             |view: &[Seen], id: &str, master: &str| view.iter().any(|n| n.id == id && n.master == master);

@@ -28,6 +28,9 @@ pub enum Effect {
     /// Close my connection to this peer, if there is one. The cron opens it again as long as the
     /// peer is in the table.
     Disconnect(NodeId),
+    /// Close the connection of this input after [`crate::Receipt::answer_millis`]. Its peer then opens
+    /// another one, and sends a new PING.
+    Refuse,
     /// Tie the inbound connection of this input to this node, and close an older inbound connection
     /// of the node.
     TieInbound(NodeId),

@@ -104,10 +104,21 @@ pub struct Receipt {
     /// Whether my last import from the claiming node ended more than one node timeout ago. The
     /// claiming node is the sender, or the subject of an UPDATE.
     pub import_is_old: bool,
+    /// Whether both connections with the node that the header names are open, and that node answers.
+    /// It does so if no PING of mine to it has been pending for [`Receipt::answer_millis`].
+    pub name_is_in_use: bool,
     /// For each gossip entry, whether its PONG time may replace mine. That is so if no PING of mine
     /// to that node is pending, and the time is newer than mine and at most 500 ms in the future.
     /// Missing entries count as `false`.
     pub pong_news: Vec<bool>,
+}
+
+impl Receipt {
+    /// Returns how long a PING may be pending while [`Self::name_is_in_use`], in milliseconds. It is
+    /// less than [`Delay::Startup`], so a master that has moved is heard before it accepts writes.
+    pub fn answer_millis(node_timeout_ms: u64) -> u64 {
+        (node_timeout_ms / 4).min(1_000)
+    }
 }
 
 /// What the shell passes along with a message: what it knows about the arrival, and random bits.

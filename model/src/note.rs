@@ -61,9 +61,12 @@ pub enum Note {
     },
     /// A node says that this one has failed.
     CalledFailed(NodeId),
-    /// A node speaks from another address than before. If two nodes have the same name, that
-    /// happens again and again.
+    /// A node speaks from another address than before.
     AddressChanged(NodeId, Address),
+    /// A node at this address uses the name of another one that runs.
+    SecondNode(NodeId, Address),
+    /// The master of this replica has refused the offset of another replica.
+    FalseOffset(NodeId),
     /// A message has the name of this node as its sender.
     OwnName,
     /// A replica of this master announces more data than the master has written.
@@ -181,6 +184,17 @@ impl fmt::Display for Note {
             Self::AddressChanged(node, address) => {
                 write!(f, "Address updated for node {node}, now {}:{}", address.ip, address.port)
             }
+            Self::SecondNode(node, address) => write!(
+                f,
+                "A node at {}:{} uses the name {node}, whose owner still answers at another address. I ignore \
+                 the second node. It may run with a copy of nodes.conf: stop it.",
+                address.ip, address.port
+            ),
+            Self::FalseOffset(replica) => write!(
+                f,
+                "The replica {replica} announces more data than our master has written. In an election I do \
+                 not wait for it."
+            ),
             Self::OwnName => f.write_str(
                 "A message has my own name as its sender, and changes nothing. Either I have met myself, or \
                  another node runs with a copy of my nodes.conf.",

@@ -131,6 +131,10 @@ pub struct Rules {
     /// that master, unless an operator forces it to (Valkey since 8.0, in another form, valkey #885;
     /// H50). If it is off, the offset and the age of its former data count.
     pub new_shard_needs_data: bool,
+    /// A node that starts from its files first asks its peers what they know of it. If its replica has
+    /// newer data, it stays out until that replica has replaced it. It also waits for the end of a
+    /// manual failover (never in Redis; H40e, H51).
+    pub start_asks_peers: bool,
     /// What SETSLOT did is durable before the command is answered, if other nodes can't restore it
     /// (H21). In Redis it is durable only if the command raises the config epoch.
     pub setslot_fsyncs: bool,
@@ -193,6 +197,7 @@ impl Rules {
             imports_reach_replicas: false,
             new_slots_reach_replicas: false,
             new_shard_needs_data: false,
+            start_asks_peers: false,
             setslot_fsyncs: false,
             migrating_tryagain: true,
             forget_tolerates_blacklisted: false,
@@ -276,6 +281,10 @@ impl Rules {
     ///   `hardened-unheard-owner`).
     /// - `new_shard_needs_data` on: a replica that comes from another shard is not elected with the
     ///   data of that shard (H50; world `hardened-other-shard`).
+    /// - `start_asks_peers` on: a master that starts without its data, or from an old backup, does
+    ///   not destroy the data of its replicas (H40e; worlds `hardened-without-data`,
+    ///   `liar-old-backup-hardened`). It accepts no writes while a replica takes over by a manual
+    ///   failover (H51; world `hardened-manual-restart`).
     /// - `setslot_fsyncs` on: what a SETSLOT did survives a power failure (H21; world
     ///   `hardened-power`).
     /// - `link_names_sender` off: a node that answers at the address of another node does not count
@@ -311,6 +320,7 @@ impl Rules {
             imports_reach_replicas: true,
             new_slots_reach_replicas: true,
             new_shard_needs_data: true,
+            start_asks_peers: true,
             setslot_fsyncs: true,
             ..Self::redis_7_0()
         }

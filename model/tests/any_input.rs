@@ -147,6 +147,7 @@ impl Arbitrary for Any {
                     local_ip: "10.0.0.1".into(),
                     fail_expired: bool::arbitrary(g),
                     import_is_old: bool::arbitrary(g),
+                    name_is_in_use: bool::arbitrary(g),
                     pong_news: vec![true, false],
                 };
                 Input::Receive { link, message: Box::new(message(g)), receipt, dice: dice(g) }

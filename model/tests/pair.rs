@@ -81,6 +81,7 @@ impl Net {
             local_ip: format!("10.0.0.{}", dest + 1).into(),
             fail_expired: true,
             import_is_old: false,
+            name_is_in_use: false,
             pong_news: vec![],
         };
         let dice = self.dice();

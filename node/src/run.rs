@@ -12,6 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{LocalSet, spawn_local};
 
 use crate::clients::{attend, listen, listen_unix};
+use crate::cluster::Inquiry;
 use crate::commands;
 use crate::config::{Config, Invocation, StartError, key, parse_invocation};
 use crate::engine::{
@@ -25,7 +26,7 @@ const DAEMON_MARK: &str = "SLOTPROOF_DAEMON";
 
 /// The function that makes a server a cluster node. Before clients are served, it puts its hook
 /// into [`crate::engine::Control::cluster`], publishes a route table and starts its tasks.
-pub(crate) type StartCluster = Box<dyn FnOnce(&Shared) -> Result<(), StartError>>;
+pub(crate) type StartCluster = Box<dyn FnOnce(&Shared) -> Result<Inquiry, StartError>>;
 
 /// Runs a server until it ends. `args` are the command-line arguments without the program's name.
 /// `start_cluster` is called if `cluster-enabled` is on.
@@ -154,11 +155,12 @@ async fn run_server(
     engine.control.fit_clients()?;
     let shared: Shared = Rc::new(RefCell::new(engine));
     log.notice("Server initialized");
-    if cluster {
-        start_cluster(&shared)?;
-    }
+    let mut inquiry = cluster.then(|| start_cluster(&shared)).transpose()?;
     if listeners.is_empty() && unix.is_none() {
         return Err(StartError("Configured to not listen anywhere, exiting.".into()));
+    }
+    if let Some(inquiry) = &mut inquiry {
+        inquiry.ask(&shared).await;
     }
     {
         let control = &mut shared.borrow_mut().control;
@@ -179,6 +181,9 @@ async fn run_server(
     spawn_local(write_gathered(Rc::clone(&shared)));
     let loads = async {
         load_at_start(&shared).await?;
+        if let Some(inquiry) = inquiry {
+            inquiry.wait(&shared).await;
+        }
         shared.borrow_mut().server().with_cluster(|cluster, server| cluster.loaded(server)).transpose()?;
         log.notice("Ready to accept connections");
         if let Some(path) = socket_path {

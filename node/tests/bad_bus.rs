@@ -362,6 +362,24 @@ fn lies_of_a_known_peer_are_refused_and_named() {
 }
 
 #[test]
+fn a_master_tells_its_replicas_of_a_false_offset() {
+    let (master, bus, mut client) =
+        node_with(&["--cluster-node-timeout", "15000", "--repl-diskless-sync-delay", "0"]);
+    let name = client.run("cluster myid").trim_matches('"').to_owned();
+    let liar = Peer::new(7);
+    let (_theirs, mut mine) = liar.joins(&mut client, bus);
+    let (mut replica, _) = TestServer::start_node(&["--cluster-node-timeout", "2000"]);
+    let mut second = replica.client();
+    assert_eq!(second.run(&format!("cluster meet 127.0.0.1 {} {bus}", master.port)), "+OK");
+    wait_for("it knows both others", || second.run("cluster nodes").contains(liar.name.as_str()));
+    assert_eq!(second.run(&format!("cluster replicate {name}")), "+OK");
+    let mut ahead = liar.beat(Heartbeat::Ping);
+    (ahead.header.master, ahead.header.offset) = (NodeId::parse(name.as_bytes()).ok(), 1_000_000);
+    mine.write_all(&encode(&ahead)).expect("sent");
+    replica.wait_for(&format!("The replica {} announces more data than our master has written", liar.name));
+}
+
+#[test]
 fn a_master_whose_epoch_went_back_is_named() {
     let (mut node, bus, mut client) = node("15000");
     assert_eq!(client.run("cluster delslots 0"), "+OK");
@@ -377,30 +395,38 @@ fn a_master_whose_epoch_went_back_is_named() {
 }
 
 #[test]
-fn a_known_name_that_somebody_else_claims_goes_back_to_its_owner() {
-    let (_node, bus, mut client) = node("2000");
-    let (other, other_bus) = TestServer::start_node(&["--cluster-node-timeout", "2000"]);
-    let mut second = other.client();
-    let name = second.run("cluster myid").trim_matches('"').to_owned();
+fn a_known_name_counts_at_another_address_only_if_its_owner_is_silent() {
+    let (mut node, bus, mut client) = node("4000");
+    let (other, other_bus) = TestServer::start_node(&["--cluster-node-timeout", "4000"]);
+    let name = other.client().run("cluster myid").trim_matches('"').to_owned();
     assert_eq!(client.run(&format!("cluster meet 127.0.0.1 {} {other_bus}", other.port)), "+OK");
-    let place = format!("{name} 127.0.0.1:{}@{other_bus} master - ", other.port);
-    wait_for("they know each other", || client.run("cluster nodes").contains(&place));
-    wait_for("both ways", || field(&mut second, "cluster info", "cluster_known_nodes") == "2");
-    // A process at another address uses the name of the other node.
-    let mut liar = Peer::new(5);
-    liar.name = NodeId::parse(name.as_bytes()).expect("a name");
+    wait_for("both connections are open", || client.run("cluster links").matches(&name).count() == 2);
+    // A process at another address uses the name of the other node, and claims all slots.
+    let mut second = Peer::new(5);
+    second.name = NodeId::parse(name.as_bytes()).expect("a name");
+    let mut greedy = second.beat(Heartbeat::Ping);
+    (0..SLOTS).for_each(|slot| {
+        greedy.header.slots.insert(Slot::new(slot));
+    });
+    (greedy.header.current_epoch, greedy.header.config_epoch) = (Epoch(9), Epoch(9));
     let mut stream = connect(bus);
-    stream.write_all(&encode(&liar.beat(Heartbeat::Ping))).expect("sent");
-    assert!(receive(&mut stream).is_some(), "it is answered");
-    // In the end the node believes the owner of the name.
-    let is_back = |client: &mut TestClient| {
-        let nodes = client.run("cluster nodes");
-        nodes.contains(&place) && nodes.split(&name).nth(1).is_some_and(|line| line.contains(" connected"))
-    };
-    wait_for("the owner is where it was", || is_back(&mut client));
+    stream.write_all(&encode(&greedy)).expect("sent");
+    node.wait_for(&format!("A node at 127.0.0.1:1 uses the name {name}, whose owner still answers"));
+    assert!(
+        client.run("cluster nodes").contains(&format!("{name} 127.0.0.1:{}@{other_bus} master", other.port))
+    );
     is_well(&mut client, "2");
-    assert_eq!(second.run("cluster myid").trim_matches('"'), name);
-    assert_eq!(field(&mut second, "cluster info", "cluster_known_nodes"), "2");
+    // The owner vanishes without closing its connections, as with a machine that loses power.
+    kill_process(Pid::from_child(&other.child), Signal::STOP).expect("it stops");
+    // Like a real node, the second one sends another PING only when its connection was closed.
+    while receive(&mut stream).is_none() {
+        let has_ended = stream.read(&mut [0]).is_ok_and(|len| len == 0);
+        assert!(has_ended, "a refused connection is closed");
+        stream = connect(bus);
+        stream.write_all(&encode(&second.beat(Heartbeat::Ping))).expect("sent");
+    }
+    assert!(client.run("cluster nodes").contains(&format!("{name} 127.0.0.1:1@{}", second.port())));
+    is_well(&mut client, "2");
 }
 
 /// The node writes nodes.conf for each MEET, which takes time.

@@ -480,6 +480,20 @@ fn late_failures_only_leave_out_states() {
     assert!(late.1 < any.1, "{} {}", late.1, any.1);
 }
 
+/// A replica loses one election, and asks again.
+#[test]
+fn late_retries_only_leave_out_states() {
+    let [late, any] = [true, false].map(|late| {
+        let mut s = built_in("failover-late-votes");
+        s.options.late_retries = late;
+        node_states(s)
+    });
+    assert!(late.0.is_subset(&any.0));
+    assert!(late.1 < any.1, "{} {}", late.1, any.1);
+    let asks_again = |(node, _): &(Arc<NodeState>, u8)| node.election().epoch.0 > 4;
+    assert!(late.0.iter().any(|nodes| nodes.iter().any(asks_again)));
+}
+
 #[test]
 fn larger_sets_of_gossip_are_repeated_deliveries() {
     let change = |s: &mut Scenario, sets: bool| {

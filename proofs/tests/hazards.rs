@@ -1,6 +1,8 @@
 //! Claim: the rules of Redis 7.0 have these hazards, with these shortest counterexamples.
 
+use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::Scenario;
+use slotproof_model::check::world::World;
 use slotproof_proofs::{built_in, explore, found};
 
 /// Returns a built-in world without the parts that its hazard does not need.
@@ -435,4 +437,26 @@ C: current epoch 3, fail; self epoch 3 {}; InMinority
 operator: done
 ",
     );
+}
+
+/// H40e: the two worlds in which a master stays out have more nodes than those with the rules of Redis.
+/// So this shows that the rule makes the difference, and not the third master.
+#[test]
+fn h40e_a_master_that_asks_no_peer_destroys_the_data_of_its_replica() {
+    for (name, state) in [
+        ("hardened-without-data", "A.up && !A.has(k) && !R.has(k)"),
+        ("liar-old-backup-hardened", "!A.is_master && !D.is_master && D.up"),
+    ] {
+        let reaches = |asks: bool| {
+            let text = format!(
+                "like = {name:?}\nname = \"x\"\nswitches = {{ start_asks_peers = {asks} }}\n[[reach]]\nname = \"loss\"\nstate = {state:?}"
+            );
+            let world = World::new(Scenario::parse(&text).expect("a scenario")).expect("a world");
+            let loss = world.all_properties().into_iter().filter(|property| property.name() == "loss");
+            let search =
+                Explorer::new(&world).properties(loss.map(|p| p.harmless(false))).stop_at_violation();
+            World::explored(search.max_states(2_000), 1).counterexample("loss").is_some()
+        };
+        assert_eq!([false, true].map(reaches), [true, false], "{name}");
+    }
 }

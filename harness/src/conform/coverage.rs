@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use slotproof_model::{Body, Command, Effect, Effects, Heartbeat, Input, NodeState, Note, SetSlot, Timer};
 
 /// The rules that can be recognised in a trace.
-pub const RULES: [&str; 60] = [
+pub const RULES: [&str; 62] = [
     "handshake: a MEET was sent",
     "handshake: a stranger's MEET was taken in",
     "handshake: completed",
@@ -13,6 +13,8 @@ pub const RULES: [&str; 60] = [
     "handshake: a node has a new address",
     "heartbeat: a message had the name of its receiver",
     "heartbeat: a replica was ahead of its master",
+    "heartbeat: a second node had a known name",
+    "election: the master told of a false offset",
     "heartbeat: the epoch of a master went back",
     "heartbeat: PING",
     "heartbeat: PONG",
@@ -89,6 +91,8 @@ fn rule_of(note: &Note) -> &'static str {
         Note::VoteIgnored { .. } => "election: a vote did not count",
         Note::CalledFailed(_) => "failure: a node was told of its own FAIL",
         Note::AddressChanged(..) => "handshake: a node has a new address",
+        Note::SecondNode(..) => "heartbeat: a second node had a known name",
+        Note::FalseOffset(_) => "election: the master told of a false offset",
         Note::OwnName => "heartbeat: a message had the name of its receiver",
         Note::OffsetAhead { .. } => "heartbeat: a replica was ahead of its master",
         Note::EpochWentBack { .. } => "heartbeat: the epoch of a master went back",

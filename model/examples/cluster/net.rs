@@ -206,6 +206,8 @@ impl Net {
             Effect::FlushAll => node.keys.clear(),
             // A shell with replication begins or stops to copy a master's data set here.
             Effect::Replicate(_) => {}
+            // No name is in use twice here.
+            Effect::Refuse => {}
             // This example has no replicas.
             Effect::StopWrites(_) | Effect::TellReplicas | Effect::JoinedShard => {}
             Effect::Log(note) => {
@@ -303,6 +305,8 @@ impl Net {
             local_ip: ip(at).into(),
             fail_expired: now - failed > 2 * NODE_TIMEOUT,
             import_is_old: now - took_over > NODE_TIMEOUT,
+            // Each node of this example has one address for all its life.
+            name_is_in_use: false,
             pong_news,
         };
         if let Some(id) = speaker {

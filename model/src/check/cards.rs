@@ -9,7 +9,7 @@
 //! - the seeded faults that break the rule, each with a property that catches it.
 
 /// The source files that contain rules: the path of each in `model/src`, and its text.
-const SOURCES: [(&str, &str); 19] = [
+const SOURCES: [(&str, &str); 20] = [
     ("protocol/receive", include_str!("../protocol/receive.rs")),
     ("protocol/gossip", include_str!("../protocol/gossip.rs")),
     ("protocol/failure", include_str!("../protocol/failure.rs")),
@@ -26,6 +26,7 @@ const SOURCES: [(&str, &str); 19] = [
     ("protocol/publish", include_str!("../protocol/publish.rs")),
     ("migrate", include_str!("../migrate.rs")),
     ("route", include_str!("../route.rs")),
+    ("protocol/returning", include_str!("../protocol/returning.rs")),
     ("protocol/saving", include_str!("../protocol/saving.rs")),
     ("protocol/step", include_str!("../protocol/step.rs")),
     ("rules", RULES),

@@ -277,6 +277,11 @@ pub struct Options {
     /// The first node that marks another one FAIL does so when no message is under way. In reality
     /// this takes the node timeout, and messages take less time. Only with `known_failures`.
     pub late_failures: bool,
+    /// After an election without a majority, the replica asks again only when heartbeats bring no news.
+    /// In reality it waits for two node timeouts, and each node hears each other one four times
+    /// meanwhile. Without this option, a replica can lose any number of elections because one
+    /// heartbeat is late, and the search is cut off.
+    pub late_retries: bool,
     /// Nodes forget the failure reports about a master with slots as soon as they mark it FAIL. A
     /// test compares both ways.
     pub clear_reports: bool,
@@ -339,6 +344,7 @@ impl Default for Options {
             pauses_below_timeout: false,
             known_failures: false,
             late_failures: false,
+            late_retries: false,
             clear_reports: false,
             keep_unread_reports: true,
             keep_views_of_dead: true,

@@ -178,12 +178,14 @@ impl NodeState {
     }
 
     /// Returns how many replicas ask for votes before this one. These are the replicas of the same
-    /// master with newer data. Without `elections_wait`, names decide between replicas with equal
-    /// data, and replicas that are FAIL do not count. Each other FAIL master with a smaller name
-    /// counts too: its replica goes first, so that two candidates do not split the votes of one epoch.
+    /// master with newer data, unless the master has refused their offset. Without `elections_wait`,
+    /// names decide between replicas with equal data, and replicas that are FAIL do not count. Each
+    /// other FAIL master with a smaller name counts too: its replica goes first, so that two candidates
+    /// do not split the votes of one epoch.
     fn rank(&self, master: &NodeId, cx: &StepContext<'_>) -> u16 {
         let me = self.myself();
         let siblings = self.siblings(master).filter(|p| !p.flags.any(crate::Flags::NOFAILOVER));
+        let siblings = siblings.filter(|p| !self.is_false_offset(&p.id, p.offset));
         if cx.config.rules.elections_wait {
             return siblings.filter(|p| p.offset > me.offset).count() as u16;
         }

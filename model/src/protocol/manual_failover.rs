@@ -51,6 +51,11 @@ impl NodeState {
         self.manual
     }
 
+    /// Whether this node is a replica in a manual failover.
+    pub fn is_taking_over(&self) -> bool {
+        matches!(self.manual, ManualFailover::Asked | ManualFailover::CatchingUp(_) | ManualFailover::Ready)
+    }
+
     /// The replica that waits for this master's offset.
     pub(crate) fn successor(&self) -> Option<NodeId> {
         if let ManualFailover::Stopped(replica) = self.manual { Some(replica) } else { None }

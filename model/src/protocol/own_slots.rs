@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 
 use crate::effect::{Effect, Stamp};
 use crate::input::{Arrival, Dice, Receipt};
+use crate::note::Note;
 use crate::protocol::command::{Command, SetSlot};
 use crate::protocol::step::StepContext;
 use crate::rules::Rules;
@@ -40,13 +41,17 @@ pub struct OwnSlots {
     /// The slots that it imports, each with its source. The source is the master itself if it is
     /// about to take the slot ([`NodeState::own_slots_before`]).
     pub importing: BTreeMap<Slot, NodeId>,
+    /// Its replicas that announce more data than it has written, each with that offset.
+    pub false_offsets: BTreeMap<NodeId, u64>,
 }
 
 /// Writes the node, its config epoch, and its slots with the open ones, as in a line of nodes.conf.
+/// Each false offset follows as `!replica:offset`.
 impl fmt::Display for OwnSlots {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.node, self.config_epoch)?;
-        crate::text::node_line::write_slots(&self.slots, Some((&self.migrating, &self.importing)), f)
+        crate::text::node_line::write_slots(&self.slots, Some((&self.migrating, &self.importing)), f)?;
+        self.false_offsets.iter().try_for_each(|(replica, offset)| write!(f, " !{replica}:{offset}"))
     }
 }
 
@@ -57,8 +62,15 @@ impl OwnSlots {
         let node = words.next().and_then(|word| NodeId::parse(word).ok()).ok_or("no name of a node")?;
         let epoch = words.next().and_then(|word| core::str::from_utf8(word).ok()?.parse().ok());
         let config_epoch = Epoch(epoch.ok_or("no config epoch")?);
-        let (slots, migrating, importing) = nodes_conf::parse_slots(words)?;
-        Ok(Self { node, config_epoch, slots, migrating, importing })
+        let (offsets, words): (Vec<&[u8]>, Vec<&[u8]>) = words.partition(|word| word.starts_with(b"!"));
+        let (slots, migrating, importing) = nodes_conf::parse_slots(words.into_iter())?;
+        let false_offset = |word: &[u8]| {
+            let (replica, offset) = core::str::from_utf8(&word[1..]).ok()?.split_once(':')?;
+            Some((NodeId::parse(replica.as_bytes()).ok()?, offset.parse().ok()?))
+        };
+        let false_offsets =
+            offsets.into_iter().map(false_offset).collect::<Option<_>>().ok_or("a bad offset")?;
+        Ok(Self { node, config_epoch, slots, migrating, importing, false_offsets })
     }
 }
 
@@ -75,6 +87,7 @@ impl NodeState {
             slots: me.slots.clone(),
             migrating: self.migrating.clone(),
             importing,
+            false_offsets: self.false_offsets.clone(),
         }
     }
 
@@ -152,6 +165,12 @@ impl NodeState {
         }
         let Some(master) = self.index(&told.node).filter(|&i| self.peers[i].is_master()) else { return };
         self.current_epoch = self.current_epoch.max(told.config_epoch);
+        let mut false_offsets = told.false_offsets.clone();
+        false_offsets.retain(|id, _| *id != self.me && self.index(id).is_some());
+        for replica in false_offsets.keys().filter(|id| !self.false_offsets.contains_key(id)) {
+            cx.out.push(Effect::Log(Note::FalseOffset(*replica)));
+        }
+        self.false_offsets = false_offsets;
         if told.config_epoch >= self.peers[master].config_epoch {
             if told.config_epoch > self.peers[master].config_epoch {
                 self.peer_at(master).config_epoch = told.config_epoch;
@@ -226,6 +245,7 @@ mod tests {
             slots: set(&[0, 2]),
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
+            false_offsets: BTreeMap::new(),
         };
         let mut header = NodeState::new(id(2), &config).header(&config);
         (header.config_epoch, header.slots) = (Epoch(5), set(&[0, 1]));
@@ -294,15 +314,17 @@ mod tests {
             slots,
             migrating: [(Slot::new(2), id(2))].into(),
             importing: [(Slot::new(9), id(3))].into(),
+            false_offsets: [(id(4), 99)].into(),
         };
         let text = told.to_string();
-        assert_eq!(text, format!("{} 7 0-2 7 16383 [2->-{}] [9-<-{}]", id(1), id(2), id(3)));
+        assert_eq!(text, format!("{} 7 0-2 7 16383 [2->-{}] [9-<-{}] !{}:99", id(1), id(2), id(3), id(4)));
         assert_eq!(OwnSlots::parse(text.as_bytes()), Ok(told));
         for wrong in [
             "",
             "x 7",
             &format!("{} x", id(1)),
             &format!("{} 7 99999", id(1)),
+            &format!("{} 7 !x:1", id(1)),
             &format!("{} 7 [2->-x]", id(1)),
         ] {
             assert!(OwnSlots::parse(wrong.as_bytes()).is_err(), "{wrong:?}");

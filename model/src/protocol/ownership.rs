@@ -371,6 +371,7 @@ impl NodeState {
         self.close_all_slots();
         let left = self.myself_mut().master.replace(master);
         self.master_reports &= left == Some(master);
+        self.false_offsets.retain(|_, _| left == Some(master));
         self.end_manual_failover(cx);
         if !cx.config.rules.old_votes_count {
             self.end_election(cx);

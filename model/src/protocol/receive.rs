@@ -29,6 +29,9 @@ impl NodeState {
         cx: &mut StepContext<'_>,
     ) {
         let header = &message.header;
+        if self.refuses_second_node(link, message, arrival, cx) {
+            return;
+        }
         let sender = self.sender_of(link, header, cx);
         if header.sender == self.me {
             cx.out.push(Effect::Log(Note::OwnName));
@@ -73,6 +76,37 @@ impl NodeState {
             // Of module messages and unknown types only the header is used.
             Body::Module { .. } | Body::Other(_) => {}
         }
+    }
+
+    /// Drops a message that has a known name, and comes on a new connection from another address,
+    /// while the owner of the name still answers. A node has one connection to me, so this is a second
+    /// node with a copy of its nodes.conf. It gets no answer, finds itself in the minority, and stops
+    /// serving clients.
+    ///
+    /// The owner may have moved from a machine that could not close its connections. So I send it a
+    /// PING, and let the other node connect again when the answer is due. Without an answer, the new
+    /// address counts then.
+    fn refuses_second_node(
+        &mut self,
+        link: Link,
+        message: &Message,
+        arrival: Arrival<'_>,
+        cx: &mut StepContext<'_>,
+    ) -> bool {
+        let node = message.header.sender;
+        let may_be = link == Link::Inbound(None) && arrival.receipt.name_is_in_use && node != self.me;
+        let Some(owner) = self.peer(&node).filter(|_| may_be) else { return false };
+        let second = sender_address(&message.header, arrival);
+        if (&second.ip, second.cport) == (&owner.address.ip, owner.address.cport) {
+            return false;
+        }
+        // Each connection begins with a PING. Other messages could flood the log.
+        if matches!(message.body, Body::Heartbeat { kind: Heartbeat::Ping | Heartbeat::Meet, .. }) {
+            cx.out.push(Effect::Log(Note::SecondNode(node, second)));
+            self.heartbeat_due(&node, arrival.dice, cx);
+            cx.out.push(Effect::Refuse);
+        }
+        true
     }
 
     /// Returns the known node that sent a message. By the rules of Redis 7.0 it is the node that
@@ -151,15 +185,32 @@ impl NodeState {
     }
 
     /// Records no offset for a replica that is ahead of me. It lies, or its data is of another
-    /// history. So CLUSTER SLOTS sends no client there.
+    /// history. So CLUSTER SLOTS sends no client there. My other replicas cannot know that the offset
+    /// is false, so I tell them. Otherwise they would let this replica go first in an election.
     fn refuse_offset_ahead(&mut self, replica: NodeId, header: &Header, cx: &mut StepContext<'_>) {
         let own = self.myself().offset;
-        if self.is_ahead_of_me(header)
-            && let Some(peer) = self.peer_mut(&replica)
-        {
-            peer.offset = 0;
-            cx.out.push(Effect::Log(Note::OffsetAhead { replica, offset: header.offset, own }));
+        if !self.is_ahead_of_me(header) {
+            if self.is_master() && self.false_offsets.remove(&replica).is_some() {
+                self.own_slots_changed(cx);
+            }
+            return;
         }
+        if let Some(peer) = self.peer_mut(&replica) {
+            peer.offset = 0;
+        }
+        cx.out.push(Effect::Log(Note::OffsetAhead { replica, offset: header.offset, own }));
+        if !self.is_false_offset(&replica, header.offset) {
+            self.false_offsets.insert(replica, header.offset);
+            self.own_slots_changed(cx);
+        }
+    }
+
+    /// Whether the master of my shard has refused this offset of a replica, or a lower one. That no
+    /// longer counts once my own data has reached the refused offset.
+    pub(crate) fn is_false_offset(&self, replica: &NodeId, offset: u64) -> bool {
+        self.false_offsets
+            .get(replica)
+            .is_some_and(|&refused| self.myself().offset < refused && refused <= offset)
     }
 
     fn heartbeat_arrived(
@@ -263,7 +314,12 @@ impl NodeState {
     /// - **Worlds**: `gossip-2`, `meet-from-centre`
     fn meet_from_stranger(&mut self, beat: &Beat<'_>, cx: &mut StepContext<'_>) {
         if self.peers.len() < MAX_NODES {
-            self.start_handshake(sender_address(beat), Flags::NONE, beat.arrival.dice, cx);
+            self.start_handshake(
+                sender_address(beat.header, beat.arrival),
+                Flags::NONE,
+                beat.arrival.dice,
+                cx,
+            );
             self.save();
         }
         self.gossip(None, beat.gossip, beat.arrival.receipt, cx);
@@ -343,7 +399,7 @@ impl NodeState {
         beat: &Beat<'_>,
         cx: &mut StepContext<'_>,
     ) -> bool {
-        let address = sender_address(beat);
+        let address = sender_address(beat.header, beat.arrival);
         let Some(i) = self.index(id).filter(|_| link != Link::Outbound(*id)) else { return false };
         if self.peers[i].address == address {
             return false;
@@ -372,8 +428,8 @@ impl NodeState {
 }
 
 /// Returns the address of the sender: the announced one, or else that of the connection.
-fn sender_address(beat: &Beat<'_>) -> Address {
-    let announced = &beat.header.address;
-    let ip = if announced.ip.is_empty() { &beat.arrival.receipt.from_ip } else { &announced.ip };
+fn sender_address(header: &Header, arrival: Arrival<'_>) -> Address {
+    let announced = &header.address;
+    let ip = if announced.ip.is_empty() { &arrival.receipt.from_ip } else { &announced.ip };
     Address { ip: ip.clone(), ..announced.clone() }
 }

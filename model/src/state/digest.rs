@@ -111,6 +111,10 @@ impl NodeState {
         for id in &self.voted_about {
             h.id(id);
         }
+        for (id, offset) in &self.false_offsets {
+            h.id(id);
+            h.word(*offset);
+        }
         all ^ h.end()
     }
 

@@ -64,6 +64,9 @@ pub struct NodeState {
     pub(crate) outdated: bool,
     /// Whether I am a replica whose master reports its slots in the stream of its data.
     pub(crate) master_reports: bool,
+    /// Replicas of my shard that have announced more data than the master has written, each with
+    /// that offset.
+    pub(crate) false_offsets: BTreeMap<NodeId, u64>,
     pub(crate) manual: ManualFailover,
     /// The master without replicas that this replica will move to.
     pub(crate) orphan: Option<NodeId>,
@@ -97,6 +100,7 @@ clone_in_place!(NodeState {
     voted_for,
     outdated,
     master_reports,
+    false_offsets,
     manual,
     orphan,
     started,
@@ -183,6 +187,7 @@ impl NodeState {
             voted_for: None,
             outdated: false,
             master_reports: false,
+            false_offsets: BTreeMap::new(),
             manual: ManualFailover::None,
             orphan: None,
             started: false,
@@ -304,6 +309,7 @@ impl NodeState {
     /// Forgets how much data each node has.
     #[cfg(feature = "check")]
     pub(crate) fn forget_offsets(&mut self) {
+        self.false_offsets.clear();
         for i in 0..self.peers.len() {
             if self.peers[i].offset != 0 {
                 self.peer_at(i).offset = 0;
@@ -408,6 +414,7 @@ impl NodeState {
         if self.peers[at].in_handshake() {
             out.push(Effect::Cancel(Timer::HandshakeExpires(*id)));
         }
+        self.false_offsets.remove(id);
         if self.voted_about.remove(id) {
             out.push(Effect::Cancel(Timer::VoteExpires(*id)));
         }

@@ -36,6 +36,9 @@ pub struct View<'a> {
 pub struct ClusterInfo {
     /// Whether the cluster state is ok.
     pub state_ok: bool,
+    /// Whether this node is a replica in a manual failover. Only then the text has the line
+    /// [`Self::TAKING_OVER`], which Redis does not have.
+    pub is_taking_over: bool,
     /// Slots that have an owner.
     pub slots_assigned: u64,
     /// Slots whose owner is neither FAIL nor PFAIL.
@@ -170,6 +173,7 @@ impl<'a> View<'a> {
         }
         ClusterInfo {
             state_ok: self.state.state_ok(),
+            is_taking_over: self.state.is_taking_over(),
             slots_assigned: ok + pfail + fail,
             slots_ok: ok,
             slots_pfail: pfail,
@@ -288,6 +292,9 @@ impl<'a> View<'a> {
 }
 
 impl ClusterInfo {
+    /// The name of the line that shows [`Self::is_taking_over`].
+    pub const TAKING_OVER: &str = "cluster_manual_failover";
+
     /// The text of CLUSTER INFO.
     pub fn text(&self, statistics: &Statistics) -> String {
         let mut out = String::new();
@@ -303,6 +310,9 @@ impl ClusterInfo {
         line("cluster_size", &self.size);
         line("cluster_current_epoch", &self.current_epoch);
         line("cluster_my_epoch", &self.my_epoch);
+        if self.is_taking_over {
+            line(Self::TAKING_OVER, &1);
+        }
         for (way, counts) in [("sent", &statistics.sent), ("received", &statistics.received)] {
             for (name, &count) in TYPE_NAMES.iter().zip(counts).filter(|(_, count)| **count > 0) {
                 line(&format!("cluster_stats_messages_{name}_{way}"), &count);

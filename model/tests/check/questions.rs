@@ -194,6 +194,18 @@ fn what_an_option_leaves_out_is_not_asked_for() {
     assert!(refused("known_failures = true", "A.sees(C).pfail").is_some_and(|e| e.contains("`fail`")));
 }
 
+/// Only A can die in this world.
+#[test]
+fn views_can_be_read_at_nodes_that_never_die() {
+    let asks = |state: &str| {
+        over("failover", &format!("[options]\nkeep_views_of_dead = false\n[[reach]]\nstate = '{state}'"))
+    };
+    assert!(asks("B.sees(A).fail && D.epoch > 1 && !A.up").is_ok());
+    for state in ["A.sees(B).fail", "B.up && !(A.epoch > 1)", "nodes.exists(n, n.epoch > 1)"] {
+        assert!(asks(state).is_err_and(|why| why.0.contains("nodes that may die")), "{state}");
+    }
+}
+
 #[test]
 fn an_operator_waits_for_a_condition() {
     let script =

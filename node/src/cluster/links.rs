@@ -54,6 +54,8 @@ pub(super) struct Links {
     outbound: HashMap<NodeId, u64>,
     inbound: HashMap<NodeId, u64>,
     next: u64,
+    /// Connections that are to be closed later, each with its time.
+    refused: HashMap<u64, Millis>,
     /// How many connections were closed because their peer did not read.
     pub(super) over_limit: u64,
 }
@@ -105,6 +107,18 @@ impl Links {
         if let Some(task) = link.task {
             task.abort();
         }
+    }
+
+    /// Has a connection closed at this time, or at the earlier one that it has already.
+    pub(super) fn close_at(&mut self, number: u64, when: Millis) {
+        self.refused.entry(number).or_insert(when);
+    }
+
+    /// Closes the connections whose time has come.
+    pub(super) fn close_due(&mut self, now: Millis) {
+        let due: Vec<u64> =
+            self.refused.extract_if(|_, when| *when <= now).map(|(number, _)| number).collect();
+        due.into_iter().for_each(|number| self.close(number));
     }
 
     /// Makes room for one more stranger if `most` may be connected, by closing the oldest ones.

@@ -10,9 +10,11 @@ mod clocks;
 mod copied;
 mod durable;
 mod hook;
+mod inquiry;
 mod links;
 mod pace;
 mod persist;
+mod recorded;
 mod settings;
 mod show;
 mod timers;
@@ -23,22 +25,23 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::view::Statistics;
 use slotproof_model::{
-    Body, Config, Dice, Effect, Effects, Input, Keyspace as Keys, Link, ManualFailover, Message, NodeId,
-    NodeState, Receipt, Reply, Saved, Slot, Stamp, Timer, To, Validity, nodes_conf, wire,
+    Body, Config, Dice, Effect, Effects, Input, Link, ManualFailover, Message, NodeId, NodeState, Receipt,
+    Reply, Saved, Stamp, Timer, To, nodes_conf, wire,
 };
 use tokio::sync::Notify;
 
 use crate::clients::{bind_listener, bind_names};
 use crate::config::{StartError, key};
-use crate::data::Keyspace;
 use crate::engine::{Control, Server, Shared};
 use crate::observe::unix_micros;
-use crate::trace::{Answer, Event, TraceWriter, frame_hash};
+use crate::trace::{Event, TraceWriter, frame_hash};
 use clocks::{Clocks, Millis, Shown};
 use hook::Hook;
+pub(crate) use inquiry::Inquiry;
 use links::Links;
 use pace::LinkAge;
 use persist::NodesConf;
+use recorded::Recorded;
 use settings::{Adjust, announces_saved_address, bus_port, core_config};
 use timers::Timers;
 
@@ -69,8 +72,8 @@ pub(crate) struct Cluster {
 }
 
 /// Makes the server a cluster node: reads nodes.conf, and listens on the port of the bus. The node
-/// sends nothing to other nodes until its data is loaded ([`Hook`]).
-pub(crate) fn start(shared: &Shared, adjust: Adjust) -> Result<(), StartError> {
+/// sends nothing on the bus until its data is loaded ([`Hook`]), and the returned inquiry is over.
+pub(crate) fn start(shared: &Shared, adjust: Adjust) -> Result<Inquiry, StartError> {
     let mut engine = shared.borrow_mut();
     let mut server = engine.server();
     let cluster = Cluster::new(&mut server, adjust)?;
@@ -96,8 +99,9 @@ pub(crate) fn start(shared: &Shared, adjust: Adjust) -> Result<(), StartError> {
     if listeners.is_empty() {
         return Err(StartError(format!("Failed listening on port {port} (cluster, bind {bind}), aborting.")));
     }
+    let inquiry = Inquiry::new(cluster.core.saved(), cluster.config.rules);
     server.control.cluster = Some(Box::new(Hook { node: Rc::new(RefCell::new(cluster)), listeners }));
-    Ok(())
+    Ok(inquiry)
 }
 
 /// Returns the error of a node that can't save its state. Such a node does not start.
@@ -250,6 +254,10 @@ impl Cluster {
                 if let Some(number) = self.links.outbound(&id) {
                     self.links.close(number);
                 }
+            }
+            Effect::Refuse => {
+                let when = self.now() + Receipt::answer_millis(self.node_timeout);
+                link.into_iter().for_each(|number| self.links.close_at(number, when));
             }
             Effect::TieInbound(id) => {
                 if let Some(number) = link {
@@ -440,6 +448,7 @@ impl Cluster {
             local_ip: link.local_ip.clone(),
             fail_expired: now.saturating_sub(failed) > self.node_timeout.saturating_mul(2),
             import_is_old: now.saturating_sub(took_over) > self.node_timeout,
+            name_is_in_use: self.is_in_use(&message.header.sender, now),
             pong_news,
         };
         if let Some(id) = speaker {
@@ -456,6 +465,13 @@ impl Cluster {
             Some(number),
         );
         self.links.get(number).is_some()
+    }
+
+    /// Whether both connections with a node are open, and it answers.
+    fn is_in_use(&self, id: &NodeId, now: Millis) -> bool {
+        let sent = self.clocks.of(id).ping_sent;
+        let answers = sent == 0 || now.saturating_sub(sent) < Receipt::answer_millis(self.node_timeout);
+        answers && self.links.inbound(id).is_some() && self.links.outbound(id).is_some()
     }
 
     /// Whether this node has replicas, as far as it knows.
@@ -521,6 +537,7 @@ impl Cluster {
     fn cron(&mut self, server: &mut Server<'_>) {
         let now = self.now();
         self.crons += 1;
+        self.links.close_due(now);
         self.report_replication(server);
         self.report_joined(server);
         // The master may have moved to another address.
@@ -600,6 +617,7 @@ impl Cluster {
     fn report_joined(&mut self, server: &mut Server<'_>) {
         if server.control.replication.take_joined() {
             self.input(server, Input::ReplicaJoined, None);
+            server.control.aof.renew_mark();
         }
     }
 
@@ -612,12 +630,7 @@ impl Cluster {
             self.input(server, Input::Timer(Timer::ManualFailoverEnds), None);
         }
         let offset = server.control.cluster_offset();
-        let config = &server.control.config;
-        let validity = Validity {
-            factor: config.int(key::CLUSTER_REPLICA_VALIDITY_FACTOR).unsigned_abs(),
-            node_timeout_ms: self.node_timeout,
-            ping_period_ms: config.int(key::REPL_PING_REPLICA_PERIOD).unsigned_abs() * 1000,
-        };
+        let validity = settings::validity(server.control);
         let age = server.control.data_age_ms(server.data.now_ms);
         let outdated = server.control.replication.has_data_of_other_shard()
             || age.is_some_and(|age| validity.is_outdated(age.unsigned_abs()));
@@ -672,24 +685,4 @@ fn write_file(
     })?;
     *written = Some(saved);
     Ok(())
-}
-
-/// Records the questions to the keyspace, and its answers.
-struct Recorded<'a> {
-    keyspace: &'a Keyspace,
-    answers: RefCell<Vec<Answer>>,
-}
-
-impl Keys for Recorded<'_> {
-    fn keys_in_slot(&self, slot: Slot) -> u64 {
-        let keys = Keys::keys_in_slot(self.keyspace, slot);
-        self.answers.borrow_mut().push(Answer::InSlot(slot, keys));
-        keys
-    }
-
-    fn total_keys(&self) -> u64 {
-        let keys = Keys::total_keys(self.keyspace);
-        self.answers.borrow_mut().push(Answer::Total(keys));
-        keys
-    }
 }

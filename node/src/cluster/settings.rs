@@ -1,6 +1,6 @@
 //! Reads the directives for the core and for the bus.
 
-use slotproof_model::{Address, Config, EndpointType, Rules, Saved};
+use slotproof_model::{Address, Config, EndpointType, Rules, Saved, Validity};
 
 use crate::config::{Key, key};
 use crate::engine::Control;
@@ -24,6 +24,16 @@ pub(super) fn announces_saved_address(server: &Control, saved: &Saved, core: &Co
     let is_same =
         |old: &Address| old.cport == announced.cport && (announced.ip.is_empty() || old.ip == announced.ip);
     is_set && saved.nodes.iter().any(|node| node.id == saved.me && is_same(&node.address))
+}
+
+/// Returns how old the data of a replica may be in an election.
+pub(super) fn validity(server: &Control) -> Validity {
+    let number = |key| server.config.int(key).unsigned_abs();
+    Validity {
+        factor: number(key::CLUSTER_REPLICA_VALIDITY_FACTOR),
+        node_timeout_ms: number(key::CLUSTER_NODE_TIMEOUT),
+        ping_period_ms: number(key::REPL_PING_REPLICA_PERIOD) * 1000,
+    }
 }
 
 /// Returns the part of the configuration that the core needs.

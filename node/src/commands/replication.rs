@@ -376,6 +376,10 @@ fn master(call: &Call<'_>, out: &mut String) {
         "slave_read_repl_offset": master.filter(|_| is_up).map_or(offset, |m| m.read_offset()),
         "slave_repl_offset": offset,
     );
+    if control.cluster_enabled() {
+        // Redis has no such field. A master that starts reads it, to learn whether its files are old.
+        lines!(out, "slave_last_write_offset": control.replication.last_write());
+    }
     if let Some(master) = master.filter(|_| link == Some(Link::Transfer)) {
         let (size, read) = (master.dump_size, master.dump_read);
         let percent = if size > 0 { read as f64 * 100.0 / size as f64 } else { 0.0 };

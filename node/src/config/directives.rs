@@ -1,6 +1,6 @@
 //! All directives of redis.conf 7.0 (config.c `static_configs`): the older name, the type and the
-//! default of each, and whether it has an effect here. `cluster-rules` and `trace` are added, which
-//! Redis does not have.
+//! default of each, and whether it has an effect here. `cluster-rules`,
+//! `cluster-start-asks-peers` and `trace` are added, which Redis does not have.
 
 use std::marker::PhantomData;
 
@@ -163,6 +163,7 @@ directives! {
     CLUSTER_REPLICA_VALIDITY_FACTOR "cluster-replica-validity-factor" "cluster-slave-validity-factor" Int(0, i32::MAX as i64) "10" CHANGES USED;
     CLUSTER_REQUIRE_FULL_COVERAGE "cluster-require-full-coverage" "" YesNo "yes" CHANGES USED;
     CLUSTER_RULES "cluster-rules" "" Word(&[Rules::NAMES[0], Rules::NAMES[1], "redis"]) "hardened" FIXED USED;
+    CLUSTER_START_ASKS_PEERS "cluster-start-asks-peers" "" YesNo "yes" CHANGES USED;
     CRASH_LOG_ENABLED "crash-log-enabled" "" YesNo "yes" CHANGES IDLE;
     CRASH_MEMCHECK_ENABLED "crash-memcheck-enabled" "" YesNo "yes" CHANGES IDLE;
     DAEMONIZE "daemonize" "" YesNo "no" FIXED USED;
@@ -296,8 +297,9 @@ directives! {
 
 /// Directives that CONFIG GET shows only if their full name is given: those for tests of Redis, and
 /// those that Redis does not have.
-pub const HIDDEN: [&str; 7] = [
+pub const HIDDEN: [&str; 8] = [
     key::CLUSTER_RULES.name,
+    key::CLUSTER_START_ASKS_PEERS.name,
     key::KEY_LOAD_DELAY.name,
     key::LOADING_PROCESS_EVENTS_INTERVAL_BYTES.name,
     key::RDB_KEY_SAVE_DELAY.name,

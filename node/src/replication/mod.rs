@@ -2,6 +2,8 @@
 
 mod backlog;
 mod history;
+mod origin;
 
 pub use backlog::Backlog;
 pub use history::{History, Mismatch};
+pub use origin::Origin;

@@ -128,6 +128,7 @@ impl Node {
             local_ip: "10.0.0.1".into(),
             fail_expired: message.header.offset & 1 == 1,
             import_is_old: message.header.offset & 2 == 2,
+            name_is_in_use: message.header.offset & 4 == 4,
             pong_news: vec![true; 4],
         };
         self.step(Input::Receive { link, message: Box::new(message), receipt, dice: Dice::Roll(5) })

@@ -8,11 +8,12 @@ use super::{Entry, FINDINGS, HAZARDS, entries, row, sections};
 const REPLAYED: &str = include_str!("../../../../docs/replayed.md");
 
 /// The pages of findings, each with the name of its directory.
-const PAGES: [(&str, &str); 12] = [
+const PAGES: [(&str, &str); 13] = [
     ("dead-master", include_str!("../../../../docs/findings/dead-master/README.md")),
     ("demoted-voter", include_str!("../../../../docs/findings/demoted-voter/README.md")),
     ("epoch-not-known", include_str!("../../../../docs/findings/epoch-not-known/README.md")),
     ("forgotten-mark", include_str!("../../../../docs/findings/forgotten-mark/README.md")),
+    ("forgotten-pause", include_str!("../../../../docs/findings/forgotten-pause/README.md")),
     ("forgotten-voter", include_str!("../../../../docs/findings/forgotten-voter/README.md")),
     ("keys-moved-back", include_str!("../../../../docs/findings/keys-moved-back/README.md")),
     ("late-heartbeat", include_str!("../../../../docs/findings/late-heartbeat/README.md")),

@@ -1,8 +1,8 @@
 //! Refuses conditions that cannot be answered correctly with the options of a world.
 
-use super::condition::Condition;
+use super::condition::{Condition, Expr};
 use super::names::Fact;
-use crate::check::scenario::{Belief, NodeSpec, Scenario, ScenarioError};
+use crate::check::scenario::{Belief, FaultKind, NodeSpec, Scenario, ScenarioError};
 
 /// Facts that depend on what a node thinks of all other nodes.
 const SUMS: [Fact; 3] = [Fact::ClusterOk, Fact::Serves, Fact::Get];
@@ -20,6 +20,28 @@ const VIEWS: [Fact; 7] = [
     Fact::CurrentEpoch,
     Fact::LastVoteEpoch,
 ];
+
+impl Expr {
+    /// Whether this may read one of [`VIEWS`] at one of these nodes, which are bits.
+    fn reads_view_of(&self, nodes: u8) -> bool {
+        let any = |all: &[Self]| all.iter().any(|part| part.reads_view_of(nodes));
+        match self {
+            Self::Value(_) | Self::Variable(_) => false,
+            Self::Fact(fact, two) => {
+                let is_spared = matches!(two[0], Self::Value(node @ 0..8) if nodes >> node & 1 == 0);
+                VIEWS.contains(fact) && !is_spared || any(&two[..])
+            }
+            Self::Not(one) | Self::Count(one) => one.reads_view_of(nodes),
+            Self::If(three) => any(&three[..]),
+            Self::And(two)
+            | Self::Or(two)
+            | Self::Compare(_, two)
+            | Self::Add(two)
+            | Self::Subtract(two)
+            | Self::Each(.., two) => any(&two[..]),
+        }
+    }
+}
 
 impl Condition {
     fn reads(&self, facts: &[Fact]) -> bool {
@@ -65,9 +87,11 @@ impl Condition {
                 ));
             }
         }
-        if !options.keep_views_of_dead && self.reads(&VIEWS) {
+        let deaths = scenario.accounts()?.into_iter().filter(|(account, _)| account.kind == FaultKind::Death);
+        let mortal = deaths.fold(0, |all, (account, _)| all | account.nodes);
+        if !options.keep_views_of_dead && self.root.reads_view_of(mortal) {
             return wrong(
-                "with `keep_views_of_dead = false` only the roles, claims and keys of nodes can be read"
+                "with `keep_views_of_dead = false` only the roles, claims and keys of nodes that may die can be read"
                     .into(),
             );
         }

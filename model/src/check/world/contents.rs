@@ -653,6 +653,7 @@ impl Contents {
                 fail_expired: expired,
                 // Within the node timeout gossip has spread every epoch.
                 import_is_old: false,
+                name_is_in_use: false,
                 pong_news: Vec::new(),
             };
             Input::Receive { link, message: Box::new(message), receipt, dice: Dice::Least }

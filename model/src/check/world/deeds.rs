@@ -203,6 +203,11 @@ impl World {
         matches!(s.nodes[node].life, Life::Down | Life::Dead)
     }
 
+    /// Returns whether a node runs with a state that it could not save, because its disk is full.
+    pub fn is_unsaved(&self, s: &WorldState, node: usize) -> bool {
+        s.nodes[node].disk == super::state::Disk::Behind
+    }
+
     /// Returns whether a node is blocked, because it waits for the answer of a MIGRATE.
     pub fn is_blocked(&self, s: &WorldState, node: usize) -> bool {
         s.transfers.iter().any(|t| usize::from(t.from) == node && t.stage != Stage::Orphaned)

@@ -5,9 +5,10 @@ use super::super::explore::StepKind;
 use super::contents::In;
 use super::edit::{Bound, Next, Only, Removal};
 use super::events::Events;
-use super::state::{Disk, Life, OperatorPhase, Rest, Stage};
+use super::state::{Disk, Label, Life, OperatorPhase, Rest, Stage};
 use super::{Move, World};
 use crate::check::scenario::{Account, FaultKind, link_bit};
+use crate::protocol::returning::{Admission, Witness};
 
 impl World {
     pub(super) fn fault_moves(&self, s: &Rest, steps: &mut Events<'_>) {
@@ -134,6 +135,9 @@ impl World {
 
     /// Starts a node again from its `nodes.conf`, with the data on its disk.
     fn restart(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+        if self.stays_out(s, node) {
+            return;
+        }
         let mut next = s.next();
         for key in &mut next.keys[..self.shape.keys] {
             key.memory[node] = key.disk[node];
@@ -146,6 +150,33 @@ impl World {
         }
         // The node leaves no old header behind, because it was down before the step.
         self.apply(next, node, outcome, (Move::Restart { node: node as u8 }, StepKind::Fair), steps);
+    }
+
+    /// Returns whether a node that is down would not join now, because of what its peers tell it. It
+    /// asks all nodes that it can reach, and its patience outlasts any election.
+    fn stays_out(&self, s: &Rest, node: usize) -> bool {
+        let rules = &self.contents.configs[node].rules;
+        if !rules.start_asks_peers {
+            return false;
+        }
+        // All other writes are on disk before a replica has them.
+        let name = &self.scenario.nodes[node].name;
+        let unsaved =
+            || s.keys.iter().zip(&self.scenario.keys).filter(|(_, it)| it.unsaved_at.contains(name));
+        let facts = |peer: usize| self.contents.facts(s.nodes[peer].state);
+        let witness = |peer: usize| Witness {
+            view: self.contents.saved.get(self.contents.saved_of(facts(peer))),
+            is_outdated: facts(peer).state.is_outdated(),
+            is_taking_over: facts(peer).state.is_taking_over(),
+            has_newer_data: unsaved()
+                .any(|(key, _)| key.memory[peer] == Label::Latest && key.disk[node] != Label::Latest),
+        };
+        let asked = (0..self.shape.nodes).filter(|&peer| s.runs(peer) && self.open_both(s, node, peer));
+        let heard: Vec<Witness<'_>> = asked.map(witness).collect();
+        matches!(
+            self.contents.saved.get(s.nodes[node].saved).admission(rules, &heard, false),
+            Admission::Wait(_)
+        )
     }
 
     /// Gives a full disk room again. A running node that has failed to save its state saves it now.

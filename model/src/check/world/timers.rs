@@ -75,6 +75,29 @@ impl World {
         })
     }
 
+    /// Returns whether no heartbeat would change a node, and each node that is down has been noticed.
+    /// Without the option `known_failures` only the heartbeats are checked.
+    fn news_has_spread(&self, s: &Rest) -> bool {
+        let facts = |node: usize| self.contents.facts(s.nodes[node].state);
+        let tells = |from: usize, to: usize, reply: bool| {
+            let beats = self.contents.beats(s.actor(to), facts(from).header, reply, from);
+            beats.iter().any(|&(.., step)| self.contents.outcome(step).to != s.nodes[to].state)
+        };
+        let has_news = |node: usize, peer: usize| match s.nodes[peer].life {
+            Life::Down | Life::Dead => {
+                self.scenario.options.known_failures && facts(node).suspects >> peer & 1 == 0
+            }
+            _ => {
+                s.runs(peer)
+                    && self.open_both(s, node, peer)
+                    && (tells(node, peer, false) || tells(peer, node, true))
+            }
+        };
+        let all = || 0..self.shape.nodes;
+        let known = |node: usize| all().filter(move |peer| facts(node).knows >> peer & 1 == 1);
+        !all().filter(|&node| s.runs(node)).any(|node| known(node).any(|peer| has_news(node, peer)))
+    }
+
     /// Returns the world in which the delay before a replica's request for votes is over, or `None`
     /// if other replicas come first. A first request may be made at any moment, because failures may
     /// be noticed at any moment.
@@ -157,7 +180,7 @@ impl World {
             // Votes expire earlier, and so does a manual failover. A master that has come back has
             // been heard by then.
             Timer::ElectionRetry => {
-                if self.is_back(s, node) {
+                if self.is_back(s, node) || self.scenario.options.late_retries && !self.news_has_spread(s) {
                     return Vec::new();
                 }
                 let is_wanted = self.contents.facts(s.nodes[node].state).manual != ManualFailover::None;
@@ -169,7 +192,10 @@ impl World {
                 }
                 let is_limited = self.accounts.iter().any(|a| a.kind == FaultKind::MoreElections);
                 let paid = self.spend_on_node(s, FaultKind::MoreElections, node).take(1);
-                let next: Vec<Next> = if is_limited { paid.collect() } else { vec![s.next()] };
+                let mut next: Vec<Next> = if is_limited { paid.collect() } else { vec![s.next()] };
+                if self.scenario.options.late_retries {
+                    next.iter_mut().for_each(|next| next.only(Only::Silence));
+                }
                 next.into_iter().map(|next| (StepKind::Fair, next)).collect()
             }
             // Operators send all FORGETs for one node within the minute.

@@ -155,7 +155,8 @@ fn a_wrong_vote_is_named() {
     }
 }
 
-/// A replica that claims more data than there can be delays the others by one rank only.
+/// A replica that claims more data than there can be, when its master can no longer refuse that,
+/// delays the others by one rank only.
 #[test]
 fn an_offset_from_the_future_does_not_stop_an_election() {
     for rules in [Rules::redis_7_0(), Rules::hardened()] {
@@ -168,6 +169,35 @@ fn an_offset_from_the_future_does_not_stop_an_election() {
         node.step(Input::Timer(Timer::ElectionDelay));
         assert_eq!(node.state.election().stage, ElectionStage::Asking);
         assert!(!node.is_elected_by(VOTERS[0], 4) && node.is_elected_by(VOTERS[1], 4));
+    }
+}
+
+/// The master knows that an offset is false, and tells its other replicas.
+#[test]
+fn an_offset_that_the_master_has_refused_delays_no_election() {
+    let of_liar = |node: &mut Node, offset| {
+        let body = Body::Heartbeat { kind: Heartbeat::Pong, gossip: Vec::new(), hostname: None };
+        node.hears(EMPTY, |header| (header.master, header.offset) = (Some(id(MASTER)), offset), body).0
+    };
+    let mut master = Node::new(MASTER, Rules::hardened());
+    master.step(Input::Replicated { offset: 50, outdated: false });
+    assert!(of_liar(&mut master, 100).contains(&Effect::TellReplicas));
+    assert!(!of_liar(&mut master, 200).contains(&Effect::TellReplicas), "it has told them already");
+    let refusal = master.state.own_slots();
+    assert!(of_liar(&mut master, 50).contains(&Effect::TellReplicas));
+    for (told, own, theirs, rank) in [
+        (refusal.clone(), 50, 200, 0),
+        (refusal.clone(), 50, 60, 1),
+        (refusal, 100, 200, 1),
+        (master.state.own_slots(), 50, 200, 1),
+    ] {
+        let mut node = Node::new(REPLICA, Rules::hardened());
+        node.config.replica_no_failover = true;
+        node.step(Input::MasterSlots(told.into()));
+        of_liar(&mut node, theirs);
+        node.config.replica_no_failover = false;
+        node.step(Input::Replicated { offset: own, outdated: false });
+        assert_eq!((node.state.election().stage, node.state.election().rank), (ElectionStage::Delayed, rank));
     }
 }
 

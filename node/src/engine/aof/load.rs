@@ -20,6 +20,7 @@ use crate::engine::{LoadRules, Place, Shared, ShutdownRules, load_rdb};
 use crate::observe::Log;
 use crate::persistence::FileReader;
 use crate::persistence::aof::{AofReader, Damage, Directory, Manifest, Part, reason};
+use crate::replication::Origin;
 
 /// How long requests are repeated before other clients are served.
 const TURN: Duration = Duration::from_millis(1);
@@ -167,6 +168,14 @@ impl PartLoad<'_> {
         let result = self.repeat_all(&mut file, &mut reader, client).await;
         let mut engine = self.shared.borrow_mut();
         let is_open = engine.control.clients[client].multi.is_some();
+        // Writes after the last mark make the place unknown, unless the file ends within their group.
+        // Such a group was never durable, so a replica that is beyond the mark may replace it.
+        let is_torn = is_open || reader.finish().is_err();
+        let mark = reader.annotation().filter(|(_, is_last)| *is_last || is_torn);
+        let origin = mark.and_then(|(text, _)| Origin::parse(text)).unwrap_or_default();
+        if reader.offset() > 0 {
+            engine.control.replication.origin = origin.clone();
+        }
         engine.server().forget(client);
         engine.control.clients.remove(client);
         drop(engine);
@@ -175,9 +184,9 @@ impl PartLoad<'_> {
             Ok(()) if !is_open => Ok(reader.offset()),
             Ok(()) => {
                 log.warning(&format!("Revert incomplete MULTI/EXEC transaction in AOF file {name}"));
-                self.cut(whole)
+                self.cut(whole, &origin)
             }
-            Err(Damage { is_short: true, .. }) => self.cut(whole),
+            Err(Damage { is_short: true, .. }) => self.cut(whole, &origin),
             Err(damage) => Err(self.damaged(damage.offset)),
         }
     }
@@ -263,8 +272,8 @@ impl PartLoad<'_> {
     }
 
     /// Cuts off an incomplete request or transaction at the end of the file, if that is allowed.
-    /// Returns the new size.
-    fn cut(&self, len: u64) -> Result<u64, String> {
+    /// The file ends with the mark of its `origin` then, for the next start. Returns the new size.
+    fn cut(&self, len: u64, origin: &Origin) -> Result<u64, String> {
         let (name, engine) = (self.name, self.shared.borrow());
         let log = &engine.control.log;
         if !self.is_last {
@@ -280,13 +289,16 @@ impl PartLoad<'_> {
         }
         log.warning(&format!("!!! Warning: short read while loading the AOF file {name}!!!"));
         log.warning(&format!("!!! Truncating the AOF {name} at offset {len} !!!"));
-        let cut = OpenOptions::new().write(true).open(self.path).and_then(|file| {
+        let mark =
+            if let Origin::At { id, offset } = origin { Origin::mark(id, *offset) } else { Vec::new() };
+        let cut = OpenOptions::new().append(true).open(self.path).and_then(|mut file| {
             file.set_len(len)?;
+            std::io::Write::write_all(&mut file, &mark)?;
             file.sync_all()
         });
         cut.map_err(|e| format!("Error truncating the AOF file {name}: {}", reason(&e)))?;
         log.warning(&format!("AOF {name} loaded anyway because aof-load-truncated is enabled"));
-        Ok(len)
+        Ok(len + mark.len() as u64)
     }
 }
 

@@ -30,6 +30,7 @@ use tokio::sync::Notify;
 use super::{Command, Control, Flag, Place, PropagatedWrites, Server};
 use crate::config::{Config, key};
 use crate::persistence::aof::{Directory, Manifest};
+use crate::replication::Origin;
 
 use groups::{Done, Flight, Handoff, Target};
 pub(crate) use load::load_aof;
@@ -133,6 +134,8 @@ pub struct Aof {
     scheduled: bool,
     /// The last time stamp in the file, as Unix time in seconds.
     stamped: i64,
+    /// Whether the file needs a new mark of its place in the history ([`Origin`]).
+    needs_mark: bool,
     /// The size of all files, and what it was after the last rewrite, in bytes.
     size: u64,
     base_size: u64,
@@ -189,6 +192,7 @@ impl Default for Aof {
             rewrites: 0,
             scheduled: false,
             stamped: 0,
+            needs_mark: false,
             size: 0,
             base_size: 0,
             limit: rewrite::Limit::default(),
@@ -238,8 +242,14 @@ impl Aof {
         }
         if self.gathered.len() > before {
             self.last_group = self.group;
-            self.ring.notify_one();
+            self.renew_mark();
         }
+    }
+
+    /// Has the file end with its current place in the history, if this server marks that.
+    pub(crate) fn renew_mark(&mut self) {
+        self.needs_mark = true;
+        self.ring.notify_one();
     }
 
     /// Whether so many writes wait for the disk that a replica should not repeat more of them.
@@ -325,6 +335,17 @@ impl Server<'_> {
             if group > aof.kept && self.control.clients[client].outbox.hold(from, group) {
                 aof.waiting.push_back((group, client));
             }
+        }
+    }
+
+    /// Ends the gathered writes with their place in the history, if this is a master of a cluster that
+    /// has had replicas. After a restart the mark shows whether they have newer data.
+    fn gather_mark(&mut self) {
+        let is_cluster = self.control.cluster_enabled();
+        let (aof, replication) = (&mut self.control.aof, &self.control.replication);
+        let has_stream = replication.master().is_none() && replication.backlog().is_some();
+        if is_cluster && has_stream && aof.gathers() && std::mem::take(&mut aof.needs_mark) {
+            aof.gathered.extend(Origin::mark(replication.history().id(), replication.position()));
         }
     }
 

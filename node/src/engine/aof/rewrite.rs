@@ -294,7 +294,7 @@ impl Server<'_> {
         if begins_file {
             aof.cut = Some((aof.gathered.len(), aof.group));
             aof.group += 1;
-            aof.ring.notify_one();
+            aof.renew_mark();
         } else {
             opened.notify_one();
         }

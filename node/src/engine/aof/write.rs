@@ -82,6 +82,7 @@ impl Server<'_> {
     }
 
     fn next_aof_work(&mut self) -> Option<Work> {
+        self.gather_mark();
         let no_fsync = self.spares_fsync();
         self.control.aof.next_work(no_fsync)
     }

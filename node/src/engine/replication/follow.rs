@@ -160,6 +160,7 @@ impl Server<'_> {
                 // file. The replica that has replaced it knows only that one.
                 let replication = &mut self.control.replication;
                 let position = replication.position();
+                replication.last_write = position;
                 let db = replication.loaded_db.take().filter(|_| replication.history.return_at(position));
                 (db.unwrap_or(0), true, None)
             }

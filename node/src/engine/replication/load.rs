@@ -383,6 +383,7 @@ impl Server<'_> {
         self.control.end_loading();
         let replication = &mut self.control.replication;
         replication.history.adopt(id);
+        replication.last_write = position;
         replication.backlog = Some(Backlog::new(position));
         self.refresh();
         self.restart_aof();

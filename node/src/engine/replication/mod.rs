@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 
 use crate::config::{Config, key};
 use crate::engine::{Close, Control, Pause, Place, Server, Shared, StreamPosition};
-use crate::replication::{Backlog, History};
+use crate::replication::{Backlog, History, Origin};
 use crate::resp::OwnedArgs;
 
 pub use follow::{Link, Master};
@@ -41,7 +41,11 @@ pub struct Replication {
     /// The database that the stream had selected when the loaded file was saved. It is present until
     /// this master gets a replica or becomes one.
     loaded_db: Option<usize>,
+    /// Where the data comes from that was loaded at the start.
+    pub(crate) origin: Origin,
     history: History,
+    /// The offset after the last write of a master that this server has repeated or loaded.
+    last_write: u64,
     /// The last part of the stream. Absent until a replica or a loaded file needs it.
     backlog: Option<Backlog>,
     /// The length of the stream while there is no backlog, in bytes.
@@ -117,6 +121,13 @@ impl Replication {
     /// Returns how many bytes the stream has had. This is the offset of its last byte.
     pub fn position(&self) -> u64 {
         self.backlog.as_ref().map_or(self.position, Backlog::end)
+    }
+
+    /// The offset after the last write of a master that this server has. Later bytes of the stream have
+    /// changed no data.
+    pub fn last_write(&self) -> u64 {
+        // The writes of a transaction count when it is complete.
+        self.last_write.min(self.position())
     }
 
     /// The part of the stream that is kept.
@@ -282,9 +293,11 @@ impl Server<'_> {
             return;
         }
         replication.position = offset;
+        replication.origin = Origin::At { id: position.id.clone(), offset };
         if let Some(master) = &mut replication.master {
             (master.db, master.resumes) = (position.db.min(self.data.dbs.len() - 1), true);
             replication.history.adopt(&position.id);
+            replication.last_write = offset;
         } else {
             replication.history.remember(&position.id, offset);
             replication.loaded_db = Some(position.db.min(self.data.dbs.len() - 1));

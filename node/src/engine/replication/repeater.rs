@@ -88,6 +88,10 @@ impl Repeater {
             let bytes = &input[self.parsed..];
             let Some(len) = self.parser.parse(bytes, &limits).map_err(|e| e.to_string())? else { break };
             let args = self.parser.args(bytes);
+            if is_write(&args) {
+                let replication = &mut server.control.replication;
+                replication.last_write = replication.position() + (self.parsed + len) as u64;
+            }
             if !args.is_empty() {
                 if bytes.first() != Some(&b'*') {
                     return Err("Master using the inline protocol. Desync?".to_owned());
@@ -109,6 +113,12 @@ impl Repeater {
         }
         Ok(false)
     }
+}
+
+/// Whether a request of the master may change data.
+fn is_write(request: &Args<'_>) -> bool {
+    const OTHERS: [&[u8]; 6] = [b"PING", b"ECHO", b"REPLCONF", b"SELECT", b"PUBLISH", b"SPUBLISH"];
+    !request.is_empty() && !OTHERS.iter().any(|name| request[0].eq_ignore_ascii_case(name))
 }
 
 /// Returns the slots that a request of the master reports, or `None` for any other request.

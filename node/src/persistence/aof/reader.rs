@@ -41,7 +41,12 @@ pub struct AofReader {
     current: usize,
     /// Where `input[start..]` begins, in bytes from the start of the file.
     offset: u64,
+    /// The start of the last annotation that is no time stamp, and the offset after it.
+    annotation: Option<(Vec<u8>, u64)>,
 }
+
+/// How many bytes of an annotation are kept.
+const ANNOTATION_LEN: usize = 64;
 
 /// When this number of bytes has been read, they are removed from the buffer.
 const MOVED: usize = 256 * 1024;
@@ -51,7 +56,8 @@ impl AofReader {
     /// have, in bytes.
     pub fn new(offset: u64, max_bulk: i64) -> Self {
         let limits = Limits { max_bulk, unauthenticated: false };
-        Self { parser: Parser::default(), limits, input: Vec::new(), start: 0, zeros: 0, current: 0, offset }
+        let (input, annotation) = (Vec::new(), None);
+        Self { parser: Parser::default(), limits, input, start: 0, zeros: 0, current: 0, offset, annotation }
     }
 
     /// Takes more of the file.
@@ -85,7 +91,13 @@ impl AofReader {
                 None => return Ok(false),
                 // An annotation, such as the time.
                 Some(b'#') => match memchr::memchr(b'\n', rest) {
-                    Some(end) => self.skip(end + 1),
+                    Some(end) => {
+                        if !rest.starts_with(b"#TS:") {
+                            let text = rest[..end.min(ANNOTATION_LEN)].to_vec();
+                            self.annotation = Some((text, self.offset + end as u64 + 1));
+                        }
+                        self.skip(end + 1);
+                    }
                     None => return Ok(false),
                 },
                 Some(b'*') => break,
@@ -111,6 +123,11 @@ impl AofReader {
     /// The request that was read last.
     pub fn request(&self) -> Args<'_> {
         self.parser.args(&self.input[self.start..])
+    }
+
+    /// Returns the last annotation that is no time stamp, and whether nothing was read after it.
+    pub fn annotation(&self) -> Option<(&[u8], bool)> {
+        self.annotation.as_ref().map(|(text, end)| (&text[..], *end == self.offset()))
     }
 
     /// Returns where the last request begins, in bytes from the start of the file.
