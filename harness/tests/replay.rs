@@ -79,6 +79,14 @@ fn redis_gets_the_counterexample_of_its_own_rules() -> io::Result<()> {
     Ok(())
 }
 
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn redis_ends_with_a_full_disk_and_forgets_the_same() -> io::Result<()> {
+    let found = verdicts(&["migration-full-disk-crash/S9"], setup(Some(Program::Redis), None))?;
+    assert_eq!(found[0].1, Verdict::SameWithEarlierEnd(6));
+    Ok(())
+}
+
 /// The hardened rules fix this problem. The target raises its epoch, which the counterexample does
 /// not expect.
 #[test]

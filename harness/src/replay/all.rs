@@ -145,6 +145,9 @@ pub fn table(rows: &[Row], servers: &[String]) -> String {
 fn cell(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Same => "the same".into(),
+        Verdict::SameWithEarlierEnd(step) => {
+            format!("the same, but the node with the full disk ends at step {step}")
+        }
         Verdict::SameUnderRedis => "the same, under the rules of Redis".into(),
         Verdict::HoldsUnderRedis => "nothing to replay: holds under the rules of Redis".into(),
         Verdict::Differs { step, why } => format!("**not the same**, step {step}: {}", why.replace('|', "/")),

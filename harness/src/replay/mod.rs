@@ -36,6 +36,9 @@ pub use variant::Variant;
 pub enum Verdict {
     /// The nodes behaved like the model, and the property was violated.
     Same,
+    /// The nodes behaved like the model, with one difference: the process of a node ended at this
+    /// step, because it could not write its nodes.conf. In the story the node crashes a little later.
+    SameWithEarlierEnd(usize),
     /// The server does not have the rules of the story. Under those of Redis 7.0 the world violates
     /// the property too, and in that story the nodes behaved like the model.
     SameUnderRedis,
@@ -81,7 +84,7 @@ impl From<ScenarioError> for Trouble {
 impl Verdict {
     /// Whether real nodes have violated the property as the model does.
     pub fn is_same(&self) -> bool {
-        matches!(self, Self::Same | Self::SameUnderRedis)
+        matches!(self, Self::Same | Self::SameWithEarlierEnd(_) | Self::SameUnderRedis)
     }
 }
 
@@ -98,6 +101,10 @@ impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Same => f.write_str("The real nodes did the same."),
+            Self::SameWithEarlierEnd(step) => write!(
+                f,
+                "The real nodes did the same, but the node with the full disk ended by itself, at step {step}."
+            ),
             Self::SameUnderRedis => {
                 f.write_str("The real nodes did the same as the model under the rules of Redis 7.0.")
             }
@@ -215,5 +222,6 @@ fn play(player: &mut Player<'_>, told: &Told, tell: &mut dyn FnMut(&str)) -> Ver
         }
         tell(&format!("        this has happened: {}", question.name));
     }
-    Verdict::Same
+    let is_over = |state: &&_| (0..player.stage.ids.len()).any(|node| player.stage.has_ended(state, node));
+    player.states.iter().position(is_over).map_or(Verdict::Same, Verdict::SameWithEarlierEnd)
 }

@@ -68,7 +68,13 @@ impl<'a> Player<'a> {
         self.cut_streams(n)?;
         let deed = self.deeds[n].clone();
         let hurried = time::forgives(self, n)?;
-        self.act(n, &deed)?;
+        let ends = |node: usize| self.stage.has_ended(self.states[n + 1], node);
+        let is_fatal = matches!(&deed, Deed::Hears { to, .. } if ends(*to));
+        match self.act(n, &deed) {
+            // The node may end before it answers. The look at the nodes below shows whether it has ended.
+            Err(Trouble::Differs(_)) if is_fatal => {}
+            done => done?,
+        }
         // Steps that follow by themselves may have happened already.
         let later = (n + 1..self.deeds.len()).take_while(|&next| self.follows(next)).count();
         let letters = self.stage.world.letters(self.states[n + 1 + later]);
@@ -138,8 +144,8 @@ impl<'a> Player<'a> {
         Ok(())
     }
 
-    /// Whether a master gets or deletes a key in this step, or gets a slot, and the replica does
-    /// not know of it until it replaces the master. Slots are in the stream only if the rules say
+    /// Whether a master gets, changes or deletes a key in this step, or gets a slot, and the replica
+    /// does not know of it until it replaces the master. Slots are in the stream only if the rules say
     /// so.
     fn misses(&self, n: usize, replica: usize, master: usize) -> bool {
         let world = self.stage.world;
@@ -156,6 +162,9 @@ impl<'a> Player<'a> {
         (0..self.stage.keys.len()).any(|key| {
             never(&|at, node| copy(key, at, node) == Some(Copy::Latest))
                 || never(&|at, node| copy(key, at, node).is_none())
+                || copy(key, n, replica) == Some(Copy::Latest)
+                    && copy(key, n + 1, master) == Some(Copy::Latest)
+                    && (n + 1..=end).all(|at| copy(key, at, replica) == Some(Copy::Old))
         }) || rules.is_ok_and(|rules| rules.replicas_know_open_slots)
             && (0..scenario.slots).any(|slot| {
                 never(&|at, node| {
@@ -324,10 +333,6 @@ impl<'a> Player<'a> {
                 self.start(*node, saved)?;
                 self.stage.connects(self.states[n + 1], *node)?;
                 time::starts(self, n, *node)?;
-            }
-            Deed::Disk { full: true, .. } if !self.stage.survives_full_disks => {
-                let why = "this server ends when it can't write its nodes.conf";
-                return Err(Trouble::Impossible(why.into()));
             }
             Deed::Disk { node, full: true } => self.stage.cluster.nodes[*node].fill_disk()?,
             Deed::Disk { node, full: false } if self.stage.world.is_down(self.states[n], *node) => {}

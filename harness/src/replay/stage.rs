@@ -46,7 +46,7 @@ pub(super) struct Stage<'a> {
     pub(super) bus: Bus,
     pub(super) ids: Vec<NodeId>,
     /// Whether nodes continue to run if their disks are full. Redis ends.
-    pub(super) survives_full_disks: bool,
+    survives_full_disks: bool,
     /// The real names of the keys.
     pub(super) keys: Vec<String>,
     /// The digest of the latest value of each key.
@@ -67,7 +67,8 @@ impl Setup {
     fn program(&self, world: &World, node: usize) -> Result<Program, Trouble> {
         let mut variant = Variant::of(world.scenario(), node)?;
         if let Some(server) = self.server.as_ref().filter(|_| variant.is_redis()) {
-            return Ok(server.clone());
+            let has_room = world.scenario().faults.full_disks.0.is_empty();
+            return Ok(if has_room { server.clone() } else { without_file_signal(server) });
         }
         if matches!(variant.mutation, Some(Mutation::MigrateKeepsKey | Mutation::MigrateDeletesOnError)) {
             return Err(Trouble::Impossible("no fault can be seeded into the MIGRATE of a node".into()));
@@ -265,11 +266,24 @@ impl<'a> Stage<'a> {
         }
     }
 
+    /// Whether a node that runs in the model has to have ended, because it could not save its state.
+    pub(super) fn has_ended(&self, state: &WorldState, node: usize) -> bool {
+        !self.survives_full_disks && self.world.is_unsaved(state, node)
+    }
+
     /// Describes how the real nodes differ from a state of the world.
     fn differences(&self, state: &WorldState) -> io::Result<Vec<String>> {
         let names = Names { scenario: self.world.scenario(), ids: &self.ids };
-        let answers = |node: &usize| self.world.is_up(state, *node) && !self.world.is_blocked(state, *node);
-        let mut all = Vec::new();
+        let answers = |&node: &usize| {
+            self.world.is_up(state, node)
+                && !self.world.is_blocked(state, node)
+                && !self.has_ended(state, node)
+        };
+        let ended = (0..self.ids.len()).filter(|&node| self.has_ended(state, node));
+        let alive = ended.filter(|&node| self.cluster.nodes[node].connect().is_ok());
+        let mut all: Vec<String> = alive
+            .map(|node| format!("{} runs on with its full disk", names.scenario.nodes[node].name))
+            .collect();
         for (node, expected) in reading::expected(self.world, state).iter().enumerate() {
             if answers(&node) {
                 match reading::read(&self.cluster.nodes[node], self.world.scenario().slots) {
@@ -321,6 +335,17 @@ impl<'a> Stage<'a> {
         let _ = std::fs::remove_file(self.file(node).with_extension("conf.durable"));
         std::fs::write(self.file(node), text)
     }
+}
+
+/// Returns a program that runs a server, and ignores the signal SIGXFSZ. A limit on the size of files
+/// stands for a full disk, and the server must get an error from it, not a signal.
+fn without_file_signal(server: &Program) -> Program {
+    let path = match server {
+        Program::Redis => "redis-server".into(),
+        Program::Compatible(path) => path.to_string_lossy().into_owned(),
+        Program::Slotproof(..) => return server.clone(),
+    };
+    Program::Slotproof("sh".into(), vec!["-c".into(), r#"trap '' XFSZ; exec "$0" "$@""#.into(), path])
 }
 
 /// Returns the text of a nodes.conf for the node at position `i`, with the addresses of the real
