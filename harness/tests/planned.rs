@@ -89,18 +89,21 @@ fn planned(replicas: &[usize], info: &'static str, options: &[&str]) -> io::Resu
     plan(&[&[&*entry, "reshard", "--from", &id(0), "--to", &id(1)], options].concat())
 }
 
-/// If the source ends for good, `slotproof cluster` goes on with its replica. `redis-cli` stops.
+/// If the source ends for good, `slotproof cluster` goes on with its replica. `redis-cli` stops. The
+/// replica of another server may still serve an old value.
 #[test]
 fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
-    for info in [REDIS, VALKEY, OWN] {
+    says(&planned(&[0], OWN, &[])?.success()?, &["ends for good while keys move, and its replica"]);
+    for info in [REDIS, VALKEY] {
         let out = planned(&[0], info, &[])?;
-        assert!(out.status.success(), "{}", out.text());
-        assert!(out.stdout.contains("ends for good while keys move, and its replica"), "{}", out.text());
+        says(&out, &["\n    Read: slotproof explain S6m H48\n", "\n    - Set cluster-replica-no-failover"]);
+        assert_eq!(out.stdout.matches("Read: slotproof explain").count(), 1, "{}", out.text());
     }
     let out = planned(&[0], REDIS, &["--by", "redis-cli"])?;
     for part in [
         "\nNOT SAFE against one crash: clients do not find keys until the cluster is repaired.\n",
         "\n    Read: slotproof explain S6m H11\n",
+        "\nEach of these ways avoids a part of it",
         "\n    - Use slotproof cluster in place of redis-cli",
     ] {
         assert!(out.stdout.contains(part), "no {part:?} in {}", out.text());
@@ -111,8 +114,11 @@ fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
 /// A key that has just moved can die with its new owner, unless a replica has to confirm it.
 #[test]
 fn a_reshard_survives_the_end_of_its_target_only_with_hardened_rules() -> io::Result<()> {
-    let out = planned(&[1], OWN, &[])?;
-    assert!(out.status.success(), "{}", out.text());
+    let out = planned(&[1, 2], OWN, &[])?.success()?;
+    says(
+        &out,
+        &[" ends for good: ", " ends and starts again: ", "another master ends for good, and its replica"],
+    );
     for info in [REDIS, VALKEY] {
         let out = planned(&[1], info, &[])?;
         assert!(out.stdout.contains("\n    Read: slotproof explain S6 H47\n"), "{}", out.text());

@@ -1,6 +1,6 @@
 //! The answer to a plan, as text and as JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
@@ -143,9 +143,21 @@ impl Answer {
             }
         }
         for remedy in &self.remedies {
-            text += &format!("\n    This avoids it: {}.", remedy.text);
+            let part = if self.remedies.len() > 1 { "a part of it" } else { "it" };
+            text += &format!("\n    This avoids {part}: {}.", remedy.text);
+        }
+        for fault in self.faults_without_remedy() {
+            text += &format!("\n    {}, no way was found to avoid it.", if_fault(fault));
         }
         text
+    }
+
+    /// Returns the harmful faults against which no way helps, if there are ways against others.
+    fn faults_without_remedy(&self) -> BTreeSet<&str> {
+        let harmful =
+            self.trials.iter().filter(|t| t.harm() >= Harm::Unreachable && !self.remedies.is_empty());
+        let is_left = |t: &&Tried| self.remedies.iter().all(|remedy| !remedy.against.contains(&t.fault));
+        harmful.filter(is_left).map(|t| t.fault.as_str()).collect()
     }
 
     /// Warns of masters that lose keys if they start again.
@@ -236,11 +248,18 @@ impl fmt::Display for Answer {
                 writeln!(f, "    Read: slotproof explain {} {hazard}", worst.property)?;
             }
         }
-        if !self.remedies.is_empty() {
-            writeln!(f, "\nThis avoids it, and was explored too:")?;
+        match self.remedies.len() {
+            0 => {}
+            1 => writeln!(f, "\nThis avoids it, and was explored too:")?,
+            _ => {
+                writeln!(f, "\nEach of these ways avoids a part of it, and was explored against that part:")?
+            }
         }
         for remedy in &self.remedies {
             writeln!(f, "    - {} ({} states).", remedy.text, remedy.states)?;
+        }
+        for fault in self.faults_without_remedy() {
+            writeln!(f, "    {}, no way was found to avoid it.", if_fault(fault))?;
         }
         writeln!(f, "\nExplored:")?;
         let mut faults: Vec<&str> = Vec::new();

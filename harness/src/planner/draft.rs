@@ -3,6 +3,8 @@
 
 use std::fmt::Write;
 
+use slotproof_model::NodeId;
+
 use super::cast::{Cast, Opened};
 
 /// A key of the scenario.
@@ -60,6 +62,22 @@ pub(super) const DESTROYED: &str = "destroyed";
 /// [`Draft::outsider`].
 pub(super) const MISSED: &str = "missed";
 
+/// Options for worlds in which a node may be away for longer than the node timeout. They leave out how
+/// its failure is detected, and messages that change nothing.
+pub(super) const REPLACEMENT: [&str; 6] = [
+    "known_failures = true",
+    "late_failures = true",
+    "late_retries = true",
+    "clear_reports = true",
+    "gossip = false",
+    "outdated_messages = false",
+];
+
+/// Returns the line of `[faults]` for a fault that strikes only these nodes.
+pub(super) fn budget(kind: &str, times: u8, nodes: &[String]) -> String {
+    format!("{kind} = {{ times = {times}, nodes = {nodes:?} }}")
+}
+
 impl<'a> Draft<'a> {
     pub(super) fn new(cast: &'a Cast<'a>, about: impl Into<String>) -> Self {
         Self {
@@ -93,6 +111,32 @@ impl<'a> Draft<'a> {
         draft.options.retain(|option| !of_failures(option));
         draft.options.push("pauses_below_timeout = true");
         draft
+    }
+
+    /// Returns this scenario with one of these nodes ending for good. If that is a master without a
+    /// replica, the cluster stays down. Then only the question remains whether keys of other masters
+    /// are destroyed.
+    pub(super) fn with_death(&self, nodes: &[NodeId], times: u8) -> Self {
+        let mut draft = self.clone();
+        let names: Vec<String> = nodes.iter().map(|id| self.cast.name(id)).collect();
+        draft.faults.push(budget("deaths", times, &names));
+        draft.options = REPLACEMENT.to_vec();
+        draft.forget_views_of(&names);
+        let all = &self.cast.nodes;
+        let is_alone = |id: &NodeId| !all.iter().any(|n| n.master == Some(*id));
+        let is_down = all.iter().any(|n| nodes.contains(&n.id) && !n.slots.is_empty() && is_alone(&n.id));
+        let reads_keys = |name: &str| ["S6", "S6m"].contains(&name);
+        // The operator cannot finish, so a slot may stay open.
+        draft.properties.retain(|name| *name != "L5" && !(is_down && reads_keys(name)));
+        draft
+    }
+
+    /// Makes the world smaller by what these nodes knew when they ended, unless a script waits for it.
+    pub(super) fn forget_views_of(&mut self, dead: &[String]) {
+        let reads = |line: &String| dead.iter().any(|name| line.contains(&format!("{name}.")));
+        if !self.script.iter().chain(&self.afterwards).any(reads) {
+            self.options.push("keep_views_of_dead = false");
+        }
     }
 
     /// Returns the text of the scenario file.

@@ -6,11 +6,10 @@ use std::io;
 use slotproof_model::{Flags, NodeId};
 
 use super::cast::Cast;
-use super::draft::{Draft, Key};
-use super::slots::REPLACEMENT;
+use super::draft::{Draft, Key, REPLACEMENT, budget};
 use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
-use super::{By, Faults, Part, Way};
+use super::{Faults, Part, Way};
 use crate::manager::{self, Survey};
 
 /// A replica that shall replace its master.
@@ -73,22 +72,23 @@ impl Successor {
         Ok(Self { replica, master: id, how, master_is_down: master.is_none(), open, partners })
     }
 
-    /// Returns the worlds in which the master or the replica crashes.
+    /// Returns the worlds in which a node crashes: the master, the replica, or another master.
     fn crashes(&self, snapshot: &Snapshot, quiet: &Draft<'_>, times: u8) -> Vec<Trial> {
+        let is_other = |n: &&&Node| n.is_master() && !n.is_down && n.id != self.master;
+        let other = quiet.cast.nodes.iter().find(is_other).map(|n| n.id);
         let mut trials = Vec::new();
-        for id in [self.master, self.replica].iter().skip(self.master_is_down.into()) {
-            let address = snapshot.node(id).map_or("?", |n| &n.address);
-            let budget =
-                |kind: &str| format!("{kind} = {{ times = {times}, nodes = [{:?}] }}", quiet.cast.name(id));
-            // If the replica ends for good, the old master may ask for votes again and again under the
-            // rules of Redis. That world has no end.
-            if *id == self.master {
-                let dies = Draft { faults: vec![budget("deaths")], ..quiet.clone() };
-                trials.push(Trial::new(format!("{address} ends for good meanwhile"), &dies));
+        for id in [self.master, self.replica].into_iter().skip(self.master_is_down.into()).chain(other) {
+            let address = snapshot.node(&id).map_or("?", |n| &n.address);
+            let who = if Some(id) == other { "another master" } else { address };
+            // Without the master, the replica has the only copy of the keys.
+            if id != self.replica || !self.master_is_down {
+                let clients = if id == self.master { quiet.clients } else { 0 };
+                let dies = Draft { clients, ..quiet.with_death(&[id], times) };
+                trials.push(Trial::new(format!("{who} ends for good meanwhile"), &dies));
             }
             let mut restarts = Draft { clients: 0, ..quiet.with_short_fault("crashes", times) };
-            restarts.faults = vec![budget("crashes")];
-            trials.push(Trial::new(format!("{address} ends meanwhile and starts again at once"), &restarts));
+            restarts.faults = vec![budget("crashes", times, &[quiet.cast.name(&id)])];
+            trials.push(Trial::new(format!("{who} ends meanwhile and starts again at once"), &restarts));
         }
         trials
     }
@@ -122,7 +122,7 @@ impl Successor {
             },
             keys,
             script: vec![format!("{replica}: FAILOVER{word}")],
-            options: [&REPLACEMENT[..], &["keep_views_of_dead = false"]].concat(),
+            options: REPLACEMENT.to_vec(),
             rules: way.rules,
             ..Draft::new(cast, "A replica replaces its master, as slotproof plan was asked.")
         }
@@ -186,11 +186,10 @@ impl Part for Successor {
         ways
     }
 
-    fn left_out(&self, _: By) -> Vec<&'static str> {
+    fn left_out(&self) -> Vec<&'static str> {
         vec![
-            "a replica that ends for good, and other nodes that end",
-            "nodes that start again after the node timeout",
-            "requests of clients while a node starts again, when a write can be lost that no replica has confirmed",
+            "requests of clients during a restart or the end of another node than the master",
+            "a second election at the same time",
         ]
     }
 }

@@ -5,14 +5,14 @@ use std::io;
 use slotproof_model::NodeId;
 
 use super::cast::Cast;
-use super::draft::{Draft, Key};
+use super::draft::{Draft, Key, budget};
 use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
-use super::{Answer, By, Faults, Limits, Part, Way, answer};
+use super::{Answer, Faults, Limits, Part, Way, answer};
 use crate::manager::{Add, Survey};
 
-/// The crashes that these worlds leave out.
-const FOR_GOOD: &str = "nodes that end for good";
+/// What these worlds leave out.
+const ELECTIONS: &str = "elections before the last command, which comes long before the node timeout";
 
 /// A node that joins.
 #[derive(Clone, Debug)]
@@ -69,6 +69,15 @@ fn trials(quiet: &Draft<'_>, faults: Faults) -> Vec<Trial> {
         trials.push(Trial::new("the operator's program ends at any moment", &stops));
         let restarts = quiet.with_short_fault("crashes", crashes);
         trials.push(Trial::new("a node ends and starts again at once", &restarts));
+        for node in quiet.cast.nodes.iter().filter(|node| !node.is_down) {
+            // The commands take less time than the node timeout, so they end before any election.
+            let name = quiet.cast.name(&node.id);
+            let mut dies = quiet.with_short_fault("deaths", crashes);
+            dies.faults = vec![budget("deaths", crashes, std::slice::from_ref(&name))];
+            // The key shows what the change does to the data of the nodes that are left.
+            dies.keys.retain(|key| key.at != name);
+            trials.push(Trial::new("a node ends for good", &dies));
+        }
     }
     trials.extend(faults.power(quiet, ""));
     trials.extend(faults.cut(quiet));
@@ -117,8 +126,8 @@ impl Part for Joiner {
         super::remedy::hardened(snapshot, way).into_iter().collect()
     }
 
-    fn left_out(&self, _: By) -> Vec<&'static str> {
-        vec![FOR_GOOD]
+    fn left_out(&self) -> Vec<&'static str> {
+        vec![ELECTIONS]
     }
 }
 
@@ -190,7 +199,7 @@ impl Part for Leaver {
         Vec::new()
     }
 
-    fn left_out(&self, _: By) -> Vec<&'static str> {
-        vec![FOR_GOOD]
+    fn left_out(&self) -> Vec<&'static str> {
+        vec![ELECTIONS]
     }
 }

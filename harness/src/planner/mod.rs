@@ -102,7 +102,7 @@ trait Part {
     fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)>;
 
     /// Returns the crashes that its worlds leave out.
-    fn left_out(&self, by: By) -> Vec<&'static str>;
+    fn left_out(&self) -> Vec<&'static str>;
 }
 
 /// Plans a change of the cluster that the node at `entry` (`host:port`) belongs to.
@@ -185,7 +185,7 @@ fn answer(snapshot: &Snapshot, entry: &str, parts: &[Box<dyn Part>], limits: &Li
     for (n, part) in parts.iter().enumerate() {
         answer.change.push(part.sentence(snapshot));
         if limits.faults.crashes > 0 {
-            answer.add_not_tried(part.left_out(limits.by));
+            answer.add_not_tried(part.left_out());
         }
         worlds.extend(
             part.trials(snapshot, limits.faults, &way).into_iter().enumerate().map(|(i, t)| (n, i, t)),
@@ -205,7 +205,8 @@ fn answer(snapshot: &Snapshot, entry: &str, parts: &[Box<dyn Part>], limits: &Li
     answer.trials = laboratory.explore(&trials, limits.time / 3)?;
     for (n, (part, i, _)) in different.iter().enumerate() {
         if answer.trials[n].harm() >= Harm::Unreachable {
-            let found = remedy::find(&mut laboratory, snapshot, &*parts[*part], *i, limits.faults, &way)?;
+            let world = (*i, trials[n].fault.as_str());
+            let found = remedy::find(&mut laboratory, snapshot, &*parts[*part], world, limits.faults, &way)?;
             found.into_iter().for_each(|remedy| answer.avoid(remedy));
         }
     }

@@ -7,8 +7,8 @@ use super::snapshot::Snapshot;
 use super::trial::{Harm, Laboratory};
 use super::{Faults, Part, Remedy, Way};
 
-/// Returns the first other way in which clients lose nothing, if there is one. `number` is the
-/// position of the world in which it must be safe.
+/// Returns the first other way in which clients lose nothing, if there is one. It must be safe
+/// in the world that has this position and this fault.
 ///
 /// # Errors
 /// As [`Laboratory::one`].
@@ -16,7 +16,7 @@ pub(super) fn find(
     laboratory: &mut Laboratory,
     snapshot: &Snapshot,
     part: &dyn Part,
-    number: usize,
+    (number, fault): (usize, &str),
     faults: Faults,
     way: &Way,
 ) -> io::Result<Option<Remedy>> {
@@ -25,7 +25,7 @@ pub(super) fn find(
         let Some(trial) = trials.get(number) else { continue };
         let tried = laboratory.one(trial, laboratory.left() / 2)?;
         if tried.complete && tried.harm() < Harm::Unreachable {
-            return Ok(Some(Remedy { text, against: vec![tried.fault], states: tried.states }));
+            return Ok(Some(Remedy { text, against: vec![fault.to_string()], states: tried.states }));
         }
     }
     Ok(None)

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use slotproof_model::{NodeId, SlotSet};
 
 use super::cast::{Cast, Opened, shown};
-use super::draft::{Draft, Key};
+use super::draft::{Draft, Key, REPLACEMENT, budget};
 use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
 use super::{By, Faults, Part, Way};
@@ -33,16 +33,6 @@ const PROPERTIES: [&str; 5] = ["L1", "L2", "L5", "S7", "S8"];
 
 /// With this number of masters, a replica can be elected without the vote of the target.
 const MANY_VOTERS: usize = 5;
-
-/// Options for worlds in which a master is replaced. They leave out how the failure of the master
-/// is detected, and messages that change nothing.
-pub(super) const REPLACEMENT: [&str; 5] = [
-    "known_failures = true",
-    "late_failures = true",
-    "clear_reports = true",
-    "gossip = false",
-    "outdated_messages = false",
-];
 
 /// Groups moves by their pairs of masters.
 pub(super) fn pairs(moves: &[Move]) -> Vec<Pair> {
@@ -100,13 +90,11 @@ impl Part for Pair {
         ways
     }
 
-    fn left_out(&self, by: By) -> Vec<&'static str> {
-        let mut all = vec![
-            "masters that neither give nor take slots and end for good",
-            "requests of clients while a replica replaces a master",
-        ];
-        all.extend((by == By::RedisCli).then_some("masters that end for good just before the last commands"));
-        all
+    fn left_out(&self) -> Vec<&'static str> {
+        vec![
+            "requests of clients while the target is replaced, or a replica starts again",
+            "requests of clients together with commands, while another master is replaced",
+        ]
     }
 }
 
@@ -135,6 +123,8 @@ impl Pair {
             for master in [&self.from, &self.to] {
                 trials.extend(self.replacement(snapshot, master, observers, crashes, way));
             }
+            trials.extend(self.replica_ends(snapshot, crashes, way));
+            trials.extend(self.observer_ends(snapshot, observers, crashes, way));
         }
         trials.extend(faults.power(&quiet, ""));
         if self.with_others && faults.power_failures > 0 {
@@ -144,6 +134,59 @@ impl Pair {
         }
         trials.extend(faults.cut(&quiet));
         trials
+    }
+
+    /// Returns worlds in which a replica of the source or of the target ends. It may be away for any
+    /// time, or for good. Replicas of other masters need no world: the move waits for none of them,
+    /// and they do not vote.
+    fn replica_ends(&self, snapshot: &Snapshot, crashes: u8, way: &Way) -> Vec<Trial> {
+        let replicas = [&self.from, &self.to].into_iter().filter_map(|master| snapshot.replica_of(master));
+        let trials = |replica: &Node| {
+            let cast = self.cast(snapshot, &[self.from, self.to, replica.id]);
+            // With clients, the world with a restart would take as long as all others together.
+            [("deaths", 1, "for good"), ("crashes", 0, "and starts again")].map(|(kind, clients, end)| {
+                let mut draft = Draft { clients, ..self.draft(&cast, way) };
+                draft.faults = vec![budget(kind, crashes, &[cast.name(&replica.id)])];
+                // No master acts on the suspicion of a replica.
+                draft.options.push("pauses_below_timeout = true");
+                Trial::new(format!("the replica {} ends {end}", replica.address), &draft)
+            })
+        };
+        replicas.flat_map(trials).collect()
+    }
+
+    /// Returns worlds in which a master that neither gives nor takes slots ends for good: one with a
+    /// replica, which takes a new epoch while the target does, and one without.
+    fn observer_ends(&self, snapshot: &Snapshot, observers: &[&Node], crashes: u8, way: &Way) -> Vec<Trial> {
+        let successor =
+            |master: &Node| snapshot.replica_of(&master.id).filter(|replica| !replica.no_failover);
+        let trial = |is_replaced: bool| {
+            let master = observers.iter().find(|master| successor(master).is_some() == is_replaced)?;
+            let replica =
+                successor(master).filter(|_| !way.no_failover || !self.masters.contains(&master.id));
+            let mut ids = vec![self.from, self.to, master.id];
+            ids.extend(replica.map(|replica| replica.id));
+            let cast = self.cast(snapshot, &ids);
+            let mut draft = self.draft(&cast, way);
+            if replica.is_some() {
+                draft.clients = 0;
+                draft.properties.push("L4");
+            }
+            let end = if is_replaced { "and its replica replaces it" } else { "and is not replaced" };
+            let fault = format!("another master ends for good, {end}");
+            Some(Trial::new(fault, &draft.with_death(&[master.id], crashes)))
+        };
+        [true, false].into_iter().filter_map(trial).collect()
+    }
+
+    /// Whether a line of the script is the wait for the epoch of the source, and the target knows
+    /// that epoch already. A world without this line is smaller.
+    fn is_needless_wait(&self, snapshot: &Snapshot, line: &str, way: &Way) -> bool {
+        let Some((from, to)) = snapshot.node(&self.from).zip(snapshot.node(&self.to)) else { return false };
+        line.starts_with("wait")
+            && !way.bump_first
+            && to.current_epoch >= from.epoch
+            && to.epoch != from.epoch
     }
 
     /// Returns these nodes as they are when another slot has moved to the target. The target has
@@ -165,9 +208,9 @@ impl Pair {
     }
 
     /// Returns worlds in which one master of the pair fails for good and its replica replaces it. If
-    /// the replica may not do so, or `way` forbids it, the master starts again later. These worlds
-    /// begin at the important steps: when the keys move, and when the target gets the slot. After
-    /// that, `slotproof cluster` tells the source only when the replica of the target knows the slot.
+    /// the replica may not do so, or `way` forbids it, the master starts again later. The commands are
+    /// split between two worlds: those until the keys have moved, and the others. If the source
+    /// fails, a third world has clients in place of the commands.
     fn replacement(
         &self,
         snapshot: &Snapshot,
@@ -190,52 +233,58 @@ impl Pair {
         }
         let slot = cast.marked(MOVES).unwrap_or(0);
         let mut draft = self.draft(&cast, way);
-        draft.clients = 0;
         draft.opened = Some(Opened { slot, from: self.from, to: self.to });
         draft.options = REPLACEMENT.to_vec();
         let kind = if returns { "crashes" } else { "deaths" };
-        draft.faults = vec![format!("{kind} = {{ times = {crashes}, nodes = [{:?}] }}", cast.name(master))];
+        draft.faults = vec![budget(kind, crashes, &[cast.name(master)])];
         // Without the replica in the world, L4 has no subject.
         draft.properties.extend((!returns).then_some("L4"));
         draft.properties.iter_mut().filter(|p| **p == "S6").for_each(|p| *p = "S6m");
         let address = snapshot.node(master).map(|n| n.address.clone()).unwrap_or_default();
-        // The commands end in the middle of the move.
+        // The commands may end in the middle of the move.
         draft.properties.retain(|property| *property != "L5");
         let script = std::mem::take(&mut draft.script);
         let is_move = |line: &String| line.contains(" -> ");
-        let phases =
-            [("while keys move", true, &self.from), ("when the slot gets its new owner", false, &self.to)];
-        let trial = |(when, moves, at): (&str, bool, &NodeId)| {
-            let first = script.iter().position(is_move).map_or(0, |n| if moves { n } else { n + 1 });
-            let is_owner = |line: &String| line.contains(" NODE ");
-            let owns = script.iter().position(is_owner).unwrap_or(first);
-            let end = if moves { first + 1 } else { owns + 1 };
-            let mut draft = Draft { script: script[first..end].to_vec(), ..draft.clone() };
-            // A target that has all keys and becomes the owner does not need its source any more.
-            if way.by == By::Slotproof && !returns && (moves || *master == self.to) {
-                draft.afterwards = self.afterwards(&cast, master, &replica.id);
-            }
-            draft.keys.iter_mut().for_each(|key| key.at = cast.name(at));
+        let moved = script.iter().position(is_move).map_or(0, |n| n + 1);
+        let (opens, goes_on) = self.afterwards(&cast, master, &replica.id);
+        let trial = |when: &str, hazard: &'static str, mut draft: Draft<'_>| {
+            draft.script.retain(|line| !self.is_needless_wait(snapshot, line, way));
+            draft.afterwards.retain(|_| !returns);
+            draft.forget_views_of(&[cast.name(master)]);
             let fault = match replica.no_failover {
                 true => format!("{address} ends {when}, and starts again"),
                 false => {
                     format!("{address} ends for good {when}, and its replica {} replaces it", replica.address)
                 }
             };
-            let hazard = match (moves, *master == self.to) {
-                (true, true) => "H47",
-                (true, false) => "H11",
-                (false, true) => "H05",
-                (false, false) => "H01",
-            };
             Trial { hazard: (!returns).then_some(hazard), ..Trial::new(fault, &draft) }
         };
-        phases.map(trial).into()
+        let is_target = *master == self.to;
+        let afterwards = if way.by == By::Slotproof { [&opens[..], &goes_on].concat() } else { Vec::new() };
+        let first =
+            Draft { script: script[..moved].to_vec(), afterwards, opened: None, clients: 0, ..draft.clone() };
+        let mut last = Draft { script: script[moved..].to_vec(), opened: draft.opened, ..first.clone() };
+        last.keys.iter_mut().for_each(|key| key.at = cast.name(&self.to));
+        // A target that has all keys and becomes the owner does not need its source any more.
+        last.afterwards.retain(|_| is_target);
+        let mut trials = vec![
+            trial("while keys move", if is_target { "H47" } else { "H11" }, first),
+            trial("when the slot gets its new owner", if is_target { "H05" } else { "H01" }, last),
+        ];
+        if !is_target {
+            trials.push(trial(
+                "while clients change keys of an open slot",
+                "H48",
+                Draft { afterwards: opens, ..draft },
+            ));
+        }
+        trials
     }
 
     /// Returns the commands with which `slotproof cluster` goes on when a replica has replaced a
     /// master that ended: it moves the slot again, from or to the replica (`reshard/replaced.rs`).
-    fn afterwards(&self, cast: &Cast<'_>, ended: &NodeId, replica: &NodeId) -> Vec<String> {
+    /// The first list opens the slot, and the second one has the rest.
+    fn afterwards(&self, cast: &Cast<'_>, ended: &NodeId, replica: &NodeId) -> (Vec<String>, Vec<String>) {
         let slot = cast.marked(MOVES).unwrap_or(0);
         let now = |id: &NodeId| cast.name(if id == ended { replica } else { id });
         let (a, b, new) = (now(&self.from), now(&self.to), cast.name(replica));
@@ -245,13 +294,15 @@ impl Pair {
         script.extend([
             format!("{b}?: SETSLOT {slot} IMPORTING {a}"),
             format!("{a}?: SETSLOT {slot} MIGRATING {b}"),
+        ]);
+        let rest = vec![
             // The tool compares both copies of a key. Without clients they are equal.
             format!("{a} -> {b}: MOVE {slot} REPLACE"),
             wait_epochs(&a, &b),
             format!("{b}: SETSLOT {slot} NODE {b}"),
             format!("{a}?: SETSLOT {slot} NODE {b}"),
-        ]);
-        script
+        ];
+        (script, rest)
     }
 
     fn draft<'a>(&self, cast: &'a Cast<'a>, way: &Way) -> Draft<'a> {
