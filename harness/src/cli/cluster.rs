@@ -64,7 +64,7 @@ struct Planning {
     #[arg(long, conflicts_with = "accept_crashes")]
     no_plan: bool,
     /// Time limit for exploring the moves, for example 1m.
-    #[arg(long, value_name = "DURATION", default_value = "8s", value_parser = limits::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = limits::duration)]
     plan_time: Duration,
 }
 

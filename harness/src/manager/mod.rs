@@ -124,7 +124,7 @@ impl Default for MoveOptions {
             take_misplaced: false,
             yes: false,
             plan_first: PlanFirst::default(),
-            plan_time: Duration::from_secs(8),
+            plan_time: Duration::from_secs(20),
         }
     }
 }

@@ -61,7 +61,8 @@ pub(super) struct Opened {
 /// The nodes and classes of slots of a small cluster.
 #[derive(Clone, Debug)]
 pub(super) struct Cast<'a> {
-    /// Sorted by name, because names decide which node takes a new epoch if two epochs collide.
+    /// Sorted by name, because names decide which node takes a new epoch if two epochs collide. See
+    /// also [`Self::by_role`].
     pub(super) nodes: Vec<&'a Node>,
     pub(super) classes: Vec<Class>,
     epochs: BTreeMap<u64, u64>,
@@ -74,6 +75,33 @@ impl<'a> Cast<'a> {
         let mut nodes: Vec<&Node> = snapshot.nodes.iter().filter(|n| ids.contains(&n.id)).collect();
         nodes.sort_by_key(|n| n.id);
         let classes = classes(&nodes, mark);
+        let epochs = scale(&nodes);
+        Self { nodes, classes, epochs }
+    }
+
+    /// Like [`Self::new`], but in the order of `ids` if the names of the nodes make no difference. Pairs
+    /// of masters that differ only by their names then have equal worlds, which are explored once.
+    ///
+    /// Names decide only if two masters have one epoch. If all have different ones and know the
+    /// greatest, this can happen only to nodes that take a new epoch: `rising`. They keep their order.
+    pub(super) fn by_role(
+        snapshot: &'a Snapshot,
+        ids: &[NodeId],
+        rising: &[NodeId],
+        mark: impl Fn(u16) -> u8,
+    ) -> Self {
+        let mut rising = rising.to_vec();
+        rising.sort_unstable();
+        let mut next = rising.iter();
+        let order = ids.iter().filter_map(|id| if rising.contains(id) { next.next() } else { Some(id) });
+        let nodes: Vec<&Node> = order.filter_map(|id| snapshot.node(id)).collect();
+        let masters: Vec<u64> = nodes.iter().filter(|n| n.is_master()).map(|n| n.epoch).collect();
+        let is_alone = |epoch: &u64| masters.iter().filter(|other| *other == epoch).count() == 1;
+        if !masters.iter().all(|epoch| is_alone(epoch) && nodes.iter().all(|n| n.current_epoch >= *epoch)) {
+            return Self::new(snapshot, ids, mark);
+        }
+        let mut classes = classes(&nodes, mark);
+        classes.sort_by(|a, b| (b.mark, &a.owners).cmp(&(a.mark, &b.owners)));
         let epochs = scale(&nodes);
         Self { nodes, classes, epochs }
     }

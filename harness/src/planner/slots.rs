@@ -19,6 +19,8 @@ pub(super) struct Pair {
     pub(super) from: NodeId,
     pub(super) to: NodeId,
     pub(super) slots: SlotSet,
+    /// Whether the nodes of its worlds stand in the order of their roles. A test compares both ways.
+    pub(super) by_role: bool,
     /// Whether several slots move to the target.
     with_others: bool,
     /// All masters that give or take slots in the whole change.
@@ -44,6 +46,7 @@ pub(super) fn pairs(moves: &[Move]) -> Vec<Pair> {
         from,
         to,
         slots: set_of(slots),
+        by_role: true,
         with_others: several(to),
         masters: masters.clone(),
     };
@@ -121,7 +124,22 @@ impl Pair {
             let restarts = quiet.with_short_fault("crashes", crashes);
             trials.push(Trial::new("a master ends and starts again at once", &restarts));
             for master in [&self.from, &self.to] {
-                trials.extend(self.replacement(snapshot, master, observers, crashes, way));
+                trials.extend(self.replacement(
+                    snapshot,
+                    master,
+                    &observers[..observers.len().min(1)],
+                    crashes,
+                    way,
+                ));
+            }
+            if snapshot.voters().count() >= MANY_VOTERS {
+                trials.extend(self.replacement(
+                    snapshot,
+                    &self.from,
+                    &observers[..MAX_OBSERVERS],
+                    crashes,
+                    way,
+                ));
             }
             trials.extend(self.replica_ends(snapshot, crashes, way));
             trials.extend(self.observer_ends(snapshot, observers, crashes, way));
@@ -204,7 +222,14 @@ impl Pair {
 
     fn cast<'a>(&self, snapshot: &'a Snapshot, ids: &[NodeId]) -> Cast<'a> {
         let moves = |slot: u16| self.slots.contains(slotproof_model::Slot::new(slot));
-        Cast::new(snapshot, ids, |slot| if moves(slot) { MOVES } else { 0 })
+        let mark = |slot| if moves(slot) { MOVES } else { 0 };
+        let rises = |id: &NodeId| *id == self.to || snapshot.node(id).is_some_and(|n| !n.is_master());
+        let rising: Vec<NodeId> = ids.iter().copied().filter(rises).collect();
+        if self.by_role {
+            Cast::by_role(snapshot, ids, &rising, mark)
+        } else {
+            Cast::new(snapshot, ids, mark)
+        }
     }
 
     /// Returns worlds in which one master of the pair fails for good and its replica replaces it. If
@@ -220,11 +245,11 @@ impl Pair {
         way: &Way,
     ) -> Vec<Trial> {
         let Some(replica) = snapshot.replica_of(master) else { return Vec::new() };
-        let many = snapshot.voters().count() >= MANY_VOTERS && *master == self.from;
+        let many = observers.len() > 1;
         let returns = way.no_failover || replica.no_failover;
         let mut ids = vec![self.from, self.to];
         ids.extend((!returns).then_some(replica.id));
-        ids.extend(observers.iter().map(|n| n.id).take(if many { 2 } else { 1 }));
+        ids.extend(observers.iter().map(|n| n.id));
         let mut cast = self.cast(snapshot, &ids);
         if many {
             // The other masters are a majority without the target. So the target is included as a
@@ -265,6 +290,11 @@ impl Pair {
             Draft { script: script[..moved].to_vec(), afterwards, opened: None, clients: 0, ..draft.clone() };
         let mut last = Draft { script: script[moved..].to_vec(), opened: draft.opened, ..first.clone() };
         last.keys.iter_mut().for_each(|key| key.at = cast.name(&self.to));
+        if many {
+            // With all commands this world has twice as many states. The world with one observer has them.
+            let owns = last.script.iter().position(|line| line.contains(" NODE "));
+            last.script.truncate(owns.map_or(0, |n| n + 1));
+        }
         // A target that has all keys and becomes the owner does not need its source any more.
         last.afterwards.retain(|_| is_target);
         let mut trials = vec![

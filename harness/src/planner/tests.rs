@@ -111,6 +111,46 @@ fn one_master_stands_for_all_whatever_fails() {
     one_stands_for_two(ONE_CUT, &Rules::NAMES);
 }
 
+/// The replica has the least name here, and the source the greatest. In the order of their roles the
+/// worlds must have as many states as in that of the names.
+#[test]
+fn names_matter_only_for_nodes_that_take_new_epochs() {
+    let mut snapshot = cluster(&masters(3), &[0], "redis_7_0");
+    let renamed =
+        |id: NodeId| format!("{:040x}", 9 - (id.as_str().as_bytes()[39] - b'0')).parse().expect("a name");
+    for node in &mut snapshot.nodes {
+        (node.id, node.master) = (renamed(node.id), node.master.map(renamed));
+        node.view
+            .iter_mut()
+            .for_each(|seen| (seen.id, seen.master) = (renamed(seen.id), seen.master.map(renamed)));
+    }
+    let [by_role, by_name] = [true, false].map(|by_role| {
+        let mut pair = pair(&snapshot, 10);
+        pair.by_role = by_role;
+        pair.trials(&snapshot, ONE_CRASH, &Way::default())
+    });
+    assert_ne!(by_role[0].text, by_name[0].text);
+    let results =
+        |trials: &[Trial]| explored(trials).iter().map(|t| (t.states, verdict(t))).collect::<Vec<_>>();
+    assert_eq!(results(&by_role), results(&by_name));
+}
+
+/// Each other master gives a slot to one in the middle. Its epoch is greater or less than that of a
+/// source, and the order of the names is the same for all.
+#[test]
+fn many_pairs_of_masters_have_few_worlds() {
+    let snapshot = cluster(&masters(50), &(0..50).collect::<Vec<_>>(), "hardened");
+    let to = snapshot.nodes[25].id;
+    let sources = snapshot.voters().filter(|n| n.id != to).take(40);
+    let moves: Vec<Move> =
+        sources.filter_map(|n| Some(Move { slot: n.slots.iter().next()?.into(), from: n.id, to })).collect();
+    let worlds = |pair: &Pair| pair.trials(&snapshot, ONE_CRASH, &Way::default());
+    let pairs = pairs(&moves);
+    let texts: std::collections::BTreeSet<String> =
+        pairs.iter().step_by(5).flat_map(worlds).map(|t| t.text).collect();
+    assert_eq!(texts.len(), 2 * worlds(&pairs[0]).len());
+}
+
 /// Plans a reshard of the first slots from the first master to the second.
 fn planned(snapshot: &Snapshot, slots: u16, by: By, faults: Faults) -> Answer {
     let limits = Limits { faults, by, time: UNLIMITED };
