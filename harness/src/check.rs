@@ -24,6 +24,9 @@ pub struct Checked {
     pub scenario: String,
     /// The rules of the protocol that were used.
     pub rules: String,
+    /// The switches and the nodes that differ from these rules, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed_rules: Option<String>,
     /// The number of different states.
     pub states: usize,
     /// The greatest distance of a state from the start, in steps.
@@ -208,6 +211,7 @@ fn told(world: &World, report: &Report<World>, took: Duration) -> Checked {
     Checked {
         scenario: scenario.name.clone(),
         rules: scenario.rules.clone(),
+        changed_rules: scenario.rules_in_words().split_once(", ").map(|(_, changes)| changes.into()),
         states: report.states,
         depth: report.depth,
         complete_depth: report.complete_depth,

@@ -9,6 +9,7 @@ use clap::Args;
 use slotproof::check::limits::{self, Limits};
 use slotproof::check::{Checked, News, check};
 use slotproof::picture::picture;
+use slotproof_model::Rules;
 use slotproof_model::check::scenario::{BUILT_IN, Expect, Scenario, ScenarioError};
 use slotproof_model::check::world::{LEGEND, Story};
 
@@ -82,7 +83,8 @@ pub(crate) struct Check {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["all", "list", "compare", "sweep"])]
     svg: Option<PathBuf>,
     /// Write a report into this directory: `index.html` lists all scenarios, and each has a page
-    /// with pictures. With `--compare redis_7_0,hardened` both sets of rules stand side by side.
+    /// with pictures. With `--all` or `--compare redis_7_0,hardened` both sets of rules stand side
+    /// by side.
     #[arg(long, value_name = "DIR", conflicts_with = "list")]
     pub(super) html: Option<PathBuf>,
     /// Print neither counterexamples nor a message for each violation that is found.
@@ -196,6 +198,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         named = named.or(violated.or(checked.properties.first()).map(|p| p.name.clone()));
         if args.html.is_some() {
             reported.push(checked);
+            reported.extend(hardened_too(args, scenario, &limits)?);
         }
     }
     if let Some(directory) = &args.html {
@@ -215,6 +218,23 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         (true, false) => ExitCode::from(NOT_FINISHED),
         (true, true) => ExitCode::SUCCESS,
     })
+}
+
+/// Explores a world of the rules of Redis under the hardened rules too, for the report of `--all`. What
+/// the world expects is meant for its own rules, so the result does not change the exit status.
+fn hardened_too(
+    args: &Check,
+    scenario: &Scenario,
+    limits: &Limits,
+) -> Result<Option<Checked>, ScenarioError> {
+    if !args.all || args.rules.is_some() || scenario.rules_in_words() != Rules::NAMES[0] {
+        return Ok(None);
+    }
+    let hardened = Scenario { rules: Rules::NAMES[1].into(), ..scenario.clone() };
+    let checked =
+        check(&hardened, &args.without, args.threads.max(1), limits, |news| progress(scenario, &news));
+    out::passed();
+    checked.map(Some)
 }
 
 /// Shows progress in a line that the next one overwrites. Ignores violations.

@@ -106,7 +106,13 @@ fn index(all: &[Checked]) -> String {
             write!(body, "<tr><td><a href=\"{}\">{}</a></td>", file(all, row[0]), escaped(&first.scenario));
         for rules in &rules {
             let cell = row.iter().find(|&&i| all[i].rules == *rules).map_or(String::new(), |&i| {
-                format!("<a href=\"{}\">{}</a>", file(all, i), violated_by(&all[i]))
+                let changes = all[i].changed_rules.iter().map(|text| format!(" (with {})", escaped(text)));
+                format!(
+                    "<a href=\"{}\">{}</a>{}",
+                    file(all, i),
+                    violated_by(&all[i]),
+                    changes.collect::<String>()
+                )
             });
             let _ = write!(body, "<td>{cell}</td>");
         }
@@ -175,7 +181,8 @@ fn replays(c: &Checked, p: &Property) -> Vec<Replay> {
 /// The names of the violated properties.
 fn violated_by(c: &Checked) -> String {
     let names: Vec<String> = c.violated().map(escaped).collect();
-    if names.is_empty() { "nothing".into() } else { names.join(" ") }
+    let names = if names.is_empty() { "nothing".into() } else { names.join(" ") };
+    if c.complete { names } else { names + " so far" }
 }
 
 fn world(c: &Checked) -> String {

@@ -135,6 +135,8 @@ pub(crate) fn replays(world: &str, property: &str, steps: usize) -> Vec<Replay> 
 fn meaning(result: &str, why: &str) -> String {
     if result == "the same" {
         "Nodes of this server have the fault, if they follow these rules.".into()
+    } else if result.starts_with("the same, but") {
+        "This server ends when its disk is full. After its restart it has forgotten the same.".into()
     } else if result.starts_with("the same") {
         "This server has other rules, and violates the property in this world too.".into()
     } else if result.starts_with("nothing to replay") {
