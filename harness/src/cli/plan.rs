@@ -60,7 +60,7 @@ pub(crate) struct Plan {
     #[arg(long, value_name = "TOOL", default_value = "slotproof", global = true, value_parser = by)]
     by: By,
     /// Time limit for all searches together, for example 45s.
-    #[arg(long, value_name = "DURATION", default_value = "45s", global = true, value_parser = limits::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "55s", global = true, value_parser = limits::duration)]
     max_time: Duration,
     /// Print the answer as one JSON object.
     #[arg(long, global = true)]
