@@ -69,15 +69,13 @@ fn read_up_to(replica: &mut TestClient, text: &str) {
 /// Starts a node that owns all slots. Also returns the port of its bus, a client, and a replica
 /// whose part the test plays.
 fn with_replica() -> (TestServer, u16, TestClient, TestClient) {
-    let (server, bus) = TestServer::start_node(&["--repl-diskless-sync-delay", "0"]);
+    // The dump takes some time, as it does on a busy machine.
+    let options = ["--repl-diskless-sync-delay", "0", "--rdb-key-save-delay", "50000"];
+    let (server, bus) = TestServer::start_node(&options);
     let mut client = server.client();
     assert_eq!(client.run("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
     wait_for("the cluster is up", || client.run("SET k v") == "+OK");
-    let mut replica = server.client();
-    assert_eq!(replica.run("REPLCONF capa eof capa psync2"), "+OK");
-    replica.send(&[b"PSYNC", b"?", b"-1"]);
-    wait_for("the dump is sent", || !field(&mut client, "INFO replication", "slave0").is_empty());
-    replica.send(&[b"REPLCONF", b"ACK", b"0"]);
+    let mut replica = server.played_replica();
     assert_eq!(client.run("SET sync 1"), "+OK");
     read_up_to(&mut replica, "sync\r\n$1\r\n1\r\n");
     (server, bus, client, replica)
@@ -88,7 +86,7 @@ fn with_replica() -> (TestServer, u16, TestClient, TestClient) {
 fn waits_for_replica(server: &TestServer, replica: &mut TestClient, request: &[&[u8]], answer: &str) {
     let (mut client, mut waiting) = (server.client(), server.client());
     loop {
-        replica.send(&[b"REPLCONF", b"ACK", b"0"]);
+        server.hears_from(replica);
         waiting.send(request);
         read_up_to(replica, "GETACK\r\n$1\r\n*\r\n");
         // The answer and its line end are in the output buffer, and are not sent.
@@ -134,7 +132,7 @@ fn a_slot_is_taken_when_a_replica_knows_that_it_comes() {
     let mut waiting = server.client();
     loop {
         assert_eq!(client.run("CLUSTER DELSLOTS 7"), "+OK");
-        replica.send(&[b"REPLCONF", b"ACK", b"0"]);
+        server.hears_from(&mut replica);
         waiting.send(&[b"CLUSTER", b"SETSLOT", b"7", b"NODE", name.as_bytes()]);
         read_up_to(&mut replica, &format!("[7-<-{name}]"));
         if client.run("CLUSTER NODES").contains(" 0-6 8-16383") {

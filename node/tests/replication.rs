@@ -352,12 +352,8 @@ fn a_replica_logs_in() {
 fn a_slow_replica_is_let_go_and_the_memory_comes_back() {
     let master = start(&["--client-output-buffer-limit", "replica", "4mb", "0", "0"]);
     let mut ours = master.client();
-    let mut slow = master.client();
-    assert_eq!(slow.run("REPLCONF capa eof capa psync2"), "+OK");
-    slow.send(&[b"PSYNC", b"?", b"-1"]);
-    wait_for("the dump is sent", || !field(&mut ours, "INFO replication", "slave0").is_empty());
-    // The replica acknowledges the dump, and reads nothing any more.
-    slow.send(&[b"REPLCONF", b"ACK", b"0"]);
+    // The replica acknowledges the dump, and reads nothing.
+    let _slow = master.played_replica();
     let value = vec![b'x'; 100_000];
     wait_for("it is let go", || {
         assert_eq!(ours.run_args(&[b"SET", b"k", &value]), "+OK");

@@ -171,6 +171,33 @@ impl TestServer {
     pub fn client(&self) -> TestClient {
         TestClient::connect(self.port)
     }
+
+    /// Connects as a replica whose part the test plays, and returns when the server sends it writes.
+    /// The server's dump must be small enough for the buffers of a socket.
+    pub fn played_replica(&self) -> TestClient {
+        let mut replica = self.client();
+        assert_eq!(replica.run("REPLCONF capa eof capa psync2"), "+OK");
+        replica.send(&[b"PSYNC", b"?", b"-1"]);
+        // An acknowledgement before the end of the dump does not start the stream of writes.
+        let mut client = self.client();
+        wait_for("the dump is sent", || client.run("INFO replication").contains(",state=online,"));
+        self.hears_from(&mut replica);
+        replica
+    }
+
+    /// Lets a played replica acknowledge one byte more than before, and returns when the server has
+    /// read this. A server does not wait for a replica that has been silent for long.
+    pub fn hears_from(&self, replica: &mut TestClient) {
+        let mut client = self.client();
+        let mut acknowledged = || {
+            let text = client.run("INFO replication");
+            let digits = text.split_once(",offset=").and_then(|(_, rest)| rest.split(',').next());
+            digits.and_then(|digits| digits.parse::<u64>().ok()).expect("the offset of a replica")
+        };
+        let next = acknowledged() + 1;
+        replica.send(&[b"REPLCONF", b"ACK", next.to_string().as_bytes()]);
+        wait_for("the acknowledgement is read", || acknowledged() == next);
+    }
 }
 
 impl Drop for TestServer {
