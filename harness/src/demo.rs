@@ -93,7 +93,7 @@ pub fn run(tool: &Path, plan: Plan, mut told: impl FnMut(&str)) -> io::Result<De
     // Then slots of the second master are moving, the one that is killed.
     let (done, mut keys_moved) = operator.run_until_killed(usize::from(plan.slots) / MASTERS)?;
     told(&format!("killed the operator after {done} slots, and the master whose slots were moving"));
-    let gap = kill_master(&mut cluster, MASTERS / 2)?;
+    let gap = kill_master(&mut cluster, MASTERS / 2)?.took;
     told(&format!(
         "its replica took over: writes to its slots waited {:.1} s, with a node timeout of 3 s",
         gap.as_secs_f64()

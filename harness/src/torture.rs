@@ -78,6 +78,8 @@ pub struct Report {
     /// For each killed master, the time until another node accepted writes to its slots. In
     /// milliseconds, minus the node timeout.
     pub takeovers_ms: Vec<i64>,
+    /// For each killed master, the longest time in which another shard accepted no write.
+    pub gaps_elsewhere: Vec<Duration>,
     /// All violations, one sentence each.
     pub violations: Vec<String>,
     /// The trace files of the nodes.
@@ -219,7 +221,8 @@ impl Round<'_> {
         }
         report.replaced += failovers.replaced.len();
         let late = |took: Duration| took.as_millis() as i64 - self.node_timeout_ms as i64;
-        report.takeovers_ms.extend(takeover.map(late));
+        report.takeovers_ms.extend(takeover.map(|it| late(it.took)));
+        report.gaps_elsewhere.extend(takeover.map(|it| it.gap_elsewhere));
         Ok(check_with(record.operations, &failovers))
     }
 

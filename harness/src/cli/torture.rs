@@ -132,5 +132,12 @@ fn tell(report: &Report) {
             "A dead master's slots took writes again {median} ms after the node timeout in the median, {most} ms at most."
         ));
     }
+    let mut gaps: Vec<u128> = report.gaps_elsewhere.iter().map(Duration::as_millis).collect();
+    gaps.sort_unstable();
+    if let (Some(median), Some(most)) = (gaps.get(gaps.len() / 2), gaps.last()) {
+        out::line(format_args!(
+            "The longest gap between writes to another shard meanwhile was {median} ms in the median, {most} ms at most."
+        ));
+    }
     report.violations.iter().take(10).for_each(|v| out::line(format_args!("VIOLATED: {v}")));
 }

@@ -11,7 +11,7 @@ use super::{finished, with_role};
 use crate::cluster::{Cluster, Node, wait_for};
 use crate::gate::{Gate, Passage};
 use crate::random::Random;
-use crate::takeover::kill_master;
+use crate::takeover::{Takeover, kill_master};
 
 /// The greatest number of bus connections that one fault cuts or delays.
 const MAX_LINKS: u64 = 4;
@@ -71,8 +71,8 @@ impl Fault {
 /// The consequences of a fault.
 #[derive(Debug, Default)]
 pub(super) struct Struck {
-    /// How long no node accepted writes to the slots of a killed master.
-    pub(super) takeover: Option<Duration>,
+    /// What clients have noticed of a killed master.
+    pub(super) takeover: Option<Takeover>,
     /// The master that an operator has replaced. No acknowledged write may be lost there.
     pub(super) handed_over: Option<usize>,
 }
