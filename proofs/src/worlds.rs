@@ -156,6 +156,7 @@ fn moves(s: &Scenario) -> String {
     let Faults {
         crashes,
         power_failures,
+        absences,
         deaths,
         pauses,
         cuts_out,
@@ -182,6 +183,7 @@ fn moves(s: &Scenario) -> String {
         (budget(crashes), "crash", "crashes"),
         (budget(power_failures), "power failure", "power failures"),
         (budget(full_disks), "full disk", "full disks"),
+        (budget(absences), "absence", "absences"),
         (budget(deaths), "death", "deaths"),
         (budget(pauses), "pause", "pauses"),
         (budget(cuts_out), "cut out", "cuts out"),

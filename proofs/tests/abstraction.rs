@@ -10,9 +10,9 @@ use slotproof_model::{NodeState, Report, Todo};
 use slotproof_proofs::{built_in, explore, long};
 
 /// All nodes of a world, each with the keys that it has.
-type Nodes = Vec<(Arc<NodeState>, u8)>;
+pub(crate) type Nodes = Vec<(Arc<NodeState>, u8)>;
 /// The nodes of all states, without the messages.
-type Seen = HashSet<Nodes>;
+pub(crate) type Seen = HashSet<Nodes>;
 
 /// Explores a world, and returns the nodes of all states, each combination once. In one world equal
 /// nodes are one object, so they are compared by their addresses: that is much faster than by their
@@ -30,7 +30,7 @@ fn combinations(
     (report, seen.into_values())
 }
 
-fn node_states(scenario: Scenario) -> (Seen, usize) {
+pub(crate) fn node_states(scenario: Scenario) -> (Seen, usize) {
     let world = World::new(scenario).expect("a world");
     let (report, seen) = combinations(&world, Explorer::new(&world));
     assert!(report.complete(), "explored to the end");
@@ -64,7 +64,7 @@ pub(crate) fn node(name: &str, epoch: u64, slots: &[u16]) -> NodeSpec {
 
 fn script(lines: &[&str]) -> OperatorSpec {
     let script = lines.iter().map(ToString::to_string).collect();
-    OperatorSpec { script, resume: Vec::new(), goes_on: true, deaths: 0 }
+    OperatorSpec { script, resume: Vec::new(), recover: Vec::new(), goes_on: true, deaths: 0 }
 }
 
 /// Returns a world with these nodes, and without faults.

@@ -1,6 +1,7 @@
 //! The claims that `cargo test` checks, each in a module of its own. They are one binary, so that
 //! it is linked only once.
 
+mod absence;
 mod abstraction;
 mod bad_input;
 mod bad_input_seeds;

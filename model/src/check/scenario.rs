@@ -223,6 +223,12 @@ pub struct OperatorSpec {
     /// going on with the interrupted script.
     #[serde(default)]
     pub resume: Vec<Vec<String>>,
+    /// Scripts with which the operator reacts to an event, such as a failover. Each begins with a
+    /// `wait`. When its condition holds, the operator leaves the script that it works on, or in which
+    /// a command was refused, and goes on here. It never goes back to an earlier script of this list,
+    /// and does nothing once it has come to the end of a script.
+    #[serde(default)]
+    pub recover: Vec<Vec<String>>,
     /// Whether the operator may return and go on with the interrupted script.
     #[serde(default = "yes")]
     pub goes_on: bool,
@@ -254,6 +260,9 @@ pub struct Options {
     /// The greatest number of messages on their way on one connection. A search that reaches it is
     /// reported as cut off.
     pub link_capacity: u8,
+    /// The greatest number of MIGRATE requests that their sources have given up, and that may still
+    /// arrive. A search that needs more is reported as cut off.
+    pub stray_capacity: u8,
     /// The greatest epoch. A search that reaches it is reported as cut off.
     pub epoch_capacity: u64,
     /// Heartbeats carry gossip about healthy nodes too, about one of them at a time. They always
@@ -268,7 +277,8 @@ pub struct Options {
     /// equal to the remembered one. A test compares both ways.
     #[serde(skip)]
     pub memoize: bool,
-    /// A pause or a cut ends within the node timeout, so no peer suspects the node.
+    /// A pause, a cut or a crash ends within the node timeout, so no peer suspects the node. With
+    /// `known_failures`, deaths and absences are still noticed.
     pub pauses_below_timeout: bool,
     /// Any other node may mark a node that is down FAIL at any moment, without suspicions and
     /// failure reports. The world is smaller, but more can happen in it than in reality. The option
@@ -282,12 +292,27 @@ pub struct Options {
     /// meanwhile. Without this option, a replica can lose any number of elections because one
     /// heartbeat is late, and the search is cut off.
     pub late_retries: bool,
+    /// A node that has started hears all running peers within its first two seconds, in which it serves
+    /// no client. Without this option, a master that was replaced may serve clients before it hears of it.
+    pub early_answers: bool,
+    /// Operators, clients and faults take a step only when the nodes have dealt with the last one: no
+    /// message is under way, no heartbeat has news, and no election runs. A replica may still lack
+    /// data, and a crash may be unnoticed. This leaves out all races with messages, so it is only for
+    /// worlds that are too large otherwise.
+    pub one_at_a_time: bool,
+    /// A node dies or becomes absent only if a majority of the masters with slots is left. Without a
+    /// majority the cluster is down, whatever else happens, and a replica asks for votes without end.
+    pub keep_majority: bool,
     /// Nodes forget the failure reports about a master with slots as soon as they mark it FAIL. A
     /// test compares both ways.
     pub clear_reports: bool,
     /// Nodes keep failure reports that no later step can read. The world is smaller if they do not.
     /// A test compares both ways.
     pub keep_unread_reports: bool,
+    /// A node keeps an older state on its disk although it can never start from it, because no crash
+    /// or power failure can strike it any more. The world is smaller if it does not. A test compares
+    /// both ways.
+    pub keep_unread_disks: bool,
     /// A node that dies for good keeps all that it knew. If it does not, it keeps only what
     /// properties read: its role, its slots and imports, and the epochs of its claim and of its
     /// election. The world is smaller then. A test compares both ways.
@@ -337,6 +362,7 @@ impl Default for Options {
             redeliver_stale: true,
             queues: None,
             link_capacity: 6,
+            stray_capacity: 1,
             epoch_capacity: 200,
             gossip: true,
             split_before_sleep: false,
@@ -345,8 +371,12 @@ impl Default for Options {
             known_failures: false,
             late_failures: false,
             late_retries: false,
+            early_answers: false,
+            one_at_a_time: false,
+            keep_majority: false,
             clear_reports: false,
             keep_unread_reports: true,
+            keep_unread_disks: true,
             keep_views_of_dead: true,
             suspicion_of: None,
             fail_to_subject: true,
@@ -488,6 +518,9 @@ impl Scenario {
         if self.options.late_failures && !self.options.known_failures {
             return wrong("the option `late_failures` wants `known_failures = true`".into());
         }
+        if !self.faults.absences.is_empty() && !self.options.known_failures {
+            return wrong("`absences` wants `known_failures = true` in [options]".into());
+        }
         let recycled = self.nodes.iter().flat_map(|n| &n.believes).any(|b| b.address_of.is_some());
         let broken = !self.faults.resets.is_empty() || !self.faults.lost_pings.is_empty();
         if self.options.fail_bits && (broken || recycled || !self.operators.is_empty()) {
@@ -553,7 +586,12 @@ impl Scenario {
             if operator.script.is_empty() {
                 return wrong("`script` is empty, so the operator would do nothing".into());
             }
-            for script in std::iter::once(&operator.script).chain(&operator.resume) {
+            for script in &operator.recover {
+                if !matches!(self.script(script)?.first(), Some(ScriptStep::Wait(_))) {
+                    return wrong("each script of `recover` begins with `wait CONDITION`".into());
+                }
+            }
+            for script in std::iter::once(&operator.script).chain(&operator.resume).chain(&operator.recover) {
                 let steps = self.script(script)?;
                 forgets |= steps.iter().any(ScriptStep::forgets);
                 replicates |= steps.iter().any(ScriptStep::replicates);

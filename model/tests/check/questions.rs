@@ -201,7 +201,14 @@ fn views_can_be_read_at_nodes_that_never_die() {
         over("failover", &format!("[options]\nkeep_views_of_dead = false\n[[reach]]\nstate = '{state}'"))
     };
     assert!(asks("B.sees(A).fail && D.epoch > 1 && !A.up").is_ok());
-    for state in ["A.sees(B).fail", "B.up && !(A.epoch > 1)", "nodes.exists(n, n.epoch > 1)"] {
+    assert!(asks("B.up && A.up && A.sees(B).fail").is_ok(), "a node that runs has its view");
+    for state in [
+        "A.sees(B).fail",
+        "B.up && !(A.epoch > 1)",
+        "A.up || A.epoch > 1",
+        "!A.up && A.epoch > 1",
+        "nodes.exists(n, n.epoch > 1)",
+    ] {
         assert!(asks(state).is_err_and(|why| why.0.contains("nodes that may die")), "{state}");
     }
 }
@@ -219,4 +226,23 @@ fn an_operator_waits_for_a_condition() {
     assert_eq!(steps("abort-during-ask", &in_vain, "operator(1).done", false), None);
     let wrong = over("abort-during-ask", &script("'wait B.epoch',")).expect_err("a number").to_string();
     assert!(wrong.contains("line 5") && wrong.contains("is wanted"), "{wrong}");
+}
+
+#[test]
+fn an_operator_changes_its_course() {
+    let reaches = |script: &str, recover: &str, state: &str| {
+        let operator = format!("[[operator]]\nscript = [{script}]\nrecover = [{recover}]\n");
+        steps("abort-during-ask", &operator, state, false).is_some()
+    };
+    let recover = "['wait A.epoch >= 3', 'B: SETSLOT 1 IMPORTING A']";
+    let recovered = "B.importing(1) == A";
+    assert!(reaches("'A: BUMPEPOCH', 'wait A.epoch > 9'", recover, recovered));
+    assert!(reaches("'A: BUMPEPOCH', 'A: FORGET A'", recover, recovered), "also after a refusal");
+    assert!(!reaches("'A: BUMPEPOCH'", recover, recovered), "not when it has finished");
+    assert!(!reaches("'wait A.epoch > 9'", recover, recovered), "only if the condition holds");
+    let both = format!("{recover}, ['wait A.epoch >= 3', 'A: SETSLOT 1 MIGRATING B', 'wait A.epoch > 9']");
+    let went_back = "A.migrating(1) == B && B.importing(1) == A";
+    assert!(!reaches("'A: BUMPEPOCH', 'wait A.epoch > 9'", &both, went_back));
+    let no_wait = "[[operator]]\nscript = ['A: BUMPEPOCH']\nrecover = [['B: BUMPEPOCH']]";
+    assert!(over("abort-during-ask", no_wait).is_err_and(|why| why.0.contains("begins with `wait")));
 }

@@ -33,12 +33,25 @@ impl Expr {
             }
             Self::Not(one) | Self::Count(one) => one.reads_view_of(nodes),
             Self::If(three) => any(&three[..]),
-            Self::And(two)
-            | Self::Or(two)
+            // The second part counts only if the first one is true.
+            Self::And(two) => two[0].reads_view_of(nodes) || two[1].reads_view_of(nodes & !two[0].running()),
+            Self::Or(two)
             | Self::Compare(_, two)
             | Self::Add(two)
             | Self::Subtract(two)
             | Self::Each(.., two) => any(&two[..]),
+        }
+    }
+
+    /// Returns nodes that run whenever this is true, as bits.
+    fn running(&self) -> u8 {
+        match self {
+            Self::Fact(Fact::Up, two) => match two[0] {
+                Self::Value(node @ 0..8) => 1 << node,
+                _ => 0,
+            },
+            Self::And(two) => two[0].running() | two[1].running(),
+            _ => 0,
         }
     }
 }
@@ -57,7 +70,7 @@ impl Condition {
     /// Returns an event that the condition asks about, and that the scenario has no fault for.
     pub(crate) fn impossible_fault(&self, scenario: &Scenario) -> Option<&'static str> {
         let faults = &scenario.faults;
-        let ends = [&faults.crashes, &faults.power_failures, &faults.deaths];
+        let ends = [&faults.crashes, &faults.power_failures, &faults.absences, &faults.deaths];
         let may_be_down = ends.iter().any(|b| !b.is_empty()) || scenario.nodes.iter().any(|n| n.down);
         let is_suspicion = |belief: &Belief| belief.flag.is_some();
         let suspects = |node: &NodeSpec| node.mutation.is_some() || node.believes.iter().any(is_suspicion);
@@ -91,7 +104,8 @@ impl Condition {
         let mortal = deaths.fold(0, |all, (account, _)| all | account.nodes);
         if !options.keep_views_of_dead && self.root.reads_view_of(mortal) {
             return wrong(
-                "with `keep_views_of_dead = false` only the roles, claims and keys of nodes that may die can be read"
+                "with `keep_views_of_dead = false` only the roles, claims and keys of nodes that may die can be read, \
+                 unless the condition begins with `A.up &&`"
                     .into(),
             );
         }

@@ -17,6 +17,11 @@ pub struct Faults {
     pub crashes: Budgets,
     /// Power failures of a node. The node restarts with what it had made durable with fsync.
     pub power_failures: Budgets,
+    /// Crashes after which the node stays away until the cluster has come to rest without it: all nodes
+    /// have noticed its end, all elections and their timers are over, and no operator has anything to
+    /// do. Then it restarts with what it had written to disk. `crashes` include these runs, and make a much larger
+    /// world. Only with the option `known_failures`.
+    pub absences: Budgets,
     /// Crashes after which the node never starts again.
     pub deaths: Budgets,
     /// Pauses of a node. The node always resumes.
@@ -75,10 +80,11 @@ pub struct BudgetSpec {
 }
 
 /// A kind of fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum FaultKind {
     Crash,
     Power,
+    Absence,
     Death,
     Pause,
     CutOut,
@@ -176,10 +182,11 @@ impl FaultKind {
 
 impl Faults {
     /// Returns the budgets, each with its key and its kind of fault.
-    pub(super) fn kinds(&self) -> [(&'static str, FaultKind, &Budgets); 15] {
+    pub(super) fn kinds(&self) -> [(&'static str, FaultKind, &Budgets); 16] {
         [
             ("crashes", FaultKind::Crash, &self.crashes),
             ("power_failures", FaultKind::Power, &self.power_failures),
+            ("absences", FaultKind::Absence, &self.absences),
             ("deaths", FaultKind::Death, &self.deaths),
             ("pauses", FaultKind::Pause, &self.pauses),
             ("cuts_out", FaultKind::CutOut, &self.cuts_out),

@@ -53,6 +53,10 @@ pub struct NodeSpec {
     /// master.
     #[serde(default)]
     pub outdated: bool,
+    /// The replica has the report about the slots of its master, which a master with the hardened rules
+    /// sends. Otherwise the report reaches it in the run.
+    #[serde(default)]
+    pub has_report: bool,
     /// A rule that this node breaks, like the key `mutation` of the world. The node is then a peer
     /// that lies, or one with a bug, among nodes that follow the rules.
     pub mutation: Option<Mutation>,

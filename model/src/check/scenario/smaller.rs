@@ -16,9 +16,12 @@ impl Scenario {
             changed.check().is_ok()
         };
         let of_detection = self.family == Family::FailureDetection;
-        let fails = [&faults.crashes, &faults.power_failures, &faults.deaths].iter().any(|b| !b.is_empty());
+        let fails = [&faults.crashes, &faults.power_failures, &faults.absences, &faults.deaths]
+            .iter()
+            .any(|b| !b.is_empty());
         let strikes_any = |b: &&Budgets| b.0.iter().any(|spec| spec.times > 0 && spec.nodes.is_none());
-        let of_nodes = [&faults.crashes, &faults.power_failures, &faults.deaths, &faults.pauses];
+        let of_nodes =
+            [&faults.crashes, &faults.power_failures, &faults.absences, &faults.deaths, &faults.pauses];
         let has_replicas = self.nodes.iter().any(|n| n.replica_of.is_some());
         let elections = &faults.more_elections;
         let moves = !self.operators.is_empty() || !self.keys.is_empty() || self.clients > 0;

@@ -142,8 +142,11 @@ impl Scenario {
             }
         }
         let Some(master) = &node.replica_of else {
-            let of_replicas =
-                [("outdated", node.outdated), ("manual_failover", node.manual_failover.is_some())];
+            let of_replicas = [
+                ("outdated", node.outdated),
+                ("has_report", node.has_report),
+                ("manual_failover", node.manual_failover.is_some()),
+            ];
             return match of_replicas.iter().find(|(_, is_set)| *is_set) {
                 Some((key, _)) => wrong(format!("`{key}`: it is a master: give it `replica_of`")),
                 None if node.just_started && node.back_from_minority => {
@@ -261,7 +264,9 @@ impl Scenario {
 
     /// Whether a node may start again.
     pub(super) fn restarts(&self) -> bool {
-        !self.faults.crashes.is_empty() || !self.faults.power_failures.is_empty()
+        [&self.faults.crashes, &self.faults.power_failures, &self.faults.absences]
+            .iter()
+            .any(|it| !it.is_empty())
     }
 
     /// Returns why no run tries something, if the reason is that a slot has no owner at the start.

@@ -5,10 +5,10 @@ use super::contents::Pick;
 use super::judge::copy;
 use super::links::{is_reply, source, target};
 use super::messages::{Item, What};
-use super::state::{Life, Op, Stage, TransferCell, WorldState};
+use super::state::{Op, Stage, TransferCell, WorldState};
 use super::{Move, Step, World};
 use crate::check::properties::Copy;
-use crate::check::scenario::ScriptStep;
+use crate::check::scenario::{FaultKind, ScriptStep};
 use crate::input::Timer;
 use crate::message::{Body, Message};
 use crate::route::{RequestKind, Route};
@@ -153,7 +153,11 @@ impl World {
             Move::Client { op, key, node, .. } => self.request(s, n(node), n(key), op, false),
             Move::FollowsRedirect { client, op } => self.request_again(s, client, op),
             Move::RedirectedAgain { client } => self.request_again(s, client, None),
-            Move::Crash { node, power, for_good } => Deed::Crashes { node: n(node), power, for_good },
+            Move::Crash { node, kind } => Deed::Crashes {
+                node: n(node),
+                power: kind == FaultKind::Power,
+                for_good: kind == FaultKind::Death,
+            },
             Move::Restart { node } => {
                 let saved = self.contents.saved.get(s.nodes[n(node)].saved).clone();
                 Deed::Starts { node: n(node), saved: Box::new(saved) }
@@ -174,6 +178,7 @@ impl World {
             | Move::WaitIsOver { .. }
             | Move::OperatorDies { .. }
             | Move::OperatorReturns { .. }
+            | Move::OperatorRecovers { .. }
             | Move::WriteBack { .. }
             | Move::Cut { .. }
             | Move::Heal { .. }
@@ -200,7 +205,7 @@ impl World {
 
     /// Returns whether a node is down, for a while or for good.
     pub fn is_down(&self, s: &WorldState, node: usize) -> bool {
-        matches!(s.nodes[node].life, Life::Down | Life::Dead)
+        s.nodes[node].life.has_ended()
     }
 
     /// Returns whether a node runs with a state that it could not save, because its disk is full.

@@ -21,7 +21,7 @@ impl World {
     pub(super) fn hops_directly(&self, from: &WorldState, visit: &mut dyn FnMut(Hop<&WorldState>)) {
         let sink = Sink::State(Direct { from, visit });
         let (link, bytes) = (HeartbeatLink::NONE, Vec::new());
-        let mut events = Events { world: self, from, sink, wrong: 0, link, bytes };
+        let mut events = Events { world: self, from, sink, wrong: 0, needs_silence: false, link, bytes };
         let queues = self.scenario.options.queues.is_some();
         let mut links = self.links_in_use(from).peekable();
         for item in from.messages.firsts() {
@@ -76,9 +76,7 @@ impl Direct<'_> {
             let Some(pong) = known else { break };
             to.messages.pop(pong.link);
         }
-        if !world.scenario.options.keep_unread_reports {
-            world.leave_out_unread_reports(&mut to);
-        }
+        world.leave_out_unread(&mut to);
         if to == *self.from {
             return;
         }

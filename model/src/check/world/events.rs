@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use super::super::explore::{Mix, Pair, Parts, StepKind, Taken};
 use super::direct::Direct;
-use super::edit::{Bound, Edit, Next, Room};
+use super::edit::{Bound, Edit, Next, Only, Room};
 use super::memo::{Answers, Column};
 use super::messages::{Item, Messages};
 use super::state::{Label, Rest, TransferCell, WorldState};
@@ -71,6 +71,8 @@ pub(super) struct Events<'a> {
     pub(super) sink: Sink<'a>,
     /// The properties that the next events violate.
     pub(super) wrong: u8,
+    /// Whether the next events can happen only if no message is under way.
+    pub(super) needs_silence: bool,
     /// The link of the next events, if they are heartbeats.
     pub(super) link: HeartbeatLink,
     /// A buffer for encodings.
@@ -81,15 +83,16 @@ impl Events<'_> {
     /// Adds a step.
     pub(super) fn add(&mut self, what: Move, kind: StepKind, next: &mut Next) {
         next.tidy(self.world.shape);
+        if self.needs_silence {
+            next.only(Only::Silence);
+        }
         let (world, wrong) = (self.world, self.wrong);
         let parts = match &mut self.sink {
             Sink::State(state) => return state.take(world, (what, kind, wrong), next),
             Sink::List(parts, _) => *parts,
         };
         let nodes = next.nodes;
-        if !world.scenario.options.keep_unread_reports {
-            world.leave_out_unread_reports(next);
-        }
+        world.leave_out_unread(next);
         let to = world.number_of_rest(parts, next, &mut self.bytes);
         let hearing = if next.nodes == nodes {
             to
@@ -104,7 +107,10 @@ impl Events<'_> {
     /// Adds a step that a bound of the world forbids.
     pub(super) fn cut(&mut self, what: Move, kind: StepKind, bound: Bound, next: &Next) {
         let edit = Edit { only: next.edit.only.clone(), ..Edit::default() };
-        let next = Next { edit, ..next.clone() };
+        let mut next = Next { edit, ..next.clone() };
+        if self.needs_silence {
+            next.only(Only::Silence);
+        }
         match &mut self.sink {
             Sink::State(state) => state.cut(self.world, (what, kind, self.wrong), bound, &next),
             Sink::List(..) => self.push(what, kind, Err(bound), 0, &next),
@@ -540,7 +546,11 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
         let rest = world.rest(parts, number);
         let sink = Sink::List(parts, &mut self.memory.events);
         let (link, bytes) = (HeartbeatLink::NONE, Vec::with_capacity(64));
-        moves(world, &rest, &mut Events { world, from: &rest, sink, wrong: 0, link, bytes });
+        moves(
+            world,
+            &rest,
+            &mut Events { world, from: &rest, sink, wrong: 0, needs_silence: false, link, bytes },
+        );
         if world.left_out.is_empty() {
             merge_equal(&mut self.memory.events, start as usize);
         }

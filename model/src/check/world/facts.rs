@@ -194,7 +194,7 @@ impl World {
         match cell.life {
             Life::Up => {}
             Life::Paused => list.condition("", "paused"),
-            Life::Down => list.condition("", "down"),
+            Life::Down | Life::Absent => list.condition("", "down"),
             Life::Dead => list.condition("", "down for good"),
         }
         match cell.disk {

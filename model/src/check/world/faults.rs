@@ -19,13 +19,11 @@ impl World {
             let at = node as u8;
             match s.nodes[node].life {
                 Life::Up => {
-                    for (kind, power, for_good) in [
-                        (FaultKind::Crash, false, false),
-                        (FaultKind::Power, true, false),
-                        (FaultKind::Death, false, true),
-                    ] {
-                        for base in self.spend_on_node(s, kind, node) {
-                            self.crash(base, node, power, for_good, steps);
+                    for kind in [FaultKind::Crash, FaultKind::Power, FaultKind::Absence, FaultKind::Death] {
+                        let is_long = matches!(kind, FaultKind::Absence | FaultKind::Death);
+                        let paid = self.spend_on_node(s, kind, node);
+                        for base in paid.filter(|_| !is_long || self.may_stay_away(s, node)) {
+                            self.crash(base, node, kind, steps);
                         }
                     }
                     let room = s.nodes[node].disk == Disk::Free;
@@ -45,7 +43,7 @@ impl World {
                     next.nodes[node].suspectable_after_pause = self.others(node) & self.suspectable;
                     steps.add(Move::Resume { node: at }, StepKind::Fair, &mut next);
                 }
-                Life::Down => self.restart(s, node, steps),
+                Life::Down | Life::Absent => self.restart(s, node, steps),
                 Life::Dead => {}
             }
             self.room_again(s, node, steps);
@@ -87,9 +85,14 @@ impl World {
 
     /// Ends the process of a node. All links to it are emptied. On each link from it, any number of
     /// the first messages may still arrive.
-    fn crash(&self, mut base: Next, node: usize, power: bool, for_good: bool, steps: &mut Events<'_>) {
+    fn crash(&self, mut base: Next, node: usize, kind: FaultKind, steps: &mut Events<'_>) {
+        let for_good = kind == FaultKind::Death;
         let cell = &mut base.nodes[node];
-        cell.life = if for_good { Life::Dead } else { Life::Down };
+        cell.life = match kind {
+            FaultKind::Death => Life::Dead,
+            FaultKind::Absence => Life::Absent,
+            _ => Life::Down,
+        };
         cell.suspectable_after_pause = 0;
         if for_good && !self.scenario.options.keep_views_of_dead {
             cell.state = self.contents.without_view(node, cell.state);
@@ -99,7 +102,7 @@ impl World {
         cell.disk = if for_good || cell.disk == Disk::Free { Disk::Free } else { Disk::Full };
         base.forget_pings(node);
         let cell = &mut base.nodes[node];
-        if power {
+        if kind == FaultKind::Power {
             cell.saved = cell.synced;
         } else {
             // Durable data matters only if a power failure can still strike the node.
@@ -126,8 +129,8 @@ impl World {
             }
             !lost
         });
-        let what = Move::Crash { node: node as u8, power, for_good };
-        if base.transfers.iter().filter(|t| t.stage == Stage::Orphaned).count() > 1 {
+        let what = Move::Crash { node: node as u8, kind };
+        if base.stray_requests() > self.scenario.options.stray_capacity.into() {
             return steps.cut(what, StepKind::Fault, Bound::AbandonedRequests, &base);
         }
         self.finish_step(base, &[node], &[], (what, StepKind::Fault), steps);
@@ -135,10 +138,10 @@ impl World {
 
     /// Starts a node again from its `nodes.conf`, with the data on its disk.
     fn restart(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+        let Some(mut next) = self.time_to_restart(s, node) else { return };
         if self.stays_out(s, node) {
             return;
         }
-        let mut next = s.next();
         for key in &mut next.keys[..self.shape.keys] {
             key.memory[node] = key.disk[node];
         }
@@ -182,7 +185,7 @@ impl World {
     /// Gives a full disk room again. A running node that has failed to save its state saves it now.
     fn room_again(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
         let old = s.nodes[node];
-        if old.disk == Disk::Free || !s.runs(node) && old.life != Life::Down {
+        if old.disk == Disk::Free || !s.runs(node) && !matches!(old.life, Life::Down | Life::Absent) {
             return;
         }
         let mut next = s.next();

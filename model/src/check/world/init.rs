@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::contents::{ALL_DATA, Contents};
+use super::contents::{ALL_DATA, Contents, In};
 use super::state::{Cell, Disk, Label, Life, OperatorCell, Rest, Shape, WorldState};
 use super::symmetry::Symmetry;
 use super::tried::Tried;
@@ -31,13 +31,13 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
     let configs = (0..scenario.nodes.len()).map(|i| config(&scenario, i)).collect::<Result<Vec<_>, _>>()?;
     let mut contents = Contents::new(&scenario, configs);
     let mut scripts = Vec::new();
-    let mut resumes = Vec::new();
+    let (mut resumes, mut recoveries) = (Vec::new(), Vec::new());
     for spec in &scenario.operators {
         let mut steps: Vec<Option<ScriptStep>> =
             scenario.script(&spec.script)?.into_iter().map(Some).collect();
         steps.push(None);
         let mut entries = Vec::new();
-        for lines in &spec.resume {
+        for lines in spec.resume.iter().chain(&spec.recover) {
             entries.push(steps.len() as u8);
             steps.extend(scenario.script(lines)?.into_iter().map(Some));
             steps.push(None);
@@ -46,6 +46,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
             return Err(ScenarioError("an operator's scripts have at most 250 steps".into()));
         }
         scripts.push(steps);
+        recoveries.push(entries.split_off(spec.resume.len()));
         resumes.push(entries);
     }
     contents.commands = scripts
@@ -68,7 +69,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         clients: clients.len(),
         equal_clients: bits(&mut (0..clients.len()).map(|n| n > 0 && clients[n - 1] == clients[n])) as u8,
         operators: scenario.operators.len(),
-        disks: has(FaultKind::Crash) || has(FaultKind::Power),
+        disks: has(FaultKind::Crash) || has(FaultKind::Absence) || has(FaultKind::Power),
         full_disks: has(FaultKind::FullDisk),
         faults: !accounts.is_empty() || scenario.nodes.iter().any(|n| n.down),
         budgets: accounts.len(),
@@ -96,6 +97,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         contents,
         scripts,
         resumes,
+        recoveries,
         shape,
         suspectable,
         recycled,
@@ -171,6 +173,15 @@ fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>,
         let state = world.contents.intern(node);
         first.nodes[i] =
             Cell { state, saved, synced: saved, life, suspectable_after_pause: 0, disk: Disk::Free };
+    }
+    for (i, spec) in scenario.nodes.iter().enumerate().filter(|(_, spec)| spec.has_report) {
+        let Some(master) = spec.replica_of.as_deref().map(|name| scenario.position(name)).transpose()? else {
+            continue;
+        };
+        if world.contents.configs[master].rules.replicas_know_open_slots {
+            let report = In::MasterSlots(world.contents.own_slots_of(first.nodes[master].state));
+            first.nodes[i].state = world.contents.step(first.actor(i), report).to;
+        }
     }
     if world.shape.ballots {
         for (i, spec) in scenario.nodes.iter().enumerate() {
@@ -303,6 +314,10 @@ fn believes(
         state.hold_reports(&about, reporters);
         let Some(peer) = state.peer_mut(&about) else { continue };
         peer.reports.iter_mut().for_each(|report| report.before_fail = old.contains(&report.reporter));
+        // A `nodes.conf` has no epochs of replicas, but a node that has heard them has.
+        if let Some(epoch) = belief.epoch.filter(|_| place == Place::Memory) {
+            peer.config_epoch = Epoch(epoch);
+        }
         if belief.takes_replicas {
             peer.flags = peer.flags.with(Flags::MIGRATE_TO);
         }

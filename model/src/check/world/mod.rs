@@ -13,6 +13,7 @@
 //! No rule of the protocol is written here: clients route with [`crate::RouteTable::route`], and
 //! MIGRATE decides with [`crate::migrate::Transfer`].
 
+mod absence;
 mod ballots;
 mod clients;
 mod contents;
@@ -73,6 +74,8 @@ pub struct World {
     scripts: Vec<Vec<Option<ScriptStep>>>,
     /// The positions in `scripts` at which the scripts of `resume` begin.
     resumes: Vec<Vec<u8>>,
+    /// The positions in `scripts` at which the scripts of `recover` begin. They come last.
+    recoveries: Vec<Vec<u8>>,
     shape: Shape,
     /// The nodes that may be suspected, as bits.
     suspectable: u8,
@@ -186,6 +189,11 @@ enum Move {
         operator: u8,
         at: u8,
     },
+    /// The operator goes on with the script of `recover` that begins at this position.
+    OperatorRecovers {
+        operator: u8,
+        at: u8,
+    },
     /// A client sends its first request. `op` is `None` if the node redirects it.
     Client {
         client: u8,
@@ -204,8 +212,8 @@ enum Move {
     },
     Crash {
         node: u8,
-        power: bool,
-        for_good: bool,
+        /// `Crash`, `Power`, `Absence` or `Death`.
+        kind: FaultKind,
     },
     Restart {
         node: u8,
@@ -360,9 +368,10 @@ impl World {
         }
         self.wrong_addresses(s, steps);
         self.node_moves(s, steps);
-        self.operator_moves(s, steps);
-        self.client_moves(s, steps);
-        self.fault_moves(s, steps);
+        self.in_turn(s, steps, Self::operator_moves);
+        (0..s.transfers.len()).for_each(|n| self.transfer_moves(s, n, steps));
+        self.in_turn(s, steps, Self::client_moves);
+        self.in_turn(s, steps, Self::fault_moves);
     }
 
     /// Finds the steps of nodes: timers, suspicion, connections of handshakes, and postponed work.
@@ -388,8 +397,7 @@ impl World {
                 let bit = 1 << peer;
                 let wrong_addresses = facts.wrong_addresses.iter().any(|(p, _)| usize::from(*p) == peer);
                 if self.scenario.options.known_failures {
-                    let is_down = matches!(s.nodes[peer].life, Life::Down | Life::Dead);
-                    if peer != node && is_down && facts.knows & bit != 0 && facts.suspects & bit == 0 {
+                    if facts.knows & !facts.suspects & bit != 0 && self.may_be_noticed(s, peer) {
                         let what = Move::Fail { node: at, subject: peer as u8, stays: false };
                         let input = In::Fail(peer as u8);
                         let mut next = s.next();

@@ -90,7 +90,7 @@ impl At<'_> {
         match fact {
             Fact::Up => (life == Life::Up).into(),
             Fact::Paused => (life == Life::Paused).into(),
-            Fact::Down => matches!(life, Life::Down | Life::Dead).into(),
+            Fact::Down => life.has_ended().into(),
             Fact::DiskFull => (self.s.nodes[node].disk != Disk::Free).into(),
             Fact::Epoch => number(facts.epoch.0),
             Fact::CurrentEpoch => number(state.current_epoch().0),

@@ -20,15 +20,14 @@ impl World {
             match s.operators[who].phase {
                 OperatorPhase::Works => {
                     self.works(s, who, steps);
+                    self.recovers(s, who, steps);
                     self.dies(s, who, steps);
                 }
                 OperatorPhase::Waits => self.dies(s, who, steps),
                 OperatorPhase::Dead => self.returns(s, who, steps),
-                OperatorPhase::Gone | OperatorPhase::Stopped | OperatorPhase::Done => {}
+                OperatorPhase::Stopped => self.recovers(s, who, steps),
+                OperatorPhase::Gone | OperatorPhase::Done => {}
             }
-        }
-        for n in 0..s.transfers.len() {
-            self.transfer_moves(s, n, steps);
         }
     }
 
@@ -53,7 +52,7 @@ impl World {
                 match (&outcome.refused, refusal) {
                     (Some(_), Refusal::Waits) if !outcome.unsaved => return,
                     (Some(_), Refusal::Waits) => {}
-                    (Some(_), Refusal::Stops) => next.operators[who].ends(OperatorPhase::Stopped),
+                    (Some(_), Refusal::Stops) => self.stops(&mut next, who),
                     (Some(_), Refusal::Tolerated) | (None, _) => self.goes_to(&mut next, who, at + 1),
                 }
                 let doing = (Move::Command { operator: who as u8 }, StepKind::Fair);
@@ -144,10 +143,20 @@ impl World {
             _ => Refusal::Stops,
         };
         match refusal {
-            Refusal::Stops => s.operators[who].ends(OperatorPhase::Stopped),
+            Refusal::Stops => self.stops(s, who),
             Refusal::Tolerated => self.goes_to(s, who, at + 1),
             Refusal::Waits => s.operators[who].phase = OperatorPhase::Works,
         }
+    }
+
+    /// Stops an operator after a refusal. If it may still recover, it remembers the last script of
+    /// `recover` that it has begun.
+    fn stops(&self, s: &mut Rest, who: usize) {
+        let operator = &mut s.operators[who];
+        if self.recoveries[who].last().is_none_or(|&last| last <= operator.at) {
+            operator.ends(OperatorPhase::Stopped);
+        }
+        operator.phase = OperatorPhase::Stopped;
     }
 
     /// Moves an operator to this step of its scripts. At the end of a script the operator is done.
@@ -202,6 +211,41 @@ impl World {
         }
     }
 
+    /// Returns the positions of the later scripts of `recover` whose conditions hold.
+    fn ways_to_recover(&self, s: &Rest, who: usize) -> impl Iterator<Item = u8> {
+        let holds = move |at: u8| matches!(&self.scripts[who][usize::from(at)], Some(ScriptStep::Wait(it)) if self.is_so(s, it));
+        self.recoveries[who].iter().copied().filter(move |&at| at > s.operators[who].at && holds(at))
+    }
+
+    fn recovers(&self, s: &Rest, who: usize, steps: &mut Events<'_>) {
+        for at in self.ways_to_recover(s, who) {
+            let mut next = s.next();
+            self.tried.step_done(self.command_number(who, at.into()).into());
+            self.goes_to(&mut next, who, usize::from(at) + 1);
+            steps.add(Move::OperatorRecovers { operator: who as u8, at }, StepKind::Fair, &mut next);
+        }
+    }
+
+    /// Returns whether an operator has something to do with the nodes that run. It has not if it waits
+    /// for a condition, or repeats a command until that is accepted.
+    pub(super) fn has_work(&self, s: &Rest, who: usize) -> bool {
+        let can_go_on = || match &self.scripts[who][usize::from(s.operators[who].at)] {
+            Some(ScriptStep::Wait(condition)) => self.is_so(s, condition),
+            Some(ScriptStep::Command { at, refusal, .. }) => *refusal != Refusal::Waits && s.runs(*at),
+            Some(ScriptStep::Move { from, to, refusal, .. }) => {
+                *refusal != Refusal::Waits && s.runs(*from) && s.runs(*to)
+            }
+            None => false,
+        };
+        let can_recover = || self.ways_to_recover(s, who).next().is_some();
+        match s.operators[who].phase {
+            OperatorPhase::Works => can_go_on() || can_recover(),
+            OperatorPhase::Stopped => can_recover(),
+            OperatorPhase::Waits | OperatorPhase::Dead => true,
+            OperatorPhase::Gone | OperatorPhase::Done => false,
+        }
+    }
+
     fn returns(&self, s: &Rest, who: usize, steps: &mut Events<'_>) {
         let spec = &self.scenario.operators[who];
         let here = spec.goes_on.then_some(s.operators[who].at);
@@ -212,7 +256,8 @@ impl World {
         }
     }
 
-    fn transfer_moves(&self, s: &Rest, n: usize, steps: &mut Events<'_>) {
+    /// Finds the steps of the MIGRATE with this number.
+    pub(super) fn transfer_moves(&self, s: &Rest, n: usize, steps: &mut Events<'_>) {
         let t = s.transfers[n];
         let (from, to, key) = (usize::from(t.from), usize::from(t.to), usize::from(t.key));
         let what = n as u8;
@@ -308,9 +353,9 @@ impl World {
         let t = s.transfers[n];
         let to = usize::from(t.to);
         let what = Move::BreaksOff { transfer: n as u8, timed_out };
-        let gone = matches!(s.nodes[to].life, Life::Down | Life::Dead);
+        let gone = s.nodes[to].life.has_ended();
         if t.stage == Stage::Sent && !gone {
-            if s.transfers.iter().any(|t| t.stage == Stage::Orphaned) {
+            if s.stray_requests() >= self.scenario.options.stray_capacity.into() {
                 return steps.cut(what, kind, Bound::AbandonedRequests, &next);
             }
             next.transfers.push(TransferCell {

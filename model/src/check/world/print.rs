@@ -6,7 +6,7 @@ use super::contents::Pick;
 use super::messages::What;
 use super::state::{Disk, Label, Life, Op, OperatorPhase, Rest, WorldState};
 use super::{Move, World};
-use crate::check::scenario::ScriptStep;
+use crate::check::scenario::{FaultKind, ScriptStep};
 use crate::input::{Input, Timer};
 use crate::message::{Body, Heartbeat};
 use crate::protocol::election::Election;
@@ -157,6 +157,13 @@ impl World {
                     if same { "goes on where he was".to_string() } else { format!("begins at step {at}") };
                 format!("{} comes back and {how}", self.operator(operator))
             }
+            Move::OperatorRecovers { operator, at } => {
+                let seen = match &self.scripts[usize::from(operator)][usize::from(at)] {
+                    Some(ScriptStep::Wait(condition)) => &condition.text,
+                    _ => "?",
+                };
+                format!("{} changes its course, because {seen}", self.operator(operator))
+            }
             Move::Client { client, op: Some(op), key, node } => {
                 format!("{}: {} {} at {}", self.client(client), verb(op), self.key(key), n(node))
             }
@@ -185,10 +192,14 @@ impl World {
                 let to = self.told_to_ask(s, ask.to, ask.key, request);
                 format!("{who} follows its {word} to {}, and is sent on -> {to}", n(ask.to))
             }
-            Move::Crash { node, power, for_good } => {
-                let how = if power { " (power)" } else { "" };
-                let end = if for_good { ", for good" } else { "" };
-                format!("{} crashes{how}{end}", n(node))
+            Move::Crash { node, kind } => {
+                let how = match kind {
+                    FaultKind::Power => " (power)",
+                    FaultKind::Absence => ", for longer than the node timeout",
+                    FaultKind::Death => ", for good",
+                    _ => "",
+                };
+                format!("{} crashes{how}", n(node))
             }
             Move::Restart { node } => format!("{} starts from its nodes.conf", n(node)),
             Move::DiskFills { node } => format!("the disk of {} is full", n(node)),
@@ -338,7 +349,7 @@ impl World {
             let life = match s.nodes[i].life {
                 Life::Up => "",
                 Life::Paused => " PAUSED",
-                Life::Down => " DOWN",
+                Life::Down | Life::Absent => " DOWN",
                 Life::Dead => " DEAD",
             };
             let blocked = if s.blocked(i) { " BLOCKED" } else { "" };

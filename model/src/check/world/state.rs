@@ -91,6 +91,15 @@ pub(super) enum Life {
     Down,
     /// The node never starts again.
     Dead,
+    /// The node will be started again, when the cluster has come to rest without it.
+    Absent,
+}
+
+impl Life {
+    /// Whether the process of the node has ended.
+    pub(super) fn has_ended(self) -> bool {
+        !matches!(self, Self::Up | Self::Paused)
+    }
 }
 
 /// A key: whether it exists for clients, and its copies.
@@ -282,17 +291,17 @@ impl WorldState {
 impl Rest {
     /// Appends the bytes of this part. Equal parts have equal bytes.
     pub(super) fn encode(&self, shape: Shape, out: &mut Vec<u8>) {
-        let mut lives = 0u16;
+        let mut lives = 0u32;
         for cell in &self.nodes[..shape.nodes] {
             number(cell.state, out);
             if shape.disks {
                 number(cell.saved, out);
                 number(cell.synced, out);
             }
-            lives = lives << 2 | cell.life as u16;
+            lives = lives << 3 | cell.life as u32;
         }
         if shape.faults {
-            out.extend_from_slice(&lives.to_le_bytes());
+            number(lives, out);
             self.nodes[..shape.nodes].iter().for_each(|c| out.push(c.suspectable_after_pause));
             out.extend_from_slice(&self.budgets[..shape.budgets]);
             out.extend_from_slice(&[self.cut_out, self.cut_in]);
@@ -355,10 +364,10 @@ impl Rest {
             }
         }
         if shape.faults {
-            let lives = r.short();
+            let lives = r.number();
             for (i, cell) in state.nodes[..shape.nodes].iter_mut().enumerate() {
-                cell.life = [Life::Up, Life::Paused, Life::Down, Life::Dead]
-                    [usize::from(lives >> (2 * (shape.nodes - 1 - i)) & 3)];
+                cell.life = [Life::Up, Life::Paused, Life::Down, Life::Dead, Life::Absent]
+                    [(lives >> (3 * (shape.nodes - 1 - i)) & 7) as usize];
                 cell.suspectable_after_pause = r.byte();
             }
             state.budgets[..shape.budgets].iter_mut().for_each(|b| *b = r.byte());
@@ -482,6 +491,11 @@ impl Rest {
     /// Returns whether a node waits for the answer of a MIGRATE.
     pub(super) fn blocked(&self, node: usize) -> bool {
         self.transfers.iter().any(|t| usize::from(t.from) == node && t.stage != Stage::Orphaned)
+    }
+
+    /// Returns the number of MIGRATE requests that their sources have given up.
+    pub(super) fn stray_requests(&self) -> usize {
+        self.transfers.iter().filter(|t| t.stage == Stage::Orphaned).count()
     }
 
     /// Returns whether a node can take steps.

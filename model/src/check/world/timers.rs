@@ -51,19 +51,23 @@ impl World {
         if votes_again { outcome.sent.iter().any(counts) } else { outcome.changes(s.nodes[voter].state) }
     }
 
-    /// Returns whether each running node knows that this node's master is down, if it is down. This
+    /// Returns whether each running node knows that this node's master is down, if it can notice that. This
     /// takes less time than an election. Without the option `known_failures` nothing is checked,
     /// and the answer is yes.
     fn failure_is_known(&self, s: &Rest, node: usize) -> bool {
         let Some(master) = self.contents.facts(s.nodes[node].state).replica_of else { return true };
-        let is_down = matches!(s.nodes[usize::from(master)].life, Life::Down | Life::Dead);
-        let knows = |n: usize| {
-            let facts = self.contents.facts(s.nodes[n].state);
-            (facts.knows & !facts.suspects) >> master & 1 == 0
-        };
-        !is_down
+        !self.may_be_noticed(s, master.into())
             || !self.scenario.options.known_failures
-            || (0..self.shape.nodes).filter(|&n| s.runs(n)).all(knows)
+            || self.is_marked_by_all(s, master.into())
+    }
+
+    /// Returns whether each running node that knows this one has marked it PFAIL or FAIL.
+    pub(super) fn is_marked_by_all(&self, s: &Rest, node: usize) -> bool {
+        let has_marked = |by: usize| {
+            let facts = self.contents.facts(s.nodes[by].state);
+            (facts.knows & !facts.suspects) >> node & 1 == 0
+        };
+        (0..self.shape.nodes).filter(|&by| s.runs(by)).all(has_marked)
     }
 
     /// Returns whether this node's master runs and can be reached, but is still PFAIL or FAIL for
@@ -75,27 +79,40 @@ impl World {
         })
     }
 
-    /// Returns whether no heartbeat would change a node, and each node that is down has been noticed.
-    /// Without the option `known_failures` only the heartbeats are checked.
-    fn news_has_spread(&self, s: &Rest) -> bool {
-        let facts = |node: usize| self.contents.facts(s.nodes[node].state);
-        let tells = |from: usize, to: usize, reply: bool| {
-            let beats = self.contents.beats(s.actor(to), facts(from).header, reply, from);
+    /// Returns whether a PING or a PONG (`reply`) of one node can reach another, and would change it.
+    fn has_news_for(&self, s: &Rest, from: usize, to: usize, reply: bool) -> bool {
+        let changes = || {
+            let header = self.contents.facts(s.nodes[from].state).header;
+            let beats = self.contents.beats(s.actor(to), header, reply, from);
             beats.iter().any(|&(.., step)| self.contents.outcome(step).to != s.nodes[to].state)
         };
-        let has_news = |node: usize, peer: usize| match s.nodes[peer].life {
-            Life::Down | Life::Dead => {
-                self.scenario.options.known_failures && facts(node).suspects >> peer & 1 == 0
-            }
-            _ => {
-                s.runs(peer)
-                    && self.open_both(s, node, peer)
-                    && (tells(node, peer, false) || tells(peer, node, true))
-            }
-        };
+        s.runs(from) && s.runs(to) && self.open_both(s, from, to) && changes()
+    }
+
+    /// Returns whether a node has to hear from a peer before its first two seconds are over: see the
+    /// option `early_answers`.
+    fn awaits_first_answers(&self, s: &Rest, node: usize) -> bool {
+        let knows = self.contents.facts(s.nodes[node].state).knows;
+        let mut peers = (0..self.shape.nodes).filter(|peer| knows >> peer & 1 == 1);
+        self.scenario.options.early_answers && peers.any(|peer| self.has_news_for(s, peer, node, true))
+    }
+
+    /// Returns whether no heartbeat would change a node, and each node that is down has been noticed.
+    /// Without the option `known_failures` only the heartbeats are checked.
+    pub(super) fn news_has_spread(&self, s: &Rest) -> bool {
+        let mut ended = (0..self.shape.nodes).filter(|&node| s.nodes[node].life.has_ended());
+        (!self.scenario.options.known_failures || ended.all(|node| self.is_marked_by_all(s, node)))
+            && !self.heartbeats_have_news(s)
+    }
+
+    /// Returns whether some PING, or the PONG that answers it, would change a node.
+    pub(super) fn heartbeats_have_news(&self, s: &Rest) -> bool {
         let all = || 0..self.shape.nodes;
-        let known = |node: usize| all().filter(move |peer| facts(node).knows >> peer & 1 == 1);
-        !all().filter(|&node| s.runs(node)).any(|node| known(node).any(|peer| has_news(node, peer)))
+        let knows =
+            |node: usize, peer: usize| self.contents.facts(s.nodes[node].state).knows >> peer & 1 == 1;
+        let has_news =
+            |node, peer| self.has_news_for(s, node, peer, false) || self.has_news_for(s, peer, node, true);
+        all().any(|node| all().any(|peer| knows(node, peer) && has_news(node, peer)))
     }
 
     /// Returns the world in which the delay before a replica's request for votes is over, or `None`
@@ -133,6 +150,7 @@ impl World {
     /// step is paid for. The list is empty if the timer cannot fire yet.
     pub(super) fn timer_kinds(&self, s: &Rest, node: usize, timer: Timer) -> Vec<(StepKind, Next)> {
         match timer {
+            Timer::StartupDelay if self.awaits_first_answers(s, node) => Vec::new(),
             Timer::StartupDelay | Timer::RejoinDelay => vec![(StepKind::Fair, s.next())],
             Timer::ReportExpires { .. } => vec![(StepKind::Neither, s.next())],
             Timer::ReplicaMigration => vec![(StepKind::Fair, s.next())],

@@ -1,6 +1,10 @@
-//! Removes failure reports that no step reads. A node reads the reports about a peer only if it
-//! suspects the peer itself. So reports about a peer that it does not suspect, and can never
-//! suspect again, are removed. This happens if the option `keep_unread_reports` is off.
+//! Removes what no step reads, so that states count as one which differ only in that.
+//!
+//! - A node reads the failure reports about a peer only if it suspects the peer itself. So reports
+//!   about a peer that it does not suspect, and can never suspect again, are removed. This happens
+//!   if the option `keep_unread_reports` is off.
+//! - A node reads its disk only when it starts. So a disk from which no start can follow is taken
+//!   to be up to date. This happens if the option `keep_unread_disks` is off.
 
 use super::super::scenario::{FaultKind, link_bit};
 use super::World;
@@ -10,7 +14,7 @@ impl World {
     /// Returns the peers that a node suspects or may still suspect, as bits. A node marks a peer
     /// FAIL only if it has marked it PFAIL before, and reads the reports only then.
     pub(super) fn may_suspect(&self, s: &Rest, node: usize) -> u8 {
-        use FaultKind::{Crash, CutIn, CutOut, Death, EarlyPfail, LinkCut, Pause, Power};
+        use FaultKind::{Absence, Crash, CutIn, CutOut, Death, EarlyPfail, LinkCut, Pause, Power};
         let cuts = s.cut_in | s.cut_out;
         let (mut away, mut dazed) = (cuts, cuts);
         for (peer, cell) in s.nodes[..self.shape.nodes].iter().enumerate() {
@@ -22,7 +26,7 @@ impl World {
         for (account, left) in self.accounts.iter().zip(s.budgets) {
             match account.kind {
                 _ if left == 0 => {}
-                Crash | Power | Death => away |= account.nodes,
+                Crash | Power | Absence | Death => away |= account.nodes,
                 Pause | CutIn | CutOut => (away, dazed) = (away | account.nodes, dazed | account.nodes),
                 EarlyPfail => doubts |= account.links,
                 LinkCut => apart |= account.links,
@@ -47,21 +51,45 @@ impl World {
         suspects
             | self.suspectable & linked.fold(away | s.nodes[node].suspectable_after_pause, |m, p| m | 1 << p)
     }
-}
 
-impl World {
-    /// Removes the reports that no later step reads.
-    pub(super) fn leave_out_unread_reports(&self, s: &mut Rest) {
-        for node in 0..self.shape.nodes {
-            let state = s.nodes[node].state;
-            let reported = self.contents.facts(state).reported;
-            if reported == 0 {
-                continue;
-            }
-            let read = reported & self.may_suspect(s, node);
-            if read != reported {
-                s.nodes[node].state = self.contents.with_reports_about(state, read);
+    /// Removes what no later step reads, as far as the options allow it.
+    pub(super) fn leave_out_unread(&self, s: &mut Rest) {
+        if !self.scenario.options.keep_unread_reports {
+            for node in 0..self.shape.nodes {
+                s.nodes[node].state = self.without_unread_reports(s, node, s.nodes[node].state);
             }
         }
+        if !self.scenario.options.keep_unread_disks && self.shape.disks {
+            self.leave_out_unread_disks(s);
+        }
+    }
+
+    fn leave_out_unread_disks(&self, s: &mut Rest) {
+        for node in 0..self.shape.nodes {
+            let may_strike = |kind: FaultKind| {
+                let mut budgets = self.accounts.iter().zip(s.budgets);
+                budgets
+                    .any(|(account, left)| left > 0 && account.kind == kind && account.nodes >> node & 1 == 1)
+            };
+            if may_strike(FaultKind::Power) {
+                continue;
+            }
+            let may_crash = may_strike(FaultKind::Crash) || may_strike(FaultKind::Absence);
+            let cell = &mut s.nodes[node];
+            if cell.life == Life::Dead || !cell.life.has_ended() && !may_crash {
+                cell.saved = self.contents.saved_of(self.contents.facts(cell.state));
+            }
+            cell.synced = cell.saved;
+        }
+    }
+
+    /// Returns a state of a node without the reports that no later step reads.
+    fn without_unread_reports(&self, s: &Rest, node: usize, state: u32) -> u32 {
+        let facts = self.contents.facts(state);
+        if facts.reported == 0 {
+            return state;
+        }
+        let read = facts.reported & self.may_suspect(s, node);
+        if read == facts.reported { state } else { self.contents.with_reports_about(state, read) }
     }
 }
