@@ -117,7 +117,12 @@ fn a_reshard_survives_the_end_of_its_target_only_with_hardened_rules() -> io::Re
     let out = planned(&[1, 2], OWN, &[])?.success()?;
     says(
         &out,
-        &[" ends for good: ", " ends and starts again: ", "another master ends for good, and its replica"],
+        &[
+            " ends for good: ",
+            " ends and starts again: ",
+            " ends until after the node timeout: ",
+            "another master ends for good, and its replica",
+        ],
     );
     for info in [REDIS, VALKEY] {
         let out = planned(&[1], info, &[])?;
@@ -166,6 +171,7 @@ fn plan_changes(program: &Program) -> io::Result<()> {
     let out = plan(&[&[&*first, "del-node", &empty], &faults[..]].concat())?;
     let verdict = "SAFE against one power failure or one cut of the network";
     assert!(out.stdout.contains(verdict), "{}", out.text());
+    says(&plan(&[&first, "del-node", &empty, "--crashes", "2"])?.success()?, &["\nSAFE against 2 crashes"]);
     assert_eq!(owners()?, before, "a plan changes nothing");
     assert_eq!(cluster.nodes[5].view()?.len(), 1, "the new node has not met any other");
     Ok(())

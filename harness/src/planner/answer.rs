@@ -5,10 +5,15 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::crashes::includes;
 use super::snapshot::Snapshot;
-use super::trial::{Finding, Harm, Tried};
+use super::trial::{Cause, Finding, Harm, Tried};
 use super::{By, Faults, Limits};
 use crate::manager::counted;
+
+/// The greatest number of counterexamples with several crashes whose steps are printed. The JSON has
+/// all of them.
+const MOST_STORIES: usize = 3;
 
 /// A way to avoid a loss, which was explored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -51,6 +56,8 @@ pub struct Answer {
     pub trials: Vec<Tried>,
     /// The number of worlds that were left out, because they are equal to one of these.
     pub alike: usize,
+    /// The number of worlds that were left out, because a part of their crashes is not safe already.
+    pub decided: usize,
     /// Ways to avoid a loss.
     pub remedies: Vec<Remedy>,
     /// The masters without an append-only file, if restarts were explored. In the worlds a restart
@@ -95,6 +102,7 @@ impl Answer {
             with_faults: Harm::None,
             trials: Vec::new(),
             alike: 0,
+            decided: 0,
             remedies: Vec::new(),
             not_tried,
         }
@@ -120,14 +128,31 @@ impl Answer {
         }
     }
 
+    /// Returns the worlds whose harm is due to the change, and is not known from a simpler world.
+    fn of_change(&self) -> impl Iterator<Item = &Tried> {
+        self.trials.iter().filter(|tried| tried.cause == Cause::Change)
+    }
+
+    /// Returns the crashes that clients suffer from with or without the change, each with its harm.
+    /// Those are left out that only add a further crash to others.
+    fn harmful_in_any_case(&self) -> Vec<&Tried> {
+        let mut all: Vec<&Tried> = Vec::new();
+        for tried in self.trials.iter().filter(|t| t.cause == Cause::Cluster && t.harm() >= Harm::Unreachable)
+        {
+            if !all.iter().any(|known| known.harm() >= tried.harm() && includes(&tried.kinds, &known.kinds)) {
+                all.push(tried);
+            }
+        }
+        all
+    }
+
     /// Computes the verdict from the explored worlds.
     pub(super) fn judge(&mut self) {
         let worst = |faults: bool| {
-            let some = self.trials.iter().filter(|t| t.fault.is_empty() != faults);
+            let some = self.of_change().filter(|t| t.fault.is_empty() != faults);
             some.map(Tried::harm).max().unwrap_or_default()
         };
-        self.without_faults = worst(false);
-        self.with_faults = worst(true).max(self.without_faults);
+        (self.without_faults, self.with_faults) = (worst(false), worst(true).max(worst(false)));
         self.safe = self.with_faults < Harm::Unreachable;
         self.complete = self.trials.iter().all(|t| t.complete);
     }
@@ -136,7 +161,7 @@ impl Answer {
     pub(super) fn briefly(&self) -> String {
         let mut text = self.headline();
         let mut told: Vec<&str> = Vec::new();
-        for tried in self.trials.iter().filter(|t| t.harm() >= Harm::Unreachable) {
+        for tried in self.of_change().filter(|t| t.harm() >= Harm::Unreachable) {
             if !told.contains(&tried.fault.as_str()) {
                 told.push(&tried.fault);
                 text += &format!("\n    {}: {}.", if_fault(&tried.fault), tried.harm().sentence());
@@ -154,8 +179,7 @@ impl Answer {
 
     /// Returns the harmful faults against which no way helps, if there are ways against others.
     fn faults_without_remedy(&self) -> BTreeSet<&str> {
-        let harmful =
-            self.trials.iter().filter(|t| t.harm() >= Harm::Unreachable && !self.remedies.is_empty());
+        let harmful = self.of_change().filter(|t| t.harm() >= Harm::Unreachable && !self.remedies.is_empty());
         let is_left = |t: &&Tried| self.remedies.iter().all(|remedy| !remedy.against.contains(&t.fault));
         harmful.filter(is_left).map(|t| t.fault.as_str()).collect()
     }
@@ -184,9 +208,13 @@ impl Answer {
             true => ", except what a master had not sent to its replica when it ended",
             false => "",
         };
+        let unless = match self.harmful_in_any_case().is_empty() {
+            true => "",
+            false => ", unless the crashes would harm them without this change too",
+        };
         match (self.safe, self.without_faults >= Harm::Unreachable) {
             (true, _) => format!(
-                "SAFE {against}{far}{condition}: clients find every key that they have written{except}."
+                "SAFE {against}{far}{condition}: clients find every key that they have written{except}{unless}."
             ),
             (false, true) => format!("NOT SAFE, even without a fault: {}.", self.without_faults.sentence()),
             (false, false) => format!("NOT SAFE {against}: {}.", self.with_faults.sentence()),
@@ -220,14 +248,22 @@ impl fmt::Display for Answer {
         let problem = |tried: &Tried| {
             tried.findings.first().map(|worst| (tried.fault.clone(), worst.harm, worst.property.clone()))
         };
-        for (n, tried) in self.trials.iter().enumerate() {
+        let mut shown: Vec<&Tried> =
+            self.of_change().filter(|t| t.crashes < 2 || t.harm() > Harm::Untidy).collect();
+        shown.sort_by_key(|t| (t.crashes > 1).then(|| std::cmp::Reverse(t.harm())));
+        for (n, tried) in shown.iter().enumerate() {
             let Some(worst) = tried.findings.first() else { continue };
-            let is_same = |other: &&Tried| problem(other) == problem(tried);
-            if self.trials[..n].iter().any(|other| is_same(&other)) {
+            let is_same = |other: &&&Tried| problem(other) == problem(tried);
+            if shown[..n].iter().any(|other| is_same(&other)) {
                 continue;
             }
             writeln!(f, "\n{}: {}.", if_fault(&tried.fault), worst.harm.sentence())?;
-            let same = || self.trials[n..].iter().filter(is_same);
+            if shown[..n].iter().filter(|earlier| earlier.crashes > 1).count() >= MOST_STORIES
+                && tried.crashes > 1
+            {
+                continue;
+            }
+            let same = || shown[n..].iter().filter(is_same);
             if same().count() > 1 {
                 writeln!(f, "    This holds for several parts of the change. The first one is shown.")?;
             }
@@ -237,7 +273,9 @@ impl fmt::Display for Answer {
                     "    A key that the replica does not have yet is lost with its master, also one that has just moved."
                 )?;
             }
-            if worst.harm >= Harm::KeyReturns {
+            // Whatever interrupts a MIGRATE, a deleted key comes back in the same way.
+            let is_new = shown[..n].iter().all(|earlier| earlier.harm() != Harm::KeyReturns);
+            if worst.harm > Harm::KeyReturns || worst.harm == Harm::KeyReturns && is_new {
                 writeln!(f, "    {} ({}). The shortest way there:", worst.complaint, worst.property)?;
                 write!(f, "{worst}")?;
             }
@@ -261,30 +299,62 @@ impl fmt::Display for Answer {
         for fault in self.faults_without_remedy() {
             writeln!(f, "    {}, no way was found to avoid it.", if_fault(fault))?;
         }
-        writeln!(f, "\nExplored:")?;
-        let mut faults: Vec<&str> = Vec::new();
+        let in_any_case = self.harmful_in_any_case();
+        if !in_any_case.is_empty() {
+            writeln!(
+                f,
+                "\nThese crashes do as much harm without the change, so the verdict leaves them out:"
+            )?;
+        }
+        for tried in in_any_case {
+            writeln!(f, "    {}: {}.", if_fault(&tried.fault), tried.harm().sentence())?;
+        }
+        self.write_explored(f)?;
+        write!(f, "Not tried: {}.", self.not_tried.join("; "))
+    }
+}
+
+impl Answer {
+    /// Lists the faults, each with the size of its worlds. All worlds with several crashes share one line
+    /// for those that are complete, and one for the others.
+    fn write_explored(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut lines: Vec<(String, Vec<&Tried>)> = Vec::new();
         for tried in &self.trials {
-            if !faults.contains(&tried.fault.as_str()) {
-                faults.push(&tried.fault);
+            let name = match tried.crashes {
+                0 | 1 if tried.fault.is_empty() => "no fault".into(),
+                0 | 1 => tried.fault.clone(),
+                crashes => {
+                    let how =
+                        if tried.one_at_a_time { "while no message is under way" } else { "at any moment" };
+                    format!("{crashes} crashes {how}{}", if tried.complete { "" } else { ", larger worlds" })
+                }
+            };
+            match lines.iter_mut().find(|(known, _)| *known == name) {
+                Some((_, all)) => all.push(tried),
+                None => lines.push((name, vec![tried])),
             }
         }
-        for fault in faults {
-            let all: Vec<&Tried> = self.trials.iter().filter(|t| t.fault == fault).collect();
+        writeln!(f, "\nExplored:")?;
+        for (name, all) in lines {
             let whole = match all.iter().filter(|t| !t.complete).min_by_key(|t| t.depth) {
                 None => "complete".to_string(),
-                Some(least) => {
-                    format!("complete up to {} steps ({})", least.depth, least.bounds.join(", "))
-                }
+                Some(least) => format!("complete up to {} steps ({})", least.depth, least.bounds.join(", ")),
             };
             let states: usize = all.iter().map(|t| t.states).sum();
             let seconds: f64 = all.iter().map(|t| t.seconds).sum();
             let worlds = if all.len() > 1 { format!(" in {} worlds", all.len()) } else { String::new() };
-            let fault = if fault.is_empty() { "no fault" } else { fault };
-            writeln!(f, "    {fault}: {states} states{worlds}, {whole}, {seconds:.1} s")?;
+            writeln!(f, "    {name}: {states} states{worlds}, {whole}, {seconds:.1} s")?;
         }
         if self.alike > 0 {
             writeln!(f, "    {} more worlds are like these", self.alike)?;
         }
-        write!(f, "Not tried: {}.", self.not_tried.join("; "))
+        if self.decided > 0 {
+            writeln!(
+                f,
+                "    {} more worlds were not needed: a part of their crashes is not safe already",
+                self.decided
+            )?;
+        }
+        Ok(())
     }
 }

@@ -189,6 +189,12 @@ impl<'a> Cast<'a> {
         let position = |id: &NodeId| self.nodes.iter().position(|n| n.id == *id);
         if let Some(master) = node.master.as_ref().and_then(position) {
             let _ = writeln!(text, "replica_of = \"node_{master}\"");
+            if !node.is_down && self.nodes[master].is_master() && !self.nodes[master].is_down {
+                let _ = writeln!(text, "has_report = true");
+            }
+            if node.no_failover {
+                let _ = writeln!(text, "no_failover = true");
+            }
         }
         // CLUSTER NODES of a replica does not show the open slots that its master has reported.
         let master = node.master.filter(|_| knows_open_slots(node, rules));

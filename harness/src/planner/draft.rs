@@ -37,8 +37,8 @@ pub(super) struct Draft<'a> {
     pub(super) deaths: u8,
     /// The commands of the operator after a restart. If empty, `script` is repeated.
     pub(super) again: Vec<String>,
-    /// The commands with which the operator goes on after a replica has replaced a master.
-    pub(super) afterwards: Vec<String>,
+    /// The scripts with which the operator goes on after replicas have replaced masters.
+    pub(super) recover: Vec<Vec<String>>,
     /// Lines of `[faults]`.
     pub(super) faults: Vec<String>,
     /// Lines of `[options]`.
@@ -62,6 +62,10 @@ pub(super) const DESTROYED: &str = "destroyed";
 /// [`Draft::outsider`].
 pub(super) const MISSED: &str = "missed";
 
+/// The last line of a script that has only the first commands of a tool. The tool has not come to its
+/// end, so it still reacts to a failover.
+pub(super) const NOT_FINISHED: &str = "wait operator(1).done";
+
 /// Options for worlds in which a node may be away for longer than the node timeout. They leave out how
 /// its failure is detected, and messages that change nothing.
 pub(super) const REPLACEMENT: [&str; 6] = [
@@ -72,11 +76,6 @@ pub(super) const REPLACEMENT: [&str; 6] = [
     "gossip = false",
     "outdated_messages = false",
 ];
-
-/// Returns the line of `[faults]` for a fault that strikes only these nodes.
-pub(super) fn budget(kind: &str, times: u8, nodes: &[String]) -> String {
-    format!("{kind} = {{ times = {times}, nodes = {nodes:?} }}")
-}
 
 impl<'a> Draft<'a> {
     pub(super) fn new(cast: &'a Cast<'a>, about: impl Into<String>) -> Self {
@@ -90,7 +89,7 @@ impl<'a> Draft<'a> {
             script: Vec::new(),
             deaths: 0,
             again: Vec::new(),
-            afterwards: Vec::new(),
+            recover: Vec::new(),
             faults: Vec::new(),
             options: Vec::new(),
             properties: Vec::new(),
@@ -104,8 +103,14 @@ impl<'a> Draft<'a> {
     /// Returns this scenario with a fault that ends within the node timeout. So no node is
     /// suspected, and no replica replaces a master.
     pub(super) fn with_short_fault(&self, kind: &str, times: u8) -> Self {
-        let mut draft = self.clone();
+        let mut draft = self.without_suspicions();
         draft.faults.push(format!("{kind} = {times}"));
+        draft
+    }
+
+    /// Returns this scenario without any node that is suspected.
+    pub(super) fn without_suspicions(&self) -> Self {
+        let mut draft = self.clone();
         let of_failures =
             |option: &str| ["known_failures", "late_failures"].iter().any(|o| option.starts_with(o));
         draft.options.retain(|option| !of_failures(option));
@@ -113,30 +118,14 @@ impl<'a> Draft<'a> {
         draft
     }
 
-    /// Returns this scenario with one of these nodes ending for good. If that is a master without a
-    /// replica, the cluster stays down. Then only the question remains whether keys of other masters
-    /// are destroyed.
-    pub(super) fn with_death(&self, nodes: &[NodeId], times: u8) -> Self {
-        let mut draft = self.clone();
-        let names: Vec<String> = nodes.iter().map(|id| self.cast.name(id)).collect();
-        draft.faults.push(budget("deaths", times, &names));
-        draft.options = REPLACEMENT.to_vec();
-        draft.forget_views_of(&names);
-        let all = &self.cast.nodes;
-        let is_alone = |id: &NodeId| !all.iter().any(|n| n.master == Some(*id));
-        let is_down = all.iter().any(|n| nodes.contains(&n.id) && !n.slots.is_empty() && is_alone(&n.id));
-        let reads_keys = |name: &str| ["S6", "S6m"].contains(&name);
-        // The operator cannot finish, so a slot may stay open.
-        draft.properties.retain(|name| *name != "L5" && !(is_down && reads_keys(name)));
-        draft
-    }
-
-    /// Makes the world smaller by what these nodes knew when they ended, unless a script waits for it.
-    pub(super) fn forget_views_of(&mut self, dead: &[String]) {
-        let reads = |line: &String| dead.iter().any(|name| line.contains(&format!("{name}.")));
-        if !self.script.iter().chain(&self.afterwards).any(reads) {
-            self.options.push("keep_views_of_dead = false");
-        }
+    /// Returns this scenario without the change: no command is sent, and each of these masters keeps a
+    /// key. It shows what the faults do to the cluster in any case.
+    pub(super) fn without_change(&self, masters: &[NodeId]) -> Self {
+        let key = |(id, name): (&NodeId, &'static str)| {
+            Some(Key { name, slot: self.cast.owned_by(id)?, at: self.cast.name(id), exists: true })
+        };
+        let keys = masters.iter().zip(["key", "other"]).filter_map(key).collect();
+        Self { keys, opened: None, script: Vec::new(), ..self.clone() }
     }
 
     /// Returns the text of the scenario file.
@@ -146,6 +135,15 @@ impl<'a> Draft<'a> {
         let slots = self.cast.classes.len().max(1);
         let _ = writeln!(text, "slots = {slots}\nstale_headers = {}\nclients = {}", self.d, self.clients);
         let _ = writeln!(text, "rules = {:?}", self.rules.unwrap_or(self.cast.usual_rules()));
+        let is_part = |script: &Vec<String>| script.last().is_some_and(|line| line == NOT_FINISHED);
+        if is_part(&self.script) {
+            let never_ends = self.recover.iter().all(is_part).then_some("operator 1");
+            let _ = writeln!(
+                text,
+                "untried = {:?}",
+                [NOT_FINISHED].into_iter().chain(never_ends).collect::<Vec<_>>()
+            );
+        }
         if !self.forgotten.is_empty() {
             let _ = writeln!(text, "forgotten = {:?}", self.forgotten);
         }
@@ -178,9 +176,9 @@ impl<'a> Draft<'a> {
                 let again = if self.again.is_empty() { &self.script } else { &self.again };
                 let _ = writeln!(text, "deaths = {}\ngoes_on = false\nresume = [{again:?}]", self.deaths);
             }
-        }
-        if !self.afterwards.is_empty() {
-            let _ = writeln!(text, "[[operator]]\nscript = {:?}", self.afterwards);
+            if !self.recover.is_empty() {
+                let _ = writeln!(text, "recover = {:?}", self.recover);
+            }
         }
         for (key, question) in (0..).zip(&self.keys) {
             let name =

@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use slotproof_model::check::scenario::MAX_NODES;
 use slotproof_model::{Flags, NodeId};
 
 use super::cast::Cast;
-use super::draft::{Draft, Key, REPLACEMENT, budget};
+use super::crashes::{Combination, Crash, End, combinations};
+use super::draft::{Draft, Key, REPLACEMENT};
 use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
 use super::{Faults, Part, Way};
@@ -72,25 +74,65 @@ impl Successor {
         Ok(Self { replica, master: id, how, master_is_down: master.is_none(), open, partners })
     }
 
-    /// Returns the worlds in which a node crashes: the master, the replica, or another master.
-    fn crashes(&self, snapshot: &Snapshot, quiet: &Draft<'_>, times: u8) -> Vec<Trial> {
-        let is_other = |n: &&&Node| n.is_master() && !n.is_down && n.id != self.master;
-        let other = quiet.cast.nodes.iter().find(is_other).map(|n| n.id);
-        let mut trials = Vec::new();
-        for id in [self.master, self.replica].into_iter().skip(self.master_is_down.into()).chain(other) {
-            let address = snapshot.node(&id).map_or("?", |n| &n.address);
-            let who = if Some(id) == other { "another master" } else { address };
-            // Without the master, the replica has the only copy of the keys.
-            if id != self.replica || !self.master_is_down {
-                let clients = if id == self.master { quiet.clients } else { 0 };
-                let dies = Draft { clients, ..quiet.with_death(&[id], times) };
-                trials.push(Trial::new(format!("{who} ends for good meanwhile"), &dies));
+    /// Returns the nodes of a world with this number of voting masters, or with all if there are fewer.
+    fn cast<'a>(&self, snapshot: &'a Snapshot, voters: usize) -> Cast<'a> {
+        let mut ids = vec![self.master, self.replica];
+        let partners = self.partners.iter().filter(|id| ![self.master, self.replica].contains(id));
+        ids.extend(partners.take(MAX_PARTNERS));
+        for voter in snapshot.voters() {
+            let voting = ids.iter().filter(|id| snapshot.voters().any(|v| v.id == **id)).count();
+            let is_needed = voting + usize::from(self.master_is_down) < voters && ids.len() < MAX_NODES;
+            if is_needed && !ids.contains(&voter.id) {
+                ids.push(voter.id);
             }
-            let mut restarts = Draft { clients: 0, ..quiet.with_short_fault("crashes", times) };
-            restarts.faults = vec![budget("crashes", times, &[quiet.cast.name(&id)])];
-            trials.push(Trial::new(format!("{who} ends meanwhile and starts again at once"), &restarts));
         }
-        trials
+        Cast::new(snapshot, &ids, |slot| if self.open.contains(&slot) { OPEN } else { 0 })
+    }
+
+    /// Returns the single crashes: of the master, of the replica, and of the other masters of a world.
+    fn crashes(&self, snapshot: &Snapshot, cast: &Cast<'_>) -> Vec<Crash> {
+        let is_other = |n: &&&Node| n.is_master() && !n.is_down && n.id != self.master;
+        let others: Vec<NodeId> = cast.nodes.iter().filter(is_other).map(|n| n.id).collect();
+        let roles = [
+            ("master", snapshot.address(&self.master), vec![self.master]),
+            ("replica", snapshot.address(&self.replica), vec![self.replica]),
+            ("other", "another master", others),
+        ];
+        let mut all = Vec::new();
+        for (role, who, nodes) in
+            roles.into_iter().skip(self.master_is_down.into()).filter(|it| !it.2.is_empty())
+        {
+            let mut add =
+                |end, text: &str| all.push(Crash::new((role, end), nodes.clone(), format!("{who} {text}")));
+            // The keys are lost in any case with their only copy, and out of reach if the replica may
+            // not replace their master.
+            let is_needed = match role {
+                "master" => snapshot.node(&self.replica).is_some_and(|n| n.no_failover),
+                "replica" => self.master_is_down,
+                _ => false,
+            };
+            if !is_needed {
+                add(End::Death, "ends for good meanwhile");
+            }
+            add(End::Restart, "ends meanwhile and starts again at once");
+            add(End::Return, "ends meanwhile until after the node timeout");
+        }
+        all
+    }
+
+    /// Returns the worlds with these crashes.
+    fn with_crashes(&self, quiet: &Draft<'_>, crashes: &Combination<'_>) -> Vec<Trial> {
+        let has_clients = crashes.count() == 1 && crashes.victims(End::Death) == [self.master];
+        let mut quiet = Draft { clients: if has_clients { quiet.clients } else { 0 }, ..quiet.clone() };
+        if crashes.victims(End::Return).contains(&self.replica) {
+            // The command fails if the replica is away. It does not wait for its return.
+            quiet.recover = vec![vec![format!("wait !{}.up", quiet.cast.name(&self.replica))]];
+        }
+        let draft = match crashes.away().is_empty() {
+            true => quiet.with_unnoticed(crashes),
+            false => quiet.with_noticed(crashes, &[]),
+        };
+        Trial::of_crashes(crashes, &draft, &[self.master])
     }
 
     fn draft<'a>(&self, cast: &'a Cast<'a>, way: &Way) -> Draft<'a> {
@@ -146,30 +188,20 @@ impl Part for Successor {
     }
 
     fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
-        let mut ids = vec![self.master, self.replica];
-        ids.extend(
-            self.partners
-                .iter()
-                .filter(|id| !ids.contains(id))
-                .copied()
-                .take(MAX_PARTNERS)
-                .collect::<Vec<_>>(),
-        );
-        // The world needs three voting masters, or all if there are fewer.
-        for voter in snapshot.voters() {
-            let voting = ids.iter().filter(|id| snapshot.voters().any(|v| v.id == **id)).count();
-            if voting + usize::from(self.master_is_down) < 3 && !ids.contains(&voter.id) {
-                ids.push(voter.id);
-            }
-        }
-        let cast = Cast::new(snapshot, &ids, |slot| if self.open.contains(&slot) { OPEN } else { 0 });
+        let cast = self.cast(snapshot, 3);
         let quiet = self.draft(&cast, way);
         // S6m excuses writes that are lost because replication is asynchronous. If nothing fails,
         // the change itself is the reason for such a loss.
         let strict = quiet.properties.iter().map(|&name| if name == "S6m" { "S6" } else { name });
         let mut trials = vec![Trial::new("", &Draft { properties: strict.collect(), ..quiet.clone() })];
-        if faults.crashes > 0 {
-            trials.extend(self.crashes(snapshot, &quiet, faults.crashes));
+        let larger = self.cast(snapshot, 5);
+        let has_five = snapshot.voters().count() + usize::from(self.master_is_down) >= 5;
+        for crashes in combinations(&self.crashes(snapshot, &cast), faults.crashes) {
+            trials.extend(self.with_crashes(&quiet, &crashes));
+            // Three voters have a majority without one master, and five without two.
+            if has_five && crashes.away().len() + usize::from(self.master_is_down) > 1 {
+                trials.extend(self.with_crashes(&self.draft(&larger, way), &crashes));
+            }
         }
         trials.extend(faults.power(&quiet, ""));
         trials.extend(faults.cut(&quiet));
@@ -186,10 +218,12 @@ impl Part for Successor {
         ways
     }
 
-    fn left_out(&self) -> Vec<&'static str> {
-        vec![
+    fn left_out(&self, crashes: u8) -> Vec<&'static str> {
+        let mut all = vec![
             "requests of clients during a restart or the end of another node than the master",
-            "a second election at the same time",
-        ]
+            "an election in another shard at the same time",
+        ];
+        all.extend((crashes > 1).then_some("requests of clients together with several crashes"));
+        all
     }
 }

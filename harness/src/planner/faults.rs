@@ -71,12 +71,19 @@ impl Faults {
         let mut all: Vec<String> =
             left_out.map(|(_, what, option)| format!("{what} ({option} 1 tries them)")).collect();
         let mut add = |is_left_out: bool, what: &str| all.extend(is_left_out.then(|| what.to_string()));
-        add(self.crashes > 0, "masters that start again after the node timeout");
+        add(
+            self.crashes > 0,
+            "nodes that start again after the node timeout, but before the cluster has come to rest",
+        );
+        add(
+            self.crashes > 1,
+            "crashes that leave no majority of the masters: the cluster is down then in any case",
+        );
         add(self.power_failures > 0, "nodes without power for longer than the node timeout");
         add(self.power_failures > 0, "data that was not on disk: a power failure destroys it in any case");
         add(self.cuts > 0, "cuts that last longer than the node timeout");
         let different = kinds.iter().filter(|(times, ..)| *times > 0).count();
-        add(different > 1 || self.crashes > 1, "faults of different kinds in one run");
+        add(different > 1, "faults of different kinds in one run");
         add(true, "heartbeats that arrive after newer ones");
         all
     }

@@ -5,7 +5,8 @@ use std::io;
 use slotproof_model::NodeId;
 
 use super::cast::Cast;
-use super::draft::{Draft, Key, budget};
+use super::crashes::{Crash, End, combinations};
+use super::draft::{Draft, Key};
 use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
 use super::{Answer, Faults, Limits, Part, Way, answer};
@@ -63,21 +64,18 @@ pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits) -> io::Res
 /// Returns a world without faults, and one for each kind of fault.
 fn trials(quiet: &Draft<'_>, faults: Faults) -> Vec<Trial> {
     let mut trials = vec![Trial::new("", quiet)];
-    let crashes = faults.crashes;
-    if crashes > 0 {
-        let stops = Draft { deaths: crashes, ..quiet.clone() };
-        trials.push(Trial::new("the operator's program ends at any moment", &stops));
-        let restarts = quiet.with_short_fault("crashes", crashes);
-        trials.push(Trial::new("a node ends and starts again at once", &restarts));
-        for node in quiet.cast.nodes.iter().filter(|node| !node.is_down) {
-            // The commands take less time than the node timeout, so they end before any election.
-            let name = quiet.cast.name(&node.id);
-            let mut dies = quiet.with_short_fault("deaths", crashes);
-            dies.faults = vec![budget("deaths", crashes, std::slice::from_ref(&name))];
-            // The key shows what the change does to the data of the nodes that are left.
-            dies.keys.retain(|key| key.at != name);
-            trials.push(Trial::new("a node ends for good", &dies));
-        }
+    let running: Vec<NodeId> = quiet.cast.nodes.iter().filter(|n| !n.is_down).map(|n| n.id).collect();
+    let restart = Crash::new(("any", End::Restart), running.clone(), "a node ends and starts again at once");
+    let death = |id: NodeId| Crash::new(("any", End::Death), vec![id], "a node ends for good");
+    let all: Vec<Crash> =
+        [Crash::of_operator(), restart].into_iter().chain(running.into_iter().map(death)).collect();
+    for crashes in combinations(&all, faults.crashes) {
+        // The commands take less time than the node timeout, so they end before any election.
+        let mut draft = quiet.with_unnoticed(&crashes);
+        // The key shows what the change does to the data of the nodes that are left.
+        let dead: Vec<String> = crashes.victims(End::Death).iter().map(|id| quiet.cast.name(id)).collect();
+        draft.keys.retain(|key| !dead.contains(&key.at));
+        trials.extend(Trial::of_crashes(&crashes, &draft, &[]));
     }
     trials.extend(faults.power(quiet, ""));
     trials.extend(faults.cut(quiet));
@@ -107,7 +105,9 @@ impl Part for Joiner {
         let mut script = vec![format!("{new}: MEET {host}")];
         if let Some(master) = &self.master {
             let master = cast.name(master);
-            script.push(format!("wait {new}.sees({master}).known && {master}.sees({new}).known"));
+            script.push(format!(
+                "wait {new}.up && {master}.up && {new}.sees({master}).known && {master}.sees({new}).known"
+            ));
             script.push(format!("{new}: REPLICATE {master}"));
         }
         let keys = a_key(&cast, &self.id);
@@ -126,7 +126,7 @@ impl Part for Joiner {
         super::remedy::hardened(snapshot, way).into_iter().collect()
     }
 
-    fn left_out(&self) -> Vec<&'static str> {
+    fn left_out(&self, _: u8) -> Vec<&'static str> {
         vec![ELECTIONS]
     }
 }
@@ -199,7 +199,7 @@ impl Part for Leaver {
         Vec::new()
     }
 
-    fn left_out(&self) -> Vec<&'static str> {
+    fn left_out(&self, _: u8) -> Vec<&'static str> {
         vec![ELECTIONS]
     }
 }

@@ -7,6 +7,7 @@
 
 mod answer;
 mod cast;
+mod crashes;
 mod draft;
 mod failover;
 mod faults;
@@ -17,6 +18,7 @@ mod repair;
 mod server;
 mod slots;
 mod snapshot;
+mod study;
 #[cfg(test)]
 mod tests;
 mod trial;
@@ -37,8 +39,9 @@ pub(crate) use guard::guard;
 pub use repair::{Repair, Treatment, carry_out, plan_repair};
 pub use server::Server;
 pub use snapshot::{Node, Snapshot};
-pub use trial::{Finding, Harm, Tried};
-use trial::{Laboratory, Trial};
+use study::answer;
+use trial::Trial;
+pub use trial::{Cause, Finding, Harm, Tried};
 
 /// A change that is planned.
 #[derive(Clone, Debug)]
@@ -101,8 +104,8 @@ trait Part {
     /// Returns other ways to do it, each with a sentence that tells an operator what to do.
     fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)>;
 
-    /// Returns the crashes that its worlds leave out.
-    fn left_out(&self) -> Vec<&'static str>;
+    /// Returns what its worlds leave out, if this number of crashes may happen.
+    fn left_out(&self, crashes: u8) -> Vec<&'static str>;
 }
 
 /// Plans a change of the cluster that the node at `entry` (`host:port`) belongs to.
@@ -173,43 +176,4 @@ fn in_order(survey: &Survey, health: &Health) -> io::Result<()> {
     Err(io::Error::other(format!(
         "the cluster is not in order, so this change would be refused. First: slotproof plan {entry} fix"
     )))
-}
-
-/// Explores the worlds of all parts. Where something is lost, explores other ways too.
-fn answer(snapshot: &Snapshot, entry: &str, parts: &[Box<dyn Part>], limits: &Limits) -> io::Result<Answer> {
-    let way = Way { by: limits.by, ..Way::default() };
-    // A third of the time is kept for other ways.
-    let mut laboratory = Laboratory::new(limits.time);
-    let mut answer = Answer::new(snapshot, entry, limits);
-    let mut worlds = Vec::new();
-    for (n, part) in parts.iter().enumerate() {
-        answer.change.push(part.sentence(snapshot));
-        if limits.faults.crashes > 0 {
-            answer.add_not_tried(part.left_out());
-        }
-        worlds.extend(
-            part.trials(snapshot, limits.faults, &way).into_iter().enumerate().map(|(i, t)| (n, i, t)),
-        );
-    }
-    // Pairs of masters that differ only by their names have equal worlds.
-    let mut different: Vec<(usize, usize, Trial)> = Vec::new();
-    for world in worlds {
-        match different.iter().any(|(.., other)| other.text == world.2.text) {
-            true => answer.alike += 1,
-            false => different.push(world),
-        }
-    }
-    // Those without faults come first.
-    different.sort_by_key(|(_, i, _)| *i);
-    let trials: Vec<Trial> = different.iter().map(|(.., trial)| trial.clone()).collect();
-    answer.trials = laboratory.explore(&trials, limits.time / 3)?;
-    for (n, (part, i, _)) in different.iter().enumerate() {
-        if answer.trials[n].harm() >= Harm::Unreachable {
-            let world = (*i, trials[n].fault.as_str());
-            let found = remedy::find(&mut laboratory, snapshot, &*parts[*part], world, limits.faults, &way)?;
-            found.into_iter().for_each(|remedy| answer.avoid(remedy));
-        }
-    }
-    answer.judge();
-    Ok(answer)
 }

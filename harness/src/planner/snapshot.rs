@@ -157,7 +157,20 @@ impl Snapshot {
     /// Returns a replica of this master that answers. If some may replace the master by themselves,
     /// it is one of these.
     pub fn replica_of(&self, master: &NodeId) -> Option<&Node> {
-        let replicas = self.nodes.iter().filter(|n| n.master == Some(*master) && !n.is_down);
-        replicas.min_by_key(|n| n.no_failover)
+        self.replicas_of(master).first().copied()
+    }
+
+    /// Returns the replicas of this master that answer. Those that may replace it by themselves come
+    /// first.
+    pub fn replicas_of(&self, master: &NodeId) -> Vec<&Node> {
+        let mut all: Vec<&Node> =
+            self.nodes.iter().filter(|n| n.master == Some(*master) && !n.is_down).collect();
+        all.sort_by_key(|n| n.no_failover);
+        all
+    }
+
+    /// Returns the address of a node.
+    pub fn address(&self, id: &NodeId) -> &str {
+        self.node(id).map_or("?", |n| &n.address)
     }
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use slotproof_model::{Address, Flags, NodeId, Rules, SlotSet};
 
+use super::crashes::{End, Kind, includes};
 use super::slots::{Pair, pairs};
+use super::trial::{Laboratory, Round};
 use super::*;
 use crate::manager::{Seen, set_of};
 
@@ -237,4 +239,98 @@ fn a_verdict_names_all_faults() {
     let not_tried = faults.not_tried();
     assert!(not_tried.iter().any(|what| what == "faults of different kinds in one run"), "{not_tried:?}");
     assert!(!not_tried.iter().any(|what| what.contains("tries them")), "{not_tried:?}");
+}
+
+const TWO_CRASHES: Faults = Faults { crashes: 2, ..ONE_CRASH };
+
+#[test]
+fn a_reshard_without_replicas_survives_two_crashes() {
+    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, TWO_CRASHES);
+    assert!(answer.safe && answer.complete, "{answer}");
+    let text = answer.to_string();
+    assert!(
+        text.contains("\nSAFE against 2 crashes: ") && text.contains("\n    2 crashes at any moment: "),
+        "{text}"
+    );
+}
+
+/// Returns the worlds of a reshard in which exactly these crashes happen, one thing at a time.
+fn worlds_with(snapshot: &Snapshot, kinds: &[Kind]) -> Vec<Trial> {
+    let faults = Faults { crashes: kinds.len() as u8, ..ONE_CRASH };
+    let mut trials = pair(snapshot, 10).trials(snapshot, faults, &Way::default());
+    trials.retain(|it| {
+        includes(&it.crashes, kinds) && includes(kinds, &it.crashes) && matches!(it.round, Round::Orderly(_))
+    });
+    trials
+}
+
+#[test]
+fn any_two_nodes_can_end_in_one_run() {
+    let snapshot = cluster(&masters(5), &[0, 1, 2, 3, 4], "hardened");
+    let roles = ["source", "target", "source's", "target's", "other"];
+    let trials = pair(&snapshot, 10).trials(&snapshot, TWO_CRASHES, &Way::default());
+    let mut crashes: Vec<Kind> =
+        roles.iter().flat_map(|role| [(*role, End::Death), (*role, End::Return)]).collect();
+    crashes.extend([("operator", End::Operator), ("master", End::Restart)]);
+    for (n, first) in crashes.iter().enumerate() {
+        for second in &crashes[n + 1..] {
+            let has_both = |it: &&Trial| it.crashes.contains(first) && it.crashes.contains(second);
+            let rounds: Vec<Round> = trials.iter().filter(has_both).map(|it| it.round).collect();
+            assert!(
+                rounds.contains(&Round::Orderly(2)) && rounds.contains(&Round::Racing(2)),
+                "{first:?} {second:?}"
+            );
+        }
+    }
+    assert!(trials.iter().any(|it| it.crashes == [("other", End::Death); 2]), "two other masters");
+}
+
+/// Each world must be one that the checker accepts, whatever the cluster looks like.
+#[test]
+fn all_worlds_with_three_crashes_can_be_read() {
+    let mut odd = cluster(&masters(5), &[0, 0, 1, 2], "redis_7_0");
+    odd.nodes[7].no_failover = true;
+    for snapshot in [odd, cluster(&masters(2), &[0], "hardened")] {
+        let trials =
+            |way: &Way| pair(&snapshot, 10).trials(&snapshot, Faults { crashes: 3, ..ONE_CRASH }, way);
+        let (usual, kept) = (trials(&Way::default()), trials(&Way { no_failover: true, ..Way::default() }));
+        assert!(
+            usual.iter().map(|it| &it.fault).eq(kept.iter().map(|it| &it.fault)),
+            "other ways have the same worlds"
+        );
+        for trial in usual.iter().chain(&kept).step_by(7) {
+            for text in [&trial.text].into_iter().chain(&trial.without_change) {
+                slotproof_model::check::scenario::Scenario::parse(text)
+                    .unwrap_or_else(|e| panic!("{e}\n{text}"));
+            }
+        }
+    }
+}
+
+/// The tool goes on with the replica of the source, and then with that of the target.
+#[test]
+fn a_move_survives_the_end_of_both_of_its_masters() {
+    let snapshot = cluster(&masters(3), &[0, 1], "hardened");
+    let mut worlds = worlds_with(&snapshot, &[("source", End::Death), ("target", End::Death)]);
+    assert_eq!(worlds.len(), 2, "one with commands, and one with clients");
+    // The planner takes a violated question that it does not know for something untidy.
+    worlds[0].text += "[[never]]\nname = 'moved'\nstate = 'nodes.filter(n, n.down).size() == 2 && operator(1).done \
+                       && nodes.exists(n, n.up && n.is_master && n.claims(0) && n.has(key))'";
+    let results = explored(&worlds);
+    assert!(results.iter().all(|it| it.complete && it.harm() < Harm::Unreachable), "{results:?}");
+    assert!(results[0].findings.iter().any(|it| it.property == "moved"));
+}
+
+/// A target that has no running replica confirms keys alone. A target and its replica that both die lose
+/// keys without any reshard.
+#[test]
+fn a_loss_by_two_crashes_is_laid_to_the_change_only_if_it_needs_the_change() {
+    let snapshot = cluster(&masters(3), &[1], "hardened");
+    for (end, without_change) in [(End::Return, Harm::None), (End::Death, Harm::KeyLost)] {
+        let world = worlds_with(&snapshot, &[("target", End::Death), ("target's", end)]).remove(0);
+        let unchanged = Trial { text: world.without_change.clone().expect("a comparison"), ..world.clone() };
+        let results = explored(&[world, unchanged]);
+        assert!(results.iter().all(|it| it.complete), "{results:?}");
+        assert_eq!([results[0].harm(), results[1].harm()], [Harm::KeyLost, without_change], "{end:?}");
+    }
 }

@@ -6,8 +6,10 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
+use slotproof_model::NodeId;
 use slotproof_model::check::scenario::Scenario;
 
+use super::crashes::{Combination, End, Kind};
 use super::draft::{DESTROYED, Draft, MISSED};
 use super::words::Words;
 use crate::check::limits::Limits;
@@ -49,6 +51,19 @@ impl Harm {
     }
 }
 
+/// Why a world ends in harm.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Cause {
+    /// The change, together with the faults of this world.
+    #[default]
+    Change,
+    /// The change does as much harm in a simpler world, which has a part of these faults.
+    FewerFaults,
+    /// These crashes do as much harm to the cluster if the change is not made.
+    Cluster,
+}
+
 /// The harm that the violation of each property means to clients.
 const HARMS: [(&str, Harm); 11] = [
     ("S6", Harm::Unreachable),
@@ -74,6 +89,26 @@ pub(super) struct Trial {
     pub(super) words: Words,
     /// The hazard that explains a loss in this world, if there is one.
     pub(super) hazard: Option<&'static str>,
+    /// The crashes that may happen in it.
+    pub(super) crashes: Vec<Kind>,
+    /// Its place in the order of the worlds.
+    pub(super) round: Round,
+    /// The text of a scenario with the same crashes, in which the change is not made.
+    pub(super) without_change: Option<String>,
+}
+
+/// The rounds in which worlds are explored. The results of one round can make later worlds needless.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Round {
+    /// Worlds without faults, and small ones with one fault.
+    #[default]
+    First,
+    /// Larger worlds with one crash.
+    Second,
+    /// Worlds with this number of crashes, in which one thing happens at a time.
+    Orderly(u8),
+    /// Worlds with this number of crashes, in which everything races with the messages.
+    Racing(u8),
 }
 
 /// A violation, with the shortest way to it.
@@ -96,6 +131,17 @@ pub struct Tried {
     pub fault: String,
     /// What was found, the worst first.
     pub findings: Vec<Finding>,
+    /// The number of crashes that could happen.
+    pub crashes: usize,
+    /// Whether commands, requests and crashes waited until the nodes had dealt with the last one.
+    pub one_at_a_time: bool,
+    #[serde(skip)]
+    pub(super) round: Round,
+    /// The kinds of the crashes.
+    #[serde(skip)]
+    pub(super) kinds: Vec<Kind>,
+    /// Why it was found, if anything was.
+    pub cause: Cause,
     /// The hazard that explains a loss, if one was found. `slotproof explain` describes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hazard: Option<&'static str>,
@@ -137,7 +183,38 @@ type Result = std::rc::Rc<Checked>;
 
 impl Trial {
     pub(super) fn new(fault: impl Into<String>, draft: &Draft<'_>) -> Self {
-        Self { fault: fault.into(), text: draft.toml(), words: draft.cast.words(), hazard: None }
+        let (text, words) = (draft.toml(), draft.cast.words());
+        Self {
+            fault: fault.into(),
+            text,
+            words,
+            hazard: None,
+            crashes: Vec::new(),
+            round: Round::First,
+            without_change: None,
+        }
+    }
+
+    /// Returns the trials of a world with these crashes.
+    ///
+    /// A world with several crashes is often too large for the time of a plan, and a search that is
+    /// cut off sees few runs to their end. So it is first explored with one thing at a time. Several
+    /// crashes can also do harm that is not due to the change. So they are tried without it too, with
+    /// a key at each of the masters `holders`.
+    pub(super) fn of_crashes(crashes: &Combination<'_>, draft: &Draft<'_>, holders: &[NodeId]) -> Vec<Self> {
+        let trial = |round, draft: &Draft<'_>| {
+            let is_compared = crashes.count() > 1 && !holders.is_empty();
+            let without_change = is_compared.then(|| draft.without_change(holders).toml());
+            Self { crashes: crashes.kinds(), round, without_change, ..Self::new(crashes.text(), draft) }
+        };
+        match crashes.count() {
+            1 => vec![trial(if crashes.has(End::Return) { Round::Second } else { Round::First }, draft)],
+            count => {
+                let mut orderly = draft.clone();
+                orderly.options.push("one_at_a_time = true");
+                vec![trial(Round::Orderly(count), &orderly), trial(Round::Racing(count), draft)]
+            }
+        }
     }
 }
 
@@ -166,7 +243,7 @@ impl Laboratory {
         }
         let keep =
             if all.iter().any(|tried| tried.harm() >= Harm::Unreachable) { keep } else { Duration::ZERO };
-        let is_open = |tried: &Tried| tried.bounds == [TIME_WAS_OVER] && tried.states < MAX_STATES;
+        let is_open = |tried: &Tried| tried.bounds == [TIME_WAS_OVER];
         let open: Vec<usize> = (0..all.len()).filter(|&n| is_open(&all[n])).collect();
         for (done, &n) in open.iter().enumerate() {
             let share = self.left().saturating_sub(keep) / (open.len() - done) as u32;
@@ -237,10 +314,17 @@ fn tried(trial: &Trial, checked: &Checked) -> Tried {
     }
     findings.sort_by_key(|f| (std::cmp::Reverse(f.harm), f.steps.len()));
     let is_loss = findings.first().is_some_and(|worst| worst.harm >= Harm::Unreachable);
-    let stopped = checked.stopped_by.iter().map(|_| TIME_WAS_OVER.to_string());
+    let why =
+        if checked.states >= MAX_STATES { "more states would take too much memory" } else { TIME_WAS_OVER };
+    let stopped = checked.stopped_by.iter().map(|_| why.to_string());
     Tried {
         fault: trial.fault.clone(),
         findings,
+        crashes: trial.crashes.len(),
+        one_at_a_time: matches!(trial.round, Round::Orderly(_)),
+        round: trial.round,
+        kinds: trial.crashes.clone(),
+        cause: Cause::Change,
         hazard: trial.hazard.filter(|_| is_loss),
         states: checked.states,
         complete: checked.complete && checked.stopped_by.is_none(),

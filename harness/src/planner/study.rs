@@ -1,0 +1,129 @@
+//! Explores the worlds of all parts of a change in an order that uses the time well, and finds the
+//! cause of each loss. Worlds with one fault come first, and ways to avoid what they have found. Then
+//! follow worlds in which a node returns late, and those with more and more crashes.
+
+use std::collections::HashSet;
+use std::io;
+
+use super::crashes::includes;
+use super::snapshot::Snapshot;
+use super::trial::{Cause, Harm, Laboratory, Trial, Tried};
+use super::{Answer, Limits, Part, Way, remedy};
+
+/// A world of one part of the change.
+struct World {
+    /// The position of its part, and its own position among the worlds of that part.
+    part: usize,
+    number: usize,
+    trial: Trial,
+}
+
+/// A plan that is being made.
+struct Study<'a> {
+    snapshot: &'a Snapshot,
+    parts: &'a [Box<dyn Part>],
+    limits: &'a Limits,
+    way: Way,
+    laboratory: Laboratory,
+    answer: Answer,
+}
+
+/// Explores the worlds of all parts. Where something is lost, explores other ways too.
+pub(super) fn answer(
+    snapshot: &Snapshot,
+    entry: &str,
+    parts: &[Box<dyn Part>],
+    limits: &Limits,
+) -> io::Result<Answer> {
+    let mut study = Study {
+        snapshot,
+        parts,
+        limits,
+        way: Way { by: limits.by, ..Way::default() },
+        laboratory: Laboratory::new(limits.time),
+        answer: Answer::new(snapshot, entry, limits),
+    };
+    let worlds = study.worlds();
+    for group in worlds.chunk_by(|a, b| a.trial.round == b.trial.round) {
+        study.explore(group)?;
+    }
+    study.answer.judge();
+    Ok(study.answer)
+}
+
+impl Study<'_> {
+    /// Describes the parts in the answer, and returns their worlds in the order in which they are
+    /// explored.
+    fn worlds(&mut self) -> Vec<World> {
+        let (mut worlds, mut texts) = (Vec::new(), HashSet::new());
+        for (position, part) in self.parts.iter().enumerate() {
+            self.answer.change.push(part.sentence(self.snapshot));
+            if self.limits.faults.crashes > 0 {
+                self.answer.add_not_tried(part.left_out(self.limits.faults.crashes));
+            }
+            for (number, trial) in
+                part.trials(self.snapshot, self.limits.faults, &self.way).into_iter().enumerate()
+            {
+                // Pairs of masters that differ only by their names have equal worlds.
+                match texts.insert(trial.text.clone()) {
+                    true => worlds.push(World { part: position, number, trial }),
+                    false => self.answer.alike += 1,
+                }
+            }
+        }
+        // Small worlds come first, because they leave the rest of their time to the large ones.
+        worlds.sort_by_key(|it| (it.trial.round, it.trial.words.nodes.len(), it.number));
+        worlds
+    }
+
+    /// Explores the worlds of one round.
+    fn explore(&mut self, worlds: &[World]) -> io::Result<()> {
+        let is_decided = |world: &&World| self.is_known(&world.trial, Harm::Unreachable);
+        let (decided, worlds): (Vec<&World>, Vec<&World>) = worlds.iter().partition(is_decided);
+        self.answer.decided += decided.len();
+        let trials: Vec<Trial> = worlds.iter().map(|world| world.trial.clone()).collect();
+        // A part of the time is kept for other ways.
+        let results = self.laboratory.explore(&trials, self.laboratory.left() / 4)?;
+        let mut results: Vec<(&World, Tried)> = worlds.into_iter().zip(results).collect();
+        results.sort_by_key(|(world, _)| world.number);
+        for (world, mut tried) in results {
+            tried.cause = self.cause(&world.trial, tried.harm())?;
+            if tried.harm() >= Harm::Unreachable && tried.cause == Cause::Change {
+                let (part, place) = (&*self.parts[world.part], (world.number, tried.fault.as_str()));
+                let found = remedy::find(
+                    &mut self.laboratory,
+                    self.snapshot,
+                    part,
+                    place,
+                    self.limits.faults,
+                    &self.way,
+                )?;
+                found.into_iter().for_each(|remedy| self.answer.avoid(remedy));
+            }
+            self.answer.trials.push(tried);
+        }
+        Ok(())
+    }
+
+    /// Whether the change does this harm already with a part of the crashes of a trial.
+    fn is_known(&self, trial: &Trial, harm: Harm) -> bool {
+        let is_simpler = |known: &&Tried| {
+            !known.kinds.is_empty() && known.round < trial.round && includes(&trial.crashes, &known.kinds)
+        };
+        let mut simpler = self.answer.trials.iter().filter(is_simpler);
+        simpler.any(|known| known.cause != Cause::Cluster && known.harm() >= harm)
+    }
+
+    /// Returns the cause of the harm that was found in a trial.
+    fn cause(&mut self, trial: &Trial, harm: Harm) -> io::Result<Cause> {
+        if harm == Harm::None {
+            return Ok(Cause::Change);
+        }
+        if self.is_known(trial, harm) {
+            return Ok(Cause::FewerFaults);
+        }
+        let Some(text) = trial.without_change.clone() else { return Ok(Cause::Change) };
+        let unchanged = self.laboratory.one(&Trial { text, ..trial.clone() }, self.laboratory.left() / 4)?;
+        Ok(if unchanged.harm() >= harm { Cause::Cluster } else { Cause::Change })
+    }
+}
