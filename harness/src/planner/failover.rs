@@ -218,7 +218,7 @@ impl Part for Successor {
         ways
     }
 
-    fn left_out(&self, crashes: u8) -> Vec<&'static str> {
+    fn left_out(&self, _: &Snapshot, crashes: u8) -> Vec<&'static str> {
         let mut all = vec![
             "requests of clients during a restart or the end of another node than the master",
             "an election in another shard at the same time",

@@ -126,7 +126,7 @@ impl Part for Joiner {
         super::remedy::hardened(snapshot, way).into_iter().collect()
     }
 
-    fn left_out(&self, _: u8) -> Vec<&'static str> {
+    fn left_out(&self, _: &Snapshot, _: u8) -> Vec<&'static str> {
         vec![ELECTIONS]
     }
 }
@@ -199,7 +199,7 @@ impl Part for Leaver {
         Vec::new()
     }
 
-    fn left_out(&self, _: u8) -> Vec<&'static str> {
+    fn left_out(&self, _: &Snapshot, _: u8) -> Vec<&'static str> {
         vec![ELECTIONS]
     }
 }

@@ -105,7 +105,7 @@ trait Part {
     fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)>;
 
     /// Returns what its worlds leave out, if this number of crashes may happen.
-    fn left_out(&self, crashes: u8) -> Vec<&'static str>;
+    fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str>;
 }
 
 /// Plans a change of the cluster that the node at `entry` (`host:port`) belongs to.

@@ -59,7 +59,7 @@ impl Study<'_> {
         for (position, part) in self.parts.iter().enumerate() {
             self.answer.change.push(part.sentence(self.snapshot));
             if self.limits.faults.crashes > 0 {
-                self.answer.add_not_tried(part.left_out(self.limits.faults.crashes));
+                self.answer.add_not_tried(part.left_out(self.snapshot, self.limits.faults.crashes));
             }
             for (number, trial) in
                 part.trials(self.snapshot, self.limits.faults, &self.way).into_iter().enumerate()

@@ -334,3 +334,12 @@ fn a_loss_by_two_crashes_is_laid_to_the_change_only_if_it_needs_the_change() {
         assert_eq!([results[0].harm(), results[1].harm()], [Harm::KeyLost, without_change], "{end:?}");
     }
 }
+
+/// A master without slots does not vote, and no replica replaces it.
+#[test]
+fn a_new_master_is_not_replaced_before_it_has_a_slot() {
+    let snapshot = cluster(&[(0..300, 1), (0..0, 4), (300..600, 2), (600..900, 3)], &[1], "hardened");
+    let answer = planned(&snapshot, 10, By::Slotproof, ONE_CRASH);
+    assert!(answer.with_faults == Harm::Unreachable && answer.remedies.len() == 1, "{answer}");
+    assert!(answer.to_string().contains("replaces it only if it has a slot by then: "), "{answer}");
+}

@@ -75,6 +75,10 @@ impl<'a> Worlds<'a> {
         trials
     }
 
+    fn has_slots(&self, master: &NodeId) -> bool {
+        self.snapshot.voters().any(|n| n.id == *master)
+    }
+
     /// Whether a replica replaces this master by itself. Two masters have no majority without one.
     fn is_replaceable(&self, master: &NodeId) -> bool {
         self.snapshot.replica_of(master).is_some_and(|replica| !replica.no_failover)
@@ -145,10 +149,8 @@ impl<'a> Worlds<'a> {
             let needed = if kept.contains(&master) { 0 } else { ending + usize::from(is_replaced) };
             ids.extend(replicas.iter().take(needed).map(|n| n.id));
         }
-        let votes = |id: &&NodeId| {
-            self.snapshot.voters().any(|n| n.id == **id)
-                && (voters != Voters::WithoutTarget || **id != self.pair.to)
-        };
+        let votes =
+            |id: &&NodeId| self.has_slots(id) && (voters != Voters::WithoutTarget || **id != self.pair.to);
         let needed = if voters == Voters::Five { MANY_VOTERS } else { 3 };
         let missing = match (masters_away.is_empty(), away.is_empty()) {
             (false, _) => needed.saturating_sub(ids.iter().filter(votes).count()),
@@ -194,6 +196,12 @@ impl<'a> Worlds<'a> {
             quiet.properties.iter_mut().filter(|p| **p == "S6").for_each(|p| *p = "S6m");
             quiet.script.retain(|line| !self.is_needless_wait(&cast, line));
         }
+        if replaced == [pair.from] && (voters == Voters::WithoutTarget || !self.has_slots(&pair.to)) {
+            // With two observers, the commands after the target has taken the slot make the world
+            // several times as large.
+            let owns = quiet.script.iter().position(|line| line.contains(" NODE "));
+            quiet.script.truncate(owns.map_or(0, |n| n + 1));
+        }
         if self.way.by == By::Slotproof {
             quiet.recover = pair.commands(&cast).recoveries(&away, false);
         }
@@ -203,10 +211,10 @@ impl<'a> Worlds<'a> {
             && crashes.count() == 1
             && crashes.has(End::Death)
         {
-            // The whole move comes later. With two observers it would take too long.
+            // The whole move comes later, and only with three voters.
             trials.retain(|_| voters == Voters::Three);
             trials.iter_mut().for_each(|trial| trial.round = Round::Second);
-            trials.extend(self.by_stages(crashes, &draft, master, voters));
+            trials.extend(self.by_stages(crashes, &draft, master));
         }
         if replaced.contains(&pair.from) && !crashes.has(End::Operator) {
             let recover = pair.commands(&cast).recoveries(&away, true);
@@ -220,23 +228,12 @@ impl<'a> Worlds<'a> {
 
     /// Splits the commands between two worlds, because the loss of one master has different causes in
     /// them: those until the keys have moved, and the others.
-    fn by_stages(
-        &self,
-        crashes: &Combination<'_>,
-        whole: &Draft<'_>,
-        master: NodeId,
-        voters: Voters,
-    ) -> Vec<Trial> {
+    fn by_stages(&self, crashes: &Combination<'_>, whole: &Draft<'_>, master: NodeId) -> Vec<Trial> {
         let moved = whole.script.iter().position(|line| line.contains(" -> ")).map_or(0, |n| n + 1);
         let script = [&whole.script[..moved], &[NOT_FINISHED.into()]].concat();
         let first = Draft { script, clients: 0, ..whole.clone() };
         let mut last = Draft { script: whole.script[moved..].to_vec(), clients: 0, ..self.opened(whole) };
         last.keys.iter_mut().for_each(|key| key.at = whole.cast.name(&self.pair.to));
-        if voters == Voters::WithoutTarget {
-            // With all commands this world has twice as many states. The world with three voters has them.
-            let owns = last.script.iter().position(|line| line.contains(" NODE "));
-            last.script.truncate(owns.map_or(0, |n| n + 1));
-        }
         let [early, late] = if master == self.pair.to { ["H47", "H05"] } else { ["H11", "H01"] };
         let first = self.at_stage(crashes, &first, "while keys move", early);
         [first, self.at_stage(crashes, &last, "when the slot gets its new owner", late)].concat()
@@ -262,10 +259,11 @@ impl<'a> Worlds<'a> {
             [master] if crashes.count() == 1 => {
                 let address = self.snapshot.address(&master);
                 let replica = self.snapshot.replica_of(&master).map_or("?", |n| &n.address);
-                (
-                    format!("{address} ends for good {when}, and its replica {replica} replaces it"),
-                    Some(hazard),
-                )
+                let condition = if self.has_slots(&master) { "" } else { " only if it has a slot by then" };
+                let text = format!(
+                    "{address} ends for good {when}, and its replica {replica} replaces it{condition}"
+                );
+                (text, Some(hazard))
             }
             _ => (format!("{}, {when}", crashes.text()), None),
         };

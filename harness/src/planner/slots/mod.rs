@@ -95,11 +95,16 @@ impl Part for Pair {
         ways
     }
 
-    fn left_out(&self, crashes: u8) -> Vec<&'static str> {
+    fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str> {
         let mut all = vec![
             "requests of clients while the target is replaced, or a replica starts again",
             "requests of clients together with commands, while another master is replaced",
         ];
+        if snapshot.voters().all(|n| n.id != self.to) && snapshot.replica_of(&self.from).is_some() {
+            all.push(
+                "the commands after an empty target has taken its first slot, while the source is replaced",
+            );
+        }
         if crashes > 1 {
             all.push("requests of clients together with commands, while a replica and something else crash");
             all.push("crashes whose world would need more than seven nodes");
