@@ -133,7 +133,8 @@ fn wait_for_replica(cluster: &Cluster, node: usize) -> io::Result<()> {
 fn replica_of_first(cluster: &Cluster) -> io::Result<usize> {
     let first = cluster.nodes[0].id()?;
     let follows_it = |seen: &Seen| seen.flags.contains("myself") && seen.master == first;
-    let other = (3..6).find(|n| cluster.nodes[*n].view().is_ok_and(|view| view.iter().any(follows_it)));
+    let other = (3..cluster.nodes.len())
+        .find(|n| cluster.nodes[*n].view().is_ok_and(|view| view.iter().any(follows_it)));
     let other = other.ok_or_else(|| io::Error::other("the first master has no replica"))?;
     wait_for_replica(cluster, other).map(|()| other)
 }
@@ -158,49 +159,237 @@ fn logs(cluster: &Cluster, node: usize, text: &str) -> io::Result<()> {
     cluster.wait(text, |c| Ok(log_of(&c.nodes[node]).contains(text)))
 }
 
-/// Starts the first node again. It must say why it stays out, and come back as a replica with all data.
-fn is_replaced(mut cluster: Cluster, why: &str) -> io::Result<()> {
+/// Starts the first node again. It must copy the data of its replica, and stay the master. The replica
+/// needs no dump afterwards, and the copy is in the files of the master.
+fn copies_its_replica(mut cluster: Cluster, replica: usize) -> io::Result<()> {
     cluster.nodes[0].restart()?;
-    logs(&cluster, 0, why)?;
+    logs(&cluster, 0, "has writes that are not in my files. I do not join")?;
+    has_copied(cluster, replica)
+}
+
+fn has_copied(mut cluster: Cluster, replica: usize) -> io::Result<()> {
+    logs(&cluster, 0, &format!("I have copied the data of my replica {}", cluster.nodes[replica].id()?))?;
+    cluster.wait_settled()?;
+    all_have(&cluster, "new")?;
+    assert_eq!(replica_of_first(&cluster)?, replica);
+    let stats = cluster.nodes[0].ask("INFO stats")?.text().unwrap_or_default();
+    assert!(stats.contains("sync_full:0"), "{stats}");
+    checked(&cluster, usize::from(2 * MOVED))?;
+    cluster.nodes[replica].kill();
+    cluster.nodes[0].restart()?;
+    cluster.wait("it serves clients", |c| Ok(c.nodes[0].info("cluster_state")? == "ok"))?;
+    all_have(&cluster, "new")
+}
+
+/// Starts a cluster in which no replica may replace its master. Returns the replica of the first master.
+fn without_failover(replicas: &Program, options: &[&str]) -> io::Result<(Cluster, usize)> {
+    let programs = [vec![slotproof(); 3], vec![replicas.clone(); 3]].concat();
+    let cluster = created_with(&[&["--cluster-replica-no-failover", "yes"], options].concat(), &programs)?;
+    let replica = replica_of_first(&cluster)?;
+    Ok((cluster, replica))
+}
+
+const APPEND_ONLY: [&str; 2] = ["--appendonly", "yes"];
+
+/// The first master starts again at once, without a file or with an old snapshot (H40e).
+fn lost_data_comes_back(replicas: &Program, has_snapshot: bool) -> io::Result<()> {
+    // Such a replica refuses most commands while its master is down.
+    let (cluster, replica) = without_failover(replicas, &["--replica-serve-stale-data", "no"])?;
+    if has_snapshot {
+        cluster.nodes[0].ask("SAVE")?;
+    }
+    replicate(&cluster, replica, "new")?;
+    copies_its_replica(cluster, replica)
+}
+
+#[test]
+fn a_master_without_its_data_copies_that_of_its_replica() -> io::Result<()> {
+    lost_data_comes_back(&slotproof(), false)
+}
+
+#[test]
+fn a_master_with_an_old_snapshot_copies_the_data_of_its_replica() -> io::Result<()> {
+    lost_data_comes_back(&slotproof(), true)
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn a_master_copies_the_data_of_a_redis_server() -> io::Result<()> {
+    [false, true].into_iter().try_for_each(|has_snapshot| lost_data_comes_back(&Program::Redis, has_snapshot))
+}
+
+/// The replica is elected while its master waits for the dump.
+#[test]
+fn an_election_may_end_the_copy() -> io::Result<()> {
+    let mut cluster = created_with(&["--cluster-node-timeout", "1500"], &vec![slotproof(); 6])?;
+    let replica = replica_of_first(&cluster)?;
+    replicate(&cluster, replica, "new")?;
+    cluster.nodes[replica].set("repl-diskless-sync-delay", "1000")?;
+    cluster.nodes[0].restart()?;
+    cluster.wait("the replica is elected", |c| {
+        Ok(log_of(&c.nodes[replica]).contains("I am elected in epoch"))
+    })?;
+    cluster.nodes[replica].set("repl-diskless-sync-delay", "0")?;
     wait_for_replica(&cluster, 0)?;
     cluster.wait_settled()?;
     all_have(&cluster, "new")?;
     checked(&cluster, usize::from(2 * MOVED))
 }
 
-/// The first master starts again at once, without a file or with an old snapshot (H40e).
-fn lost_data_is_not_copied(replicas: &Program, has_snapshot: bool) -> io::Result<()> {
-    let programs = [vec![slotproof(); 3], vec![replicas.clone(); 3]].concat();
-    let cluster = created_with(&["--cluster-node-timeout", "1500"], &programs)?;
-    let replica = replica_of_first(&cluster)?;
-    if has_snapshot {
+/// The operator decides while the master waits for the dump.
+#[test]
+fn an_operator_may_prefer_the_backup() -> io::Result<()> {
+    let (mut cluster, replica) = with_old_backup(&slotproof(), &APPEND_ONLY)?;
+    cluster.nodes[replica].set("repl-diskless-sync-delay", "1000")?;
+    cluster.nodes[0].restart()?;
+    logs(&cluster, replica, "Delay next BGSAVE")?;
+    cluster.nodes[0].ask("CONFIG SET cluster-start-asks-peers no")?;
+    logs(&cluster, replica, "I have saved my data in dump.rdb.before-sync")?;
+    cluster.wait_settled()?;
+    all_have(&cluster, "old")
+}
+
+/// Takes a backup of the first master, and lets it begin three further histories. Then it gets new
+/// writes, ends, and has its files replaced by the backup.
+fn with_old_backup(replicas: &Program, options: &[&str]) -> io::Result<(Cluster, usize)> {
+    let (mut cluster, replica) = without_failover(replicas, options)?;
+    replicate(&cluster, replica, "old")?;
+    let backup = tempfile::tempdir()?;
+    for life in 0..3 {
         cluster.nodes[0].ask("SAVE")?;
+        cluster.nodes[0].terminate()?;
+        if life == 0 {
+            copy(&cluster.nodes[0].dir, backup.path())?;
+        }
+        cluster.nodes[0].restart()?;
+        cluster.wait_settled()?;
+        replicate(&cluster, replica, &format!("of life {life}"))?;
     }
+    assert!(!log_of(&cluster.nodes[0]).contains("not in my files"));
     replicate(&cluster, replica, "new")?;
-    is_replaced(cluster, "has writes that are not in my files. I do not join")
+    cluster.nodes[0].kill();
+    copy(backup.path(), &cluster.nodes[0].dir)?;
+    Ok((cluster, replica))
 }
 
 #[test]
-fn a_master_without_its_data_lets_its_replica_replace_it() -> io::Result<()> {
-    lost_data_is_not_copied(&slotproof(), false)
+fn a_backup_from_several_starts_ago_is_noticed() -> io::Result<()> {
+    for options in [&APPEND_ONLY, &["--save", "3600 1"]] {
+        let (cluster, replica) = with_old_backup(&slotproof(), options)?;
+        copies_its_replica(cluster, replica)?;
+    }
+    Ok(())
 }
 
 #[test]
 #[ignore = "needs redis-server 7.0"]
-fn a_master_without_its_data_lets_a_redis_server_replace_it() -> io::Result<()> {
-    lost_data_is_not_copied(&Program::Redis, false)
+fn a_backup_from_several_starts_ago_is_noticed_beside_a_redis_server() -> io::Result<()> {
+    let (cluster, replica) = with_old_backup(&Program::Redis, &["--save", "3600 1"])?;
+    copies_its_replica(cluster, replica)
+}
+
+/// The master had no stream of writes when the backup was taken.
+#[test]
+fn a_backup_from_before_the_first_replica_is_noticed() -> io::Result<()> {
+    for appends in ["yes", "no"] {
+        let options = ["--appendonly", appends, "--cluster-replica-no-failover", "yes"];
+        let mut cluster = created_with(&options, &vec![slotproof(); 3])?;
+        cluster.nodes[0].ask("SAVE")?;
+        let backup = tempfile::tempdir()?;
+        copy(&cluster.nodes[0].dir, backup.path())?;
+        let replica = cluster.add(&slotproof())?;
+        let (new, old) = (cluster.nodes[replica].address(), cluster.nodes[0].address());
+        done(&["add-node", &new, &old, "--replica", "--master-id", &cluster.nodes[0].id()?])?;
+        replicate(&cluster, replica, "new")?;
+        cluster.nodes[0].kill();
+        copy(backup.path(), &cluster.nodes[0].dir)?;
+        copies_its_replica(cluster, replica)?;
+    }
+    Ok(())
+}
+
+/// Master and replica start at the same time, and the replica needs longer for its files.
+#[test]
+fn a_master_waits_for_a_replica_that_loads_its_files() -> io::Result<()> {
+    let (mut cluster, replica) = with_old_backup(&slotproof(), &APPEND_ONLY)?;
+    cluster.wait("the replica has written its base", |c| {
+        Ok(c.nodes[replica]
+            .ask("INFO persistence")?
+            .text()
+            .unwrap_or_default()
+            .contains("aof_rewrite_in_progress:0"))
+    })?;
+    cluster.nodes[replica].set("key-load-delay", "1000000")?;
+    cluster.nodes[replica].restart()?;
+    cluster.nodes[0].restart()?;
+    logs(&cluster, 0, "has not told me whether it has newer data")?;
+    cluster.nodes[replica].set("key-load-delay", "0")?;
+    cluster.wait("the replica has loaded its files", |c| c.nodes[replica].id().map(|_| true))?;
+    has_copied(cluster, replica)
 }
 
 #[test]
-fn a_master_with_an_old_snapshot_lets_its_replica_replace_it() -> io::Result<()> {
-    lost_data_is_not_copied(&slotproof(), true)
+fn a_master_waits_for_a_silent_replica() -> io::Result<()> {
+    let (mut cluster, replica) = without_failover(&slotproof(), &["--cluster-node-timeout", "600000"])?;
+    replicate(&cluster, replica, "new")?;
+    cluster.nodes[replica].pause()?;
+    cluster.nodes[0].restart()?;
+    logs(&cluster, 0, "has not told me whether it has newer data")?;
+    cluster.nodes[replica].resume()?;
+    has_copied(cluster, replica)
 }
 
-/// Nothing but the data has changed since the backup. With its own files the master stays the master.
+/// No node that runs has the latest writes, so the master joins. The replica keeps them in a file.
 #[test]
-fn a_master_with_an_old_append_only_file_lets_its_replica_replace_it() -> io::Result<()> {
-    let mut cluster = created("3000", 6)?;
-    let replica = replica_of_first(&cluster)?;
+fn a_replica_that_comes_too_late_keeps_its_writes_in_a_file() -> io::Result<()> {
+    for way in ["disabled", "swapdb"] {
+        let (mut cluster, replica) =
+            with_old_backup(&slotproof(), &["--save", "3600 1", "--repl-diskless-load", way])?;
+        let kept = cluster.nodes[replica].dir.join("dump.rdb.before-sync");
+        assert!(!kept.exists(), "the master has lost nothing so far");
+        cluster.nodes[replica].terminate()?;
+        cluster.nodes[0].restart()?;
+        cluster.wait("it serves clients", |c| Ok(c.nodes[0].info("cluster_state")? == "ok"))?;
+        cluster.nodes[replica].restart()?;
+        logs(&cluster, replica, "I have saved my data in dump.rdb.before-sync")?;
+        wait_for_replica(&cluster, replica)?;
+        all_have(&cluster, "old")?;
+        // An operator who prefers these writes gives the file to the master.
+        cluster.nodes[0].set("cluster-start-asks-peers", "no")?;
+        cluster.nodes[0].kill();
+        std::fs::copy(kept, cluster.nodes[0].dir.join("dump.rdb"))?;
+        cluster.nodes[0].restart()?;
+        cluster.wait_settled()?;
+        all_have(&cluster, "new")?;
+    }
+    Ok(())
+}
+
+/// The node has taken slots since the backup, and no replica has its data.
+#[test]
+fn a_master_without_a_replica_does_not_join_with_an_old_nodes_conf() -> io::Result<()> {
+    let (mut cluster, backup) = with_backup("15000", 3)?;
+    let (from, to) = (cluster.nodes[2].id()?, cluster.nodes[0].id()?);
+    done(&["reshard", &cluster.nodes[1].address(), "--from", &from, "--to", &to, "--slots", "1", "--yes"])?;
+    cluster.wait_settled()?;
+    write(&cluster, "new")?;
+    cluster.nodes[0].kill();
+    let latest = tempfile::tempdir()?;
+    copy(&cluster.nodes[0].dir, latest.path())?;
+    copy(backup.path(), &cluster.nodes[0].dir)?;
+    cluster.nodes[0].restart()?;
+    logs(&cluster, 0, "start me with my latest files")?;
+    cluster.nodes[0].kill();
+    copy(latest.path(), &cluster.nodes[0].dir)?;
+    cluster.nodes[0].restart()?;
+    cluster.wait_settled()?;
+    all_have(&cluster, "new")
+}
+
+/// Nothing but the data has changed since the backup. With its own files the master copies nothing.
+#[test]
+fn a_master_with_an_old_append_only_file_copies_the_data_of_its_replica() -> io::Result<()> {
+    let (mut cluster, replica) = without_failover(&slotproof(), &APPEND_ONLY)?;
     replicate(&cluster, replica, "older")?;
     // The request for the offset of the replica is in the stream, but not in the file.
     let mut client = cluster.nodes[0].connect()?;
@@ -216,26 +405,24 @@ fn a_master_with_an_old_append_only_file_lets_its_replica_replace_it() -> io::Re
     replicate(&cluster, replica, "new")?;
     cluster.nodes[0].kill();
     copy(backup.path(), &cluster.nodes[0].dir)?;
-    is_replaced(cluster, "has writes that are not in my files. I do not join")
+    copies_its_replica(cluster, replica)
 }
 
 /// Ends the first master, lets `damage` change its append-only directory, and starts it twice. The second
 /// start must not take the files that the first one has left for good ones.
 fn stays_out_twice(damage: impl Fn(&Path) -> io::Result<()>) -> io::Result<()> {
-    let mut cluster = created("15000", 6)?;
-    let replica = replica_of_first(&cluster)?;
+    let (mut cluster, replica) = without_failover(&slotproof(), &APPEND_ONLY)?;
     ["old", "new"].into_iter().try_for_each(|value| replicate(&cluster, replica, value))?;
+    cluster.nodes[replica].set("repl-diskless-sync-delay", "1000")?;
     cluster.nodes[0].kill();
     damage(&cluster.nodes[0].dir.join("appendonlydir"))?;
     for starts in [1, 2] {
         cluster.nodes[0].restart()?;
         cluster
-            .wait("it stays out", |c| Ok(log_of(&c.nodes[0]).matches("I do not join").count() == starts))?;
+            .wait("it stays out", |c| Ok(log_of(&c.nodes[0]).matches("not in my files").count() == starts))?;
     }
-    cluster.nodes[replica].ask("CLUSTER FAILOVER FORCE")?;
-    wait_for_replica(&cluster, 0)?;
-    cluster.wait_settled()?;
-    all_have(&cluster, "new")
+    cluster.nodes[replica].set("repl-diskless-sync-delay", "0")?;
+    has_copied(cluster, replica)
 }
 
 #[test]
@@ -277,7 +464,13 @@ fn with_backup_of_replica(timeout: &str) -> io::Result<(Cluster, usize)> {
 
 #[test]
 fn a_master_with_a_backup_from_its_time_as_a_replica_stays_out() -> io::Result<()> {
-    is_replaced(with_backup_of_replica("2000")?.0, "My files are an old backup")
+    let (mut cluster, _) = with_backup_of_replica("2000")?;
+    cluster.nodes[0].restart()?;
+    logs(&cluster, 0, "My files are an old backup")?;
+    wait_for_replica(&cluster, 0)?;
+    cluster.wait_settled()?;
+    all_have(&cluster, "new")?;
+    checked(&cluster, usize::from(2 * MOVED))
 }
 
 /// H51: the other masters are paused, so the replica gets no majority while its master starts again.

@@ -118,8 +118,8 @@
 //!   [`Body::ManualFailoverStart`]. Before a message for which [`NodeState::is_ahead_of_me`] holds, a
 //!   master gets its exact offset.
 //! - **Start.** Before a node with a nodes.conf gets [`Input::Start`], the shell asks the peers that
-//!   [`Saved::witnesses`] names. It waits as long as [`Saved::admission`] says, and gives no data to a
-//!   replica meanwhile.
+//!   [`Saved::witnesses`] names. It waits, or copies the data of a replica, as [`Saved::admission`]
+//!   says. It gives no data to a replica meanwhile.
 //! - **Bounds.** The shell limits the size of a message, and the bytes that wait to be sent on a
 //!   connection. The core limits the size of the table of nodes.
 #![forbid(unsafe_code)]
@@ -155,7 +155,7 @@ pub use protocol::command::{Command, CommandError, Failover, SetSlot, SlotList, 
 pub use protocol::election::{Election, Stage as ElectionStage, Validity};
 pub use protocol::manual_failover::{BEING_REPLACED, ManualFailover};
 pub use protocol::own_slots::OwnSlots;
-pub use protocol::returning::{Admission, Objection, Witness};
+pub use protocol::returning::{Admission, Busy, Objection, Witness};
 pub use route::{RequestKind, Route, RouteNode, RouteTable};
 pub use rules::Rules;
 pub use state::{NodeState, Peer, Rejoin, Report, Saved, SavedNode, Todo};

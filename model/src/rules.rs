@@ -132,8 +132,8 @@ pub struct Rules {
     /// H50). If it is off, the offset and the age of its former data count.
     pub new_shard_needs_data: bool,
     /// A node that starts from its files first asks its peers what they know of it. If its replica has
-    /// newer data, it stays out until that replica has replaced it. It also waits for the end of a
-    /// manual failover (never in Redis; H40e, H51).
+    /// newer data, it copies that data. With an old nodes.conf it stays out until it is replaced. It
+    /// also waits for the end of a manual failover (never in Redis; H40e, H51).
     pub start_asks_peers: bool,
     /// What SETSLOT did is durable before the command is answered, if other nodes can't restore it
     /// (H21). In Redis it is durable only if the command raises the config epoch.
@@ -283,8 +283,8 @@ impl Rules {
     ///   data of that shard (H50; world `hardened-other-shard`).
     /// - `start_asks_peers` on: a master that starts without its data, or from an old backup, does
     ///   not destroy the data of its replicas (H40e; worlds `hardened-without-data`,
-    ///   `liar-old-backup-hardened`). It accepts no writes while a replica takes over by a manual
-    ///   failover (H51; world `hardened-manual-restart`).
+    ///   `liar-old-data-hardened`, `liar-old-backup-hardened`). It accepts no writes while a replica
+    ///   takes over by a manual failover (H51; world `hardened-manual-restart`).
     /// - `setslot_fsyncs` on: what a SETSLOT did survives a power failure (H21; world
     ///   `hardened-power`).
     /// - `link_names_sender` off: a node that answers at the address of another node does not count

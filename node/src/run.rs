@@ -182,7 +182,7 @@ async fn run_server(
     let loads = async {
         load_at_start(&shared).await?;
         if let Some(inquiry) = inquiry {
-            inquiry.wait(&shared).await;
+            inquiry.wait(&shared).await?;
         }
         shared.borrow_mut().server().with_cluster(|cluster, server| cluster.loaded(server)).transpose()?;
         log.notice("Ready to accept connections");

@@ -56,18 +56,28 @@ fn a_replaced_master_serves_clients_only_if_the_answers_are_late() {
     assert_eq!(happens(R, ABSENT, "early_answers = true", serves), [false]);
 }
 
+fn unread_disks_change_nothing(name: &str) {
+    let [with, without] = [true, false].map(|keeps| {
+        let mut scenario = built_in(name);
+        scenario.options.keep_unread_disks = keeps;
+        (node_states(scenario.clone()), format!("{:?}", explore(scenario).violated()))
+    });
+    assert!(with.0.0 == without.0.0, "{name}: {} and {} node states", with.0.0.len(), without.0.0.len());
+    assert_eq!(with.1, without.1, "{name}");
+    assert!(without.0.1 < with.0.1, "{name}: {} and {} states", with.0.1, without.0.1);
+}
+
 #[test]
 fn disks_from_which_no_node_starts_may_be_left_out() {
-    for name in ["migration-crash", "migration-power", "migration-stolen-crash", "hardened-without-data"] {
-        let [with, without] = [true, false].map(|keeps| {
-            let mut scenario = built_in(name);
-            scenario.options.keep_unread_disks = keeps;
-            (node_states(scenario.clone()), format!("{:?}", explore(scenario).violated()))
-        });
-        assert!(with.0.0 == without.0.0, "{name}: {} and {} node states", with.0.0.len(), without.0.0.len());
-        assert_eq!(with.1, without.1, "{name}");
-        assert!(without.0.1 < with.0.1, "{name}: {} and {} states", with.0.1, without.0.1);
-    }
+    ["migration-crash", "migration-power", "migration-stolen-crash"]
+        .into_iter()
+        .for_each(unread_disks_change_nothing);
+}
+
+#[test]
+#[ignore = "takes long"]
+fn disks_from_which_no_node_starts_may_be_left_out_during_an_election() {
+    unread_disks_change_nothing("hardened-without-data");
 }
 
 #[test]

@@ -2,14 +2,16 @@
 //!
 //! Peers believe what a node says about itself. So a master that starts with old files, or without
 //! its data, harms its shard: its replicas copy its data, and lose their own. Before a node joins, it
-//! therefore asks some peers what they know of it. If its replica has something newer, the node stays
-//! out until that replica has replaced it. It also waits for the end of a manual failover. To the other
-//! nodes it is down for that time, so nothing can happen that could not happen after a crash.
+//! therefore asks some peers what they know of it. If a replica has newer data, the node copies that
+//! data first. If its nodes.conf is old, it stays out until it is replaced. It also waits for the end of
+//! a manual failover. To the other nodes it is down for that time, so nothing can happen that could not
+//! happen after a crash.
 //!
 //! - **Source**: none, Redis has no such rule
 //! - **Switches**: `start_asks_peers`
-//! - **Worlds**: `restart-without-data`, `hardened-without-data`, `liar-old-backup`,
-//!   `liar-old-backup-hardened`, `failover-manual-restart`, `hardened-manual-restart`
+//! - **Worlds**: `restart-without-data`, `hardened-without-data`, `liar-old-data`,
+//!   `liar-old-data-hardened`, `liar-old-backup`, `liar-old-backup-hardened`,
+//!   `liar-old-slots-hardened`, `failover-manual-restart`, `hardened-manual-restart`
 
 use core::fmt;
 
@@ -26,14 +28,21 @@ const OTHER_WITNESSES: usize = 4;
 pub struct Witness<'a> {
     /// Its table of nodes, as CLUSTER NODES shows it.
     pub view: &'a Saved,
-    /// Whether it has all data that the starting node has loaded, and later writes too.
-    pub has_newer_data: bool,
-    /// Whether it is a replica that has been without its master for too long to be elected
-    /// ([`crate::Validity`]).
-    pub is_outdated: bool,
+    /// Present if it has writes that came after all which the starting node has loaded: how far its
+    /// data goes. Of two witnesses, the one with the greater value has the later writes.
+    pub newer_data: Option<u128>,
     /// Whether an operator has told it to replace its master, and it is still at work on that
     /// ([`crate::NodeState::is_taking_over`]).
     pub is_taking_over: bool,
+}
+
+/// A node that runs, but has not told a starting node what it knows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Busy {
+    /// The node at this address loads its data.
+    Loading(Address),
+    /// The node at this address accepts connections, and does not answer.
+    Silent(Address),
 }
 
 /// Why a node should not join.
@@ -50,8 +59,8 @@ pub enum Objection {
         /// The greatest epoch in the file.
         saved: Epoch,
     },
-    /// This replica has writes that are not in the files of its master.
-    OldData(NodeId),
+    /// This replica runs and has not answered yet. It may have newer data.
+    NoAnswer(NodeId),
     /// This replica takes over by a manual failover, and relies on its master to accept no writes. The
     /// master has forgotten that with its restart.
     ManualFailover(NodeId),
@@ -62,8 +71,8 @@ pub enum Objection {
 pub enum Admission {
     /// It joins the cluster.
     Join,
-    /// It joins, because waiting would not help.
-    JoinDespite(Objection),
+    /// It replaces its data by the newer data of this replica, and asks again.
+    Copy(NodeId),
     /// It stays out, and asks again.
     Wait(Objection),
 }
@@ -90,40 +99,54 @@ impl Saved {
     /// Decides whether a node with this nodes.conf joins now. `is_late` says that it has waited for
     /// longer than [`Admission::patience_millis`].
     ///
-    /// Old data can be the normal result of a crash, so the node waits only while an election can
-    /// succeed. An old nodes.conf is the mistake of an operator. Then the node waits as long as a
-    /// replica has the data of its slots.
-    pub fn admission(&self, rules: &Rules, heard: &[Witness<'_>], is_late: bool) -> Admission {
+    /// Old data can be the normal result of a crash, so the node mends that by itself. It does not rely
+    /// on an election, because none may be possible. An old nodes.conf is the mistake of an operator,
+    /// and what it lacks can't be copied from a peer. Then the node waits until it is replaced.
+    pub fn admission(&self, rules: &Rules, heard: &[Witness<'_>], busy: &[Busy], is_late: bool) -> Admission {
         if !rules.start_asks_peers {
             return Admission::Join;
         }
         if let Some(me) = heard.iter().find(|w| w.view.me == self.me).and_then(|w| w.view.node(&self.me)) {
             return Admission::Wait(Objection::SecondNode(me.address.clone()));
         }
-        let is_mine = |w: &&Witness<'_>| {
-            w.view.node(&w.view.me).is_some_and(|n| n.master == Some(self.me))
-                && w.view.node(&self.me).is_some_and(is_voting)
-        };
-        let replicas = || heard.iter().filter(is_mine);
         if heard.iter().any(|old| heard.iter().any(|new| has_replaced(new.view, old.view, &self.me))) {
             return Admission::Join;
         }
         if let Some(objection) = heard.iter().find_map(|witness| self.old_file(witness.view)) {
-            return match replicas().next() {
-                Some(_) => Admission::Wait(objection),
-                None => Admission::JoinDespite(objection),
-            };
+            return Admission::Wait(objection);
         }
+        // A replica gets its data from its master. A master without slots may have imported keys.
+        if !self.is_master(&self.me) {
+            return Admission::Join;
+        }
+        let is_mine = |w: &&Witness<'_>| {
+            w.view.node(&w.view.me).is_some_and(|n| n.master == Some(self.me)) && w.view.is_master(&self.me)
+        };
+        let replicas = || heard.iter().filter(is_mine);
         if let Some(replica) = replicas().find(|w| w.is_taking_over && !is_late) {
             return Admission::Wait(Objection::ManualFailover(replica.view.me));
         }
-        let newer = || replicas().filter(|w| w.has_newer_data);
-        match (newer().find(|w| !is_late && !w.is_outdated && can_replace(w.view, &self.me)), newer().next())
-        {
-            (Some(replica), _) => Admission::Wait(Objection::OldData(replica.view.me)),
-            (None, Some(replica)) => Admission::JoinDespite(Objection::OldData(replica.view.me)),
-            (None, None) => Admission::Join,
+        if let Some(replica) = busy.iter().find_map(|busy| self.awaited_replica(heard, busy, is_late)) {
+            return Admission::Wait(Objection::NoAnswer(replica));
         }
+        let newest = replicas().filter_map(|w| Some((w.newer_data?, w.view.me))).max();
+        newest.map_or(Admission::Join, |(_, replica)| Admission::Copy(replica))
+    }
+
+    /// Returns the name of a busy node, if it is a replica of this one whose answer is worth the wait.
+    /// Loading ends by itself, however long it takes. Silence may last forever.
+    fn awaited_replica(&self, heard: &[Witness<'_>], busy: &Busy, is_late: bool) -> Option<NodeId> {
+        let address = match busy {
+            Busy::Silent(_) if is_late => return None,
+            Busy::Loading(address) | Busy::Silent(address) => address,
+        };
+        // Peers know better than the file who follows this node now.
+        let own = heard.is_empty().then_some(self);
+        let views = heard.iter().map(|witness| witness.view).chain(own);
+        views.filter(|view| view.is_master(&self.me)).find_map(|view| {
+            let is_there = |n: &&SavedNode| n.address.ip == address.ip && n.address.port == address.port;
+            view.nodes.iter().filter(is_there).find(|n| n.master == Some(self.me)).map(|n| n.id)
+        })
     }
 
     /// Objects if a peer has recorded slots for this node at an epoch above all in this file. A node
@@ -134,25 +157,21 @@ impl Saved {
         (recorded > saved).then_some(Objection::OldFile { witness: view.me, recorded, saved })
     }
 
+    fn is_master(&self, id: &NodeId) -> bool {
+        self.node(id).is_some_and(|n| n.flags.any(Flags::MASTER))
+    }
+
     fn node(&self, id: &NodeId) -> Option<&SavedNode> {
         self.nodes.iter().find(|n| n.id == *id)
     }
 }
 
 impl Admission {
-    /// Returns how long a master with old data waits for its replacement, in milliseconds. That is
-    /// enough to notice its failure, and for two elections.
+    /// Returns how long a master waits for a silent replica, in milliseconds. After the node timeout
+    /// the cluster takes that replica to be down too. A manual failover needs five seconds at most.
     pub fn patience_millis(node_timeout_ms: u64) -> u64 {
-        node_timeout_ms.saturating_mul(6).saturating_add(10_000)
+        node_timeout_ms.saturating_add(6_000)
     }
-}
-
-/// Whether the replica with this view may ask for votes, and reaches a majority without its master.
-fn can_replace(view: &Saved, master: &NodeId) -> bool {
-    let voters = || view.nodes.iter().filter(|n| is_voting(n));
-    let reachable = voters().filter(|n| n.id != *master && is_reachable(n)).count();
-    let may = view.node(&view.me).is_some_and(|n| !n.flags.any(Flags::NOFAILOVER));
-    may && reachable > voters().count() / 2
 }
 
 /// Whether the node with the view `new` has taken the place of `master`, although the view `old` does
@@ -185,7 +204,9 @@ impl fmt::Display for Objection {
             Self::ManualFailover(replica) => {
                 write!(f, "An operator has told my replica {replica} to replace me")
             }
-            Self::OldData(replica) => write!(f, "My replica {replica} has writes that are not in my files"),
+            Self::NoAnswer(replica) => {
+                write!(f, "My replica {replica} runs, and has not told me whether it has newer data")
+            }
         }
     }
 }
@@ -221,57 +242,87 @@ mod tests {
     }
 
     fn plain(view: &Saved) -> Witness<'_> {
-        Witness { view, has_newer_data: false, is_outdated: false, is_taking_over: false }
+        Witness { view, newer_data: None, is_taking_over: false }
     }
 
-    fn admission(me: &str, changes: &[(&str, &str)], has_newer_data: bool, is_late: bool) -> Admission {
+    /// Returns what the first master does when one node has answered.
+    fn admission(me: &str, changes: &[(&str, &str)], newer_data: Option<u128>, is_late: bool) -> Admission {
         let seen = view(me, changes);
-        let heard = [Witness { has_newer_data, ..plain(&seen) }];
-        assert_eq!(view("a", &[]).admission(&Rules::redis_7_0(), &heard, is_late), Admission::Join);
-        view("a", &[]).admission(&Rules::hardened(), &heard, is_late)
+        let heard = [Witness { newer_data, ..plain(&seen) }];
+        assert_eq!(view("a", &[]).admission(&Rules::redis_7_0(), &heard, &[], is_late), Admission::Join);
+        view("a", &[]).admission(&Rules::hardened(), &heard, &[], is_late)
     }
+
+    const REPLACED: [(&str, &str); 2] =
+        [("1 connected 0", "1 connected"), ("slave a 0 0 1 connected", "master - 0 0 4 connected 0")];
 
     #[test]
-    fn a_master_with_old_data_waits_only_while_it_can_be_replaced() {
-        let objection = || Objection::OldData(view("d", &[]).me);
-        assert_eq!(admission("d", &[], false, false), Admission::Join);
-        assert_eq!(admission("d", &[], true, false), Admission::Wait(objection()));
-        assert_eq!(admission("d", &[], true, true), Admission::JoinDespite(objection()));
+    fn a_master_with_old_data_copies_that_of_its_replica() {
+        let copy = Admission::Copy(view("d", &[]).me);
+        assert_eq!(admission("d", &[], None, false), Admission::Join);
+        for is_late in [false, true] {
+            assert_eq!(admission("d", &[], Some(1), is_late), copy);
+        }
+        // In these clusters no election can succeed.
         for change in [
             ("3:1@2 master", "3:1@2 master,fail?"),
             ("slave", "slave,nofailover"),
             ("connected 2", "connected"),
+            ("connected 0", "connected"),
         ] {
-            assert_eq!(
-                admission("d", &[change], true, false),
-                Admission::JoinDespite(objection()),
-                "{change:?}"
-            );
+            assert_eq!(admission("d", &[change], Some(1), false), copy, "{change:?}");
         }
+        assert_eq!(admission("d", &REPLACED, Some(1), false), Admission::Join);
+        assert_eq!(admission("b", &[], Some(1), false), Admission::Join, "it is not my replica");
+        let demoted = view("a", &[("master - 0 0 1 connected 0", "slave b 0 0 1 connected")]);
         let seen = view("d", &[]);
-        let outdated = [Witness { has_newer_data: true, is_outdated: true, ..plain(&seen) }];
-        let found = view("a", &[]).admission(&Rules::hardened(), &outdated, false);
-        assert_eq!(found, Admission::JoinDespite(objection()));
-        let replaced =
-            [("1 connected 0", "1 connected"), ("slave a 0 0 1 connected", "master - 0 0 4 connected 0")];
-        assert_eq!(admission("d", &replaced, true, false), Admission::Join);
-        assert_eq!(admission("b", &[], true, false), Admission::Join, "it is not my replica");
+        let heard = [Witness { newer_data: Some(1), ..plain(&seen) }];
+        assert_eq!(demoted.admission(&Rules::hardened(), &heard, &[], false), Admission::Join);
     }
 
     #[test]
-    fn a_master_with_an_old_file_waits_while_it_has_a_replica() {
+    fn a_master_copies_from_the_replica_with_the_latest_writes() {
+        let second = [("master - 0 0 3 connected 2", "slave a 0 0 1 connected")];
+        let views = [view("c", &second), view("d", &second)];
+        for newest in 0..2 {
+            let witness = |n: usize| Witness { newer_data: Some((n == newest).into()), ..plain(&views[n]) };
+            let found = view("a", &[]).admission(&Rules::hardened(), &[0, 1].map(witness), &[], false);
+            assert_eq!(found, Admission::Copy(views[newest].me));
+        }
+    }
+
+    #[test]
+    fn a_master_waits_for_the_answer_of_a_replica_that_runs() {
+        let file = view("a", &[]);
+        let address = |n: usize| file.nodes[n].address.clone();
+        let found = |heard: &[Witness<'_>], busy: Busy, is_late: bool| {
+            file.admission(&Rules::hardened(), heard, &[busy], is_late)
+        };
+        let waits = Admission::Wait(Objection::NoAnswer(view("d", &[]).me));
+        assert_eq!(found(&[], Busy::Silent(address(3)), false), waits);
+        assert_eq!(found(&[], Busy::Silent(address(3)), true), Admission::Join);
+        assert_eq!(found(&[], Busy::Loading(address(3)), true), waits);
+        assert_eq!(found(&[plain(&view("b", &[]))], Busy::Loading(address(3)), true), waits);
+        assert_eq!(found(&[], Busy::Loading(address(1)), false), Admission::Join, "it is not my replica");
+        let replaced = view("b", &REPLACED);
+        assert_eq!(found(&[plain(&replaced)], Busy::Loading(address(3)), false), Admission::Join);
+    }
+
+    #[test]
+    fn a_master_with_an_old_file_waits_until_it_is_replaced() {
         let later = [("1 connected 0", "4 connected 0")];
-        let objection =
-            |by| Objection::OldFile { witness: view(by, &[]).me, recorded: Epoch(4), saved: Epoch(3) };
-        assert_eq!(admission("d", &later, false, true), Admission::Wait(objection("d")));
-        assert_eq!(admission("b", &later, false, false), Admission::JoinDespite(objection("b")));
+        for by in ["b", "d"] {
+            let witness = view(by, &[]).me;
+            let objection = Objection::OldFile { witness, recorded: Epoch(4), saved: Epoch(3) };
+            assert_eq!(admission(by, &later, Some(1), true), Admission::Wait(objection));
+        }
         let elected =
             [("1 connected 0", "4 connected"), ("slave a 0 0 1 connected", "master - 0 0 5 connected 0")];
         let views = [view("b", &later), view("d", &elected)];
         let heard = views.each_ref().map(plain);
-        assert_eq!(view("a", &[]).admission(&Rules::hardened(), &heard, false), Admission::Join);
-        assert_eq!(admission("d", &[("1 connected 0", "3 connected 0")], false, false), Admission::Join);
-        assert_eq!(admission("d", &[("1 connected 0", "4 connected")], false, false), Admission::Join);
+        assert_eq!(view("a", &[]).admission(&Rules::hardened(), &heard, &[], false), Admission::Join);
+        assert_eq!(admission("d", &[("1 connected 0", "3 connected 0")], None, false), Admission::Join);
+        assert_eq!(admission("d", &[("1 connected 0", "4 connected")], None, false), Admission::Join);
     }
 
     #[test]
@@ -286,6 +337,6 @@ mod tests {
         };
         assert_eq!(asks(&[]), ["10.0.0.2", "10.0.0.3", "10.0.0.4"].map(Box::from));
         assert!(asks(&[plain(&view("b", &moved))]).contains(&"10.0.0.9".into()));
-        assert!(matches!(admission("a", &moved, false, true), Admission::Wait(Objection::SecondNode(_))));
+        assert!(matches!(admission("a", &moved, None, true), Admission::Wait(Objection::SecondNode(_))));
     }
 }

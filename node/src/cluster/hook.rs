@@ -49,6 +49,8 @@ impl ClusterHook for Hook {
     /// so this happens only after the data is loaded.
     fn loaded(&mut self, server: &mut Server<'_>) -> Result<(), String> {
         let Some(shared) = server.control.this.upgrade() else { return Ok(()) };
+        server.control.replication.sign_as(self.node.borrow().core.me().to_string());
+        server.begin_history();
         self.node.borrow_mut().input(server, Input::Start, None);
         // At its start the node may have taken slots that had no owner.
         if let Some(why) = &self.node.borrow().unsaved {

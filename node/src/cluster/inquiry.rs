@@ -5,18 +5,19 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use slotproof_model::view::ClusterInfo;
-use slotproof_model::{Address, Admission, Objection, Rules, Saved, Validity, Witness, nodes_conf};
+use slotproof_model::{Address, Admission, Busy, NodeId, Objection, Rules, Saved, Witness, nodes_conf};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
+use tokio::time::timeout_at;
 
-use super::settings::validity;
 use crate::config::key;
-use crate::engine::{Control, Shared};
-use crate::replication::Origin;
+use crate::engine::{Control, Shared, copy_from_replica};
+use crate::replication::{Origin, ReplicaData, info_field};
 use crate::resp::write_request;
 
 /// How long a peer may take to answer.
@@ -36,6 +37,7 @@ const MAX_WITNESSES: usize = 16;
 pub(crate) struct Inquiry {
     saved: Saved,
     rules: Rules,
+    /// The last answer from each address at which a node runs.
     answers: Vec<Answer>,
     /// When the peers were last asked. Absent if there was none to ask.
     asked: Option<Instant>,
@@ -44,9 +46,21 @@ pub(crate) struct Inquiry {
 /// What a peer has answered.
 struct Answer {
     address: Address,
-    view: Saved,
-    /// CLUSTER INFO, and the sections `replication` and `keyspace` of INFO.
+    /// Its table of nodes. Absent if it was too busy to tell it.
+    view: Option<Saved>,
+    /// CLUSTER INFO, and the sections `persistence`, `replication` and `keyspace` of INFO.
     info: String,
+}
+
+/// How a question to a peer has ended.
+enum Outcome {
+    Answered(Answer),
+    /// The connection was accepted, and no answer came in time.
+    Silent,
+    /// The connection was neither accepted nor refused in time.
+    OutOfReach,
+    /// No node that would answer runs there.
+    Down,
 }
 
 impl Inquiry {
@@ -67,66 +81,84 @@ impl Inquiry {
         let mut asked: BTreeSet<_> = me.map(|me| (me.address.ip.clone(), me.address.port)).collect();
         // The first answers may name further nodes.
         for _ in 0..2 {
-            let heard = self.witnesses(&Origin::Unknown, validity(&shared.borrow().control));
+            let heard = self.witnesses(&Origin::Unknown);
             let addresses = self.saved.witnesses(&self.rules, &heard);
             let room = (MAX_WITNESSES + 1).saturating_sub(asked.len());
             let new = addresses.into_iter().filter(|it| asked.insert((it.ip.clone(), it.port))).take(room);
             let mut questions = JoinSet::new();
             for address in new {
-                let answer = tokio::time::timeout(PATIENCE, ask_one(address.clone(), login.clone()));
+                let answer = ask_one(address.clone(), login.clone());
                 questions.spawn_local(async move { (address, answer.await) });
             }
             for (address, answer) in questions.join_all().await {
-                match answer {
-                    Ok(answer) => self.answers.extend(answer),
-                    Err(_) => self.answers.extend(before.extract_if(.., |old| old.address == address)),
-                }
+                let old = before.extract_if(.., |old| old.address == address).next();
+                self.answers.extend(match answer {
+                    Outcome::Answered(answer) => Some(answer),
+                    Outcome::Silent => old.or(Some(Answer { address, view: None, info: String::new() })),
+                    Outcome::OutOfReach => old,
+                    Outcome::Down => None,
+                });
                 self.asked = Some(Instant::now());
             }
         }
     }
 
     /// Returns when this node may join. Its data must be loaded. Meanwhile clients and replicas get
-    /// the error LOADING, and a signal ends the node without a save.
-    pub(crate) async fn wait(mut self, shared: &Shared) {
-        let log = std::rc::Rc::clone(&shared.borrow().control.log);
-        let (begun, mut logged) = (Instant::now(), None::<Instant>);
-        let origin = match &shared.borrow().control.replication.origin {
-            // An earlier start without files has left an empty append-only file.
-            Origin::Unknown if shared.borrow().data.dbs[0].is_empty() => Origin::Empty,
-            origin => origin.clone(),
-        };
+    /// the error LOADING, and a signal ends the node without a save. An error ends the start.
+    pub(crate) async fn wait(mut self, shared: &Shared) -> Result<(), String> {
+        let log = Rc::clone(&shared.borrow().control.log);
+        let (begun, mut logged) = (Instant::now(), None::<(Admission, Instant)>);
         if self.asked.is_some_and(|when| when.elapsed() > FRESH) {
             self.ask_after(Duration::ZERO, shared).await;
         }
         loop {
-            let validity = validity(&shared.borrow().control);
-            let is_late =
-                begun.elapsed().as_millis() > Admission::patience_millis(validity.node_timeout_ms).into();
-            match self.saved.admission(&self.rules, &self.witnesses(&origin, validity), is_late) {
-                Admission::Join if self.asked.is_some() && self.answers.is_empty() => {
-                    break log.notice(
+            let node_timeout = shared.borrow().control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs();
+            let is_late = begun.elapsed().as_millis() > Admission::patience_millis(node_timeout).into();
+            let origin = shared.borrow_mut().server().origin();
+            let heard = self.witnesses(&origin);
+            let busy: Vec<Busy> = self.answers.iter().filter_map(Answer::busy).collect();
+            let admission = self.saved.admission(&self.rules, &heard, &busy, is_late);
+            let text = match &admission {
+                Admission::Join if self.asked.is_some() && heard.is_empty() => {
+                    log.notice(
                         "No peer has told me whether my files are up to date: they are down, or refuse my \
                          masterauth. I join the cluster.",
                     );
+                    return Ok(());
                 }
-                Admission::Join if logged.is_some() => break log.notice("I join the cluster now."),
-                Admission::Join => break,
-                Admission::JoinDespite(why) => {
-                    break log.warning(&format!("{why}. No replica can replace me, so I join all the same."));
+                Admission::Join => {
+                    logged.inspect(|_| log.notice("I join the cluster now."));
+                    return Ok(());
                 }
-                Admission::Wait(why) if logged.is_none_or(|when| when.elapsed() > REMINDER) => {
-                    log.warning(&format!(
-                        "{why}. I do not join the cluster {}. To join all the same: CONFIG SET {} no",
-                        until(&why),
-                        key::CLUSTER_START_ASKS_PEERS.name
-                    ));
-                    logged = Some(Instant::now());
-                }
-                Admission::Wait(_) => {}
+                Admission::Copy(replica) => format!(
+                    "My replica {replica} has writes that are not in my files. I do not join the cluster before I \
+                     have copied its data, or it has replaced me"
+                ),
+                Admission::Wait(why) => format!("{why}. I do not join the cluster {}", until(why)),
+            };
+            if logged.as_ref().is_none_or(|(what, when)| *what != admission || when.elapsed() > REMINDER) {
+                let directive = key::CLUSTER_START_ASKS_PEERS.name;
+                log.warning(&format!("{text}. To join all the same: CONFIG SET {directive} no"));
+                logged = Some((admission.clone(), Instant::now()));
             }
-            self.ask_after(PAUSE, shared).await;
+            let is_copied = match admission {
+                Admission::Copy(replica) => self.copy(&replica, shared).await?,
+                _ => false,
+            };
+            self.ask_after(if is_copied { Duration::ZERO } else { PAUSE }, shared).await;
         }
+    }
+
+    /// Replaces the data of this node by that of a replica that has answered. Returns whether that has
+    /// succeeded.
+    async fn copy(&self, replica: &NodeId, shared: &Shared) -> Result<bool, String> {
+        let is_it = |answer: &&Answer| answer.view.as_ref().is_some_and(|view| view.me == *replica);
+        let Some(Answer { address, info, .. }) = self.answers.iter().find(is_it) else { return Ok(false) };
+        let is_copied = copy_from_replica(shared, &address.ip, address.port, info).await?;
+        if is_copied {
+            shared.borrow().control.log.notice(&format!("I have copied the data of my replica {replica}"));
+        }
+        Ok(is_copied)
     }
 
     /// Repeats the questions after a pause. Clients and replicas get the error LOADING meanwhile.
@@ -137,26 +169,28 @@ impl Inquiry {
         shared.borrow_mut().control.end_loading();
     }
 
-    /// Returns the answers as the core takes them. The peers are taken to have the `validity` of this
-    /// node.
-    fn witnesses(&self, origin: &Origin, validity: Validity) -> Vec<Witness<'_>> {
-        let witness = |answer| Answer::witness(answer, origin, validity);
-        self.answers.iter().map(witness).collect()
+    /// Returns the answers as the core takes them.
+    fn witnesses(&self, origin: &Origin) -> Vec<Witness<'_>> {
+        let me = self.saved.me.to_string();
+        self.answers.iter().filter_map(|answer| answer.witness(&me, origin)).collect()
     }
 }
 
 impl Answer {
-    fn witness(&self, origin: &Origin, validity: Validity) -> Witness<'_> {
-        let down = self.info.lines().find_map(|line| line.strip_prefix("master_link_down_since_seconds:"));
-        // The value is -1 if the replica has not reached its master since its own start.
-        let age_ms =
-            down.map_or(0, |seconds| seconds.parse().map_or(u64::MAX, |n: u64| n.saturating_mul(1000)));
-        Witness {
-            view: &self.view,
-            has_newer_data: origin.is_behind(&self.info),
-            is_outdated: validity.is_outdated(age_ms),
+    fn witness(&self, me: &str, origin: &Origin) -> Option<Witness<'_>> {
+        Some(Witness {
+            view: self.view.as_ref()?,
+            newer_data: ReplicaData::from_info(&self.info).and_then(|data| origin.newer_data(me, &data)),
             is_taking_over: self.info.contains(ClusterInfo::TAKING_OVER),
-        }
+        })
+    }
+
+    /// A node that only stays out answers LOADING too, but has no file to load. It counts as silent, so
+    /// that two nodes do not wait for each other forever.
+    fn busy(&self) -> Option<Busy> {
+        let loads = info_field(&self.info, "loading_total_bytes").is_some_and(|bytes| bytes != "0");
+        let busy = if loads { Busy::Loading } else { Busy::Silent };
+        self.view.is_none().then(|| busy(self.address.clone()))
     }
 }
 
@@ -167,10 +201,13 @@ fn until(why: &Objection) -> &'static str {
             "while that node runs. Stop it, or remove my nodes.conf to start a new node"
         }
         Objection::OldFile { .. } => {
-            "before my replica has replaced me. If it is not elected, send CLUSTER FAILOVER TAKEOVER to it"
+            "before a replica has replaced me. If it is not elected, send CLUSTER FAILOVER TAKEOVER to it. If there \
+             is none, start me with my latest files"
         }
         Objection::ManualFailover(_) => "before that is over",
-        Objection::OldData(_) => "before my replica has replaced me, so that it keeps these writes",
+        Objection::NoAnswer(_) => {
+            "before it has loaded its data, or has been silent for longer than the node timeout"
+        }
     }
 }
 
@@ -183,8 +220,24 @@ fn login(control: &Control) -> Option<Vec<Vec<u8>>> {
     config.yes(key::CLUSTER_START_ASKS_PEERS).then(|| words.collect())
 }
 
-async fn ask_one(address: Address, login: Vec<Vec<u8>>) -> io::Result<Answer> {
-    let mut stream = BufReader::new(TcpStream::connect((&*address.ip, address.port)).await?);
+async fn ask_one(address: Address, login: Vec<Vec<u8>>) -> Outcome {
+    let until = tokio::time::Instant::now() + PATIENCE;
+    let stream = match timeout_at(until, TcpStream::connect((&*address.ip, address.port))).await {
+        Ok(Ok(stream)) => stream,
+        Ok(Err(_)) => return Outcome::Down,
+        Err(_) => return Outcome::OutOfReach,
+    };
+    match timeout_at(until, read_answer(BufReader::new(stream), address, login)).await {
+        Ok(answer) => answer.map_or(Outcome::Down, Outcome::Answered),
+        Err(_) => Outcome::Silent,
+    }
+}
+
+async fn read_answer(
+    mut stream: BufReader<TcpStream>,
+    address: Address,
+    login: Vec<Vec<u8>>,
+) -> io::Result<Answer> {
     // Another program may have this address by now, so the password is sent only on request.
     if request(&mut stream, &[b"PING"]).await?.starts_with(b"-NOAUTH") && !login.is_empty() {
         let words: Vec<&[u8]> = [&b"AUTH"[..]].into_iter().chain(login.iter().map(Vec::as_slice)).collect();
@@ -192,10 +245,14 @@ async fn ask_one(address: Address, login: Vec<Vec<u8>>) -> io::Result<Answer> {
     }
     // A manual failover that ends between two requests shows in the table of nodes, so that comes last.
     let mut info = request(&mut stream, &[b"CLUSTER", b"INFO"]).await?;
-    info.extend(request(&mut stream, &[b"INFO", b"replication", b"keyspace"]).await?);
+    info.extend(request(&mut stream, &[b"INFO", b"persistence", b"replication", b"keyspace"]).await?);
+    let info = String::from_utf8_lossy(&info).into_owned();
     let nodes = request(&mut stream, &[b"CLUSTER", b"NODES"]).await?;
+    if info_field(&info, "loading") == Some("1") || nodes.starts_with(b"-LOADING") {
+        return Ok(Answer { address, view: None, info });
+    }
     let view = nodes_conf::parse(&nodes).ok().flatten().ok_or(io::ErrorKind::InvalidData)?.saved;
-    Ok(Answer { address, view, info: String::from_utf8_lossy(&info).into_owned() })
+    Ok(Answer { address, view: Some(view), info })
 }
 
 /// Sends a request, and returns the text of the reply. Of a status or an error it returns the line.

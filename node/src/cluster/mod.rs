@@ -205,7 +205,7 @@ impl Cluster {
     /// is the connection from which the input came.
     fn input(&mut self, server: &mut Server<'_>, input: Input, link: Option<u64>) -> Option<Reply> {
         let mut out = Effects::new();
-        let mut saving = None;
+        let (mut saving, name) = (None, self.core.me());
         let Self { core, config, file, written, links, clocks, unsaved, .. } = self;
         let save = |core: &NodeState, fsync: bool| {
             // An earlier save that failed may have had to be durable.
@@ -228,6 +228,9 @@ impl Cluster {
         }
         if let Some(result) = saving {
             self.was_saved(result);
+        }
+        if self.core.me() != name {
+            server.control.replication.sign_as(self.core.me().to_string());
         }
         let mut reply = None;
         for effect in out.0 {

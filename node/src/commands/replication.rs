@@ -53,6 +53,12 @@ fn psync(call: &mut Call<'_>) {
         call.control.log.warning(&format!("Replica {name} asks for synchronization but with a wrong offset"));
         return call.reply.error(text::NOT_INT);
     };
+    if call.control.loading.is_some() {
+        // Only the replica whose data this server wants to copy gets here.
+        let client = call.session().id;
+        call.server().welcome_lender(client);
+        return call.reply.status("CONTINUE");
+    }
     if args.is(3, "failover") && !become_master(call) {
         return;
     }
@@ -377,8 +383,9 @@ fn master(call: &Call<'_>, out: &mut String) {
         "slave_repl_offset": offset,
     );
     if control.cluster_enabled() {
-        // Redis has no such field. A master that starts reads it, to learn whether its files are old.
-        lines!(out, "slave_last_write_offset": control.replication.last_write());
+        // Redis has no such fields. A master that starts reads them, to learn whether its files are old.
+        let (id, last_write) = control.replication.place().unwrap_or(("none", 0));
+        lines!(out, "slave_data_replid": id, "slave_last_write_offset": last_write);
     }
     if let Some(master) = master.filter(|_| link == Some(Link::Transfer)) {
         let (size, read) = (master.dump_size, master.dump_read);

@@ -6,7 +6,7 @@ use slotproof_model::{RequestKind, Route, RouteTable, key_slot};
 
 use super::transaction::enqueue;
 use super::{
-    Blocked, Call, Command, Data, Flag, LOADING, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
+    Blocked, Call, Command, Data, Flag, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
 };
 use crate::resp::{Args, Reply};
 
@@ -279,8 +279,12 @@ fn accept(
         );
         return refuse(server, client, reply, Some(command), text);
     }
-    if server.control.loading.is_some() && !repeats && is_refused_while_loading(server, client, command) {
-        return refuse(server, client, reply, Some(command), LOADING);
+    if server.control.loading.is_some()
+        && !repeats
+        && is_refused_while_loading(server, client, command)
+        && let Some(text) = server.control.replication.error_while_loading(command, args)
+    {
+        return refuse(server, client, reply, Some(command), text);
     }
     if let Some(text) = server.control.scripts.busy_text()
         && !command.has(Flag::AllowBusy)

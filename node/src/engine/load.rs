@@ -10,6 +10,7 @@ use crate::config::key;
 use crate::data::{Expiry, Overdue, UseNote};
 use crate::observe::{Level, unix_micros};
 use crate::rdb::{BadFile, Item, RdbReader};
+use crate::replication::{Origin, Start};
 
 /// What was loaded so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -69,6 +70,8 @@ pub struct RdbLoad {
     id: Option<String>,
     offset: Option<i64>,
     db: Option<usize>,
+    /// With which data the master has started, if this is its dump.
+    pub(super) start: Option<Start>,
 }
 
 impl RdbLoad {
@@ -76,7 +79,16 @@ impl RdbLoad {
     pub fn new(server: &Server<'_>, rules: LoadRules) -> Self {
         let checksum = server.control.config.yes(key::RDBCHECKSUM);
         let reader = RdbReader::new(server.data.encoding_limits, checksum);
-        Self { reader, rules, loaded: Loaded::default(), empty: 0, id: None, offset: None, db: None }
+        Self {
+            reader,
+            rules,
+            loaded: Loaded::default(),
+            empty: 0,
+            id: None,
+            offset: None,
+            db: None,
+            start: None,
+        }
     }
 
     /// Takes more of the file.
@@ -179,6 +191,10 @@ impl RdbLoad {
                 }
             }
             b"repl-stream-db" => self.db = number.and_then(|db| usize::try_from(db).ok()),
+            _ if name == Origin::FIELD.as_bytes() && self.rules.resumes_stream => {
+                server.control.replication.origin = Origin::parse(value).unwrap_or_default();
+            }
+            _ if name == Start::FIELD.as_bytes() => self.start = Start::parse(value),
             b"redis-bits" | b"aof-preamble" | b"aof-base" | b"repl-id" | b"lua" => {}
             [b'%', ..] => log.notice(&format!("RDB '{}': {text}", name.escape_ascii())),
             _ => {

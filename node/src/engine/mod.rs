@@ -68,7 +68,7 @@ pub use propagate::{PropagatedWrites, Propagation};
 pub use pubsub::{PubSub, Topic};
 pub(crate) use reload::ReloadRules;
 pub use replication::{Link, Master, Repeater, Replica, Replication, Stage};
-pub(crate) use replication::{backlog_size, let_replicas_catch_up};
+pub(crate) use replication::{backlog_size, copy_from_replica, let_replicas_catch_up};
 pub use saving::{SaveReport, Saves};
 pub use scripts::{Function, Libraries, Library, RestorePolicy, RunningFunction, Script, Scripts};
 pub use session::{Close, DumpContents, Handshake, ReplyMode, Session, Subscriptions, Watch};

@@ -76,6 +76,8 @@ struct Running {
     started_unix: i64,
     /// How many changes there had been when it began.
     changes: u64,
+    /// Whether it writes another file than `dbfilename`.
+    is_aside: bool,
     /// The ids of clients that wait for its end.
     waiting: Vec<u64>,
     dump: Dump,
@@ -229,6 +231,16 @@ impl Server<'_> {
     /// ids in `waiting` get their reply at the end. Returns the number for [`run_save`], or `None`
     /// if the thread cannot be started.
     pub(crate) fn begin_save(&mut self, waiting: Vec<u64>, in_background: bool) -> Option<u64> {
+        self.begin_save_as(None, waiting, in_background)
+    }
+
+    /// Like [`Self::begin_save`]. With `other_name` it writes that file, and `dbfilename` stays as it is.
+    pub(super) fn begin_save_as(
+        &mut self,
+        other_name: Option<&str>,
+        waiting: Vec<u64>,
+        in_background: bool,
+    ) -> Option<u64> {
         let mut all = self.cancel_save();
         all.extend(waiting);
         let config = &self.control.config;
@@ -236,7 +248,7 @@ impl Server<'_> {
         let place = std::env::current_dir().unwrap_or_default();
         let replacement = Replacement {
             temporary: place.join(temporary_file()),
-            path: place.join(&*config.text(key::DBFILENAME)),
+            path: place.join(other_name.unwrap_or(&config.text(key::DBFILENAME))),
             incremental_fsync: config.yes(key::RDB_SAVE_INCREMENTAL_FSYNC),
             turn: Arc::clone(&self.control.saves.turn),
         };
@@ -266,6 +278,7 @@ impl Server<'_> {
             in_background,
             started_unix: now,
             changes,
+            is_aside: other_name.is_some(),
             waiting: all,
             dump,
             writer,
@@ -392,6 +405,7 @@ impl Server<'_> {
         let saves = &mut self.control.saves;
         let is_saved = result.is_ok();
         match result {
+            Ok(()) if running.is_aside => {}
             Ok(()) => {
                 log.notice("DB saved on disk");
                 saves.saved_changes = running.changes;

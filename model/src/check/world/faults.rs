@@ -8,7 +8,7 @@ use super::events::Events;
 use super::state::{Disk, Label, Life, OperatorPhase, Rest, Stage};
 use super::{Move, World};
 use crate::check::scenario::{Account, FaultKind, link_bit};
-use crate::protocol::returning::{Admission, Witness};
+use crate::protocol::returning::{Admission, Busy, Witness};
 
 impl World {
     pub(super) fn fault_moves(&self, s: &Rest, steps: &mut Events<'_>) {
@@ -139,8 +139,15 @@ impl World {
     /// Starts a node again from its `nodes.conf`, with the data on its disk.
     fn restart(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
         let Some(mut next) = self.time_to_restart(s, node) else { return };
-        if self.stays_out(s, node) {
-            return;
+        match self.admission(s, node) {
+            Admission::Join => {}
+            // If the copy is not finished, the node is as it was. So the copy is part of this step.
+            Admission::Copy(replica) => {
+                let is_it = |&peer: &usize| self.contents.facts(s.nodes[peer].state).state.me() == replica;
+                let Some(replica) = (0..self.shape.nodes).find(is_it) else { return };
+                next.keys[..self.shape.keys].iter_mut().for_each(|key| key.disk[node] = key.memory[replica]);
+            }
+            Admission::Wait(_) => return,
         }
         for key in &mut next.keys[..self.shape.keys] {
             key.memory[node] = key.disk[node];
@@ -155,31 +162,40 @@ impl World {
         self.apply(next, node, outcome, (Move::Restart { node: node as u8 }, StepKind::Fair), steps);
     }
 
-    /// Returns whether a node that is down would not join now, because of what its peers tell it. It
-    /// asks all nodes that it can reach, and its patience outlasts any election.
-    fn stays_out(&self, s: &Rest, node: usize) -> bool {
+    /// Returns whether a node is down because it refuses to join. If nothing else happens, only an
+    /// operator can change that.
+    pub(super) fn stays_out(&self, s: &Rest, node: usize) -> bool {
+        s.nodes[node].life == Life::Down && matches!(self.admission(s, node), Admission::Wait(_))
+    }
+
+    /// Returns what a node that is down would do at a start, because of what its peers tell it. It
+    /// asks all nodes that it can reach, and its patience outlasts any pause.
+    fn admission(&self, s: &Rest, node: usize) -> Admission {
         let rules = &self.contents.configs[node].rules;
         if !rules.start_asks_peers {
-            return false;
+            return Admission::Join;
         }
         // All other writes are on disk before a replica has them.
         let name = &self.scenario.nodes[node].name;
         let unsaved =
             || s.keys.iter().zip(&self.scenario.keys).filter(|(_, it)| it.unsaved_at.contains(name));
+        let lacking = |peer: usize| {
+            unsaved()
+                .filter(|(key, _)| key.memory[peer] == Label::Latest && key.disk[node] != Label::Latest)
+                .count()
+        };
         let facts = |peer: usize| self.contents.facts(s.nodes[peer].state);
         let witness = |peer: usize| Witness {
             view: self.contents.saved.get(self.contents.saved_of(facts(peer))),
-            is_outdated: facts(peer).state.is_outdated(),
             is_taking_over: facts(peer).state.is_taking_over(),
-            has_newer_data: unsaved()
-                .any(|(key, _)| key.memory[peer] == Label::Latest && key.disk[node] != Label::Latest),
+            newer_data: Some(lacking(peer) as u128).filter(|keys| *keys > 0),
         };
-        let asked = (0..self.shape.nodes).filter(|&peer| s.runs(peer) && self.open_both(s, node, peer));
-        let heard: Vec<Witness<'_>> = asked.map(witness).collect();
-        matches!(
-            self.contents.saved.get(s.nodes[node].saved).admission(rules, &heard, false),
-            Admission::Wait(_)
-        )
+        let reached = || (0..self.shape.nodes).filter(|&peer| self.open_both(s, node, peer));
+        let heard: Vec<Witness<'_>> = reached().filter(|&peer| s.runs(peer)).map(witness).collect();
+        let paused = reached().filter(|&peer| s.nodes[peer].life == Life::Paused);
+        let busy: Vec<Busy> =
+            paused.map(|peer| Busy::Silent(facts(peer).state.myself().address.clone())).collect();
+        self.contents.saved.get(s.nodes[node].saved).admission(rules, &heard, &busy, false)
     }
 
     /// Gives a full disk room again. A running node that has failed to save its state saves it now.

@@ -693,7 +693,8 @@ impl Explorable for World {
             && s.cut_out == 0
             && s.messages.fails == [0; MAX_NODES]
             && s.cut_links == 0
-            && s.nodes[..self.shape.nodes].iter().all(|c| matches!(c.life, Life::Up | Life::Dead))
+            && (0..self.shape.nodes)
+                .all(|n| matches!(s.nodes[n].life, Life::Up | Life::Dead) || self.stays_out(s, n))
             && s.transfers.iter().all(|t| t.stage == state::Stage::Orphaned)
             && s.operators[..self.shape.operators]
                 .iter()

@@ -338,14 +338,17 @@ impl Server<'_> {
         }
     }
 
-    /// Ends the gathered writes with their place in the history, if this is a master of a cluster that
-    /// has had replicas. After a restart the mark shows whether they have newer data.
+    /// Ends the gathered writes with their place in the history, if this is a cluster node. After a
+    /// restart the marks show whether a master or its replica has the newer data.
     fn gather_mark(&mut self) {
         let is_cluster = self.control.cluster_enabled();
         let (aof, replication) = (&mut self.control.aof, &self.control.replication);
-        let has_stream = replication.master().is_none() && replication.backlog().is_some();
-        if is_cluster && has_stream && aof.gathers() && std::mem::take(&mut aof.needs_mark) {
-            aof.gathered.extend(Origin::mark(replication.history().id(), replication.position()));
+        if is_cluster
+            && aof.gathers()
+            && std::mem::take(&mut aof.needs_mark)
+            && let Some((id, offset)) = replication.place()
+        {
+            aof.gathered.extend(Origin::mark(id, offset));
         }
     }
 

@@ -20,7 +20,7 @@ use crate::engine::{Close, Control, DumpContents, Place, Server, Shared};
 use crate::observe::random_hex;
 use crate::persistence::{FileReader, FileWriter, Replacement};
 use crate::rdb::RdbFile;
-use crate::replication::Backlog;
+use crate::replication::{Backlog, Origin, Start};
 
 /// How many bytes of a dump are made before the slowest replica has taken the earlier ones.
 const AHEAD: u64 = 128 * 1024;
@@ -172,8 +172,8 @@ impl Collector {
 const LOST: &str = "too much of the dump waited, or the keys were exchanged as a whole";
 
 impl Server<'_> {
-    /// Returns the position of the data in the replication stream, as fields of an RDB file. Empty
-    /// if there is no stream.
+    /// Returns the position of the data in the replication stream, as fields of an RDB file.
+    /// Without a stream only a cluster node names its place, in a field that Redis ignores.
     pub fn stream_fields(&mut self) -> Vec<(&'static str, Vec<u8>)> {
         // Writes before the file belong to the stream before that position. Only FLUSHALL begins a file
         // within a transaction, which stays whole: its writes may come again, for nothing is left.
@@ -185,7 +185,10 @@ impl Server<'_> {
         let db = match &replication.master {
             Some(master) => master.selected(self.control),
             None if replication.backlog.is_some() => self.control.propagation.selected().unwrap_or(0),
-            None => return Vec::new(),
+            None => {
+                let place = replication.place().filter(|_| self.control.cluster_enabled());
+                return Vec::from_iter(place.map(|(id, offset)| (Origin::FIELD, Origin::mark(id, offset))));
+            }
         };
         vec![
             ("repl-stream-db", db.to_string().into_bytes()),
@@ -273,10 +276,14 @@ impl Server<'_> {
             dump.pieces.push(&file.take());
             dump.pieces.push(dump.mark.as_bytes());
         } else {
-            dump.source = Some(self.start_dump(&[("aof-base", b"0")], Arc::clone(&wake)));
+            let start = self.control.replication.start.as_ref().map(Start::text);
+            let mut fields = vec![("aof-base", &b"0"[..])];
+            fields.extend(start.as_deref().map(|text| (Start::FIELD, text)));
+            dump.source = Some(self.start_dump(&fields, Arc::clone(&wake)));
         }
         self.control.replication.dump = Some(dump);
         self.control.replication.joined = true;
+        self.control.aof.renew_mark();
         takers.into_iter().for_each(|client| self.begin_dump_of(client));
         spawn_local(make_dump(shared, wake, file));
     }

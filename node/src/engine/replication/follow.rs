@@ -145,6 +145,7 @@ impl Server<'_> {
         // What this server has written as a master belongs to its stream. It needs no offsets of its
         // replicas any more, and must not write a request for them.
         self.control.replication.asks = false;
+        self.control.replication.start = None;
         self.hand_over();
         let before = self.end_link();
         self.disconnect_waiting();

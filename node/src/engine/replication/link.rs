@@ -45,7 +45,7 @@ pub(super) enum Ended {
 }
 
 /// What the master answers to PSYNC.
-enum Answer {
+pub(super) enum Answer {
     /// The stream continues where it was.
     Continue,
     /// A dump follows. After it, the stream continues at this position, in the history with this
@@ -107,23 +107,7 @@ fn repl_timeout(shared: &Shared) -> Duration {
 /// Follows the master until the connection ends.
 async fn connect(shared: &Shared, host: &str, port: u16) -> Result<Infallible, Ended> {
     let log = log(shared);
-    with_master(shared, |master| master.link = Link::Connecting);
-    log.notice("MASTER <-> REPLICA sync started");
-    let failed = |why: &dyn Display| {
-        log.warning(&format!("Error condition on socket for SYNC: {why}"));
-        Ended::Later
-    };
-    let stream = match timeout(repl_timeout(shared), open(shared, host, port)).await {
-        Ok(opened) => opened.map_err(|e| failed(&e))?,
-        Err(_) => {
-            log.warning("Timeout connecting to the MASTER...");
-            return Err(Ended::Later);
-        }
-    };
-    log.notice("Non blocking connect for SYNC fired the event.");
-    with_master(shared, |master| master.link = Link::Handshake);
-    let mut wire = Wire { shared: shared.clone(), stream, input: Vec::new(), start: 0, output: Vec::new() };
-    let answer = shake_hands(shared, &mut wire).await?;
+    let (mut wire, answer) = begin_sync(shared, host, port).await?;
     let db = match answer {
         Answer::Continue => {
             log.notice("MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.");
@@ -144,6 +128,29 @@ async fn connect(shared: &Shared, host: &str, port: u16) -> Result<Infallible, E
         repeater
     });
     repeat_stream(shared, &mut wire, repeater.ok_or(Ended::Later)?).await
+}
+
+/// Connects to a server, and asks for its stream.
+pub(super) async fn begin_sync(shared: &Shared, host: &str, port: u16) -> Result<(Wire, Answer), Ended> {
+    let log = log(shared);
+    with_master(shared, |master| master.link = Link::Connecting);
+    log.notice("MASTER <-> REPLICA sync started");
+    let failed = |why: &dyn Display| {
+        log.warning(&format!("Error condition on socket for SYNC: {why}"));
+        Ended::Later
+    };
+    let stream = match timeout(repl_timeout(shared), open(shared, host, port)).await {
+        Ok(opened) => opened.map_err(|e| failed(&e))?,
+        Err(_) => {
+            log.warning("Timeout connecting to the MASTER...");
+            return Err(Ended::Later);
+        }
+    };
+    log.notice("Non blocking connect for SYNC fired the event.");
+    with_master(shared, |master| master.link = Link::Handshake);
+    let mut wire = Wire { shared: shared.clone(), stream, input: Vec::new(), start: 0, output: Vec::new() };
+    let answer = shake_hands(shared, &mut wire).await?;
+    Ok((wire, answer))
 }
 
 async fn open(shared: &Shared, host: &str, port: u16) -> std::io::Result<TcpStream> {

@@ -9,23 +9,26 @@
 //! - **`on-empty-db`**: the dump is loaded at once if there is no old data, otherwise as with
 //!   `disabled`.
 //!
-//! The new keys are in databases that no client sees until all of them are there.
+//! The new keys are in databases that no client sees until all of them are there. If the old data has
+//! writes that the master has lost, it is saved in a file of its own first.
 
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::yield_now;
+use tokio::task::{spawn_local, yield_now};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::link::{Ended, Wire, with_master};
+use super::with_server;
 use crate::config::key;
 use crate::data::{Keyspace, Overdue};
+use crate::engine::saving::run_save;
 use crate::engine::{Libraries, LoadRules, LoadStep, RdbLoad, Server, Shared};
 use crate::observe::{Log, unix_micros};
 use crate::persistence::{FileReader, FileWriter, Replacement};
-use crate::replication::Backlog;
+use crate::replication::{Backlog, ReplicaData, Start};
 
 /// This much may wait to be written to the disk, in bytes.
 const MOST_UNWRITTEN: usize = 16 << 20;
@@ -199,7 +202,8 @@ pub(super) async fn receive_dump(
     let mut source = Source { wire, end, read: 0, file: None, keepalive_sent: Instant::now() };
     let mut collected = None;
     if !at_once {
-        let (file, reader) = collect(shared, &mut source).await.map_err(failed)?;
+        let (file, reader, checked) = collect(shared, &mut source).await.map_err(failed)?;
+        keep_lost_writes(shared, &mut source, &checked).await.map_err(failed)?;
         (collected, source.file) = (Some(file), Some(reader));
     }
     // Redis loads a small dump before it serves any client. Here clients are served from the old
@@ -222,6 +226,9 @@ pub(super) async fn receive_dump(
     }
     let mut hidden = Hidden::new(&mut shared.borrow_mut().server());
     let load = load(shared, &mut source, &mut hidden, None).await.map_err(failed)?;
+    if beside {
+        keep_lost_writes(shared, &mut source, &load).await.map_err(failed)?;
+    }
     let db = load.position().map_or(0, |position| position.db);
     let mut engine = shared.borrow_mut();
     let mut server = engine.server();
@@ -237,6 +244,35 @@ pub(super) async fn receive_dump(
     }
     log.notice("MASTER <-> REPLICA sync: Finished with success");
     Ok(db.min(server.data.dbs.len() - 1))
+}
+
+/// Saves the old data in a file of its own, if the dump says that the master has started without some
+/// of its writes. This replica was down or cut off then, so the master could not copy them.
+async fn keep_lost_writes(shared: &Shared, source: &mut Source<'_>, dump: &RdbLoad) -> Result<(), String> {
+    if !dump.start.as_ref().is_some_and(|start| with_server(shared, |server| server.is_ahead_of(start))) {
+        return Ok(());
+    }
+    let name = format!("{}.before-sync", shared.borrow().control.config.text(key::DBFILENAME));
+    let unsaved = || format!("I have writes that my master has lost, and can't save them in {name}");
+    let number = with_server(shared, |server| {
+        server.forget_save();
+        server.begin_save_as(Some(&name), Vec::new(), false)
+    });
+    // The save is a task of its own, so that it is finished even if this connection ends.
+    let mut save = spawn_local(run_save(Rc::clone(shared), number.ok_or_else(unsaved)?));
+    let is_saved = loop {
+        match timeout(Duration::from_secs(1), &mut save).await {
+            Ok(is_saved) => break is_saved.unwrap_or(false),
+            Err(_) => source.send_keepalive(),
+        }
+    };
+    if is_saved {
+        shared.borrow().control.log.warning(&format!(
+            "My master has started from files that lack some of my writes. I have saved my data in {name}, and \
+             take that of my master now"
+        ));
+    }
+    is_saved.then_some(()).ok_or_else(unsaved)
 }
 
 /// Reads the line that announces a dump.
@@ -277,8 +313,12 @@ impl Drop for Temporary {
     }
 }
 
-/// Checks a dump and writes it to the disk. Returns the file, and a reader at its start.
-async fn collect(shared: &Shared, source: &mut Source<'_>) -> Result<(Temporary, FileReader), String> {
+/// Checks a dump and writes it to the disk. Returns the file, a reader at its start, and what
+/// the check has found.
+async fn collect(
+    shared: &Shared,
+    source: &mut Source<'_>,
+) -> Result<(Temporary, FileReader, RdbLoad), String> {
     let (garbage, path, replacement) = {
         let control = &shared.borrow().control;
         let path = PathBuf::from(format!("temp-{}.{}.rdb", unix_micros(), std::process::id()));
@@ -293,13 +333,13 @@ async fn collect(shared: &Shared, source: &mut Source<'_>) -> Result<(Temporary,
     };
     let writer = FileWriter::start(replacement, &garbage).map_err(|e| text(&e))?;
     let mut hidden = Hidden::default();
-    load(shared, source, &mut hidden, Some(&writer)).await?;
+    let checked = load(shared, source, &mut hidden, Some(&writer)).await?;
     writer.finish().await.map_err(|e| {
         format!("Write error or short write writing to the DB dump file needed for MASTER <-> REPLICA synchronization {e}")
     })?;
     let file = Temporary(path);
     let reader = FileReader::open(&file.0, &garbage).map_err(|e| text(&e))?;
-    Ok((file, reader))
+    Ok((file, reader, checked))
 }
 
 /// Loads a dump into hidden databases. With a `writer`, it is checked and written to a file
@@ -354,6 +394,17 @@ async fn load(
 }
 
 impl Server<'_> {
+    /// Whether this replica has writes that its master has not loaded at its start.
+    fn is_ahead_of(&self, start: &Start) -> bool {
+        let replication = &self.control.replication;
+        let Some((id, offset)) = replication.place().filter(|_| replication.master.is_some()) else {
+            return false;
+        };
+        let history = &replication.history;
+        let second = u64::try_from(history.second_offset()).ok().map(|end| (history.second_id(), end));
+        start.lacks(&ReplicaData { id, offset, second, has_keys: self.has_keys() })
+    }
+
     /// Ends the stream of the old data. The new data belongs to another history, so the replicas of
     /// this server have to begin again.
     fn drop_old_stream(&mut self) {

@@ -6,6 +6,7 @@
 //! bytes unchanged, so the offsets are the same on all servers.
 
 mod answers;
+mod borrow;
 mod dumps;
 mod failover;
 mod follow;
@@ -19,9 +20,10 @@ use std::collections::VecDeque;
 
 use crate::config::{Config, key};
 use crate::engine::{Close, Control, Pause, Place, Server, Shared, StreamPosition};
-use crate::replication::{Backlog, History, Origin};
+use crate::replication::{Backlog, History, Origin, Start};
 use crate::resp::OwnedArgs;
 
+pub(crate) use borrow::copy_from_replica;
 pub use follow::{Link, Master};
 pub(crate) use parting::let_replicas_catch_up;
 pub use repeater::Repeater;
@@ -29,6 +31,7 @@ pub(in crate::engine) use replicas::MASTERDOWN;
 pub use replicas::{Replica, Stage};
 
 use answers::HeldAnswer;
+use borrow::Lender;
 use dumps::SharedDump;
 use failover::Failover;
 
@@ -43,6 +46,10 @@ pub struct Replication {
     loaded_db: Option<usize>,
     /// Where the data comes from that was loaded at the start.
     pub(crate) origin: Origin,
+    /// With which data this master has joined the cluster. Absent once it has been a replica.
+    start: Option<Start>,
+    /// The replica whose data this master wants to copy, before it joins the cluster.
+    lender: Option<Lender>,
     history: History,
     /// The offset after the last write of a master that this server has repeated or loaded.
     last_write: u64,
@@ -128,6 +135,23 @@ impl Replication {
     pub fn last_write(&self) -> u64 {
         // The writes of a transaction count when it is complete.
         self.last_write.min(self.position())
+    }
+
+    /// Returns the history to which the data belongs, and the offset up to which it has the writes.
+    /// `None` means that this is not known, or that the data is not that of this shard.
+    pub(crate) fn place(&self) -> Option<(&str, u64)> {
+        match (&self.master, &self.origin) {
+            (Some(master), _) if !master.resumes || master.is_of_other_shard => None,
+            (_, Origin::At { id, offset }) if self.history.is_first() => Some((id, *offset)),
+            (None, _) if self.history.is_first() => None,
+            (None, _) => Some((self.history.id(), self.position())),
+            (Some(_), _) => Some((self.history.id(), self.last_write())),
+        }
+    }
+
+    /// Sets the name of this cluster node, which becomes part of its replication ids.
+    pub(crate) fn sign_as(&mut self, name: String) {
+        self.history.sign_as(name);
     }
 
     /// The part of the stream that is kept.
@@ -222,6 +246,29 @@ impl Control {
 }
 
 impl Server<'_> {
+    fn has_keys(&self) -> bool {
+        self.data.dbs.iter().any(|db| !db.is_empty())
+    }
+
+    /// Returns where the data comes from, as long as this node has not joined the cluster.
+    pub(crate) fn origin(&self) -> Origin {
+        match &self.control.replication.origin {
+            // An earlier start without files has left an empty append-only file.
+            Origin::Unknown if !self.has_keys() => Origin::Empty,
+            origin => origin.clone(),
+        }
+    }
+
+    /// Notes that this node joins the cluster. As a master it begins a history after that of its files.
+    pub(crate) fn begin_history(&mut self) {
+        let origin = self.origin();
+        let replication = &mut self.control.replication;
+        if replication.master.is_none() {
+            replication.history.begin_after(origin.id());
+            replication.start = Some(Start { id: replication.history.id().to_owned(), origin });
+        }
+    }
+
     /// Adds writes of this server to the stream, unless it follows a master.
     pub(super) fn feed_replicas(&mut self, writes: &[u8]) {
         if self.control.replication.master.is_none() {
@@ -288,7 +335,7 @@ impl Server<'_> {
     /// continue there, and a master lets its replicas do so.
     pub(super) fn resume_stream(&mut self, position: &StreamPosition) {
         let Ok(offset) = u64::try_from(position.offset) else { return };
-        let (now, replication) = (self.data.now_ms, &mut self.control.replication);
+        let replication = &mut self.control.replication;
         if replication.backlog.is_some() {
             return;
         }
@@ -299,12 +346,18 @@ impl Server<'_> {
             replication.history.adopt(&position.id);
             replication.last_write = offset;
         } else {
-            replication.history.remember(&position.id, offset);
-            replication.loaded_db = Some(position.db.min(self.data.dbs.len() - 1));
-            replication.begin_backlog();
-            replication.alone_since_ms = now;
-            self.propagate_to_replicas(true);
+            self.resume_as_master(&position.id, offset, position.db);
         }
+    }
+
+    /// Lets replicas continue the history `id` at `offset`, where the database `db` is selected.
+    fn resume_as_master(&mut self, id: &str, offset: u64, db: usize) {
+        let replication = &mut self.control.replication;
+        replication.history.remember(id, offset);
+        replication.loaded_db = Some(db.min(self.data.dbs.len() - 1));
+        replication.begin_backlog();
+        replication.alone_since_ms = self.data.now_ms;
+        self.propagate_to_replicas(true);
     }
 
     /// Does the work that is due each second (replication.c `replicationCron`), and more often
@@ -331,6 +384,8 @@ impl Server<'_> {
             && self.control.shutdown.is_none()
         {
             self.control.propagation.add_for_replicas(OwnedArgs::new(["PING"]).args());
+            // Otherwise a redis-server would seem to have newer data, because its offset counts PINGs.
+            self.control.aof.renew_mark();
         }
         self.check_replicas();
         self.hand_over();

@@ -274,6 +274,7 @@ impl Server<'_> {
         control.replication.loaded_db = None;
         control.replication.replicas.push(client);
         control.replication.joined = true;
+        control.aof.renew_mark();
         control.log.notice(&format!(
             "Partial resynchronization request from {name} accepted. Sending {bytes} bytes of backlog starting from \
              offset {offset}."
