@@ -173,7 +173,6 @@ impl Successor {
 
 impl Part for Successor {
     fn sentence(&self, snapshot: &Snapshot) -> String {
-        let called = |id| snapshot.node(id).map_or("?", |n: &Node| &n.address);
         let open = if self.open.is_empty() {
             String::new()
         } else {
@@ -184,7 +183,11 @@ impl Part for Successor {
         } else {
             ""
         };
-        format!("{} replaces its master {}{open}{down}", called(&self.replica), called(&self.master))
+        format!(
+            "{} replaces its master {}{open}{down}",
+            snapshot.address(&self.replica),
+            snapshot.address(&self.master)
+        )
     }
 
     fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {

@@ -7,7 +7,7 @@ use slotproof_model::NodeId;
 use super::cast::Cast;
 use super::crashes::{Crash, End, combinations};
 use super::draft::{Draft, Key};
-use super::snapshot::{Node, Snapshot};
+use super::snapshot::Snapshot;
 use super::trial::Trial;
 use super::{Answer, Faults, Limits, Part, Way, answer};
 use crate::manager::{Add, Survey};
@@ -91,9 +91,9 @@ fn a_key(cast: &Cast<'_>, not: &NodeId) -> Vec<Key> {
 
 impl Part for Joiner {
     fn sentence(&self, snapshot: &Snapshot) -> String {
-        let called = |id: &NodeId| snapshot.node(id).map_or_else(String::new, |n: &Node| n.address.clone());
-        let role = self.master.map_or(String::new(), |m| format!(" as a replica of {}", called(&m)));
-        format!("{} joins{role}: it meets {}", called(&self.id), called(&self.host))
+        let role =
+            self.master.map_or(String::new(), |m| format!(" as a replica of {}", snapshot.address(&m)));
+        format!("{} joins{role}: it meets {}", snapshot.address(&self.id), snapshot.address(&self.host))
     }
 
     fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {

@@ -57,9 +57,13 @@ pub(super) fn pairs(moves: &[Move]) -> Vec<Pair> {
 
 impl Part for Pair {
     fn sentence(&self, snapshot: &Snapshot) -> String {
-        let called = |id| snapshot.node(id).map_or_else(|| id.to_string(), |n: &Node| n.address.clone());
         let slots = if self.slots.len() == 1 { "slot" } else { "slots" };
-        format!("{slots} {} from {} to {}", shown(&self.slots), called(&self.from), called(&self.to))
+        format!(
+            "{slots} {} from {} to {}",
+            shown(&self.slots),
+            snapshot.address(&self.from),
+            snapshot.address(&self.to)
+        )
     }
 
     fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
@@ -68,13 +72,12 @@ impl Part for Pair {
     }
 
     fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
-        let called = |id| snapshot.node(id).map_or("?", |n: &Node| &n.address);
         let mut ways = Vec::new();
         if way.by != By::Slotproof {
             let text = "Use slotproof cluster in place of redis-cli: it waits until the target knows the epoch of the source, and goes on if a replica replaces a master";
             ways.push((text.to_string(), Way { by: By::Slotproof, ..way.clone() }));
         }
-        let target = called(&self.to);
+        let target = snapshot.address(&self.to);
         ways.push((
             format!("Send CLUSTER BUMPEPOCH to {target} first, and wait until CLUSTER NODES of all masters shows its new epoch"),
             Way { bump_first: true, ..way.clone() },
