@@ -118,3 +118,18 @@ fn a_cluster_that_agrees_about_its_replica_has_one_state() {
     assert_eq!(states(knows, "false"), 2, "the report arrives");
     assert_eq!(states("believes = []", "true"), 4, "each master hears the epoch of the replica");
 }
+
+#[test]
+fn a_search_is_cut_off_if_more_requests_go_astray_than_it_has_room_for() {
+    let is_complete = |capacity: u8| {
+        let text = format!(
+            "name = 'x'\nfamily = 'slot-migration'\nabout = 'y'\nslots = 2\nstale_headers = 0\n\
+             node = [{{ name = 'A', epoch = 1, slots = [0], migrating = [[0, 'B']] }}, \
+             {{ name = 'B', epoch = 2, slots = [1], importing = [[0, 'A']] }}]\n\
+             key = [{{ name = 'k', slot = 0, at = 'A' }}]\noperator = [{{ script = ['A -> B~: MOVE 0 REPLACE'] }}]\n\
+             [faults]\nlost_replies = 2\n[options]\nstray_capacity = {capacity}\n[expect]\nL1 = 'holds'"
+        );
+        explore(Scenario::parse(&text).unwrap_or_else(|why| panic!("{why}"))).report.complete()
+    };
+    assert_eq!([1, 2].map(is_complete), [false, true]);
+}
