@@ -5,11 +5,13 @@ use std::io;
 use std::ops::ControlFlow;
 
 use crate::support::{
-    Kinds, checked, done, key_of, mixed, operate, ours, refused, says, slotproof, started, theirs,
+    Kinds, LIMIT, checked, done, key_of, mixed, operate, ours, refused, says, slotproof, started, theirs,
+    tool,
 };
-use slotproof::cluster::{Cluster, Node};
+use slotproof::cluster::{Cluster, Node, Program};
 use slotproof::reshard::{Access, Move, MoveStep, Operator};
 use slotproof::resp::Value;
+use slotproof::tools::run;
 use slotproof_model::NodeId;
 
 /// A slot that the first of three nodes owns.
@@ -438,6 +440,46 @@ fn no_master_gets_slots_of_which_only_a_replica_has_keys() -> io::Result<()> {
         assert_eq!(cluster.nodes[3].ask(&format!("GET {key}"))?.text(), Some(format!("value-of-{key}")));
     }
     Ok(())
+}
+
+/// H52: a new master dies while it gets the keys of its first slot. Only its replica has one of them.
+fn keys_of_a_dead_new_master_come_back(program: &Program) -> io::Result<()> {
+    let mut cluster = started(&vec![program.clone(); 5])?;
+    cluster.form_up_to(&[100, 8000, 16384])?;
+    let [source, target, replica] = [0, 3, 4].map(|n| &cluster.nodes[n]);
+    ask(target, "CONFIG SET repl-diskless-sync-delay 0")?;
+    ask(replica, &format!("CLUSTER REPLICATE {}", target.id()?))?;
+    let keys = keys_at(source, 3)?;
+    ask(target, &format!("CLUSTER SETSLOT {SLOT} IMPORTING {}", source.id()?))?;
+    ask(source, &format!("CLUSTER SETSLOT {SLOT} MIGRATING {}", target.id()?))?;
+    ask(source, &format!("MIGRATE 127.0.0.1 {} {} 0 60000", target.port, keys[0]))?;
+    cluster.wait("the replica has the key", |c| Ok(c.nodes[4].ask("DBSIZE").ok() == Some(Value::Int(1))))?;
+    cluster.wait_settled()?;
+    cluster.nodes[3].kill();
+    let (entry, replica) = (cluster.nodes[1].address(), cluster.nodes[4].address());
+    let why = format!("{replica} does not replace {}: no replica is elected", cluster.nodes[3].address());
+    says(&refused(&["info", &entry], "does not answer"), &[&why]);
+    let out = refused(&["fix", &entry, "--yes"], "--fix-with-unreachable-masters");
+    says(&out, &["[ERR] A shard has no master", "Keys that have moved are only there, and at its replicas"]);
+    let plan = run(&tool().to_string_lossy(), &["plan", &entry, "fix", "--yes"], "", LIMIT)?;
+    assert!(plan.text().contains("keys were moving to a master that does not answer"), "{}", plan.text());
+    let out = done(&["fix", &entry, "--yes", "--fix-with-unreachable-masters"])?;
+    says(&out, &[&format!("{replica} has the newest data. It becomes the master.")]);
+    for key in &keys {
+        assert_eq!(cluster.nodes[0].ask(&format!("GET {key}"))?.text(), Some(format!("value-of-{key}")));
+    }
+    Ok(())
+}
+
+#[test]
+fn fix_takes_keys_from_the_replica_of_a_dead_new_master() -> io::Result<()> {
+    keys_of_a_dead_new_master_come_back(&slotproof())
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn fix_takes_keys_from_the_replica_of_a_dead_new_redis_server() -> io::Result<()> {
+    keys_of_a_dead_new_master_come_back(&Program::Redis)
 }
 
 #[test]

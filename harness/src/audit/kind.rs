@@ -123,7 +123,7 @@ impl Kind {
                 Fault,
                 "The replicas of a shard follow each other, or a master that is gone. No election gives them a master.",
                 &["S6", "S11", "L1"],
-                &[],
+                &["H52"],
                 "slotproof cluster fix ENTRY makes the replica with the newest data the master. Do not send CLUSTER REPLICATE to these nodes: \
                  it replaces their data",
             ),

@@ -4,6 +4,7 @@
 use std::io;
 use std::time::Duration;
 
+use super::masterless::is_empty_target;
 use super::survey::{Absent, Survey};
 use super::{Console, failed, within};
 use crate::reshard::{Access, Peer};
@@ -64,12 +65,8 @@ pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Acces
 
 /// Prints for each master that does not answer why no replica has replaced it.
 pub(super) fn explain_missing_failovers(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
-    let dead: Vec<(slotproof_model::NodeId, String)> = survey
-        .absent
-        .iter()
-        .filter(|absent| absent.is_master && absent.has_slots)
-        .map(|Absent { id, address, .. }| (*id, address.clone()))
-        .collect();
+    let dead = survey.missed().filter(|absent| absent.has_slots || is_empty_target(survey, &absent.id));
+    let dead: Vec<_> = dead.map(|Absent { id, address, .. }| (*id, address.clone())).collect();
     for (master, address) in dead {
         let replicas: Vec<_> =
             survey.members.iter().filter(|m| m.master == Some(master)).map(|m| (m.id, m.address())).collect();
@@ -88,6 +85,14 @@ pub(super) fn explain_missing_failovers(console: &mut dyn Console, survey: &mut 
 
 /// Returns what prevents the election of a replica, if that can be seen from outside.
 fn obstacle(survey: &mut Survey, replica: &slotproof_model::NodeId) -> io::Result<Option<String>> {
+    let master = survey.member(replica).and_then(|member| member.master);
+    if master.is_some_and(|master| is_empty_target(survey, &master)) {
+        return Ok(Some(format!(
+            "no replica is elected in place of a master without slots. Start that master again. If it is gone for \
+             good, slotproof cluster fix {} --fix-with-unreachable-masters saves the keys that have moved there",
+            survey.entry
+        )));
+    }
     let voting = survey.masters().filter(|m| !m.slots.is_empty()).count();
     let gone = survey.absent.iter().filter(|a| a.is_master && a.has_slots).count();
     let needed = (voting + gone) / 2 + 1;

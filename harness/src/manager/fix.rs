@@ -19,7 +19,7 @@ use slotproof_model::{NodeId, SLOTS};
 use super::create::left_unfinished;
 use super::health::{Health, OpenSlot, Way, holders, report, seen_owner, wait_for_agreement};
 use super::moves::{look_again, operator, run, step, stopped};
-use super::survey::{Absent, Survey, ranges_text, set_of};
+use super::survey::{Survey, ranges_text, set_of};
 use super::{AGREEMENT, Console, JOINING, MoveOptions, accepted, failed, masterless, misplaced, within};
 use crate::reshard::{Access, Gathered, Move};
 use crate::resp::Value;
@@ -53,7 +53,7 @@ pub fn fix(
             "To use these nodes without the others, assign the missing slots with CLUSTER ADDSLOTSRANGE";
         return Err(failed(format!("{text}. {other}")));
     }
-    let away: Vec<&str> = missed(&survey).map(|absent| absent.why.as_str()).collect();
+    let away: Vec<&str> = survey.missed().map(|absent| absent.why.as_str()).collect();
     if !away.is_empty() && !health.is_good() && !wanted.with_unreachable_masters {
         return Err(failed(format!(
             "*** Fixing slots while {} masters do not answer is dangerous: their slots would be given to others, and their keys \
@@ -122,13 +122,6 @@ pub fn fix(
     Ok(())
 }
 
-/// Returns the masters that do not answer and may have keys which no other node has: they own slots,
-/// or a slot is being moved to them.
-fn missed(survey: &Survey) -> impl Iterator<Item = &Absent> {
-    let receives = move |id: &NodeId| survey.masters().any(|m| m.migrating.values().any(|to| to == id));
-    survey.absent.iter().filter(move |a| a.is_master && (a.has_slots || receives(&a.id)))
-}
-
 /// Repairs slots with several owners: the owner with the most keys gets all keys, and remains the
 /// only owner.
 fn several_owners(
@@ -193,13 +186,14 @@ fn open_slots(
         console.say(format_args!("Set as importing in: {}", called(&open.importing)));
         match open.way() {
             Way::Finish(it) => run(console, survey, how, &[it])?,
-            // No key has moved, so the slot is closed at its source, the only node that has it
+            // No key can be fetched, so the slot is closed at its source, the only node that has it
             // open.
             Way::Begun(it) if open.importing.is_empty() => {
-                console.say(format_args!(
-                    "Closing slot {slot} at {}: no key has left it.",
-                    survey.called(&it.from)
-                ));
+                let why = match survey.member(&it.to) {
+                    Some(_) => "no key has left it",
+                    None => "its target does not answer, and no other node has keys of it",
+                };
+                console.say(format_args!("Closing slot {slot} at {}: {why}.", survey.called(&it.from)));
                 stable(survey, &it.from, slot)?;
             }
             Way::Begun(_) | Way::Gather => gather(console, survey, open, how, (done, all))?,

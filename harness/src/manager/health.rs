@@ -18,7 +18,7 @@ pub struct Health {
     pub disagreements: Vec<String>,
     /// Pairs of nodes of which the first does not know the second.
     pub strangers: Vec<(NodeId, NodeId)>,
-    /// Shards whose replicas follow each other, or a master that is gone. Each is a list of the
+    /// Shards whose replicas follow each other, or a master that no election replaces. Each is a list of the
     /// replicas that answer.
     pub masterless: Vec<Vec<NodeId>>,
     /// Slots that are being moved, or whose move was interrupted.
@@ -105,6 +105,11 @@ impl OpenSlot {
                 called(&it.to),
                 count(&it.from),
                 count(&it.to),
+            ),
+            Way::Begun(it) if survey.member(&it.to).is_none() => format!(
+                "{} is giving it to {}, which does not answer. Keys that have moved are only there, and at its replicas",
+                called(&it.from),
+                called(&it.to),
             ),
             Way::Begun(it) if self.importing.is_empty() => format!(
                 "{} is giving it to {}, which does not import it. No key has moved",

@@ -1,8 +1,9 @@
 //! Shards without a master: their nodes follow each other, or a dead master that the other masters
-//! have forgotten. For example, a node has started from an old `nodes.conf`.
+//! have forgotten. For example, a node has started from an old `nodes.conf`. The same holds for a
+//! new master that has died while it got the keys of its first slots (H52).
 //!
-//! No election ends this, and no node owns the slots of the shard. Only its replicas have the keys.
-//! So one of them must become the master before any slot without an owner is assigned.
+//! No election ends this, and only the replicas of the shard have its keys. So one of them must become
+//! the master before any slot is assigned or closed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -43,7 +44,7 @@ pub(super) fn find(survey: &Survey) -> Vec<Vec<NodeId>> {
     let mut shards: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
     for replica in survey.members.iter().filter(|m| !m.is_master()) {
         match end(replica.id, |id| master_of(survey, id)) {
-            End::Master(id) if !is_gone(survey, &id) => {}
+            End::Master(id) if !is_gone(survey, &id) && !is_empty_target(survey, &id) => {}
             End::Master(id) | End::Circle(id) => shards.entry(id).or_default().push(replica.id),
         }
     }
@@ -65,6 +66,13 @@ fn is_gone(survey: &Survey, id: &NodeId) -> bool {
     let failed = Flags::PFAIL.with(Flags::FAIL);
     let suspects = |m: &Member| m.view.iter().any(|n| n.id == *id && n.flags.any(failed));
     !survey.masters().any(knows) && survey.members.iter().any(suspects)
+}
+
+/// Whether a master that does not answer was getting its first slots, and has a replica. No replica
+/// replaces a master without slots. A master that was replaced has no slots either, but no node follows it.
+pub(crate) fn is_empty_target(survey: &Survey, id: &NodeId) -> bool {
+    let is_followed = survey.members.iter().any(|member| member.master == Some(*id));
+    is_followed && survey.missed().any(|absent| absent.id == *id && !absent.has_slots)
 }
 
 /// Says which node each replica of a shard follows.
@@ -179,14 +187,15 @@ pub(super) fn promote(
     for (shard, promotion) in shards.iter().zip(&chosen) {
         let (links, master) = (links(survey, shard), survey.called(&promotion.master));
         console.say(format_args!(">>> Fixing a shard without a master: {links}."));
-        let slots = counted(promotion.slots.len(), "slot");
-        console.say(format_args!(
-            "{master} has the newest data. It becomes the master, and takes {slots} without an owner."
-        ));
+        let takes = match promotion.slots.len() {
+            0 => String::new(),
+            slots => format!(", and takes {} without an owner", counted(slots, "slot")),
+        };
+        console.say(format_args!("{master} has the newest data. It becomes the master{takes}."));
         let question =
             "The other nodes of the shard copy its data. Do you want that? (type 'yes' to accept): ";
         if !accepted(console, yes, question)? {
-            return Err(failed("the shard stays without a master, and its slots without an owner"));
+            return Err(failed("the shard stays without a master, and clients do not find its keys"));
         }
         promotion.carry_out(survey)?;
     }

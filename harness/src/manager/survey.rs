@@ -292,6 +292,13 @@ impl Survey {
         self.members.iter().filter(|m| m.is_master())
     }
 
+    /// Returns the masters that do not answer and may have keys which no other master has: they own
+    /// slots, or a slot is being moved to them.
+    pub(crate) fn missed(&self) -> impl Iterator<Item = &Absent> {
+        let receives = move |id: &NodeId| self.masters().any(|m| m.migrating.values().any(|to| to == id));
+        self.absent.iter().filter(move |a| a.is_master && (a.has_slots || receives(&a.id)))
+    }
+
     /// Returns the member with this name.
     pub fn member(&self, id: &NodeId) -> Option<&Member> {
         self.members.iter().find(|m| m.id == *id)

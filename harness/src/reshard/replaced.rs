@@ -193,7 +193,15 @@ impl Operator {
                 return Ok(true);
             }
             if Instant::now() >= until {
-                return Err(io::Error::other(format!("{address} has ended, and no replica has replaced it")));
+                let why = match nodes.iter().any(|node| node.id == *ended && node.slots.is_empty()) {
+                    true => {
+                        ", because it has no slots. Start it again; slotproof cluster info says what else helps"
+                    }
+                    false => "",
+                };
+                return Err(io::Error::other(format!(
+                    "{address} has ended, and no replica has replaced it{why}"
+                )));
             }
             pause(it, observer, NEWS_PAUSE)?;
         }

@@ -145,6 +145,13 @@ fn examine(entry: &str, access: &Access, limits: &Limits) -> io::Result<(Survey,
             absent.why
         )));
     }
+    if let Some(absent) = survey.missed().find(|absent| masterless::is_empty_target(&survey, &absent.id)) {
+        return Err(io::Error::other(format!(
+            "keys were moving to a master that does not answer: {}. Start it. If it is gone for good, slotproof cluster \
+             fix {entry} --fix-with-unreachable-masters takes these keys from its replica",
+            absent.why
+        )));
+    }
     let mut repair = Repair { entry: entry.into(), ..Repair::default() };
     if !health.strangers.is_empty() {
         meet(&mut repair, &mut survey, &health)?;

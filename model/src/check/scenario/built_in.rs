@@ -164,6 +164,8 @@ pub const BUILT_IN: &[(&str, &str)] = &[
     built_in!("failover-chain-kept"),
     built_in!("failover-target"),
     built_in!("hardened-target"),
+    built_in!("failover-empty-target"),
+    built_in!("failover-empty-target-fixed"),
     built_in!("failover-source-open"),
     built_in!("hardened-source-open"),
     built_in!("failover-target-untold"),
