@@ -201,7 +201,7 @@ pub enum Delay {
         /// How many replicas have newer data.
         rank: u16,
     },
-    /// 30 ms, and half a second for each replica that asks for votes first. The shell adds a random
+    /// 10 ms, and half a second for each replica that asks for votes first. The shell adds a random
     /// time of up to [`Delay::spread_millis`].
     PromptElection {
         /// How many replicas ask for votes first.
@@ -236,7 +236,7 @@ impl Delay {
             Self::Ranks(ranks) => 1000 * u64::from(ranks),
             Self::ElectionTimeout => node_timeout_ms.saturating_mul(2).max(2_000),
             Self::VoteValidity => node_timeout_ms.saturating_mul(2),
-            Self::PromptElection { rank } => 30 + Self::PromptRanks(rank).millis(node_timeout_ms),
+            Self::PromptElection { rank } => 10 + Self::PromptRanks(rank).millis(node_timeout_ms),
             Self::PromptRanks(ranks) => 500 * u64::from(ranks),
             Self::AskAgain => 300,
             Self::ManualFailover | Self::ReplicaMigration => 5_000,
@@ -248,7 +248,7 @@ impl Delay {
     pub fn spread_millis(self) -> u64 {
         match self {
             Self::Election { .. } => 500,
-            Self::PromptElection { .. } => 20,
+            Self::PromptElection { .. } => 10,
             _ => 0,
         }
     }
