@@ -266,6 +266,7 @@ impl Rules {
     ///   `hardened-new-master-dies`).
     /// - `former_owners_count` on: a replica that does not know the owners of all slots can't win
     ///   with the votes of a minority (worlds `hardened-forgotten-voter`, `hardened-demoted-voter`).
+    ///   Nor does a node take the reports of a minority for FAIL (world `hardened-forgotten-reporter`).
     ///   A replica also follows the new owner of its master's slots if it has heard of the old
     ///   master's new role first (H35; world `hardened-old-master-dies`).
     /// - `replicas_know_open_slots` on: a migration goes on when its source or its target is

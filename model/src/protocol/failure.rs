@@ -79,9 +79,10 @@ impl NodeState {
     /// Marks a PFAIL node as FAIL once a majority of masters has reported it, and tells all nodes.
     ///
     /// - **Source**: `markNodeAsFailingIfNeeded` (7.0:1505)
-    /// - **Switches**: `slotless_masters_report`, `majority_is_counted`
+    /// - **Switches**: `slotless_masters_report`, `majority_is_counted`, `former_owners_count`
     /// - **Worlds**: `fd-3-crash`, `fd-slotless`, `fd-4-restart`, `hardened-slotless`,
-    ///   `hardened-restart`
+    ///   `hardened-restart`, `fd-forgotten-voter`, `hardened-forgotten-reporter`,
+    ///   `failover-replaced-reporter`
     /// - **Seeded faults**: `QuorumOneLess` (S5)
     fn mark_failing_if_needed(&mut self, subject: usize, cx: &mut StepContext<'_>) {
         let peer = &self.peers[subject];
@@ -93,7 +94,7 @@ impl NodeState {
             peer.reports.iter().filter(|r| self.index(&r.reporter).is_some_and(counts)).count() as u32;
         let me = self.my_index();
         let mine = u32::from(self.peers[me].is_master() && counts(me));
-        let majority = self.voters(cx) / 2 + 1;
+        let majority = self.majority(cx) as u32;
         let needed = if mutation!(cx.config, QuorumOneLess) { majority - 1 } else { majority };
         if reporters + mine < needed {
             return;

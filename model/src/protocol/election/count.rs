@@ -44,24 +44,28 @@ impl NodeState {
         }
     }
 
-    /// Whether a majority of the masters with slots has voted for this node. Former owners of slots
-    /// without an owner are among them (rule `has_left_slots`), unless they or their new
-    /// masters are counted already. Two nodes that follow each other count as one master: one of them
-    /// has replaced the other.
+    /// Whether a majority of the masters with slots has voted for this node.
     ///
     /// - **Source**: `clusterHandleSlaveFailover` (7.0:3575)
     /// - **Switches**: `majority_is_counted`, `former_owners_count`
     /// - **Worlds**: `failover`, `failover-forgotten-voter`, `failover-demoted-voter`
     /// - **Seeded faults**: `OneVoteIsEnough` (S3)
     pub(super) fn is_elected(&self, cx: &StepContext<'_>) -> bool {
+        let needed = if mutation!(cx.config, OneVoteIsEnough) { 1 } else { self.majority(cx) };
+        self.election.votes.len() >= needed
+    }
+
+    /// Returns how many masters with slots are a majority, for votes and for failure reports. Former
+    /// owners of slots without an owner are among these masters (rule `has_left_slots`), unless they
+    /// or their new masters are counted already. Two nodes that follow each other count as one master:
+    /// one of them has replaced the other.
+    pub(crate) fn majority(&self, cx: &StepContext<'_>) -> usize {
         let votes = |id: NodeId| self.peer(&id).is_some_and(Peer::is_voting);
         let is_counted =
             |id: &&NodeId| votes(**id) || self.peer(id).and_then(|p| p.master).is_some_and(votes);
         let former: BTreeSet<&NodeId> = self.former_owners.values().filter(|id| !is_counted(id)).collect();
         let unknown = if cx.config.rules.former_owners_count { self.unknown_masters(&former) } else { 0 };
-        let majority = (self.voters(cx) as usize + former.len() + unknown) / 2 + 1;
-        let needed = if mutation!(cx.config, OneVoteIsEnough) { 1 } else { majority };
-        self.election.votes.len() >= needed
+        (self.voters(cx) as usize + former.len() + unknown) / 2 + 1
     }
 
     /// Returns how many pairs of nodes follow each other, as far as this node knows. It has heard of
