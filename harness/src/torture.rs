@@ -53,6 +53,8 @@ pub struct Plan {
     pub rounds: u64,
     /// `cluster-node-timeout`, in milliseconds.
     pub node_timeout_ms: u64,
+    /// The faults that may happen. If it is empty, all may.
+    pub faults: Vec<Fault>,
 }
 
 /// What happened in a run.
@@ -110,7 +112,7 @@ pub fn run(tool: &Path, plan: &Plan, mut told: impl FnMut(&str)) -> io::Result<(
         if begun.elapsed() >= plan.time {
             break;
         }
-        let fault = Fault::draw(&mut random);
+        let fault = Fault::draw(&plan.faults, &mut random);
         let moves = random.below(3) == 0;
         let name = format!("round {round} ({fault:?}{})", if moves { ", slots move" } else { "" });
         let mut this =

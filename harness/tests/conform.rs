@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use slotproof::conform::{Difference, conform};
 use slotproof_model::{
-    Address, Command, Config, Dice, Effect, Effects, Input, NoKeys, NodeId, NodeState, Timer, wire,
+    Address, Command, Config, Dice, Effect, Effects, Input, Link, NoKeys, NodeId, NodeState, Receipt, Timer,
+    nodes_conf, wire,
 };
 use slotproof_node::trace::{Answer, Event, TraceWriter, frame_hash};
 
@@ -38,6 +39,27 @@ fn inputs() -> Vec<Input> {
     ]
 }
 
+/// Records that the server has done what a step asks for. Without `syncs` it leaves out each fsync.
+/// A server that is not connected sends nothing.
+fn carry_out(trace: &mut TraceWriter, out: &Effects, syncs: bool, is_connected: bool) {
+    for effect in &out.0 {
+        match effect {
+            Effect::Persist { fsync } => {
+                trace.write(Event::Written).unwrap();
+                if *fsync && syncs {
+                    trace.write(Event::Synced).unwrap();
+                }
+            }
+            Effect::Send { .. } if !is_connected => trace.write(Event::Unsent).unwrap(),
+            Effect::Send { message, .. } => {
+                let frame = frame_hash(&wire::encode(message));
+                trace.write(Event::Sent { link: 1, frame, stamps: Vec::new() }).unwrap();
+            }
+            _ => {}
+        }
+    }
+}
+
 fn record(path: &Path, wrong: Wrong) {
     let config = Config { announce: Address { port: 7000, ..Address::default() }, ..Config::default() };
     let mut state = NodeState::new(NodeId::from_seed(1), &config);
@@ -58,21 +80,7 @@ fn record(path: &Path, wrong: Wrong) {
         }
         let answers = if input == Input::Start { vec![Answer::Total(0)] } else { Vec::new() };
         trace.step(input, answers, None, &effects, digest).unwrap();
-        for effect in &out.0 {
-            match effect {
-                Effect::Persist { fsync } => {
-                    trace.write(Event::Written).unwrap();
-                    if *fsync && !(wrong == Wrong::SkippedFsync && n == 3) {
-                        trace.write(Event::Synced).unwrap();
-                    }
-                }
-                Effect::Send { message, .. } => {
-                    let frame = frame_hash(&wire::encode(message));
-                    trace.write(Event::Sent { link: 1, frame, stamps: Vec::new() }).unwrap();
-                }
-                _ => {}
-            }
-        }
+        carry_out(&mut trace, &out, !(wrong == Wrong::SkippedFsync && n == 3), true);
     }
     trace.write(Event::End).unwrap();
     trace.flush().unwrap();
@@ -129,4 +137,74 @@ fn a_damaged_byte_is_named_at_its_record() {
     let d = replay(Wrong::Nothing, flip).unwrap_err();
     assert!(d.problem.contains("damaged"), "{d}");
     assert!(d.record > 7, "{d}");
+}
+
+/// Returns a node of a cluster with the voters 1 to 3, the replica 4 of the first, and the master 5
+/// without slots.
+fn member(me: u128, config: &Config) -> NodeState {
+    let (id, first) = (NodeId::from_seed, NodeId::from_seed(1));
+    let line = |(n, rest): (u128, &str)| {
+        let myself = if n == me { "myself," } else { "" };
+        format!("{} 10.0.0.{n}:1@2 {myself}{rest}\n", id(n))
+    };
+    let replica = format!("slave {first} 0 0 1 connected");
+    let roles = [
+        "master - 0 0 1 connected 0",
+        "master - 0 0 2 connected 1",
+        "master - 0 0 3 connected 2-16383",
+        &replica,
+        "master - 0 0 0 connected",
+    ];
+    let text = (1..).zip(roles).map(line).collect::<String>() + "vars currentEpoch 3 lastVoteEpoch 0\n";
+    NodeState::from_saved(&nodes_conf::parse(text.as_bytes()).unwrap().unwrap().saved, config)
+}
+
+/// The replica takes over. Later the second master, which has not heard of that, marks the third one FAIL
+/// by its own suspicion and a report. Returns the numbers of violations and of unavoidable steps.
+fn fail_by_report_of(reporter: u128) -> (usize, usize) {
+    let (dir, config, id) = (tempfile::tempdir().unwrap(), Config::default(), NodeId::from_seed);
+    let mut paths = Vec::new();
+    // Each trace begins an hour after the one before. It returns the effects of its last step.
+    let mut run = |me: u128, inputs: Vec<Input>| {
+        let (mut state, mut out) = (member(me, &config), Effects::new());
+        let path = dir.path().join(format!("{me}.trace"));
+        let begins_us = 3_600_000_000 * paths.len() as u64;
+        let mut trace =
+            TraceWriter::create(path.to_str().unwrap(), begins_us, 1000, &config, &state).unwrap();
+        for input in inputs {
+            if let Input::Receive { message, .. } = &input {
+                let (from, frame) = (message.header.sender, frame_hash(&wire::encode(message)));
+                trace.write(Event::Received { link: 1, from, frame }).unwrap();
+            }
+            out = Effects::new();
+            state.step(&config, input.clone(), &NoKeys, &mut out);
+            trace.step(input, Vec::new(), None, &out.0, state.digest()).unwrap();
+            carry_out(&mut trace, &out, true, false);
+        }
+        trace.flush().unwrap();
+        paths.push(path);
+        out
+    };
+    let command = Command::parse(&[&b"FAILOVER"[..], b"TAKEOVER"]).unwrap();
+    run(4, vec![Input::Command { command, dice: Dice::Least }]);
+    let suspects = Input::Timer(Timer::PongOverdue(id(3)));
+    let sent = run(reporter, vec![suspects.clone(), Input::HeartbeatDue { to: id(2), dice: Dice::Least }]);
+    let message = sent.0.into_iter().find_map(|effect| match effect {
+        Effect::Send { message, .. } => Some(message),
+        _ => None,
+    });
+    if reporter != 1 {
+        run(1, Vec::new());
+    }
+    let (link, receipt) = (Link::Inbound(None), Receipt::default());
+    run(2, vec![suspects, Input::Receive { link, message: message.unwrap(), receipt, dice: Dice::Least }]);
+    let report = conform(&paths).unwrap();
+    (report.violations.len(), report.unavoidable.len())
+}
+
+/// H53, and H38 of the rules of Redis.
+#[test]
+fn only_the_report_of_a_replaced_voter_is_unavoidable() {
+    assert_eq!(fail_by_report_of(1), (0, 1));
+    assert_eq!(fail_by_report_of(5), (1, 0));
 }

@@ -518,7 +518,13 @@ fn a_replay_tells_the_lives_of_a_node_apart() -> io::Result<()> {
 #[test]
 fn fault_rounds_lose_no_confirmed_write() -> io::Result<()> {
     const SEED: u64 = 7;
-    let plan = Plan { seed: SEED, time: std::time::Duration::MAX, rounds: 8, node_timeout_ms: 1000 };
+    let plan = Plan {
+        seed: SEED,
+        time: std::time::Duration::MAX,
+        rounds: 8,
+        node_timeout_ms: 1000,
+        faults: Vec::new(),
+    };
     let (report, _cluster) = run(crate::support::tool(), &plan, |_| ())?;
     assert_eq!(report.violations, [""; 0], "seed {SEED}");
     assert!(report.rounds.len() > 1 && report.confirmed > 0, "seed {SEED}: {report:?}");

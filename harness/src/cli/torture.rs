@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use slotproof::cluster::Cluster;
 use slotproof::conform::{Coverage, conform};
-use slotproof::torture::{Plan, Report, run as rounds};
+use slotproof::torture::{Fault, Plan, Report, run as rounds};
 
 use super::out;
 
@@ -28,10 +28,13 @@ pub(crate) struct Torture {
     /// The node timeout of the cluster, in milliseconds.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(200..=60_000))]
     node_timeout: u64,
+    /// Only these faults happen, with commas between them.
+    #[arg(long, value_delimiter = ',')]
+    faults: Vec<Fault>,
     /// Do not replay the traces of the nodes through the model at the end.
     #[arg(long)]
     no_replay: bool,
-    /// Keep the traces and logs of the nodes in this directory.
+    /// Keep the traces and logs of the nodes in this directory. After a violation they are kept in any case.
     #[arg(long)]
     keep: Option<PathBuf>,
 }
@@ -54,18 +57,22 @@ fn all(args: &Torture) -> Result<bool, Box<dyn std::error::Error>> {
         time: Duration::from_secs(args.minutes.saturating_mul(60)),
         rounds: args.rounds,
         node_timeout_ms: args.node_timeout,
+        faults: args.faults.clone(),
     };
     let (report, cluster) = rounds(&std::env::current_exe()?, &plan, |text| out::line(text))?;
     let mut good = report.violations.is_empty();
     tell(&report);
-    if let Some(directory) = &args.keep {
-        keep(&cluster, directory)?;
-    }
     if !args.no_replay {
         match conform(&report.traces) {
             Ok(replayed) => {
                 good &= replayed.violations.is_empty();
                 replayed.violations.iter().take(10).for_each(|v| out::line(format_args!("VIOLATED: {v}")));
+                if let [first, ..] = &replayed.unavoidable[..] {
+                    out::line(format_args!(
+                        "{} times a node counted a master that had just been replaced (slotproof explain H53): {first}",
+                        replayed.unavoidable.len()
+                    ));
+                }
                 out::line(format_args!("Replayed {} steps of the nodes through the model.", replayed.steps));
                 tell_rules(&replayed.coverage);
             }
@@ -74,6 +81,14 @@ fn all(args: &Torture) -> Result<bool, Box<dyn std::error::Error>> {
                 out::line(format_args!("MISMATCH: {difference}"));
             }
         }
+    }
+    if let Some(directory) = &args.keep {
+        keep(&cluster, directory)?;
+    } else if !good {
+        // The seed repeats the faults, but not the races in which a violation has happened.
+        let directory = tempfile::Builder::new().prefix("slotproof-torture-").tempdir()?.keep();
+        keep(&cluster, &directory)?;
+        out::line(format_args!("The traces and logs are in {}.", directory.display()));
     }
     drop(cluster);
     let verdict = if good { "Nothing was lost without an excuse" } else { "NOT everything is as expected" };

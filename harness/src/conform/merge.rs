@@ -33,6 +33,9 @@ pub struct Report {
     pub coverage: Coverage,
     /// Violations of properties during the run, each with its place.
     pub violations: Vec<String>,
+    /// Steps in which a node has counted the suspicion of a master that was replaced a moment before.
+    /// They violate S5, but no node can avoid that (H53).
+    pub unavoidable: Vec<String>,
     /// The duration of the replay.
     pub took: Duration,
 }
@@ -126,6 +129,7 @@ pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
         cut_off: Vec::new(),
         coverage: Coverage::default(),
         violations: Vec::new(),
+        unavoidable: Vec::new(),
         took: Duration::ZERO,
     };
     while let Some(at) = next_lane(&lanes, &sent)? {
@@ -191,11 +195,13 @@ fn take(
         Replayed::Step(input, out) => {
             let asks = s5_applies(&node_step(&lanes[at], &input, &out));
             let voters = if asks { voters(lanes, at, now) } else { BTreeSet::new() };
+            let known = as_far_as_known(lanes, at, &voters);
             let lane = &mut lanes[at];
-            let text = judge(lane, &voters, &input, &out, now);
-            report
-                .violations
-                .extend(text.map(|t| format!("{}, step {}: {t}", lane.replay.name(), lane.replay.steps())));
+            if let Some(text) = judge(lane, &voters, &input, &out, now) {
+                let is_unavoidable = known != voters && judge(lane, &known, &input, &out, now).is_none();
+                let list = if is_unavoidable { &mut report.unavoidable } else { &mut report.violations };
+                list.push(format!("{}, step {}: {text}", lane.replay.name(), lane.replay.steps()));
+            }
             let takes_over = |e: &Effect| matches!(e, Effect::Log(Note::ElectionWon(_) | Note::TakesOver));
             if out.0.iter().any(takes_over) {
                 let me = lane.replay.state().myself();
@@ -250,6 +256,22 @@ fn voters(lanes: &[TraceCursor], at: usize, now: u64) -> BTreeSet<NodeId> {
     let others = lanes[at].replay.state().peers().iter().filter(|p| !traced.contains(&p.id));
     let others = others.filter(|p| p.is_voting()).map(|p| p.id);
     voters_among(lives.iter().map(|l| l.replay.state())).into_iter().chain(others).collect()
+}
+
+/// Returns the voters, with the former master in the place of each replica that has taken over
+/// without the current node having heard of it. The number of voters stays the true one.
+fn as_far_as_known(lanes: &[TraceCursor], at: usize, voters: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    let view = lanes[at].replay.state();
+    let mut known = voters.clone();
+    for voter in voters.iter().filter(|id| view.peer(id).is_none_or(|peer| !peer.is_voting())) {
+        let lives = lanes.iter().filter(|lane| lane.replay.state().me() == *voter);
+        let last = lives.flat_map(|lane| &lane.taken_over).max_by_key(|(epoch, _)| *epoch);
+        let former = last.and_then(|(_, slots)| view.owner(slots.iter().next()?));
+        if former.is_some_and(|former| known.insert(former.id)) {
+            known.remove(voter);
+        }
+    }
+    known
 }
 
 /// Returns the step that a trace has just replayed, in the form that the properties need.
@@ -361,10 +383,14 @@ impl fmt::Display for Report {
             writeln!(f, "traces that end before their node did: {}", self.cut_off.join(", "))?;
         }
         if self.violations.is_empty() {
-            writeln!(f, "the properties S1, S4, S5, S9 and S10 (by key counts) hold during the run")?;
+            let but = if self.unavoidable.is_empty() { "" } else { ", with these exceptions" };
+            writeln!(f, "the properties S1, S4, S5, S9 and S10 (by key counts) hold during the run{but}")?;
         }
         for v in &self.violations {
             writeln!(f, "violated: {v}")?;
+        }
+        for text in &self.unavoidable {
+            writeln!(f, "known and unavoidable (H53): {text}")?;
         }
         writeln!(f, "rules exercised:")?;
         for (rule, n) in &self.coverage.0 {

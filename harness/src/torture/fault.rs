@@ -17,7 +17,7 @@ use crate::takeover::{Takeover, kill_master};
 const MAX_LINKS: u64 = 4;
 
 /// What goes wrong in a round.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Fault {
     /// A master is killed (`kill -9`), and started again later.
     MasterKilled,
@@ -62,9 +62,10 @@ impl Fault {
         Self::ReplicaReplaced,
     ];
 
-    /// Chooses a fault at random.
-    pub(super) fn draw(random: &mut Random) -> Self {
-        Self::ALL[random.below(Self::ALL.len() as u64) as usize]
+    /// Chooses one of these faults at random, or one of all if none is named.
+    pub(super) fn draw(among: &[Self], random: &mut Random) -> Self {
+        let among = if among.is_empty() { &Self::ALL } else { among };
+        among[random.below(among.len() as u64) as usize]
     }
 }
 
