@@ -304,6 +304,7 @@ impl Operator {
         let taken = self.setslot(it, to, "IMPORTING", Some(from), &owner, observer)?;
         done!(MoveStep::Importing);
         if taken == Taken::Already && self.follows_target(it) {
+            self.close_at_successor(it, observer)?;
             return self.tell_others(it, observer);
         }
         let not_owner = format!("ERR I'm not the owner of hash slot {slot}");
@@ -323,13 +324,19 @@ impl Operator {
         done!(MoveStep::NodeAtTarget);
         self.wait_until_told(to)?;
         let given = self.setslot(it, from, "NODE", Some(to), ONLY_MASTERS, observer)?;
-        if given == Taken::Already && self.finds_replacement(it, observer)? {
-            // The replica of the source has replaced it, and has the slot open too.
-            let now = self.as_it_is_now(it);
-            self.setslot(&now, &now.from, "NODE", Some(&now.to), ONLY_MASTERS, observer)?;
+        if given == Taken::Already {
+            self.close_at_successor(it, observer)?;
         }
         done!(MoveStep::NodeAtSource);
         self.tell_others(it, observer)
+    }
+
+    /// Closes a moved slot at the replica that has replaced the source, if there is one.
+    fn close_at_successor(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+        if let Some(now) = self.next_source(it, observer)? {
+            self.setslot(&now, &now.from, "NODE", Some(&now.to), ONLY_MASTERS, observer)?;
+        }
+        Ok(())
     }
 
     /// Tells the new owner to the masters that neither give nor take the slot.

@@ -2,10 +2,12 @@
 //! over.
 
 use std::io;
+use std::ops::ControlFlow;
 
 use crate::support::{checked, done, operate, refused, slotproof, with_rules_of_redis};
 use slotproof::client::Client;
 use slotproof::cluster::{Cluster, Node, Program, Seen, wait_for};
+use slotproof::reshard::{Access, Move, MoveStep, Operator};
 use slotproof::resp::Value;
 use slotproof::tools::Output;
 use slotproof::torture::{Plan, run};
@@ -354,6 +356,54 @@ fn a_reshard_goes_on_while_roles_change() -> io::Result<()> {
     assert!(owners.contains(&(format!("0-{}", SLOTS - 1), new)), "{owners:?}\n{}", out.text());
     assert_eq!(masters.len(), 3, "{owners:?}");
     checked(&cluster, usize::from(SLOTS) / EACH * KEYS)
+}
+
+/// H54: the source is replaced when the target has just got a slot, and then follows the target. The
+/// operator must find the successor all the same, close the slot there, and go on with the next ones.
+fn a_reshard_finds_the_successor(program: &Program, together: usize) -> io::Result<()> {
+    let cluster = created([program, program])?;
+    let [source, target, successor] = [0, 1, 3].map(|n| &cluster.nodes[n]);
+    let name = |node: &Node| node.id()?.parse().map_err(io::Error::other);
+    let (from, to) = (name(source)?, name(target)?);
+    let replace = || {
+        cluster.wait_settled()?;
+        wait_for("the replica replaces the source", || {
+            Ok(operate(&["failover", &successor.address()], "")?.status.success())
+        })?;
+        wait_for("the source follows the target", || {
+            source.ask(&format!("CLUSTER REPLICATE {to}")).map(|_| true)
+        })
+    };
+    // Otherwise the source would go back to the master without a replica.
+    cluster.nodes.iter().try_for_each(|node| node.ask("CONFIG SET cluster-migration-barrier 9").map(drop))?;
+    let mut replaced = None;
+    let mut observer = |_: &Move, step: MoveStep| {
+        if step == MoveStep::NodeAtTarget {
+            replaced.get_or_insert_with(replace);
+        }
+        ControlFlow::Continue(())
+    };
+    let mut operator = Operator::connect(&target.address(), &Access::default())?;
+    let moves: Vec<Move> = (0..4).map(|slot| Move { slot, from, to }).collect();
+    for group in moves.chunks(together) {
+        operator.move_slots(group, &mut observer)?;
+    }
+    replaced.expect("a slot has moved")?;
+    cluster.wait("the source has loaded the data of the target", |_| source.id().map(|_| true))?;
+    cluster.wait_settled()?;
+    assert!(target.owners()?.contains(&("0-3".into(), to.to_string())));
+    checked(&cluster, 0)
+}
+
+#[test]
+fn a_reshard_finds_the_successor_of_a_source_that_follows_the_target() -> io::Result<()> {
+    [1, 2].into_iter().try_for_each(|together| a_reshard_finds_the_successor(&slotproof(), together))
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn a_reshard_of_redis_finds_the_successor_of_a_source_that_follows_the_target() -> io::Result<()> {
+    a_reshard_finds_the_successor(&Program::Redis, 2)
 }
 
 /// During a reshard these masters die for good, one after the other. The tool waits for their

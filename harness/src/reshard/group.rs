@@ -110,9 +110,9 @@ impl Operator {
         tell_all(&group, observer, &MoveStep::NodeAtTarget)?;
         self.wait_until_told(&to)?;
         let given = self.master(&from)?.setslots(&slots, "NODE", &to, ONLY_MASTERS)?;
-        if given == Taken::Already && self.finds_replacement(first, observer)? {
-            // The replica of the source has replaced it, and has the slots open too.
-            let now = self.as_it_is_now(first);
+        if given == Taken::Already
+            && let Some(now) = self.next_source(first, observer)?
+        {
             self.master(&now.from)?.setslots(&slots, "NODE", &now.to, ONLY_MASTERS)?;
         }
         tell_all(&group, observer, &MoveStep::NodeAtSource)?;

@@ -51,9 +51,11 @@ impl Operator {
     pub(super) fn finds_replacement(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<bool> {
         let mut found = false;
         for (id, other) in [(it.from, it.to), (it.to, it.from)] {
-            // A source that has lost its last slot becomes a replica of the target. This is no
-            // replacement.
-            let Some(master) = self.master_of(&id).filter(|master| master.id != other) else { continue };
+            let master = match self.master_of(&id, &other) {
+                Some(master) if master.id == other && id == it.from => self.hidden_successor(it),
+                master => master.filter(|master| master.id != other),
+            };
+            let Some(master) = master else { continue };
             let peer = Peer::open(&master.address.ip, master.address.port, &self.access)?;
             self.masters.entry(master.id).or_insert(peer);
             // The new master may have been replaced earlier.
@@ -63,6 +65,39 @@ impl Operator {
             found = true;
         }
         Ok(found)
+    }
+
+    /// Returns the replica that has replaced a source which follows the target.
+    ///
+    /// Usually there is none: such a source has given away its last slot. But a source that was replaced
+    /// follows the target too, if it hears of the moved slot after the failover (H54). Its successor is a
+    /// new master that owns the slot, or has it open as migrating.
+    fn hidden_successor(&mut self, it: &Move) -> Option<SavedNode> {
+        let slot = Slot::new(it.slot);
+        let nodes = self.view_of_either(&it.from, &it.to)?;
+        let target = self.master_of(&it.to, &it.from).map_or(it.to, |master| master.id);
+        let is_new = |n: &SavedNode| !self.masters.contains_key(&n.id) || self.replaced.contains_key(&n.id);
+        let may_lead = |n: &SavedNode| {
+            n.id != target && !n.slots.is_empty() && !n.flags.any(Flags::PFAIL.with(Flags::FAIL))
+        };
+        nodes.into_iter().filter(|n| is_new(n) && may_lead(n)).find(|n| {
+            let view = Peer::open(&n.address.ip, n.address.port, &self.access).and_then(|mut it| it.view());
+            n.slots.contains(slot) || view.is_ok_and(|view| view.saved.migrating.contains_key(&slot))
+        })
+    }
+
+    /// Returns the move with the source's successor, after the source has become a replica. The
+    /// successor has the slot open too. `None` means that the source has only given away its last slot.
+    ///
+    /// # Errors
+    /// As [`Self::finds_replacement`].
+    pub(super) fn next_source(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<Option<Move>> {
+        // While the source loads the data of its new master, only the target can name that master.
+        let until = Instant::now() + NEWS_LIMIT;
+        while self.master_of(&it.from, &it.to).is_none() && self.loads(&it.from) && Instant::now() < until {
+            pause(it, observer, NEWS_PAUSE)?;
+        }
+        Ok(self.finds_replacement(it, observer)?.then(|| self.as_it_is_now(it)))
     }
 
     /// Checks after a failed step whether it can be repeated, because a master has ended or was
@@ -227,6 +262,12 @@ impl Operator {
         }
     }
 
+    /// Whether a master answers that it is loading data.
+    fn loads(&mut self, id: &NodeId) -> bool {
+        let answer = self.master(id).and_then(|master| master.call(&["PING"]));
+        matches!(answer, Ok(Value::Error(e)) if e.starts_with("LOADING"))
+    }
+
     /// Waits until a replica of the target knows that the target owns another slot. Otherwise, if
     /// the target fails after the source has given the slot away, no node owns the slot (H05). A
     /// Redis master does not report its slots in the replication stream, so there the wait ends at
@@ -249,18 +290,21 @@ impl Operator {
     }
 
     /// Whether the source has become a replica of the target, because it has given away its last slot.
-    /// Its keys are copies then. While it loads them it does not answer, and the target is asked.
+    /// Its keys are copies then.
     pub(super) fn follows_target(&mut self, it: &Move) -> bool {
-        let seen = self.master(&it.from).and_then(Peer::view);
-        let seen = seen.or_else(|_| self.master(&it.to).and_then(Peer::view));
-        seen.is_ok_and(|view| view.saved.nodes.iter().any(|n| n.id == it.from && n.master == Some(it.to)))
+        self.master_of(&it.from, &it.to).is_some_and(|master| master.id == it.to)
     }
 
     /// Returns the master of a node, if the node has become a replica.
-    fn master_of(&mut self, id: &NodeId) -> Option<SavedNode> {
-        let nodes = self.master(id).ok()?.view().ok()?.saved.nodes;
+    fn master_of(&mut self, id: &NodeId, other: &NodeId) -> Option<SavedNode> {
+        let nodes = self.view_of_either(id, other)?;
         let master = nodes.iter().find(|node| node.id == *id)?.master?;
         nodes.into_iter().find(|node| node.id == master)
+    }
+
+    /// Returns the table of a node. While it loads data it does not answer, and the other one is asked.
+    fn view_of_either(&mut self, id: &NodeId, other: &NodeId) -> Option<Vec<SavedNode>> {
+        [id, other].into_iter().find_map(|id| Some(self.master(id).ok()?.view().ok()?.saved.nodes))
     }
 
     /// Waits until one node knows that another one is a master. Before that, it refuses to move
