@@ -118,6 +118,9 @@ pub struct Rules {
     /// that change its slots (never in Redis; H05). The replica would not hear of the change in
     /// time.
     pub stopped_master_keeps_slots: bool,
+    /// A master that has stopped all writes for a replica follows that replica, whichever node takes
+    /// its last slot (never in Redis 7.0; H54). If it is off, it may join the shard of another master.
+    pub stopped_master_stays_in_shard: bool,
     /// A node that has replicas confirms a migrated key when one of them has the key too, and the
     /// source keeps its copy until then (never in Redis; H47). The source answers ASK when one of
     /// its own replicas knows too that the key is not there (H48). Both wait for half a second at
@@ -194,6 +197,7 @@ impl Rules {
             former_owners_count: false,
             replicas_know_open_slots: false,
             stopped_master_keeps_slots: false,
+            stopped_master_stays_in_shard: false,
             imports_reach_replicas: false,
             new_slots_reach_replicas: false,
             new_shard_needs_data: false,
@@ -274,6 +278,8 @@ impl Rules {
     /// - `stopped_master_keeps_slots` on: an operator can let a replica replace a master while
     ///   slots move to that master. The shard still has only one master then (H05; world
     ///   `hardened-late-slot`).
+    /// - `stopped_master_stays_in_shard` on: the source of a migration that an operator has replaced
+    ///   becomes a replica of its successor, and not of the target (H54; world `hardened-source-leaves`).
     /// - `imports_reach_replicas` on: a key whose write a replica had confirmed is not lost with
     ///   the new owner of its slot (H47; world `hardened-moved-key`). An old copy of a key does not
     ///   come back with the replica of its former owner (H48; world `hardened-old-copy`).
@@ -318,6 +324,7 @@ impl Rules {
             former_owners_count: true,
             replicas_know_open_slots: true,
             stopped_master_keeps_slots: true,
+            stopped_master_stays_in_shard: true,
             imports_reach_replicas: true,
             new_slots_reach_replicas: true,
             new_shard_needs_data: true,

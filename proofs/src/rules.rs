@@ -12,7 +12,7 @@ use crate::seeded::Caught;
 
 /// Rules without a counterexample, each with the reason and with the test that compares it with
 /// Redis.
-pub const NOT_SHOWN: [(&str, &str); 2] = [
+pub const NOT_SHOWN: [(&str, &str); 3] = [
     (
         "parse",
         "a world has read all its commands before its first step. The test `cluster_replies_match_redis` in \
@@ -22,6 +22,11 @@ pub const NOT_SHOWN: [(&str, &str); 2] = [
         "set_config_epoch",
         "the only known fault was mended in Redis 3.0.0 ([H32](hazards.md#h32-set-config-epoch-leaves-the-current-epoch-behind)). \
          The same test compares the answers with those of Redis",
+    ),
+    (
+        "own_successor",
+        "the fault breaks no property. The world asks for it with `[[never]]`, and `slotproof check failover-source-leaves` \
+         prints the steps",
     ),
 ];
 

@@ -189,6 +189,8 @@ ledger! {
         hardened_unheard_owner: ("hardened-unheard-owner", 0, 75_264, 24, ""),
         failover_late_slot: ("failover-late-slot", 0, 29_762, 25, "S9 10"),
         hardened_late_slot: ("hardened-late-slot", 0, 13_305, 26, ""),
+        failover_source_leaves: ("failover-source-leaves", 0, 3_885, 21, ""),
+        hardened_source_leaves: ("hardened-source-leaves", 0, 6_161, 22, ""),
         failover_equal_takeover: ("failover-equal-takeover", 0, 4_722, 14, "S6m 9"),
         hardened_equal_takeover: ("hardened-equal-takeover", 0, 944, 13, ""),
         hardened_import: ("hardened-import", 0, 68, 8, ""),

@@ -164,6 +164,22 @@ impl NodeState {
         }
     }
 
+    /// Returns the replica for which this master has stopped all writes, if it has taken over. It may
+    /// have left me a slot that it knows to have moved. Then the owner of that slot takes my last one, and
+    /// I must still follow my successor: it needs a replica, and I have its data.
+    ///
+    /// - **Source**: none, Redis 7.0 follows the node that takes the last slot
+    /// - **Switches**: `stopped_master_stays_in_shard`
+    /// - **Worlds**: `failover-source-leaves`, `hardened-source-leaves`
+    pub(crate) fn own_successor(&mut self, cx: &StepContext<'_>) -> Option<NodeId> {
+        let has_taken_over = |id: &NodeId| self.peer(id).is_some_and(|p| p.is_voting());
+        let stays = cx.config.rules.stopped_master_stays_in_shard;
+        let successor = self.successor().filter(|id| stays && has_taken_over(id))?;
+        // My data belongs to its shard.
+        self.scratch.successor = Some(successor);
+        Some(successor)
+    }
+
     /// Notes the offset at which my master has stopped all writes.
     pub(crate) fn master_stopped(&mut self, sender: &NodeId, header: &Header) {
         let is_mine = self.myself().is_replica() && self.myself().master == Some(*sender);

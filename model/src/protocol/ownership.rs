@@ -107,7 +107,8 @@ impl NodeState {
         let all_came = || rules.follow_if_all_slots_came && claimed.len() == came_from_us;
         let above = self.master_above(cx).filter(|_| rules.follow_masters_master);
         if came_from_us > 0 && none_left && (cx.config.allow_replica_migration || all_came()) {
-            self.turn_to(sender, cx);
+            let master = self.own_successor(cx).unwrap_or(sender);
+            self.turn_to(master, cx);
         } else if let Some(above) = above {
             self.turn_to(above, cx);
         } else {

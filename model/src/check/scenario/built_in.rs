@@ -189,6 +189,8 @@ pub const BUILT_IN: &[(&str, &str)] = &[
     built_in!("failover-replica-with-slots"),
     built_in!("failover-late-slot"),
     built_in!("hardened-late-slot"),
+    built_in!("failover-source-leaves"),
+    built_in!("hardened-source-leaves"),
     built_in!("failover-moved-key"),
     built_in!("hardened-moved-key"),
     built_in!("failover-old-copy"),
