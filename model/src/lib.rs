@@ -155,7 +155,7 @@ pub use protocol::command::{Command, CommandError, Failover, SetSlot, SlotList, 
 pub use protocol::election::{Election, Stage as ElectionStage, Validity};
 pub use protocol::manual_failover::{BEING_REPLACED, ManualFailover};
 pub use protocol::own_slots::OwnSlots;
-pub use protocol::returning::{Admission, Busy, Objection, Witness};
+pub use protocol::returning::{Admission, Busy, Objection, Return, Witness};
 pub use route::{RequestKind, Route, RouteNode, RouteTable};
 pub use rules::Rules;
 pub use state::{NodeState, Peer, Rejoin, Report, Saved, SavedNode, Todo};
@@ -163,6 +163,7 @@ pub use text::node_line::{NoStamps, Stamps};
 pub use text::words::split_words;
 pub use text::{nodes_conf, view};
 pub use types::address::{Address, Flags, MAX_IP_LEN};
+pub use types::files::{FileReport, Progress};
 pub use types::id::{Epoch, NodeId, ParseNodeIdError};
 pub use types::key_slot::{crc16, hash_tag, key_slot};
 pub use types::slot::{SLOTS, Slot, SlotOutOfRange, SlotSet};

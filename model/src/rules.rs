@@ -135,8 +135,9 @@ pub struct Rules {
     /// H50). If it is off, the offset and the age of its former data count.
     pub new_shard_needs_data: bool,
     /// A node that starts from its files first asks its peers what they know of it. If its replica has
-    /// newer data, it copies that data. With an old nodes.conf it stays out until it is replaced. It
-    /// also waits for the end of a manual failover (never in Redis; H40e, H51).
+    /// newer data, it copies that data. With an old nodes.conf it stays out until it is replaced, and
+    /// also with less data than it has reported to be in its files. It waits for the end of a manual
+    /// failover too (never in Redis; H40e, H51).
     pub start_asks_peers: bool,
     /// What SETSLOT did is durable before the command is answered, if other nodes can't restore it
     /// (H21). In Redis it is durable only if the command raises the config epoch.

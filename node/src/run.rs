@@ -180,18 +180,22 @@ async fn run_server(
     spawn_local(sweep(Rc::clone(&shared)));
     spawn_local(write_gathered(Rc::clone(&shared)));
     let loads = async {
+        let mut ready = Some(|| {
+            log.notice("Ready to accept connections");
+            if let Some(path) = socket_path {
+                log.notice(&format!("The server is now ready to accept connections at {path}"));
+            }
+            if supervised {
+                notify_supervisor(&log);
+            }
+        });
+        let mut say_ready = || ready.take().map_or((), |say| say());
         load_at_start(&shared).await?;
         if let Some(inquiry) = inquiry {
-            inquiry.wait(&shared).await?;
+            inquiry.wait(&shared, &mut say_ready).await?;
         }
         shared.borrow_mut().server().with_cluster(|cluster, server| cluster.loaded(server)).transpose()?;
-        log.notice("Ready to accept connections");
-        if let Some(path) = socket_path {
-            log.notice(&format!("The server is now ready to accept connections at {path}"));
-        }
-        if supervised {
-            notify_supervisor(&log);
-        }
+        say_ready();
         // This future never ends. The loop below decides when the server ends.
         std::future::pending::<Result<Infallible, String>>().await
     };
@@ -225,6 +229,7 @@ async fn run_server(
             }
         }
     }
+    let_peers_hear(&shared).await;
     let mut engine = shared.borrow_mut();
     // A client that sees its connection end must not get a new one.
     engine.control.listening.iter().for_each(|listening| listening.listener.stop());
@@ -235,6 +240,19 @@ async fn run_server(
     }
     log.warning("Slotproof is now ready to exit, bye bye...");
     Ok(std::mem::take(&mut engine.control.io_threads))
+}
+
+/// Gives a cluster node a moment to tell its peers of the files that it has just saved.
+async fn let_peers_hear(shared: &Shared) {
+    const LOOKS: usize = 100;
+    const BETWEEN: Duration = Duration::from_millis(1);
+    for _ in 0..LOOKS {
+        if shared.borrow_mut().server().with_cluster(|cluster, server| cluster.may_end(server)) != Some(false)
+        {
+            return;
+        }
+        tokio::time::sleep(BETWEEN).await;
+    }
 }
 
 async fn cron(shared: Shared) {

@@ -10,7 +10,7 @@ use std::io::{self, BufWriter, Read, Write};
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
-use slotproof_model::{Config, Effect, Input, NodeId, NodeState, Slot};
+use slotproof_model::{Config, Effect, Input, NodeId, NodeState, Slot, wire};
 
 /// The version of the format.
 pub const VERSION: u32 = 13;
@@ -121,9 +121,18 @@ pub enum Answer {
     Total(u64),
 }
 
-/// Returns a quick hash of a frame's bytes. Four chains run side by side, and each of them takes
-/// every fourth word of eight bytes.
+/// Returns a quick hash of a frame's bytes, without the report about files, which no step reads.
 pub fn frame_hash(bytes: &[u8]) -> u64 {
+    if wire::file_report(bytes).is_none() {
+        return hash(bytes);
+    }
+    let mut plain = bytes.to_vec();
+    plain[wire::FILE_REPORT].fill(0);
+    hash(&plain)
+}
+
+/// Four chains run side by side, and each of them takes every fourth word of eight bytes.
+fn hash(bytes: &[u8]) -> u64 {
     fn add(hash: u64, word: u64) -> u64 {
         let mixed = (hash.rotate_left(5) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         mixed ^ mixed >> 29

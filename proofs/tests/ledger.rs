@@ -235,6 +235,7 @@ ledger! {
         liar_says_fail_hardened: ("liar-says-fail-hardened", 0, 162_440, 26, "S5 3, S6 18"),
         liar_old_data: ("liar-old-data", 0, 2_560, 14, "S6 13"),
         liar_old_data_hardened: ("liar-old-data-hardened", 0, 4_096, 14, ""),
+        liar_old_data_away_hardened: ("liar-old-data-away-hardened", 0, 22_528, 16, ""),
         liar_old_backup: ("liar-old-backup", 0, 124, 9, "L1 8, S11 8, S6 8"),
         liar_old_slots: ("liar-old-slots", 0, 150, 11, "L1 7, L2 7, S6 7"),
         liar_old_slots_hardened: ("liar-old-slots-hardened", 0, 2, 2, "L1 1, S6 1"),

@@ -3,25 +3,40 @@
 //! Peers believe what a node says about itself. So a master that starts with old files, or without
 //! its data, harms its shard: its replicas copy its data, and lose their own. Before a node joins, it
 //! therefore asks some peers what they know of it. If a replica has newer data, the node copies that
-//! data first. If its nodes.conf is old, it stays out until it is replaced. It also waits for the end of
-//! a manual failover. To the other nodes it is down for that time, so nothing can happen that could not
-//! happen after a crash.
+//! data first. If its nodes.conf is old, it stays out until it is replaced. It also stays out while it
+//! lacks data that it had reported to be in its files, and until the end of a manual failover. To the
+//! other nodes it is down for that time, so nothing can happen that could not happen after a crash.
 //!
 //! - **Source**: none, Redis has no such rule
 //! - **Switches**: `start_asks_peers`
 //! - **Worlds**: `restart-without-data`, `hardened-without-data`, `liar-old-data`,
-//!   `liar-old-data-hardened`, `liar-old-backup`, `liar-old-backup-hardened`,
+//!   `liar-old-data-hardened`, `liar-old-data-away-hardened`, `liar-old-backup`,
+//!   `liar-old-backup-hardened`,
 //!   `liar-old-slots-hardened`, `failover-manual-restart`, `hardened-manual-restart`
 
 use core::fmt;
 
 use crate::rules::Rules;
-use crate::state::{Saved, SavedNode};
+use crate::state::{NodeState, Saved, SavedNode};
 use crate::types::address::{Address, Flags};
+use crate::types::files::{FileReport, Progress};
 use crate::types::id::{Epoch, NodeId};
 
 /// How many nodes of other shards are asked. Any one of them knows enough, and some may be down.
 const OTHER_WITNESSES: usize = 4;
+
+/// What a node that starts knows of itself.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Return {
+    /// How far the data goes that it has loaded. Absent if its files do not say that.
+    pub loaded: Option<Progress>,
+    /// The number of this start of its machine, as in [`FileReport::boot`].
+    pub boot: u32,
+    /// Whether it has waited for longer than [`Admission::patience_millis`].
+    pub is_late: bool,
+    /// Whether another node runs that cannot be asked, for example because of its password.
+    pub has_company: bool,
+}
 
 /// What a running node has told a node that starts.
 #[derive(Clone, Copy, Debug)]
@@ -29,8 +44,10 @@ pub struct Witness<'a> {
     /// Its table of nodes, as CLUSTER NODES shows it.
     pub view: &'a Saved,
     /// Present if it has writes that came after all which the starting node has loaded: how far its
-    /// data goes. Of two witnesses, the one with the greater value has the later writes.
-    pub newer_data: Option<u128>,
+    /// data goes.
+    pub newer_data: Option<Progress>,
+    /// The last report that it has got from the starting node.
+    pub report: FileReport,
     /// Whether an operator has told it to replace its master, and it is still at work on that
     /// ([`crate::NodeState::is_taking_over`]).
     pub is_taking_over: bool,
@@ -59,6 +76,11 @@ pub enum Objection {
         /// The greatest epoch in the file.
         saved: Epoch,
     },
+    /// It has told this node of files with more data, and no replica that runs has that data.
+    OldData(NodeId),
+    /// No other node runs, so none can tell whether its files are old. Without the other masters it
+    /// could not serve clients anyway.
+    NoWitness,
     /// This replica runs and has not answered yet. It may have newer data.
     NoAnswer(NodeId),
     /// This replica takes over by a manual failover, and relies on its master to accept no writes. The
@@ -77,16 +99,43 @@ pub enum Admission {
     Wait(Objection),
 }
 
+impl NodeState {
+    /// Returns the nodes that this master pings when its files have changed. They are the ones of other
+    /// shards that it would ask at a start. All other nodes get the report with the usual heartbeats.
+    pub fn told_of_files(&self, rules: &Rules) -> Vec<NodeId> {
+        if !rules.start_asks_peers || !self.myself().is_voting() {
+            return Vec::new();
+        }
+        let others = self.peers().iter().filter(|p| p.master != Some(self.me()));
+        other_witnesses(self.me(), others.map(|p| (p.id, p.flags)), 0)
+    }
+}
+
+/// Chooses the names that follow `me`, and after the last name the first ones. So each node is the
+/// witness of a few others only. Nodes that seem to be down come last, and are not left out: after a
+/// failure of the network a nodes.conf says that of all. Each later `turn` adds the next few names.
+fn other_witnesses(me: NodeId, others: impl Iterator<Item = (NodeId, Flags)>, turn: usize) -> Vec<NodeId> {
+    let unusable = Flags::NOADDR.with(Flags::HANDSHAKE);
+    let mut others: Vec<_> = others.filter(|(id, flags)| *id != me && !flags.any(unusable)).collect();
+    others.sort_by_key(|(id, flags)| (flags.any(Flags::PFAIL.with(Flags::FAIL)), *id < me, *id));
+    let groups = others.chunks(OTHER_WITNESSES);
+    let added = turn % groups.len().max(1);
+    let chosen = groups.enumerate().filter(|(n, _)| *n == 0 || *n == added);
+    chosen.flat_map(|(_, group)| group).map(|(id, _)| *id).collect()
+}
+
 impl Saved {
     /// Returns the addresses at which a node with this nodes.conf asks: those of its shard, and of a
     /// few other nodes. The answers in `heard` add nodes that the file does not know of, and the
-    /// address at which peers have seen its name.
-    pub fn witnesses(&self, rules: &Rules, heard: &[Witness<'_>]) -> Vec<Address> {
+    /// address at which peers have seen its name. `turn` counts how often no node has answered, so that
+    /// all are asked in the end.
+    pub fn witnesses(&self, rules: &Rules, heard: &[Witness<'_>], turn: usize) -> Vec<Address> {
         let Some(me) = self.node(&self.me).filter(|_| rules.start_asks_peers) else { return Vec::new() };
         let head = me.master.unwrap_or(me.id);
         let is_near = |n: &&SavedNode| n.id == head || n.master.is_some_and(|id| id == head || id == me.id);
         let peers = || self.nodes.iter().filter(|n| n.id != me.id);
-        let others = peers().filter(|n| !is_near(n) && is_reachable(n)).take(OTHER_WITNESSES);
+        let others = peers().filter(|n| !is_near(n)).map(|n| (n.id, n.flags));
+        let others = other_witnesses(me.id, others, turn).into_iter().filter_map(|id| self.node(&id));
         let seen = heard.iter().flat_map(|witness| &witness.view.nodes);
         let seen = seen.filter(|n| n.master == Some(me.id) || n.id == me.id);
         let all = peers().filter(is_near).chain(others).chain(seen).map(|n| n.address.clone());
@@ -96,13 +145,13 @@ impl Saved {
         all
     }
 
-    /// Decides whether a node with this nodes.conf joins now. `is_late` says that it has waited for
-    /// longer than [`Admission::patience_millis`].
+    /// Decides whether a node with this nodes.conf joins now.
     ///
     /// Old data can be the normal result of a crash, so the node mends that by itself. It does not rely
     /// on an election, because none may be possible. An old nodes.conf is the mistake of an operator,
     /// and what it lacks can't be copied from a peer. Then the node waits until it is replaced.
-    pub fn admission(&self, rules: &Rules, heard: &[Witness<'_>], busy: &[Busy], is_late: bool) -> Admission {
+    pub fn admission(&self, rules: &Rules, start: Return, heard: &[Witness<'_>], busy: &[Busy]) -> Admission {
+        let is_late = start.is_late;
         if !rules.start_asks_peers {
             return Admission::Join;
         }
@@ -130,7 +179,26 @@ impl Saved {
             return Admission::Wait(Objection::NoAnswer(replica));
         }
         let newest = replicas().filter_map(|w| Some((w.newer_data?, w.view.me))).max();
+        if let Some(objection) = self.old_data(start, heard, newest.map(|(data, _)| data)) {
+            return Admission::Wait(objection);
+        }
         newest.map_or(Admission::Join, |(_, replica)| Admission::Copy(replica))
+    }
+
+    /// Objects if this master has promised more of its files than it has loaded, or can copy from the
+    /// replica with the `newest` data. No crash can cause that. It also objects while nobody could know.
+    fn old_data(&self, start: Return, heard: &[Witness<'_>], newest: Option<Progress>) -> Option<Objection> {
+        let loaded = start.loaded?;
+        let owns_slots = |view: &Saved| view.node(&self.me).is_some_and(is_voting);
+        if heard.is_empty() {
+            let needs_others = owns_slots(self) && self.nodes.iter().any(|n| n.id != self.me && is_voting(n));
+            let has_files = loaded != Progress::default();
+            return (needs_others && has_files && !start.has_company).then_some(Objection::NoWitness);
+        }
+        // A master that was replaced gets its data from its successor.
+        let promises = heard.iter().filter(|w| owns_slots(w.view));
+        let (promised, witness) = promises.map(|w| (w.report.promised(start.boot), w.view.me)).max()?;
+        (promised > loaded && Some(promised) > newest).then_some(Objection::OldData(witness))
     }
 
     /// Returns the name of a busy node, if it is a replica of this one whose answer is worth the wait.
@@ -186,10 +254,6 @@ fn is_voting(node: &SavedNode) -> bool {
     node.flags.any(Flags::MASTER) && !node.slots.is_empty()
 }
 
-fn is_reachable(node: &SavedNode) -> bool {
-    !node.flags.any(Flags::PFAIL.with(Flags::FAIL).with(Flags::NOADDR))
-}
-
 impl fmt::Display for Objection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -201,6 +265,14 @@ impl fmt::Display for Objection {
                 "My files are an old backup: they end at epoch {saved}, and the node {witness} has seen me with \
                  slots at epoch {recorded}"
             ),
+            Self::OldData(witness) => write!(
+                f,
+                "My data files are an old backup, or are missing: I have told the node {witness} of files with \
+                 later writes, and no replica that runs has them"
+            ),
+            Self::NoWitness => {
+                f.write_str("No other node runs that could tell whether my files are up to date")
+            }
             Self::ManualFailover(replica) => {
                 write!(f, "An operator has told my replica {replica} to replace me")
             }
@@ -242,15 +314,26 @@ mod tests {
     }
 
     fn plain(view: &Saved) -> Witness<'_> {
-        Witness { view, newer_data: None, is_taking_over: false }
+        Witness { view, newer_data: None, report: FileReport::default(), is_taking_over: false }
+    }
+
+    fn at(offset: u64) -> Progress {
+        Progress { history: 1, offset }
+    }
+
+    fn start(is_late: bool) -> Return {
+        Return { is_late, ..Return::default() }
     }
 
     /// Returns what the first master does when one node has answered.
-    fn admission(me: &str, changes: &[(&str, &str)], newer_data: Option<u128>, is_late: bool) -> Admission {
+    fn admission(me: &str, changes: &[(&str, &str)], newer_data: Option<u64>, is_late: bool) -> Admission {
         let seen = view(me, changes);
-        let heard = [Witness { newer_data, ..plain(&seen) }];
-        assert_eq!(view("a", &[]).admission(&Rules::redis_7_0(), &heard, &[], is_late), Admission::Join);
-        view("a", &[]).admission(&Rules::hardened(), &heard, &[], is_late)
+        let heard = [Witness { newer_data: newer_data.map(at), ..plain(&seen) }];
+        assert_eq!(
+            view("a", &[]).admission(&Rules::redis_7_0(), start(is_late), &heard, &[]),
+            Admission::Join
+        );
+        view("a", &[]).admission(&Rules::hardened(), start(is_late), &heard, &[])
     }
 
     const REPLACED: [(&str, &str); 2] =
@@ -276,8 +359,8 @@ mod tests {
         assert_eq!(admission("b", &[], Some(1), false), Admission::Join, "it is not my replica");
         let demoted = view("a", &[("master - 0 0 1 connected 0", "slave b 0 0 1 connected")]);
         let seen = view("d", &[]);
-        let heard = [Witness { newer_data: Some(1), ..plain(&seen) }];
-        assert_eq!(demoted.admission(&Rules::hardened(), &heard, &[], false), Admission::Join);
+        let heard = [Witness { newer_data: Some(at(1)), ..plain(&seen) }];
+        assert_eq!(demoted.admission(&Rules::hardened(), start(false), &heard, &[]), Admission::Join);
     }
 
     #[test]
@@ -285,8 +368,9 @@ mod tests {
         let second = [("master - 0 0 3 connected 2", "slave a 0 0 1 connected")];
         let views = [view("c", &second), view("d", &second)];
         for newest in 0..2 {
-            let witness = |n: usize| Witness { newer_data: Some((n == newest).into()), ..plain(&views[n]) };
-            let found = view("a", &[]).admission(&Rules::hardened(), &[0, 1].map(witness), &[], false);
+            let witness =
+                |n: usize| Witness { newer_data: Some(at((n == newest).into())), ..plain(&views[n]) };
+            let found = view("a", &[]).admission(&Rules::hardened(), start(false), &[0, 1].map(witness), &[]);
             assert_eq!(found, Admission::Copy(views[newest].me));
         }
     }
@@ -296,7 +380,7 @@ mod tests {
         let file = view("a", &[]);
         let address = |n: usize| file.nodes[n].address.clone();
         let found = |heard: &[Witness<'_>], busy: Busy, is_late: bool| {
-            file.admission(&Rules::hardened(), heard, &[busy], is_late)
+            file.admission(&Rules::hardened(), start(is_late), heard, &[busy])
         };
         let waits = Admission::Wait(Objection::NoAnswer(view("d", &[]).me));
         assert_eq!(found(&[], Busy::Silent(address(3)), false), waits);
@@ -320,9 +404,58 @@ mod tests {
             [("1 connected 0", "4 connected"), ("slave a 0 0 1 connected", "master - 0 0 5 connected 0")];
         let views = [view("b", &later), view("d", &elected)];
         let heard = views.each_ref().map(plain);
-        assert_eq!(view("a", &[]).admission(&Rules::hardened(), &heard, &[], false), Admission::Join);
+        assert_eq!(view("a", &[]).admission(&Rules::hardened(), start(false), &heard, &[]), Admission::Join);
         assert_eq!(admission("d", &[("1 connected 0", "3 connected 0")], None, false), Admission::Join);
         assert_eq!(admission("d", &[("1 connected 0", "4 connected")], None, false), Admission::Join);
+    }
+
+    #[test]
+    fn a_master_does_not_join_with_less_data_than_it_has_promised() {
+        let report = FileReport { written: at(9), durable: at(5), boot: 1 };
+        let (other, replica, replaced) = (view("b", &[]), view("d", &[]), view("b", &REPLACED));
+        let found = |loaded: Option<Progress>, boot: u32, by: &Saved, newer: Option<u64>| {
+            let copy = newer.map(|data| Witness { newer_data: Some(at(data)), ..plain(&replica) });
+            let heard: Vec<_> = [Witness { report, ..plain(by) }].into_iter().chain(copy).collect();
+            view("a", &[]).admission(&Rules::hardened(), Return { loaded, boot, ..start(true) }, &heard, &[])
+        };
+        let waits = Admission::Wait(Objection::OldData(other.me));
+        assert_eq!(found(Some(at(8)), 1, &other, None), waits);
+        assert_eq!(found(Some(at(9)), 1, &other, None), Admission::Join);
+        assert_eq!(found(Some(at(5)), 2, &other, None), Admission::Join, "the power has failed");
+        assert_eq!(found(Some(at(4)), 2, &other, None), waits);
+        assert_eq!(found(Some(Progress::default()), 1, &other, None), waits, "the files are missing");
+        assert_eq!(found(None, 1, &other, None), Admission::Join, "redis-server has written the files");
+        assert_eq!(found(Some(at(1)), 1, &other, Some(9)), Admission::Copy(replica.me));
+        assert_eq!(found(Some(at(1)), 1, &other, Some(8)), waits, "the replica is old too");
+        assert_eq!(found(Some(at(1)), 1, &replaced, None), Admission::Join);
+    }
+
+    #[test]
+    fn a_master_with_files_waits_for_the_first_other_node() {
+        let alone = Return { loaded: Some(at(1)), ..start(true) };
+        let found = |file: &Saved, start: Return| file.admission(&Rules::hardened(), start, &[], &[]);
+        let file = view("a", &[]);
+        assert_eq!(found(&file, alone), Admission::Wait(Objection::NoWitness));
+        assert_eq!(found(&file, Return { has_company: true, ..alone }), Admission::Join);
+        assert_eq!(found(&file, Return { loaded: Some(Progress::default()), ..alone }), Admission::Join);
+        assert_eq!(found(&view("d", &[]), alone), Admission::Join, "a replica");
+        let only_master = view("a", &[("connected 1", "connected"), ("connected 2", "connected")]);
+        assert_eq!(found(&only_master, alone), Admission::Join, "it is a majority by itself");
+    }
+
+    #[test]
+    fn a_master_tells_the_nodes_that_it_would_ask() {
+        let config = crate::Config { rules: Rules::hardened(), ..crate::Config::default() };
+        let more = "efg".chars().map(|c| format!("\n{c} 10.0.1.{}:1@2 master - 0 0 0 connected", c as u8));
+        let last = format!("a 0 0 1 connected{}", more.collect::<String>());
+        let file = view("c", &[("a 0 0 1 connected", &last)]);
+        let told = NodeState::from_saved(&file, &config).told_of_files(&config.rules);
+        assert_eq!(told, file.nodes[3..].iter().map(|n| n.id).collect::<Vec<_>>());
+        let asked = file.nodes[3..].iter().map(|n| n.address.clone());
+        assert_eq!(file.witnesses(&config.rules, &[], 0), asked.collect::<Vec<_>>());
+        assert_eq!([1, 2].map(|turn| file.witnesses(&config.rules, &[], turn).len()), [6, 4]);
+        let suspects_all = view("c", &[(":1@2 master", ":1@2 master,fail?"), ("slave", "slave,fail")]);
+        assert_eq!(suspects_all.witnesses(&config.rules, &[], 0).len(), 3);
     }
 
     #[test]
@@ -330,7 +463,7 @@ mod tests {
         let moved = [("10.0.0.1", "10.0.0.9")];
         let asks = |heard: &[Witness<'_>]| -> Vec<Box<str>> {
             view("a", &[])
-                .witnesses(&Rules::hardened(), heard)
+                .witnesses(&Rules::hardened(), heard, 0)
                 .into_iter()
                 .map(|address| address.ip)
                 .collect()

@@ -9,10 +9,12 @@
 //! A [`Message`] contains everything that a receiver reads. If a packet is decoded and encoded
 //! again, these parts are lost: unknown extensions, the body of an unknown type, bytes after the
 //! end of a text, gossip entries that no node can have sent (see [`decode`]), the bit "extensions
-//! present" if there are none, and mflags without a meaning.
+//! present" if there are none, mflags without a meaning, and the report about the sender's files
+//! ([`file_report`]).
 
 mod decode;
 mod encode;
+mod files;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +22,7 @@ use core::fmt;
 
 pub use decode::{PacketError, decode};
 pub use encode::{encode, encode_into};
+pub use files::{FILE_REPORT, file_report, put_file_report};
 
 use crate::message::{Body, Heartbeat, Message};
 
@@ -65,6 +68,7 @@ mod at {
     pub(super) const MASTER: usize = 2128;
     pub(super) const IP: usize = 2168;
     pub(super) const EXTENSIONS: usize = 2214;
+    pub(super) const UNUSED: usize = 2216;
     pub(super) const PPORT: usize = 2246;
     pub(super) const CPORT: usize = 2248;
     pub(super) const FLAGS: usize = 2250;

@@ -1,9 +1,11 @@
 //! Connects the engine with the cluster node.
 
+use std::io::Read;
 use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
 
-use slotproof_model::{Command, Input, OwnSlots, Slot, migrate};
-use tokio::net::TcpListener;
+use slotproof_model::{Command, Input, OwnSlots, Slot, migrate, wire};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
 
 use super::settings::core_config;
@@ -13,15 +15,66 @@ use crate::engine::{Call, ClusterHook, Server};
 use crate::resp::Args;
 use crate::trace::Event;
 
+/// How many waiting connections of the bus a node looks at in one go, while it has not joined.
+const MOST_CALLS: usize = 64;
+
+/// Whether a message of the bus has begun to arrive. A health check only connects.
+fn is_from_node(stream: TcpStream) -> bool {
+    let mut head = [0; 8];
+    let read = stream.into_std().and_then(|mut stream| stream.read_exact(&mut head));
+    read.is_ok() && wire::frame_length(&head, usize::MAX).is_ok()
+}
+
+/// Whether the arguments of CLUSTER are a command for the core. The others only show its state.
+fn asks_for_change(args: Args<'_>) -> bool {
+    Command::parse(&args.from(1).iter().collect::<Vec<_>>()).is_ok()
+}
+
 /// A handle on the node.
 pub(super) struct Hook {
     pub(super) node: bus::Node,
     /// The sockets on which connections of the bus are accepted as soon as the data is loaded.
     pub(super) listeners: Vec<TcpListener>,
+    /// Present as soon as the node has tried to join the cluster: the result.
+    pub(super) joined: Option<Result<(), String>>,
+}
+
+impl Hook {
+    /// Starts to accept and open connections of the bus. Messages from other nodes can delete keys,
+    /// so this happens only after the data is loaded.
+    fn join(&mut self, server: &mut Server<'_>) -> Result<(), String> {
+        let Some(shared) = server.control.this.upgrade() else { return Ok(()) };
+        server.control.replication.sign_as(self.node.borrow().core.me().to_string());
+        server.begin_history();
+        self.node.borrow_mut().reports.own = server.file_report();
+        self.node.borrow_mut().input(server, Input::Start, None);
+        // At its start the node may have taken slots that had no owner.
+        if let Some(why) = &self.node.borrow().unsaved {
+            return Err(cannot_save(why));
+        }
+        if self.node.borrow().has_replicas() {
+            server.control.replication.had_replicas(server.data.now_ms);
+        }
+        for listener in self.listeners.drain(..) {
+            spawn_local(bus::accept(Rc::clone(&shared), Rc::clone(&self.node), listener));
+        }
+        spawn_local(bus::fire_soon(Rc::clone(&shared), Rc::clone(&self.node)));
+        spawn_local(bus::cron(shared, Rc::clone(&self.node)));
+        Ok(())
+    }
 }
 
 impl ClusterHook for Hook {
     fn command(&mut self, call: &mut Call<'_>) {
+        if self.joined.is_none() && asks_for_change(call.args) {
+            // The node waits for a first other node, and an operator changes the cluster, for example
+            // because all addresses are new. Then none of those nodes may ever answer.
+            call.control.log.warning("An operator changes the cluster, so I join it without asking a peer.");
+            call.control.end_loading();
+            if let Err(why) = self.loaded(&mut call.server()) {
+                return call.reply.error(why);
+            }
+        }
         show::command(&mut self.node.borrow_mut(), call);
     }
 
@@ -45,26 +98,23 @@ impl ClusterHook for Hook {
         Ok(())
     }
 
-    /// Starts to accept and open connections of the bus. Messages from other nodes can delete keys,
-    /// so this happens only after the data is loaded.
     fn loaded(&mut self, server: &mut Server<'_>) -> Result<(), String> {
-        let Some(shared) = server.control.this.upgrade() else { return Ok(()) };
-        server.control.replication.sign_as(self.node.borrow().core.me().to_string());
-        server.begin_history();
-        self.node.borrow_mut().input(server, Input::Start, None);
-        // At its start the node may have taken slots that had no owner.
-        if let Some(why) = &self.node.borrow().unsaved {
-            return Err(cannot_save(why));
-        }
-        if self.node.borrow().has_replicas() {
-            server.control.replication.had_replicas(server.data.now_ms);
-        }
-        for listener in self.listeners.drain(..) {
-            spawn_local(bus::accept(Rc::clone(&shared), Rc::clone(&self.node), listener));
-        }
-        spawn_local(bus::fire_soon(Rc::clone(&shared), Rc::clone(&self.node)));
-        spawn_local(bus::cron(shared, Rc::clone(&self.node)));
-        Ok(())
+        let joined = self.joined.take().unwrap_or_else(|| self.join(server));
+        self.joined.insert(joined).clone()
+    }
+
+    fn has_joined(&self) -> bool {
+        self.joined.is_some()
+    }
+
+    fn is_called(&mut self) -> bool {
+        let mut context = Context::from_waker(Waker::noop());
+        let mut accept = |listener: &TcpListener| match listener.poll_accept(&mut context) {
+            Poll::Ready(Ok((stream, _))) => Some(stream),
+            _ => None,
+        };
+        // The connections are closed, and a node opens another one.
+        self.listeners.iter().any(|it| std::iter::from_fn(|| accept(it)).take(MOST_CALLS).any(is_from_node))
     }
 
     fn master(&self) -> Option<(String, u16)> {
@@ -129,6 +179,10 @@ impl ClusterHook for Hook {
 
     fn may_confirm(&self, replicas: usize, informed: usize) -> bool {
         migrate::may_confirm(&self.node.borrow().config.rules, replicas, informed)
+    }
+
+    fn may_end(&mut self, server: &mut Server<'_>) -> bool {
+        self.joined.is_none() || self.node.borrow_mut().finish_reports(server)
     }
 
     fn shutdown(&mut self, _: &mut Server<'_>) {

@@ -1,27 +1,33 @@
 //! Asks peers what they know of this node, before it joins the cluster.
 //!
 //! The questions are ordinary requests of a client, so they change nothing, and redis-server answers
-//! them too. The core judges the answers ([`Saved::admission`]).
+//! them too, except for CLUSTER FILES. The core judges the answers ([`Saved::admission`]).
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use slotproof_model::view::ClusterInfo;
-use slotproof_model::{Address, Admission, Busy, NodeId, Objection, Rules, Saved, Witness, nodes_conf};
+use slotproof_model::{
+    Address, Admission, Busy, FileReport, NodeId, Objection, Return, Rules, Saved, Witness, nodes_conf,
+};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio::time::timeout_at;
+use tokio::time::timeout;
 
 use crate::config::key;
-use crate::engine::{Control, Shared, copy_from_replica};
+use crate::engine::{Control, Loading, Shared, copy_from_replica};
+use crate::persistence::aof::boot_number;
 use crate::replication::{Origin, ReplicaData, info_field};
 use crate::resp::write_request;
 
-/// How long a peer may take to answer.
+/// How long a peer may take to accept a connection, and then to answer.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// How long a peer may take to accept a further connection, after the first one has failed.
+const SHORT_PATIENCE: Duration = Duration::from_millis(200);
 /// The time between two questions to a peer, while this node stays out.
 const PAUSE: Duration = Duration::from_millis(200);
 /// If the data takes longer than this to load, the peers are asked again afterwards.
@@ -41,6 +47,10 @@ pub(crate) struct Inquiry {
     answers: Vec<Answer>,
     /// When the peers were last asked. Absent if there was none to ask.
     asked: Option<Instant>,
+    /// Whether another node runs that cannot be asked.
+    has_company: bool,
+    /// How often no other node has answered.
+    turn: usize,
 }
 
 /// What a peer has answered.
@@ -50,22 +60,28 @@ struct Answer {
     view: Option<Saved>,
     /// CLUSTER INFO, and the sections `persistence`, `replication` and `keyspace` of INFO.
     info: String,
+    /// What this node has last reported to it about its files.
+    report: FileReport,
 }
 
 /// How a question to a peer has ended.
 enum Outcome {
-    Answered(Answer),
+    Answered(Box<Answer>),
     /// The connection was accepted, and no answer came in time.
     Silent,
     /// The connection was neither accepted nor refused in time.
     OutOfReach,
-    /// No node that would answer runs there.
+    /// Only its port of the bus accepts connections.
+    OnlyBus,
+    /// A program runs there, but does not tell what it knows.
+    Refused,
+    /// No node runs there.
     Down,
 }
 
 impl Inquiry {
     pub(super) fn new(saved: Saved, rules: Rules) -> Self {
-        Self { saved, rules, answers: Vec::new(), asked: None }
+        Self { saved, rules, answers: Vec::new(), asked: None, has_company: false, turn: 0 }
     }
 
     /// Asks the peers. The first time this happens before clients are served, so that clients of a
@@ -76,27 +92,31 @@ impl Inquiry {
     pub(crate) async fn ask(&mut self, shared: &Shared) {
         let mut before = std::mem::take(&mut self.answers);
         self.asked = None;
-        let Some(login) = login(&shared.borrow().control) else { return };
+        let Some(login) = login(&shared.borrow().control) else {
+            self.has_company = true;
+            return;
+        };
         let me = self.saved.nodes.iter().filter(|node| node.id == self.saved.me);
         let mut asked: BTreeSet<_> = me.map(|me| (me.address.ip.clone(), me.address.port)).collect();
         // The first answers may name further nodes.
         for _ in 0..2 {
             let heard = self.witnesses(&Origin::Unknown);
-            let addresses = self.saved.witnesses(&self.rules, &heard);
+            let addresses = self.saved.witnesses(&self.rules, &heard, self.turn);
             let room = (MAX_WITNESSES + 1).saturating_sub(asked.len());
             let new = addresses.into_iter().filter(|it| asked.insert((it.ip.clone(), it.port))).take(room);
             let mut questions = JoinSet::new();
             for address in new {
-                let answer = ask_one(address.clone(), login.clone());
+                let answer = ask_one(self.saved.me, address.clone(), login.clone());
                 questions.spawn_local(async move { (address, answer.await) });
             }
             for (address, answer) in questions.join_all().await {
                 let old = before.extract_if(.., |old| old.address == address).next();
+                self.has_company |= matches!(answer, Outcome::OnlyBus | Outcome::Refused);
                 self.answers.extend(match answer {
-                    Outcome::Answered(answer) => Some(answer),
-                    Outcome::Silent => old.or(Some(Answer { address, view: None, info: String::new() })),
-                    Outcome::OutOfReach => old,
-                    Outcome::Down => None,
+                    Outcome::Answered(answer) => Some(*answer),
+                    Outcome::Silent => old.or(Some(Answer::without_view(address, String::new()))),
+                    Outcome::OutOfReach | Outcome::OnlyBus => old,
+                    Outcome::Refused | Outcome::Down => None,
                 });
                 self.asked = Some(Instant::now());
             }
@@ -105,8 +125,12 @@ impl Inquiry {
 
     /// Returns when this node may join. Its data must be loaded. Meanwhile clients and replicas get
     /// the error LOADING, and a signal ends the node without a save. An error ends the start.
-    pub(crate) async fn wait(mut self, shared: &Shared) -> Result<(), String> {
+    ///
+    /// `say_ready` is called if the node waits for a first other node. A supervisor may start that one only
+    /// after this one is ready.
+    pub(crate) async fn wait(mut self, shared: &Shared, say_ready: &mut dyn FnMut()) -> Result<(), String> {
         let log = Rc::clone(&shared.borrow().control.log);
+        shared.borrow_mut().server().note_loaded();
         let (begun, mut logged) = (Instant::now(), None::<(Admission, Instant)>);
         if self.asked.is_some_and(|when| when.elapsed() > FRESH) {
             self.ask_after(Duration::ZERO, shared).await;
@@ -117,7 +141,9 @@ impl Inquiry {
             let origin = shared.borrow_mut().server().origin();
             let heard = self.witnesses(&origin);
             let busy: Vec<Busy> = self.answers.iter().filter_map(Answer::busy).collect();
-            let admission = self.saved.admission(&self.rules, &heard, &busy, is_late);
+            let (loaded, has_company) = (shared.borrow_mut().server().loaded_progress(), self.has_company);
+            let start = Return { loaded, boot: boot_number(), is_late, has_company };
+            let admission = self.saved.admission(&self.rules, start, &heard, &busy);
             let text = match &admission {
                 Admission::Join if self.asked.is_some() && heard.is_empty() => {
                     log.notice(
@@ -140,6 +166,13 @@ impl Inquiry {
                 let directive = key::CLUSTER_START_ASKS_PEERS.name;
                 log.warning(&format!("{text}. To join all the same: CONFIG SET {directive} no"));
                 logged = Some((admission.clone(), Instant::now()));
+            }
+            if admission == Admission::Wait(Objection::NoWitness) {
+                say_ready();
+                match self.ask_alone(shared).await {
+                    ControlFlow::Continue(()) => continue,
+                    ControlFlow::Break(()) => return Ok(()),
+                }
             }
             let is_copied = match admission {
                 Admission::Copy(replica) => self.copy(&replica, shared).await?,
@@ -169,6 +202,23 @@ impl Inquiry {
         shared.borrow_mut().control.end_loading();
     }
 
+    /// Like [`Self::ask_after`], but this node answers questions meanwhile: other nodes may wait for a
+    /// first witness too. `Break` means that a command of an operator has made it join.
+    async fn ask_alone(&mut self, shared: &Shared) -> ControlFlow<()> {
+        shared.borrow_mut().control.loading = Some(Loading { is_alone: true, ..Loading::default() });
+        tokio::time::sleep(PAUSE).await;
+        // This comes first, so that a node that has connected is asked before this one joins.
+        self.has_company |= shared.borrow_mut().control.cluster.as_mut().is_some_and(|node| node.is_called());
+        self.turn += 1;
+        self.ask(shared).await;
+        let control = &mut shared.borrow_mut().control;
+        if control.cluster.as_ref().is_some_and(|node| node.has_joined()) {
+            return ControlFlow::Break(());
+        }
+        control.end_loading();
+        ControlFlow::Continue(())
+    }
+
     /// Returns the answers as the core takes them.
     fn witnesses(&self, origin: &Origin) -> Vec<Witness<'_>> {
         let me = self.saved.me.to_string();
@@ -177,10 +227,15 @@ impl Inquiry {
 }
 
 impl Answer {
+    fn without_view(address: Address, info: String) -> Self {
+        Self { address, view: None, info, report: FileReport::default() }
+    }
+
     fn witness(&self, me: &str, origin: &Origin) -> Option<Witness<'_>> {
         Some(Witness {
             view: self.view.as_ref()?,
             newer_data: ReplicaData::from_info(&self.info).and_then(|data| origin.newer_data(me, &data)),
+            report: self.report,
             is_taking_over: self.info.contains(ClusterInfo::TAKING_OVER),
         })
     }
@@ -204,6 +259,11 @@ fn until(why: &Objection) -> &'static str {
             "before a replica has replaced me. If it is not elected, send CLUSTER FAILOVER TAKEOVER to it. If there \
              is none, start me with my latest files"
         }
+        Objection::OldData(_) => {
+            "before a replica has replaced me, or has given me that data. If there is none, start me with my latest \
+             files"
+        }
+        Objection::NoWitness => "before one of them starts",
         Objection::ManualFailover(_) => "before that is over",
         Objection::NoAnswer(_) => {
             "before it has loaded its data, or has been silent for longer than the node timeout"
@@ -220,21 +280,28 @@ fn login(control: &Control) -> Option<Vec<Vec<u8>>> {
     config.yes(key::CLUSTER_START_ASKS_PEERS).then(|| words.collect())
 }
 
-async fn ask_one(address: Address, login: Vec<Vec<u8>>) -> Outcome {
-    let until = tokio::time::Instant::now() + PATIENCE;
-    let stream = match timeout_at(until, TcpStream::connect((&*address.ip, address.port))).await {
+async fn ask_one(me: NodeId, address: Address, login: Vec<Vec<u8>>) -> Outcome {
+    let connect = |port: u16, patience| timeout(patience, TcpStream::connect((address.ip.to_string(), port)));
+    let stream = match connect(address.port, PATIENCE).await {
         Ok(Ok(stream)) => stream,
+        // A firewall may let only the bus pass, and two such nodes must not wait for each other forever.
+        // Or the node has opened both ports just now.
+        _ if matches!(connect(address.cport, SHORT_PATIENCE).await, Ok(Ok(_))) => {
+            let Ok(Ok(stream)) = connect(address.port, SHORT_PATIENCE).await else { return Outcome::OnlyBus };
+            stream
+        }
         Ok(Err(_)) => return Outcome::Down,
         Err(_) => return Outcome::OutOfReach,
     };
-    match timeout_at(until, read_answer(BufReader::new(stream), address, login)).await {
-        Ok(answer) => answer.map_or(Outcome::Down, Outcome::Answered),
+    match timeout(PATIENCE, read_answer(BufReader::new(stream), me, address, login)).await {
+        Ok(answer) => answer.map(Box::new).map_or(Outcome::Refused, Outcome::Answered),
         Err(_) => Outcome::Silent,
     }
 }
 
 async fn read_answer(
     mut stream: BufReader<TcpStream>,
+    me: NodeId,
     address: Address,
     login: Vec<Vec<u8>>,
 ) -> io::Result<Answer> {
@@ -247,12 +314,16 @@ async fn read_answer(
     let mut info = request(&mut stream, &[b"CLUSTER", b"INFO"]).await?;
     info.extend(request(&mut stream, &[b"INFO", b"persistence", b"replication", b"keyspace"]).await?);
     let info = String::from_utf8_lossy(&info).into_owned();
+    let report = request(&mut stream, &[b"CLUSTER", b"FILES", me.as_bytes()]).await?;
     let nodes = request(&mut stream, &[b"CLUSTER", b"NODES"]).await?;
-    if info_field(&info, "loading") == Some("1") || nodes.starts_with(b"-LOADING") {
-        return Ok(Answer { address, view: None, info });
+    if info_field(&info, "loading") == Some("1")
+        || [&report, &nodes].iter().any(|it| it.starts_with(b"-LOADING"))
+    {
+        return Ok(Answer::without_view(address, info));
     }
     let view = nodes_conf::parse(&nodes).ok().flatten().ok_or(io::ErrorKind::InvalidData)?.saved;
-    Ok(Answer { address, view: Some(view), info })
+    let report = String::from_utf8_lossy(&report).parse().unwrap_or_default();
+    Ok(Answer { address, view: Some(view), info, report })
 }
 
 /// Sends a request, and returns the text of the reply. Of a status or an error it returns the line.

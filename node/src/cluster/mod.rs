@@ -15,6 +15,7 @@ mod links;
 mod pace;
 mod persist;
 mod recorded;
+mod reports;
 mod settings;
 mod show;
 mod timers;
@@ -25,8 +26,8 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::view::Statistics;
 use slotproof_model::{
-    Body, Config, Dice, Effect, Effects, Input, Link, ManualFailover, Message, NodeId, NodeState, Receipt,
-    Reply, Saved, Stamp, Timer, To, nodes_conf, wire,
+    Body, Config, Dice, Effect, Effects, FileReport, Input, Link, ManualFailover, Message, NodeId, NodeState,
+    Receipt, Reply, Saved, Stamp, Timer, To, nodes_conf, wire,
 };
 use tokio::sync::Notify;
 
@@ -42,6 +43,7 @@ use links::Links;
 use pace::LinkAge;
 use persist::NodesConf;
 use recorded::Recorded;
+use reports::Reports;
 use settings::{Adjust, announces_saved_address, bus_port, core_config};
 use timers::Timers;
 
@@ -56,6 +58,7 @@ pub(crate) struct Cluster {
     /// Wakes the task that fires timers which end before the next cron.
     armed_soon: Rc<Notify>,
     file: NodesConf,
+    reports: Reports,
     /// The state that this process last wrote to the file, without time stamps. Absent if that is
     /// not known.
     written: Option<Saved>,
@@ -100,7 +103,8 @@ pub(crate) fn start(shared: &Shared, adjust: Adjust) -> Result<Inquiry, StartErr
         return Err(StartError(format!("Failed listening on port {port} (cluster, bind {bind}), aborting.")));
     }
     let inquiry = Inquiry::new(cluster.core.saved(), cluster.config.rules);
-    server.control.cluster = Some(Box::new(Hook { node: Rc::new(RefCell::new(cluster)), listeners }));
+    server.control.cluster =
+        Some(Box::new(Hook { node: Rc::new(RefCell::new(cluster)), listeners, joined: None }));
     Ok(inquiry)
 }
 
@@ -149,6 +153,7 @@ impl Cluster {
             timers: Timers::default(),
             armed_soon: Rc::default(),
             file,
+            reports: Reports::load(&path),
             written: None,
             trace: None,
             statistics: Statistics::default(),
@@ -276,6 +281,7 @@ impl Cluster {
             Effect::Removed(id) => {
                 self.links.forget(&id);
                 self.clocks.peers.remove(&id);
+                self.reports.keep(id, FileReport::default());
             }
             Effect::Arm { timer, delay } => {
                 let spread = delay.spread_millis();
@@ -382,8 +388,11 @@ impl Cluster {
             }
             pings = *kind == slotproof_model::Heartbeat::Ping;
         }
-        let bytes = wire::encode(&message);
+        let mut bytes = wire::encode(&message);
         let frame = if self.trace.is_some() { frame_hash(&bytes) } else { 0 };
+        if self.config.rules.start_asks_peers {
+            wire::put_file_report(&mut bytes, &self.reports.own);
+        }
         if !self.links.send(number, bytes, self.link_limit) {
             return self.traced(|t| t.write(Event::Unsent));
         }
@@ -467,7 +476,13 @@ impl Cluster {
             Input::Receive { link: at, message: Box::new(message), receipt, dice },
             Some(number),
         );
-        self.links.get(number).is_some()
+        let Some(link) = self.links.get(number) else { return false };
+        // The core ties no connection of a second node to the name that it uses.
+        if let Some(peer) = speaker.filter(|id| link.peer == Some(*id) && self.config.rules.start_asks_peers)
+        {
+            self.reports.keep(peer, wire::file_report(bytes).unwrap_or_default());
+        }
+        true
     }
 
     /// Whether both connections with a node are open, and it answers.
@@ -583,6 +598,7 @@ impl Cluster {
                 receivers.into_iter().for_each(|id| self.ping(server, id));
             }
         }
+        self.report_files(server);
         if self.file.is_behind() && self.unsaved.is_none() {
             self.written = None;
             self.file.catch_up();

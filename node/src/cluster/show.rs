@@ -35,6 +35,11 @@ pub(super) fn command(cluster: &mut Cluster, call: &mut Call<'_>) {
             }
         }
         Err(CommandError::Unknown) => {
+            if let [name, node] = words[..]
+                && name.eq_ignore_ascii_case(b"files")
+            {
+                return files(cluster, call, node);
+            }
             let offset = call.control.cluster_offset();
             show(cluster, offset, call.reply, &words);
         }
@@ -81,6 +86,16 @@ fn show(cluster: &Cluster, my_offset: u64, reply: &mut Reply, words: &[&[u8]]) {
         b"links" => links(cluster, reply),
         _ => reply.error(format!("unknown subcommand '{}'. Try CLUSTER HELP.", shown(name))),
     }
+}
+
+/// Answers the last report of a peer about its files, or the one that this node would send now.
+fn files(cluster: &Cluster, call: &mut Call<'_>, node: &[u8]) {
+    let report = match NodeId::parse(node).ok().filter(|id| cluster.core.peer(id).is_some()) {
+        Some(id) if id == cluster.core.me() => call.server().file_report(),
+        Some(id) => cluster.reports.of(&id),
+        None => return call.reply.error(format!("Unknown node {}", shown(node))),
+    };
+    call.reply.bulk(report.to_string());
 }
 
 /// Returns the beginning of a word, for an error.

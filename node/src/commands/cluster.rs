@@ -66,6 +66,11 @@ const CLUSTER_SUBS: &[Spec] = &[
         "3.0.0",
         "Lets a replica take over from its master.",
     ),
+    Spec::new("files", 3, "stale", "slow", hook).tips("nondeterministic_output").about(
+        "cluster",
+        "0.1.0",
+        "Answers how far the data files of a node go, as it has last reported. Redis does not have it.",
+    ),
     Spec::new("flushslots", 2, "admin stale no_async_loading", "admin slow dangerous", hook).about(
         "cluster",
         "3.0.0",

@@ -173,7 +173,7 @@ fn memory_section(call: &Call<'_>, out: &mut String) {
 }
 
 fn persistence_section(call: &Call<'_>, out: &mut String) {
-    let (loading, loaded) = (&call.control.loading, call.control.last_load);
+    let (loading, loaded) = (&call.control.loading.filter(|it| !it.is_alone), call.control.last_load);
     let is_async = loading.is_some_and(|loading| loading.is_async);
     let save = call.control.save_report(call.data.changes());
     let aof = &call.control.aof;

@@ -16,7 +16,7 @@ use crate::persistence::FileReader;
 pub(crate) const LOADING: &str = "-LOADING Redis is loading the dataset in memory";
 
 /// What is being loaded, as INFO shows it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Loading {
     /// When loading began, as Unix time in seconds.
     pub started_unix: i64,
@@ -28,6 +28,9 @@ pub struct Loading {
     pub used_memory: u64,
     /// Whether clients are served from the old data meanwhile.
     pub is_async: bool,
+    /// Whether all is loaded, and the node waits for a first other node of its cluster. To clients and
+    /// peers it is then a node whose cluster is down, so that nodes can be started one after the other.
+    pub is_alone: bool,
 }
 
 impl Control {
@@ -35,8 +38,7 @@ impl Control {
     /// are accepted. `total_bytes` is the size of all files.
     pub fn begin_loading(&mut self, total_bytes: u64) {
         let started_unix = unix_micros() / 1_000_000;
-        self.loading =
-            Some(Loading { started_unix, total_bytes, loaded_bytes: 0, used_memory: 0, is_async: false });
+        self.loading = Some(Loading { started_unix, total_bytes, ..Loading::default() });
     }
 
     /// Notes that the data is loaded. All commands run again.

@@ -296,6 +296,22 @@ pub trait ClusterHook {
         Ok(())
     }
 
+    /// Whether [`Self::loaded`] has been called.
+    fn has_joined(&self) -> bool {
+        true
+    }
+
+    /// Whether another node has tried to connect, while this one has not joined the cluster.
+    fn is_called(&mut self) -> bool {
+        false
+    }
+
+    /// Goes on with what other nodes have to hear before the server ends. Returns whether that is done.
+    fn may_end(&mut self, server: &mut Server<'_>) -> bool {
+        let _ = server;
+        true
+    }
+
     /// Notes that the server is about to end.
     fn shutdown(&mut self, server: &mut Server<'_>);
 }

@@ -27,6 +27,8 @@ pub struct PropagatedWrites {
     /// Parts of `bytes` that only these readers get: published messages, and writes for which a
     /// script has called `redis.set_repl`.
     parts: Vec<(Range<usize>, Reader)>,
+    /// Whether a request changes data. Messages and PINGs do not.
+    has_change: bool,
 }
 
 /// A reader of writes.
@@ -130,6 +132,7 @@ impl Propagation {
         if self.writes.is_empty() && writes.bytes.capacity() <= KEPT {
             writes.bytes.clear();
             writes.parts.clear();
+            writes.has_change = false;
             self.writes = writes;
         }
     }
@@ -196,6 +199,7 @@ impl Propagation {
             self.select(db);
             write_request(&mut self.writes.bytes, request.iter());
             self.requests += 1;
+            self.writes.has_change = true;
         }
     }
 
@@ -286,6 +290,9 @@ impl Server<'_> {
         self.ask_replicas();
         if !self.control.propagation.writes.is_empty() {
             let writes = self.control.propagation.take();
+            if writes.has_change {
+                self.note_write();
+            }
             writes.for_replicas().for_each(|piece| self.feed_replicas(piece));
             let control = &mut *self.control;
             let stamps = control.config.yes(key::AOF_TIMESTAMP_ENABLED);

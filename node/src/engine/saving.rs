@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use slotproof_model::Progress;
 use tokio::sync::Notify;
 
 use super::load::delay;
@@ -36,6 +37,11 @@ pub struct Saves {
     last_number: u64,
     /// How many changes there had been when the data was last saved.
     saved_changes: u64,
+    /// The file that `dir` and `dbfilename` named at the start. The next start will probably load it,
+    /// also if an operator has changed them meanwhile to make a backup.
+    first_path: PathBuf,
+    /// How far the data in that file goes at least.
+    pub(super) progress: Progress,
     /// Whether the last background save failed.
     failed: bool,
     /// When the data was last saved, as Unix time in seconds. The start counts as a save.
@@ -57,6 +63,8 @@ impl Default for Saves {
             scheduled: false,
             last_number: 0,
             saved_changes: 0,
+            first_path: PathBuf::new(),
+            progress: Progress::default(),
             failed: false,
             saved_unix: unix_micros() / 1_000_000,
             tried_unix: 0,
@@ -76,6 +84,8 @@ struct Running {
     started_unix: i64,
     /// How many changes there had been when it began.
     changes: u64,
+    /// How far its data goes, if it writes [`Saves::first_path`].
+    progress: Option<Progress>,
     /// Whether it writes another file than `dbfilename`.
     is_aside: bool,
     /// The ids of clients that wait for its end.
@@ -157,6 +167,13 @@ impl Control {
     /// Whether a save is under way.
     pub fn is_saving(&self) -> bool {
         self.saves.running.is_some()
+    }
+
+    /// Notes how far the data goes in the file that `dbfilename` names at the start.
+    pub(super) fn note_loaded_snapshot(&mut self, progress: Progress) {
+        let place = std::env::current_dir().unwrap_or_default();
+        self.saves.first_path = place.join(&*self.config.text(key::DBFILENAME));
+        self.saves.progress = progress;
     }
 
     /// Lets BGSAVE begin as soon as it can.
@@ -252,6 +269,7 @@ impl Server<'_> {
             incremental_fsync: config.yes(key::RDB_SAVE_INCREMENTAL_FSYNC),
             turn: Arc::clone(&self.control.saves.turn),
         };
+        let is_first_path = replacement.path == self.control.saves.first_path;
         let (delay, now) = (delay(config.int(key::RDB_KEY_SAVE_DELAY)), unix_micros() / 1_000_000);
         self.control.stats.saves += 1;
         self.control.saves.tried_unix = now;
@@ -270,6 +288,7 @@ impl Server<'_> {
         self.control.stats.snapshots += 1;
         self.spike("fork", begun);
         dump.expect_breaks(delay);
+        let progress = is_first_path.then(|| self.progress());
         let (changes, saves) = (self.data.changes(), &mut self.control.saves);
         saves.last_number += 1;
         let number = saves.last_number;
@@ -278,6 +297,7 @@ impl Server<'_> {
             in_background,
             started_unix: now,
             changes,
+            progress,
             is_aside: other_name.is_some(),
             waiting: all,
             dump,
@@ -409,6 +429,7 @@ impl Server<'_> {
             Ok(()) => {
                 log.notice("DB saved on disk");
                 saves.saved_changes = running.changes;
+                saves.progress = running.progress.unwrap_or(saves.progress);
                 saves.saved_unix = now;
                 saves.failed = false;
             }
@@ -487,7 +508,10 @@ impl Server<'_> {
             Err(_) => Err(std::io::ErrorKind::ResourceBusy.into()),
         };
         match renamed {
-            Ok(()) => self.counts_as_saved(),
+            Ok(()) => {
+                self.counts_as_saved();
+                self.control.saves.progress = Progress::default();
+            }
             Err(e) => {
                 self.control.log.warning(&format!("The dump of the master does not become {path}: {e}"))
             }

@@ -76,6 +76,11 @@ impl History {
         &self.id
     }
 
+    /// Returns the time in the signature of the current id, if it has one.
+    pub fn time(&self) -> Option<u64> {
+        Signature::of(&self.id).map(|signature| signature.time)
+    }
+
     /// Returns the former id, or zeros if there is no former id.
     pub fn second_id(&self) -> &str {
         self.second.as_ref().map_or(NO_ID, |(id, _)| id)

@@ -6,4 +6,4 @@ mod origin;
 
 pub use backlog::Backlog;
 pub use history::{History, Mismatch};
-pub use origin::{Origin, ReplicaData, Start, info_field};
+pub use origin::{Origin, ReplicaData, Start, info_field, progress};

@@ -4,6 +4,8 @@
 //! file, a cluster node writes a *mark* after each group of writes. It is an annotation, which Redis
 //! skips.
 
+use slotproof_model::Progress;
+
 use super::history::Signature;
 
 /// How a mark begins. The start of the replication id and the offset follow.
@@ -50,9 +52,18 @@ impl Origin {
         if let Self::At { id, .. } = self { id } else { "" }
     }
 
+    /// Returns how far the data goes, if that can be compared with other data.
+    pub fn progress(&self) -> Option<Progress> {
+        match self {
+            Self::Empty => Some(Progress::default()),
+            Self::Unknown => None,
+            Self::At { id, offset } => progress(id, *offset),
+        }
+    }
+
     /// Compares the files of the master with the name `me` and the data of its replica. If the replica
-    /// has later writes, it returns a number that is greater for later ones.
-    pub fn newer_data(&self, me: &str, replica: &ReplicaData<'_>) -> Option<u128> {
+    /// has later writes, it returns how far they go.
+    pub fn newer_data(&self, me: &str, replica: &ReplicaData<'_>) -> Option<Progress> {
         let theirs = Signature::of(replica.id);
         let is_newer = match self {
             Self::Empty => replica.has_keys,
@@ -71,8 +82,13 @@ impl Origin {
                 }
             }
         };
-        is_newer.then(|| u128::from(theirs.map_or(0, |it| it.time)) << 64 | u128::from(replica.offset))
+        is_newer.then(|| Progress { history: theirs.map_or(0, |it| it.time), offset: replica.offset })
     }
+}
+
+/// Returns how far data goes that is at this place. `None` means that no cluster node has signed the id.
+pub fn progress(id: &str, offset: u64) -> Option<Progress> {
+    Signature::of(id).map(|signature| Progress { history: signature.time, offset })
 }
 
 /// How far the data of a replica goes.
@@ -168,7 +184,7 @@ mod tests {
         format!("5107{time:011x}{name}{}", "c".repeat(20))
     }
 
-    fn newer_data(origin: &Origin, info: &str) -> Option<u128> {
+    fn newer_data(origin: &Origin, info: &str) -> Option<Progress> {
         origin.newer_data(ME, &ReplicaData::from_info(info)?)
     }
 

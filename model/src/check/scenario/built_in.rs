@@ -242,6 +242,7 @@ pub const BUILT_IN: &[(&str, &str)] = &[
     built_in!("liar-says-fail-hardened"),
     built_in!("liar-old-data"),
     built_in!("liar-old-data-hardened"),
+    built_in!("liar-old-data-away-hardened"),
     built_in!("liar-old-backup"),
     built_in!("liar-old-backup-hardened"),
     built_in!("liar-old-slots"),

@@ -67,6 +67,10 @@ pub struct NodeSpec {
     /// The content of the node's `nodes.conf`, where it is older than the node's memory. A restart
     /// reads this file.
     pub disk: Option<DiskSpec>,
+    /// The data on the node's disk is an old backup. The keys that it lacks (`unsaved_at`) were in its
+    /// files before, and the node has reported that to the other nodes.
+    #[serde(default)]
+    pub old_backup: bool,
     /// The slots that the node owns.
     #[serde(default)]
     pub slots: Vec<u16>,

@@ -8,7 +8,8 @@ use super::events::Events;
 use super::state::{Disk, Label, Life, OperatorPhase, Rest, Stage};
 use super::{Move, World};
 use crate::check::scenario::{Account, FaultKind, link_bit};
-use crate::protocol::returning::{Admission, Busy, Witness};
+use crate::protocol::returning::{Admission, Busy, Return, Witness};
+use crate::types::files::{FileReport, Progress};
 
 impl World {
     pub(super) fn fault_moves(&self, s: &Rest, steps: &mut Events<'_>) {
@@ -179,23 +180,30 @@ impl World {
         let name = &self.scenario.nodes[node].name;
         let unsaved =
             || s.keys.iter().zip(&self.scenario.keys).filter(|(_, it)| it.unsaved_at.contains(name));
-        let lacking = |peer: usize| {
-            unsaved()
-                .filter(|(key, _)| key.memory[peer] == Label::Latest && key.disk[node] != Label::Latest)
-                .count()
-        };
+        let missing = || unsaved().map(|(key, _)| key).filter(|key| key.disk[node] != Label::Latest);
+        // Data goes as far as it has keys that the disk of the node lacks.
+        let progress = |keys: usize| Progress { history: 1, offset: keys as u64 };
+        let lacking = |peer: usize| missing().filter(|key| key.memory[peer] == Label::Latest).count();
+        let is_backup = self.scenario.nodes[node].old_backup;
+        let durable = progress(if is_backup { missing().count() } else { 0 });
+        let report = FileReport { written: durable, durable, boot: 0 };
+        let keeps_reports = |peer: usize| self.contents.configs[peer].rules.start_asks_peers;
         let facts = |peer: usize| self.contents.facts(s.nodes[peer].state);
         let witness = |peer: usize| Witness {
             view: self.contents.saved.get(self.contents.saved_of(facts(peer))),
             is_taking_over: facts(peer).state.is_taking_over(),
-            newer_data: Some(lacking(peer) as u128).filter(|keys| *keys > 0),
+            newer_data: Some(lacking(peer)).filter(|keys| *keys > 0).map(progress),
+            report: if keeps_reports(peer) { report } else { FileReport::default() },
         };
         let reached = || (0..self.shape.nodes).filter(|&peer| self.open_both(s, node, peer));
         let heard: Vec<Witness<'_>> = reached().filter(|&peer| s.runs(peer)).map(witness).collect();
         let paused = reached().filter(|&peer| s.nodes[peer].life == Life::Paused);
         let busy: Vec<Busy> =
             paused.map(|peer| Busy::Silent(facts(peer).state.myself().address.clone())).collect();
-        self.contents.saved.get(s.nodes[node].saved).admission(rules, &heard, &busy, false)
+        // Real masters that start answer each other, so they never all wait for a first witness. Here a
+        // node that is down does not answer, and only one with a backup waits.
+        let start = Return { loaded: Some(progress(0)), has_company: !is_backup, ..Return::default() };
+        self.contents.saved.get(s.nodes[node].saved).admission(rules, start, &heard, &busy)
     }
 
     /// Gives a full disk room again. A running node that has failed to save its state saves it now.

@@ -158,6 +158,21 @@ fn a_restart_reads_what_is_on_disk() {
     assert_eq!(at("slots = [0]", "old_at = ['A']", "A.copy(k) == 'old' && B.copy(k) == 'latest'"), Some(0));
 }
 
+/// No node can tell that a key was not saved. But the peers know if it was in the files before.
+#[test]
+fn a_hardened_master_does_not_start_from_an_old_backup() {
+    let ask = "[faults]\ncrashes = { times = 1, nodes = ['B'] }\n[[reach]]\nname = 'it'\nstate = 'B.up && !B.has(k)'";
+    let parse = |key: &str, backup: bool| {
+        let node = format!("slots = [1]\nrules = 'hardened'\nold_backup = {backup}");
+        Scenario::parse(&file("slots = [0]\nrules = 'hardened'", key, ask).replace("slots = [1]", &node))
+    };
+    let found = |backup| {
+        nearest(&World::new(parse("unsaved_at = ['B']", backup).expect("a scenario")).expect("a world"))
+    };
+    assert_eq!([false, true].map(found), [Some(2), None]);
+    assert!(parse("", true).is_err_and(|e| e.to_string().contains("lacks nothing")));
+}
+
 /// B took slot 0 back from A after the file was written.
 #[test]
 fn an_old_file_has_slots_that_belong_to_other_nodes_by_now() {

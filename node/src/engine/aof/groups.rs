@@ -5,7 +5,9 @@ use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::{Aof, Fsync, State};
+use slotproof_model::Progress;
+
+use super::{Aof, Fsync, Reached, State};
 use crate::persistence::aof::{AppendedFile, Directory, Manifest, reason};
 
 /// At most this number of threads call fsync at the same time for `always`.
@@ -34,6 +36,8 @@ pub(super) struct Flight {
     len: usize,
     /// Whether fsync is called for it.
     sync: bool,
+    /// How far the file goes with it, if it ends with the last mark.
+    progress: Option<Progress>,
     begun: Instant,
     /// Present when a thread is done: the bytes of the group, and the result.
     done: Option<(Vec<u8>, io::Result<()>)>,
@@ -182,6 +186,7 @@ impl Aof {
                 bytes.append(&mut self.gathered);
                 *sync |= !no_fsync;
                 (last.group, last.len, last.sync) = (self.group, bytes.len(), *sync);
+                last.progress = Some(self.reached.gathered);
                 self.group += 1;
             }
         } else if !self.gathered.is_empty() {
@@ -212,7 +217,8 @@ impl Aof {
         let at = self.flights.back().map_or(target.len, |last| last.at + last.len as u64);
         let sync = self.fsync == Fsync::Always && !no_fsync;
         let (len, begun) = (bytes.len(), Instant::now());
-        self.flights.push_back(Flight { group, at, len, sync, begun, done: None });
+        let progress = self.gathered.is_empty().then_some(self.reached.gathered);
+        self.flights.push_back(Flight { group, at, len, sync, progress, begun, done: None });
         Some(Work::Write { to: Arc::clone(&target.file), at, bytes, sync })
     }
 
@@ -256,15 +262,17 @@ impl Aof {
         let is_needed = self.target.is_some();
         while let Some(Flight { done: Some((_, result)), .. }) = self.flights.front()
             && (result.is_ok() || !is_needed)
-            && let Some(Flight { group, len, sync, done: Some((mut bytes, _)), .. }) =
+            && let Some(Flight { group, len, sync, progress, done: Some((mut bytes, _)), .. }) =
                 self.flights.pop_front()
         {
             self.kept = self.kept.max(group);
             if let Some(target) = &mut self.target {
                 target.len += len as u64;
                 self.size += len as u64;
+                self.reached.written = progress.unwrap_or(self.reached.written);
                 if sync {
                     target.synced = target.len;
+                    self.reached.durable = self.reached.written;
                 }
             }
             bytes.clear();
@@ -303,6 +311,8 @@ impl Aof {
         self.gathered.clear();
         self.cut = None;
         (self.target, self.failure) = (None, None);
+        self.reached = Reached::default();
+        self.flights.iter_mut().for_each(|flight| flight.progress = None);
         self.kept = self.group;
         self.group += 1;
         self.ring.notify_one();

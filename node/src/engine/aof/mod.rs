@@ -25,6 +25,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use slotproof_model::Progress;
 use tokio::sync::Notify;
 
 use super::{Command, Control, Flag, Place, PropagatedWrites, Server};
@@ -72,6 +73,17 @@ struct Failure {
     why: String,
     /// When the next attempt is made.
     retry: Instant,
+}
+
+/// How far the data goes at each stage on its way to the disk.
+#[derive(Clone, Copy, Debug, Default)]
+struct Reached {
+    /// At the last mark that was gathered.
+    gathered: Progress,
+    written: Progress,
+    /// What the running fsync beside the writes makes durable.
+    syncing: Progress,
+    durable: Progress,
 }
 
 /// Writes on their way to the file, and all that is known of the file.
@@ -136,6 +148,7 @@ pub struct Aof {
     stamped: i64,
     /// Whether the file needs a new mark of its place in the history ([`Origin`]).
     needs_mark: bool,
+    reached: Reached,
     /// The size of all files, and what it was after the last rewrite, in bytes.
     size: u64,
     base_size: u64,
@@ -193,6 +206,7 @@ impl Default for Aof {
             scheduled: false,
             stamped: 0,
             needs_mark: false,
+            reached: Reached::default(),
             size: 0,
             base_size: 0,
             limit: rewrite::Limit::default(),
@@ -250,6 +264,25 @@ impl Aof {
     pub(crate) fn renew_mark(&mut self) {
         self.needs_mark = true;
         self.ring.notify_one();
+    }
+
+    /// Returns how far the data goes that is written, and the data that is durable. Before the first
+    /// rewrite has succeeded, a start would load none of it. After a failed fsync the file may lack any.
+    pub(crate) fn progress(&self) -> (Progress, Progress) {
+        let is_whole = self.state == State::On && self.fsync_failure.is_none();
+        let reached = if is_whole { self.reached } else { Reached::default() };
+        (reached.written, reached.durable)
+    }
+
+    /// Whether the files are more than the empty ones that a start without files leaves.
+    pub(crate) fn has_had_writes(&self) -> bool {
+        self.size > self.base_size || self.manifest.base.as_ref().is_some_and(|base| base.seq > 1)
+    }
+
+    /// Notes how far the loaded files go. The process before may have ended without an fsync.
+    pub(crate) fn note_loaded(&mut self, loaded: Progress) {
+        self.reached = Reached { gathered: loaded, written: loaded, ..Reached::default() };
+        self.target.iter_mut().for_each(|target| target.synced = 0);
     }
 
     /// Whether so many writes wait for the disk that a replica should not repeat more of them.
@@ -342,13 +375,10 @@ impl Server<'_> {
     /// restart the marks show whether a master or its replica has the newer data.
     fn gather_mark(&mut self) {
         let is_cluster = self.control.cluster_enabled();
-        let (aof, replication) = (&mut self.control.aof, &self.control.replication);
-        if is_cluster
-            && aof.gathers()
-            && std::mem::take(&mut aof.needs_mark)
-            && let Some((id, offset)) = replication.place()
-        {
-            aof.gathered.extend(Origin::mark(id, offset));
+        if is_cluster && self.control.aof.gathers() && std::mem::take(&mut self.control.aof.needs_mark) {
+            let mark = self.place_for_files().map(|(id, offset)| Origin::mark(id, offset));
+            self.control.aof.gathered.extend(mark.unwrap_or_default());
+            self.control.aof.reached.gathered = self.progress();
         }
     }
 

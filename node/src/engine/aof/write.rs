@@ -213,7 +213,10 @@ impl Server<'_> {
                 let target = aof.target.as_mut().filter(|target| Arc::ptr_eq(&target.file, &file));
                 let Some(target) = target else { return };
                 match result {
-                    Ok(()) => target.synced = target.synced.max(len),
+                    Ok(()) if len > target.synced => {
+                        (target.synced, aof.reached.durable) = (len, aof.reached.syncing);
+                    }
+                    Ok(()) => {}
                     Err(e) => {
                         let why = reason(&e);
                         aof.check_after_fsync(&why);
@@ -294,6 +297,7 @@ impl Server<'_> {
         }
         let (file, len) = (Arc::clone(&target.file), target.len);
         (aof.syncing, aof.synced) = (Some(now), Some(now));
+        aof.reached.syncing = aof.reached.written;
         self.start_aof_work(move || {
             let result = file.sync(len);
             Done::Synced { file, len, result }

@@ -186,7 +186,7 @@ impl Server<'_> {
             Some(master) => master.selected(self.control),
             None if replication.backlog.is_some() => self.control.propagation.selected().unwrap_or(0),
             None => {
-                let place = replication.place().filter(|_| self.control.cluster_enabled());
+                let place = self.place_for_files().filter(|_| self.control.cluster_enabled());
                 return Vec::from_iter(place.map(|(id, offset)| (Origin::FIELD, Origin::mark(id, offset))));
             }
         };

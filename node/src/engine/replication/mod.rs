@@ -9,6 +9,7 @@ mod answers;
 mod borrow;
 mod dumps;
 mod failover;
+mod files;
 mod follow;
 mod link;
 mod load;
@@ -17,6 +18,8 @@ mod repeater;
 mod replicas;
 
 use std::collections::VecDeque;
+
+use slotproof_model::Progress;
 
 use crate::config::{Config, key};
 use crate::engine::{Close, Control, Pause, Place, Server, Shared, StreamPosition};
@@ -53,6 +56,8 @@ pub struct Replication {
     history: History,
     /// The offset after the last write of a master that this server has repeated or loaded.
     last_write: u64,
+    /// The last result of [`Server::progress`], or the place of a later write of this master.
+    progress: Progress,
     /// The last part of the stream. Absent until a replica or a loaded file needs it.
     backlog: Option<Backlog>,
     /// The length of the stream while there is no backlog, in bytes.
@@ -263,6 +268,7 @@ impl Server<'_> {
     pub(crate) fn begin_history(&mut self) {
         let origin = self.origin();
         let replication = &mut self.control.replication;
+        replication.progress = origin.progress().unwrap_or_default();
         if replication.master.is_none() {
             replication.history.begin_after(origin.id());
             replication.start = Some(Start { id: replication.history.id().to_owned(), origin });

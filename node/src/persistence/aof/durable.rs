@@ -1,4 +1,5 @@
-//! Records what would survive a power failure, for tests that simulate one.
+//! Tells whether a power failure may have happened, and records what would survive one, for tests that
+//! simulate it.
 //!
 //! `SLOTPROOF_DURABLE` in the environment names a file, which gets a line after each fsync. A test
 //! ends the process, and then removes all data that no line names as durable.
@@ -10,6 +11,16 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 static RECORD: LazyLock<Option<OsString>> = LazyLock::new(|| std::env::var_os("SLOTPROOF_DURABLE"));
+
+/// Returns a number that changes with each start of the machine. It is 0 if the system has none, and if
+/// a test simulates power failures.
+pub(crate) fn boot_number() -> u32 {
+    static NUMBER: LazyLock<Option<u32>> = LazyLock::new(|| {
+        let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+        u32::from_str_radix(id.get(..8)?, 16).ok().filter(|_| RECORD.is_none())
+    });
+    NUMBER.unwrap_or(0)
+}
 
 /// The part of a file that is durable.
 #[derive(Clone, Copy, Debug)]

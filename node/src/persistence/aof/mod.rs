@@ -11,3 +11,5 @@ mod reader;
 pub use files::{AppendedFile, Directory, reason};
 pub use manifest::{BadManifest, Manifest, Part};
 pub use reader::{AofReader, Damage};
+
+pub(crate) use durable::boot_number;
