@@ -11,6 +11,7 @@ use super::{
 use crate::support::{key_of, slotproof};
 use slotproof::cluster::{Cluster, Node, Program};
 use slotproof::resp::Value;
+use slotproof_model::{FileReport, Progress};
 
 /// Waits until the other masters know that the files of the first one have its last write.
 fn is_reported(cluster: &Cluster) -> io::Result<()> {
@@ -72,6 +73,24 @@ fn a_master_without_a_replica_does_not_join_with_old_data() -> io::Result<()> {
         cluster.nodes[0].restart()?;
         stays_out_until_restored(cluster, latest.path())?;
     }
+    Ok(())
+}
+
+/// After a power failure only the durable part of a report counts, so it must follow the calls of fsync.
+#[test]
+fn only_writes_that_were_made_durable_are_reported_as_durable() -> io::Result<()> {
+    let cluster = created_with(&["--appendonly", "yes", "--appendfsync", "no"], &vec![slotproof(); 3])?;
+    let master = &cluster.nodes[0];
+    let question = format!("CLUSTER FILES {}", master.id()?);
+    let report = || master.ask(&question)?.text().unwrap_or_default().parse().map_err(io::Error::other);
+    let unsynced: FileReport = report()?;
+    assert!(unsynced.written > Progress::default() && unsynced.durable == Progress::default(), "{unsynced}");
+    master.ask("CONFIG SET appendfsync everysec")?;
+    cluster.wait("the writes are durable", |_| Ok(report()?.durable == unsynced.written))?;
+    master.ask("CONFIG SET appendfsync always")?;
+    write(&cluster, "new")?;
+    let synced = report()?;
+    assert!(synced.written > unsynced.written && synced.durable == synced.written, "{synced}");
     Ok(())
 }
 

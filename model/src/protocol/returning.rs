@@ -186,7 +186,7 @@ impl Saved {
     }
 
     /// Objects if this master has promised more of its files than it has loaded, or can copy from the
-    /// replica with the `newest` data. No crash can cause that. It also objects while nobody could know.
+    /// replica with the `newest` data. No crash can cause that. It also objects while no peer answers.
     fn old_data(&self, start: Return, heard: &[Witness<'_>], newest: Option<Progress>) -> Option<Objection> {
         let loaded = start.loaded?;
         let owns_slots = |view: &Saved| view.node(&self.me).is_some_and(is_voting);

@@ -82,13 +82,14 @@ impl Cluster {
     /// master sends one more PING for each cron, however large the cluster is.
     pub(super) fn report_files(&mut self, server: &mut Server<'_>) {
         let report = server.file_report();
-        let witnesses = self.core.told_of_files(&self.config.rules);
-        let reports = &mut self.reports;
-        if std::mem::replace(&mut reports.own, report) != report {
-            reports.untold = witnesses.len();
+        let is_new = std::mem::replace(&mut self.reports.own, report) != report;
+        self.reports.save();
+        if !is_new && self.reports.untold == 0 {
+            return;
         }
-        reports.save();
-        while let Some(untold) = self.reports.untold.min(witnesses.len()).checked_sub(1) {
+        let witnesses = self.core.told_of_files(&self.config.rules);
+        self.reports.untold = if is_new { witnesses.len() } else { self.reports.untold.min(witnesses.len()) };
+        while let Some(untold) = self.reports.untold.checked_sub(1) {
             (self.reports.untold, self.reports.turns) = (untold, self.reports.turns.wrapping_add(1));
             let peer = witnesses[self.reports.turns % witnesses.len()];
             if self.links.outbound(&peer).is_some() {
@@ -106,9 +107,7 @@ impl Cluster {
             let link = self.links.outbound(peer).and_then(|number| self.links.get(number));
             link.is_none_or(|link| link.queued.get() == 0)
         };
-        self.reports.untold.min(witnesses.len()) == 0
-            && witnesses.iter().all(is_sent)
-            && !self.reports.is_unsaved()
+        self.reports.untold == 0 && witnesses.iter().all(is_sent) && !self.reports.is_unsaved()
     }
 }
 

@@ -2,9 +2,17 @@
 
 use slotproof_model::{FileReport, Progress};
 
+use super::Replication;
 use crate::engine::Server;
 use crate::persistence::aof::boot_number;
 use crate::replication::{Origin, progress};
+
+impl Replication {
+    /// Whether this is a master that adds its writes to a stream.
+    fn writes_stream(&self) -> bool {
+        self.master.is_none() && self.backlog.is_some()
+    }
+}
 
 impl Server<'_> {
     /// Returns the place that a file with the current data names: a replication id and an offset.
@@ -24,15 +32,14 @@ impl Server<'_> {
     pub(crate) fn progress(&mut self) -> Progress {
         let now = self.place_for_files().and_then(|(id, offset)| progress(id, offset)).unwrap_or_default();
         let replication = &mut self.control.replication;
-        let has_stream = replication.master.is_none() && replication.backlog.is_some();
-        replication.progress = if has_stream { replication.progress.min(now) } else { now };
+        replication.progress = if replication.writes_stream() { replication.progress.min(now) } else { now };
         replication.progress
     }
 
     /// Notes that the next bytes of this master's stream contain a write.
     pub(in crate::engine) fn note_write(&mut self) {
         let replication = &mut self.control.replication;
-        if replication.master.is_none() && replication.backlog.is_some() {
+        if replication.writes_stream() {
             let history = replication.history.time().unwrap_or(0);
             replication.progress = Progress { history, offset: replication.position() + 1 };
         }
