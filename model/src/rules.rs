@@ -83,6 +83,9 @@ pub struct Rules {
     /// that election (`failover_auth_count`, 3575; H28). If it is off, only votes for the epoch of
     /// the current request count.
     pub old_votes_count: bool,
+    /// A master makes its vote durable before it sends it (Redis since 3.2.12 and 4.0.9). If it is off,
+    /// the master can vote twice in one epoch, with a power failure in between (H27).
+    pub votes_are_durable: bool,
     /// A replica waits for half a second and a random time before it asks for votes, and asks once
     /// (3575). If it is off, it asks almost at once, and repeats its request to the nodes whose votes
     /// have not arrived. A node that has voted for it sends the vote again. The replica also asks
@@ -189,6 +192,7 @@ impl Rules {
             restart_opens_slots: true,
             lost_keys_stay_deleted: false,
             old_votes_count: true,
+            votes_are_durable: true,
             elections_wait: true,
             new_replicas_announce: false,
             votes_wait_after_takeover: true,

@@ -266,6 +266,7 @@ ledger! {
         failover_other_shard: ("failover-other-shard", 0, 598_146, 31, "S6m 25"),
         hardened_other_shard: ("hardened-other-shard", 0, 364_912, 34, ""),
         failover_power_loss_two_replicas: ("failover-power-loss-two-replicas", 0, 408_528, 28, ""),
+        failover_unsaved_vote: ("failover-unsaved-vote", 0, 440_692, 28, "S2 6"),
         failover_reset_voter: ("failover-reset-voter", 0, 347_789, 30, ""),
         failover_there_and_back_restart: ("failover-there-and-back-restart", 0, 399_946, 52, "S3 25, S9 25"),
         hardened_without_data: ("hardened-without-data", 0, 494_158, 27, ""),

@@ -6,10 +6,11 @@
 //!
 //! - **Source**: `clusterHandleSlaveFailover` (7.0:3575), `clusterGetSlaveRank` (7.0:3450),
 //!   `clusterSendFailoverAuthIfNeeded` (7.0:3335), `clusterFailoverReplaceYourMaster` (7.0:3537)
-//! - **Switches**: `old_votes_count`, `elections_wait`, `votes_wait_after_takeover`
+//! - **Switches**: `old_votes_count`, `elections_wait`, `votes_wait_after_takeover`, `votes_are_durable`
 //! - **Worlds**: `failover`, `failover-force`, `failover-late-votes`, `hardened-late-votes`,
 //!   `failover-there-and-back`, `failover-two-masters`, `hardened-two-masters`,
-//!   `failover-two-replicas`, `failover-both-replicas`
+//!   `failover-two-replicas`, `failover-both-replicas`, `failover-power-loss-two-replicas`,
+//!   `failover-unsaved-vote`
 //! - **Seeded faults**: `VotesTwice` (S2), `VoteIsNotDurable` (S2), `SendsVoteTwice` (S3),
 //!   `OneVoteIsEnough` (S3), `NeverAsksForVotes` (L4), `TakesNotAllSlots` (S12)
 
@@ -315,7 +316,7 @@ impl NodeState {
         self.voted_for = repeats_requests(&cx.config.rules).then_some(*candidate);
         self.voted_about.insert(master);
         self.arm(Timer::VoteExpires(master), Delay::VoteValidity, cx.out);
-        if !mutation!(cx.config, VoteIsNotDurable) {
+        if cx.config.rules.votes_are_durable && !mutation!(cx.config, VoteIsNotDurable) {
             self.save_fsync();
         }
         cx.out.push(Effect::Log(Note::Voted { candidate: *candidate, epoch: self.current_epoch }));

@@ -56,10 +56,7 @@ pub(crate) fn troubles(world: &str) -> Vec<Trouble> {
         let link = format!("hazards.md#{}-", hazard.id.to_ascii_lowercase());
         findings.iter().any(|(_, text)| text.contains(&link))
     };
-    let is_shown = |hazard: &Entry| {
-        let worlds = field(hazard.text, "Worlds");
-        worlds.contains(&named) && !worlds.starts_with("none")
-    };
+    let is_shown = |hazard: &Entry| field(hazard.text, "Worlds").contains(&named);
     let hazards = entries(HAZARDS).filter(|hazard| is_shown(hazard) || is_linked(hazard));
     let mut found: Vec<Trouble> = hazards.map(of_hazard).collect();
     found.extend(findings.iter().map(|(title, text)| of_finding(title, text)));
@@ -173,7 +170,7 @@ mod tests {
     #[test]
     fn hazards_that_a_world_only_mentions_are_left_out() {
         let headings = |world| troubles(world).into_iter().map(|t| t.heading).collect::<Vec<_>>().join("; ");
-        // H27 names this world, but needs a seeded fault there.
+        // H27 names this world, but does not happen in it.
         assert_eq!(headings("failover-power-loss-two-replicas"), "");
         assert!(headings("hardened-power").starts_with("H13 "), "the finding about it links H13");
         assert!(headings("hardened-meet").starts_with("H40c "), "H40c is mended there");

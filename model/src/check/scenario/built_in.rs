@@ -146,6 +146,7 @@ pub const BUILT_IN: &[(&str, &str)] = &[
     built_in!("failover-lost-and-late-votes"),
     built_in!("failover-power-loss"),
     built_in!("failover-power-loss-two-replicas"),
+    built_in!("failover-unsaved-vote"),
     built_in!("failover-reset-voter"),
     built_in!("failover-replaced-reporter"),
     built_in!("failover-forgotten-voter"),
