@@ -1,9 +1,8 @@
-//! Runs clusters of real nodes as processes of this machine. Each node has free ports and a
+//! Runs clusters of real nodes as processes of this machine. Each node has reserved ports and a
 //! directory of its own, and ends at the latest with this process.
 
 use std::fs::File;
 use std::io::{self, PipeReader};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::JoinHandle;
@@ -11,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
+use crate::ports::ReservedPort;
 use crate::resp::{Connection, Value};
 use crate::watchdog::{Leash, Watchdog};
 
@@ -62,6 +62,8 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     /// Kills the nodes and removes the directory if this process is killed.
     watchdog: Watchdog,
+    /// The ports of all nodes that were added. Their peers look for them there, also after their end.
+    ports: Vec<ReservedPort>,
     dir: tempfile::TempDir,
     options: Vec<String>,
     traced: bool,
@@ -75,6 +77,7 @@ impl Cluster {
         Ok(Self {
             nodes: Vec::new(),
             watchdog: Watchdog::start(Some(dir.path()))?,
+            ports: Vec::new(),
             dir,
             options: options.iter().map(ToString::to_string).collect(),
             traced,
@@ -92,36 +95,20 @@ impl Cluster {
 
     /// Starts another node, and returns its position in `nodes`.
     pub fn add(&mut self, program: &Program) -> io::Result<usize> {
-        let mut last = None;
-        // Another process may take the ports between the search for them and the start.
-        for _ in 0..20 {
-            let port = free_port()?;
-            let dir = self.dir.path().join(format!("node-{port}"));
-            std::fs::create_dir_all(&dir)?;
-            let mut extra = self.options.clone();
-            if self.traced && matches!(program, Program::Slotproof(..)) {
-                extra.push("--trace".into());
-            }
-            let leash = self.watchdog.leash();
-            let mut node = Node {
-                program: program.clone(),
-                port,
-                dir,
-                extra,
-                leash,
-                process: None,
-                tracer: None,
-                lives: 0,
-            };
-            match node.start() {
-                Ok(()) => {
-                    self.nodes.push(node);
-                    return Ok(self.nodes.len() - 1);
-                }
-                Err(e) => last = Some(e),
-            }
+        let ports = ReservedPort::for_node()?;
+        let port = ports[0].number;
+        self.ports.extend(ports);
+        let dir = self.dir.path().join(format!("node-{port}"));
+        std::fs::create_dir_all(&dir)?;
+        let mut extra = self.options.clone();
+        if self.traced && matches!(program, Program::Slotproof(..)) {
+            extra.push("--trace".into());
         }
-        Err(last.unwrap_or_else(|| io::Error::other("no free port")))
+        let (program, leash) = (program.clone(), self.watchdog.leash());
+        let mut node = Node { program, port, dir, extra, leash, process: None, tracer: None, lives: 0 };
+        node.start()?;
+        self.nodes.push(node);
+        Ok(self.nodes.len() - 1)
     }
 
     /// Returns the directory that contains those of all nodes.
@@ -185,8 +172,20 @@ impl Cluster {
     }
 
     /// Waits until a condition is true. `what` names the condition in the error if it stays false.
+    /// The error also has the view of each node, because the directories do not outlive the cluster.
     pub fn wait(&self, what: &str, fact: impl Fn(&Self) -> io::Result<bool>) -> io::Result<()> {
-        wait_for(what, || fact(self))
+        wait_for(what, || fact(self)).map_err(|e| io::Error::new(e.kind(), format!("{e}{}", self.views())))
+    }
+
+    /// Returns the reply of each running node to CLUSTER NODES, as text for a person.
+    fn views(&self) -> String {
+        let view = |node: &Node| match node.ask("CLUSTER NODES") {
+            Ok(reply) => {
+                format!("\n{} sees:\n{}", node.address(), reply.text().unwrap_or_default().trim_end())
+            }
+            Err(e) => format!("\n{} does not answer: {e}", node.address()),
+        };
+        self.live().map(view).collect()
     }
 
     /// Returns the trace files that exist so far.
@@ -278,7 +277,7 @@ impl Node {
         }
         let started = Instant::now();
         loop {
-            // Another process may have taken the port and answer, so the process id is compared.
+            // Only an answer of this very process counts.
             if self.field("INFO server", "process_id").is_ok_and(|told| told == pid.to_string()) {
                 return Ok(());
             }
@@ -435,7 +434,7 @@ impl Node {
         let until = Instant::now() + PATIENCE;
         loop {
             match self.start() {
-                // Another process may use the port for a moment.
+                // A child of the killed process may still listen for a moment.
                 Err(e) if e.to_string().contains("in use") && Instant::now() < until => {
                     std::thread::park_timeout(Duration::from_millis(100));
                 }
@@ -509,18 +508,4 @@ fn parse_line(line: &str) -> Option<Seen> {
         link: words.next()?,
         slots: words.collect(),
     })
-}
-
-/// Finds a free port for clients whose bus port (+10000) is free too.
-fn free_port() -> io::Result<u16> {
-    for _ in 0..200 {
-        let client = TcpListener::bind(("127.0.0.1", 0))?;
-        let port = client.local_addr()?.port();
-        if let Some(bus) = port.checked_add(10_000)
-            && TcpListener::bind(("127.0.0.1", bus)).is_ok()
-        {
-            return Ok(port);
-        }
-    }
-    Err(io::Error::other("no port is free together with its bus port"))
 }

@@ -15,6 +15,7 @@ pub mod load;
 pub mod manager;
 pub mod picture;
 pub mod planner;
+pub mod ports;
 pub mod random;
 pub mod replay;
 pub mod reshard;

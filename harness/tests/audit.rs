@@ -11,6 +11,7 @@ use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{Kinds, key_of, ours, started, theirs, tool};
 use slotproof::audit::{Kind, Report, audit};
 use slotproof::cluster::{Cluster, Node};
+use slotproof::ports::ReservedPort;
 use slotproof::reshard::Access;
 use slotproof::tools::{Output, run};
 
@@ -283,8 +284,8 @@ fn a_cluster_of_redis_is_read() -> io::Result<()> {
 
 #[test]
 fn an_entry_that_does_not_answer_and_a_wrong_kind_are_mistakes() -> io::Result<()> {
-    let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
-    let out = tool_says(&[&format!("127.0.0.1:{port}")])?;
+    let unused = ReservedPort::any()?;
+    let out = tool_says(&[&format!("127.0.0.1:{}", unused.number)])?;
     assert_eq!(out.status.code(), Some(2), "{}", out.text());
     assert!(out.stderr.contains("cannot connect"), "{}", out.text());
     let out = tool_says(&["127.0.0.1:1", "--ignore", "nothing"])?;

@@ -10,6 +10,7 @@ use crate::support::{
     Kinds, checked, done, key_of, mixed, operate, ours, refused, says, slotproof, started, theirs, tool,
 };
 use slotproof::cluster::{Cluster, Node, Process, signal};
+use slotproof::ports::ReservedPort;
 use slotproof_model::key_slot;
 
 fn addresses(cluster: &Cluster) -> Vec<String> {
@@ -118,7 +119,8 @@ fn what_cannot_be_created_is_said() -> io::Result<()> {
     assert!(out.text().contains("*** At least 3 nodes are required."), "{}", out.text());
     refused(&["create", &nodes[0], &nodes[0], &nodes[1]], "is named twice");
     refused(&["create", "nonsense", &nodes[0], &nodes[1]], "\"nonsense\" is not an address");
-    let closed = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+    let unused = ReservedPort::any()?;
+    let closed = format!("127.0.0.1:{}", unused.number);
     refused(&["check", &closed], &format!("{closed}: cannot connect"));
     let plain = Cluster::start(1, &slotproof(), &["--cluster-enabled", "no"], false)?;
     let plain = plain.nodes[0].address();

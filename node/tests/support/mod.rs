@@ -5,13 +5,14 @@ pub mod peer;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
 
 /// A server that is stopped when the test ends.
@@ -27,12 +28,28 @@ pub struct TestServer {
 /// How long a test waits for something that a server has to do or to say.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Returns a port that is free now. It never returns a port twice.
+/// Returns a port on which a server can listen. It never returns a port twice.
+///
+/// A closed connection stays on the port for a minute (TIME_WAIT). So the system chooses the port for
+/// no other socket before the server has started.
 pub fn free_port() -> u16 {
     static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+    let reserve = || -> std::io::Result<u16> {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+        socket.set_reuse_address(true)?;
+        socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
+        socket.listen(1)?;
+        let address = socket.local_addr()?.as_socket().expect("an IP address");
+        let _client = TcpStream::connect(address)?;
+        // The side that closes first keeps the port. A process that another test starts just now has
+        // copies of these descriptors, so they are shut down and not only dropped.
+        socket.accept()?.0.shutdown(Shutdown::Both)?;
+        socket.shutdown(Shutdown::Both)?;
+        Ok(address.port())
+    };
     loop {
-        let port = TcpListener::bind("127.0.0.1:0").and_then(|l| l.local_addr()).expect("a free port").port();
-        if GIVEN.lock().expect("nobody panics with it").insert(port) {
+        let port = reserve().expect("a free port");
+        if GIVEN.lock().expect("no test panics while it holds the set").insert(port) {
             return port;
         }
     }

@@ -1,0 +1,82 @@
+//! Keeps ports for the nodes of a local cluster, also while a node is down.
+//!
+//! The system gives the port of an ended process to the next one that asks. A node of another
+//! cluster would then answer in the place of a killed node, and the killed node could not start again.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+
+use socket2::{Domain, Socket, Type};
+
+/// The port of the cluster bus is greater than the port for clients by this number.
+const BUS_OFFSET: u16 = 10_000;
+
+/// A port on the loopback address that the system chooses for no other socket while this value
+/// lives. Connections to it are refused until a server listens there. A server can do so because it
+/// sets `SO_REUSEADDR`, as Redis, Valkey and Slotproof do.
+#[derive(Debug)]
+pub struct ReservedPort {
+    /// The number of the port.
+    pub number: u16,
+    /// Bound to the port. It never listens.
+    _socket: Socket,
+}
+
+impl ReservedPort {
+    /// Reserves a port that the system chooses.
+    pub fn any() -> io::Result<Self> {
+        Self::at(0)
+    }
+
+    /// Reserves a port for clients, and the port of the cluster bus that belongs to it.
+    pub fn for_node() -> io::Result<[Self; 2]> {
+        for _ in 0..200 {
+            let client = Self::any()?;
+            if let Some(Ok(bus)) = client.number.checked_add(BUS_OFFSET).map(Self::at) {
+                return Ok([client, bus]);
+            }
+        }
+        Err(io::Error::other("no port is free together with its bus port"))
+    }
+
+    fn at(number: u16) -> io::Result<Self> {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+        // The option is set after the bind, so that the bind fails on a port that is reserved already.
+        socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, number)).into())?;
+        socket.set_reuse_address(true)?;
+        let bound = socket.local_addr()?.as_socket().ok_or(io::ErrorKind::AddrNotAvailable)?;
+        Ok(Self { number: bound.port(), _socket: socket })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn a_port_stays_reserved_after_its_server_has_ended() -> io::Result<()> {
+        let ports = ReservedPort::for_node()?;
+        assert_eq!(ports[1].number, ports[0].number + BUS_OFFSET);
+        for port in &ports {
+            let address = (Ipv4Addr::LOCALHOST, port.number);
+            assert_eq!(TcpStream::connect(address).unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+            drop(TcpListener::bind(address)?);
+            assert_eq!(ReservedPort::at(port.number).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+        }
+        Ok(())
+    }
+
+    /// The system chooses among about 7,000 ports, so without a reservation it would choose each of
+    /// these about seven times.
+    #[test]
+    fn the_system_does_not_choose_a_reserved_port() -> io::Result<()> {
+        let ports = (0..20).map(|_| ReservedPort::any()).collect::<io::Result<Vec<_>>>()?;
+        for _ in 0..50_000 {
+            let chosen = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+            assert!(ports.iter().all(|port| port.number != chosen), "port {chosen}");
+        }
+        Ok(())
+    }
+}
