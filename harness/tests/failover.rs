@@ -2,6 +2,7 @@
 //! over.
 
 mod during_reshard;
+mod taken_address;
 
 use std::io;
 

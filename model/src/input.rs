@@ -148,7 +148,8 @@ pub enum Dice {
 pub enum Timer {
     /// A PING of mine to this peer is pending and nothing has been heard from the peer, both for
     /// longer than the node timeout. No effect arms this timer. The shell has the time stamps, and
-    /// fires it at each cron at which this is so.
+    /// fires it at each cron at which this is so. For a peer without an address a PING counts as
+    /// pending: see [`Peer::owes_answers`](crate::Peer::owes_answers).
     PongOverdue(NodeId),
     /// The handshake with this placeholder is too old.
     HandshakeExpires(NodeId),

@@ -159,6 +159,13 @@ pub struct Rules {
     /// header has. So epochs of another node can be recorded for the peer (`getNodeFromLinkAndMsg`,
     /// 2106, since 7.0). If it is off, only the name counts.
     pub link_names_sender: bool,
+    /// A peer that has lost its address to another node can be suspected, and gossip names it then
+    /// (Valkey since 8.1, in another form, valkey #1191; H55). If it is off, such a master is never
+    /// replaced.
+    pub peers_without_address_fail: bool,
+    /// A replica asks the server at the address of its master for its name, and copies no data of
+    /// another node (never in Redis; H56).
+    pub replicas_check_name: bool,
     /// A node drops a connection on which a PING has been unanswered for half the node timeout, but
     /// only if it hears nothing else from the peer either (`clusterCron`, 4151; H39). If it is off,
     /// it drops the connection in any case.
@@ -213,6 +220,8 @@ impl Rules {
             reset_clears_blacklist: false,
             size_starts_at_one: true,
             link_names_sender: true,
+            peers_without_address_fail: false,
+            replicas_check_name: false,
             unanswered_ping_needs_silence: true,
         }
     }
@@ -301,6 +310,10 @@ impl Rules {
     ///   `hardened-power`).
     /// - `link_names_sender` off: a node that answers at the address of another node does not count
     ///   as that node. So no epoch of another cluster gets in (world `hardened-moved`).
+    /// - `peers_without_address_fail` on: a dead master is replaced, even if another node has taken
+    ///   its address (H55; world `hardened-taken-address`).
+    /// - `replicas_check_name` on: its replica does not copy the data of that node (H56; world
+    ///   `hardened-taken-address-data`).
     /// - `unanswered_ping_needs_silence` off: a lost PING is repeated on a new connection, even if
     ///   PINGs of the peer arrive. So PFAIL does not stay forever (H39; world
     ///   `hardened-lost-ping`).
@@ -309,6 +322,8 @@ impl Rules {
             meet_once: false,
             unanswered_ping_needs_silence: false,
             link_names_sender: false,
+            peers_without_address_fail: true,
+            replicas_check_name: true,
             setslot_bumps_only_if_importing: false,
             target_outbids_source: true,
             old_headers_move_slots: false,

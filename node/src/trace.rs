@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use slotproof_model::{Config, Effect, Input, NodeId, NodeState, Slot, wire};
 
 /// The version of the format.
-pub const VERSION: u32 = 14;
+pub const VERSION: u32 = 15;
 
 /// The largest size of a record, in bytes. A greater length means that the file is damaged.
 const MAX_RECORD: usize = 64 << 20;

@@ -109,9 +109,12 @@ impl Seen {
         }
     }
 
-    /// Returns its address as `host:port`.
+    /// Returns its address as `host:port`, or its name if the address is lost.
     fn at(&self) -> String {
-        format!("{}:{}", self.address.ip, self.address.port)
+        match self.flags.any(Flags::NOADDR) {
+            true => self.id.to_string(),
+            false => format!("{}:{}", self.address.ip, self.address.port),
+        }
     }
 
     /// Connects to the node and asks it about itself. An error says why this failed.

@@ -168,7 +168,13 @@ impl<'a> Stage<'a> {
         for key in 0..self.keys.len() {
             let copies = self.world.copies(start, key);
             for (node, copy) in copies.iter().enumerate() {
-                let is_replica = self.world.node_states(start)[node].0.myself().is_replica();
+                let me = self.world.node_states(start)[node].0.myself().clone();
+                let master = self.ids.iter().position(|id| me.master == Some(*id));
+                if copy.is_some() && master.is_some_and(|master| self.world.is_down(start, master)) {
+                    let why = "a replica can't get its keys from a master that is down from the start";
+                    return Err(Trouble::Impossible(why.into()));
+                }
+                let is_replica = me.is_replica();
                 if copy.is_none() || is_replica || self.world.is_down(start, node) {
                     continue;
                 }

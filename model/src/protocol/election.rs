@@ -126,6 +126,18 @@ impl NodeState {
         self.outdated
     }
 
+    /// Returns the name that a server must have before this replica copies its data, or `None` if
+    /// any server will do. The master may be dead, and a new node may have its address. The bus
+    /// notices that too, but the replica may connect first.
+    ///
+    /// - **Source**: none, `syncWithMaster` in `replication.c` asks for no name
+    /// - **Switches**: `replicas_check_name`
+    /// - **Worlds**: `failover-taken-address-data`, `hardened-taken-address-data`
+    pub fn required_name_of_master(&self, rules: &crate::Rules) -> Option<NodeId> {
+        let me = self.myself();
+        me.master.filter(|_| me.is_replica() && rules.replicas_check_name)
+    }
+
     /// The masters about which this node has voted. Their other replicas get no vote for now.
     pub fn voted_about(&self) -> impl Iterator<Item = &NodeId> {
         self.voted_about.iter()

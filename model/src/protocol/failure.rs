@@ -10,6 +10,21 @@ use crate::state::{NodeState, Peer, Report};
 use crate::types::address::Flags;
 use crate::types::id::NodeId;
 
+impl Peer {
+    /// Whether this peer is suspected if it does not answer. A peer loses its address if another node
+    /// answers there. It gets no PING from then on, so the shell has to treat it as one that does not
+    /// answer. It becomes FAIL by a majority like any other, because one wrong address proves no death.
+    ///
+    /// - **Source**: `clusterCron` (7.0:4032)
+    /// - **Switches**: `peers_without_address_fail`
+    /// - **Worlds**: `failover-taken-address`, `hardened-taken-address`,
+    ///   `hardened-taken-address-lost-fail`
+    pub fn owes_answers(&self, rules: &Rules) -> bool {
+        !self.flags.any(Flags::MYSELF.with(Flags::HANDSHAKE))
+            && (!self.no_address() || rules.peers_without_address_fail)
+    }
+}
+
 impl NodeState {
     /// Marks a peer PFAIL, because it has not answered a PING in time. PFAIL is only the opinion of
     /// this node, so nodes.conf is not written because of it.
@@ -18,9 +33,8 @@ impl NodeState {
     /// - **Switches**: `single_voter_fails_at_once`
     /// - **Worlds**: `fd-3-pause`, `fd-one-voter`, `fd-restart-size`
     pub(crate) fn pong_overdue(&mut self, id: &NodeId, cx: &mut StepContext<'_>) {
-        let exempt = Flags::MYSELF.with(Flags::HANDSHAKE).with(Flags::NOADDR);
-        let down = Flags::PFAIL.with(Flags::FAIL);
-        let Some(i) = self.index(id).filter(|&i| !self.peers[i].flags.any(exempt.with(down))) else { return };
+        let is_news = |p: &Peer| p.owes_answers(&cx.config.rules) && !p.is_pfail() && !p.is_fail();
+        let Some(i) = self.index(id).filter(|&i| is_news(&self.peers[i])) else { return };
         let peer = self.peer_at(i);
         peer.flags = peer.flags.with(Flags::PFAIL);
         self.todo.update_state = true;

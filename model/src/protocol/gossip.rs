@@ -6,6 +6,7 @@ use crate::input::{Dice, Receipt};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
 use crate::protocol::manual_failover::ManualFailover;
 use crate::protocol::step::{StepContext, mutation};
+use crate::rules::Rules;
 use crate::state::{NodeState, Peer};
 use crate::types::address::Flags;
 use crate::types::id::{NodeId, mix64};
@@ -39,8 +40,8 @@ impl NodeState {
     /// The nodes that the random part of a gossip section may name, without regard to its receiver
     /// (cluster.c `clusterSendPing`, 7.0:2925). Redis also leaves out nodes without slots to which
     /// it has no connection at the moment.
-    pub fn gossip_candidates(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.peers.iter().filter(|p| self.nodes_to_name() > 0 && self.may_gossip(p)).map(|p| p.id)
+    pub fn gossip_candidates(&self, rules: &Rules) -> impl Iterator<Item = NodeId> {
+        self.peers.iter().filter(|p| self.nodes_to_name() > 0 && may_gossip(p, rules)).map(|p| p.id)
     }
 
     /// Returns how many nodes gossip can name: all but the sender and the receiver. Like Redis, it
@@ -51,18 +52,13 @@ impl NodeState {
     }
 
     /// The entries at the end of every gossip section. They name the nodes that I suspect.
-    pub fn gossip_pfail(&self) -> impl Iterator<Item = GossipEntry> + '_ {
-        let unusable = Flags::HANDSHAKE.with(Flags::NOADDR);
-        self.peers.iter().filter(move |p| p.is_pfail() && !p.flags.any(unusable)).map(entry)
+    pub fn gossip_pfail(&self, rules: &Rules) -> impl Iterator<Item = GossipEntry> {
+        self.peers.iter().filter(|p| p.is_pfail() && p.owes_answers(rules)).map(entry)
     }
 
     /// The entry that names this node, if it is in the table.
     pub fn gossip_entry(&self, id: &NodeId) -> Option<GossipEntry> {
         self.peer(id).map(entry)
-    }
-
-    fn may_gossip(&self, p: &Peer) -> bool {
-        p.id != self.me && !p.flags.any(Flags::PFAIL.with(Flags::HANDSHAKE).with(Flags::NOADDR))
     }
 
     /// Builds a PING, PONG or MEET from the current state.
@@ -74,7 +70,7 @@ impl NodeState {
         config: &Config,
     ) -> Box<Message> {
         let mut gossip = self.random_gossip(to, dice, config);
-        gossip.extend(self.gossip_pfail());
+        gossip.extend(self.gossip_pfail(&config.rules));
         let body = Body::Heartbeat { kind, gossip, hostname: config.hostname.clone() };
         Box::new(Message { header: self.header(config), body })
     }
@@ -103,7 +99,7 @@ impl NodeState {
             if p.id == self.me || p.is_pfail() || skipped {
                 continue;
             }
-            if !self.may_gossip(p) {
+            if !may_gossip(p, &config.rules) {
                 fresh -= 1;
                 continue;
             }
@@ -241,6 +237,12 @@ impl NodeState {
         let flags = e.flags.without(Flags::MYSELF.with(Flags::HANDSHAKE).with(Flags::MEET));
         self.insert_peer(Peer::new(e.node, e.address.clone(), flags, cx.config.slots));
     }
+}
+
+/// Whether the random part of a gossip section may name a peer. Of a peer without an address there
+/// is nothing to tell, except that it has failed.
+fn may_gossip(p: &Peer, rules: &Rules) -> bool {
+    p.owes_answers(rules) && !p.is_pfail() && (!p.no_address() || p.is_fail())
 }
 
 fn entry(p: &Peer) -> GossipEntry {

@@ -24,6 +24,15 @@ pub(super) struct PeerClock {
     pub(super) took_over: Millis,
 }
 
+impl PeerClock {
+    /// Begins the wait for a pong, unless an earlier one is still awaited.
+    pub(super) fn await_pong(&mut self, now: Millis) {
+        if self.ping_sent == 0 {
+            self.ping_sent = now;
+        }
+    }
+}
+
 /// The stamps of all peers.
 #[derive(Debug, Default)]
 pub(super) struct Clocks {

@@ -4,7 +4,7 @@ use std::io::Read;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use slotproof_model::{Command, Input, OwnSlots, Slot, migrate, wire};
+use slotproof_model::{Command, Input, NodeId, OwnSlots, Slot, migrate, wire};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
 
@@ -119,6 +119,11 @@ impl ClusterHook for Hook {
 
     fn master(&self) -> Option<(String, u16)> {
         self.node.borrow().master_address()
+    }
+
+    fn required_name_of_master(&self) -> Option<NodeId> {
+        let cluster = self.node.borrow();
+        cluster.core.required_name_of_master(&cluster.config.rules)
     }
 
     fn publish(&mut self, server: &mut Server<'_>, sharded: bool, channel: &[u8], message: &[u8]) {

@@ -187,7 +187,7 @@ impl Inquiry {
     async fn copy(&self, replica: &NodeId, shared: &Shared) -> Result<bool, String> {
         let is_it = |answer: &&Answer| answer.view.as_ref().is_some_and(|view| view.me == *replica);
         let Some(Answer { address, info, .. }) = self.answers.iter().find(is_it) else { return Ok(false) };
-        let is_copied = copy_from_replica(shared, &address.ip, address.port, info).await?;
+        let is_copied = copy_from_replica(shared, *replica, address, info).await?;
         if is_copied {
             shared.borrow().control.log.notice(&format!("I have copied the data of my replica {replica}"));
         }

@@ -402,10 +402,7 @@ impl Cluster {
         }
         if let (true, To::Outbound(id)) = (pings, to) {
             let now = self.now();
-            let clock = self.clocks.at(id);
-            if clock.ping_sent == 0 {
-                clock.ping_sent = now;
-            }
+            self.clocks.at(id).await_pong(now);
         }
     }
 
@@ -529,10 +526,7 @@ impl Cluster {
             && let Some(peer) = self.links.get(number).and_then(|l| l.peer)
             && self.core.peer(&peer).is_some()
         {
-            let clock = self.clocks.at(peer);
-            if clock.ping_sent == 0 {
-                clock.ping_sent = now;
-            }
+            self.clocks.at(peer).await_pong(now);
         }
         self.links.close(number);
     }
@@ -563,7 +557,8 @@ impl Cluster {
         self.fire_timers(server);
         let me = self.core.me();
         let pinged = |p: &&slotproof_model::Peer| p.id != me && !p.in_handshake() && !p.no_address();
-        let peers: Vec<NodeId> = self.core.peers().iter().filter(pinged).map(|p| p.id).collect();
+        let watched = self.core.peers().iter().filter(|p| p.owes_answers(&self.config.rules));
+        let peers: Vec<(NodeId, bool)> = watched.map(|p| (p.id, p.no_address())).collect();
         if self.crons.is_multiple_of(10) {
             let table = self.core.peers();
             let draws = (0..pace::DRAWN).filter_map(|_| table.get((roll() % table.len() as u128) as usize));
@@ -576,7 +571,10 @@ impl Cluster {
             }
         }
         let partner = self.core.failover_partner(&self.config.rules);
-        for id in peers {
+        for (id, has_no_address) in peers {
+            if has_no_address {
+                self.clocks.at(id).await_pong(now);
+            }
             let link = self
                 .links
                 .outbound(&id)

@@ -27,8 +27,7 @@ pub(super) struct Due {
     pub(super) overdue: bool,
 }
 
-/// Says what is due for a peer. The peer must not be this node, in a handshake, or without an
-/// address.
+/// Says what is due for a peer. The peer must be one that owes answers.
 pub(super) fn due(
     peer: PeerClock,
     link: Option<LinkAge>,

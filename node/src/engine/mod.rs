@@ -38,7 +38,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use slotproof_model::{RouteTable, Slot};
+use slotproof_model::{NodeId, RouteTable, Slot};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
@@ -227,6 +227,12 @@ pub trait ClusterHook {
     /// Returns the address at which this node's master serves clients, or `None` if this node is a
     /// master. If the address is not known, the host is empty and the port is 0.
     fn master(&self) -> Option<(String, u16)> {
+        None
+    }
+
+    /// Returns the name that a server must have before this replica copies its data, or `None` if
+    /// any server will do.
+    fn required_name_of_master(&self) -> Option<NodeId> {
         None
     }
 

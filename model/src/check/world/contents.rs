@@ -65,6 +65,8 @@ pub(super) struct Facts {
     pub(super) knows: u8,
     /// Nodes that it looks for at the address of another: their positions, and those of the others.
     pub(super) wrong_addresses: Vec<(u8, u8)>,
+    /// Nodes of which it has no address, because another node has answered there.
+    pub(super) without_address: u8,
     /// Placeholders of nodes in handshake, each with the position that its address belongs to.
     pub(super) handshakes: Vec<(u8, u8)>,
     pub(super) timers: Vec<Timer>,
@@ -434,6 +436,7 @@ impl Contents {
             header: self.headers.id(self.header_content(&state, state.header(config))),
             knows: mask(&|p| usable(p) && there(p)),
             wrong_addresses: lost.filter_map(|p| Some((position_of(&p.id)?, by_ip(&p.address)?))).collect(),
+            without_address: mask(&|p| p.no_address()),
             handshakes: handshakes
                 .filter_map(|p| Some((placeholder_number(&p.id)?, by_ip(&p.address)?)))
                 .collect(),
@@ -459,14 +462,15 @@ impl Contents {
 
     /// Returns what a heartbeat of this node with this header can carry.
     fn header_content(&self, state: &NodeState, mut header: Header) -> HeaderContent {
-        let candidates = state.gossip_candidates().filter(|_| self.gossip);
+        let rules = &self.configs[position_of(&state.me()).map_or(0, usize::from)].rules;
+        let candidates = state.gossip_candidates(rules).filter(|_| self.gossip);
         header.flags = Flags(header.flags.0 & Flags::MASTER.with(Flags::REPLICA).with(Flags::NOFAILOVER).0);
         header.state_ok = false;
         header.offset = if header.paused { ALL_DATA } else { 0 };
         HeaderContent {
             header,
             picks: candidates.filter_map(|id| state.gossip_entry(&id)).collect(),
-            always: state.gossip_pfail().collect(),
+            always: state.gossip_pfail(rules).collect(),
         }
     }
 

@@ -171,7 +171,7 @@ impl World {
             Move::WrongName { node, peer, there } => {
                 Deed::WrongName { node: n(node), peer: n(peer), there: n(there) }
             }
-            Move::Resync { node } => Deed::Copies { node: n(node) },
+            Move::Resync { node } | Move::WrongResync { node, .. } => Deed::Copies { node: n(node) },
             Move::Fail { node, subject, .. } => Deed::ToldFail { node: n(node), subject: n(subject) },
             Move::SendHeader { .. }
             | Move::BeforeSleep { .. }

@@ -191,6 +191,12 @@ impl World {
         if state.peers().iter().any(|p| p.in_handshake()) {
             list.condition("", "in handshake with a node");
         }
+        for &(peer, there) in &self.contents.facts(cell.state).wrong_addresses {
+            list.condition(format!("looks for {} at the address of", self.name(peer)), self.name(there));
+        }
+        for peer in state.peers().iter().filter(|p| p.no_address()) {
+            list.condition("", format!("lacks the address of {}", self.named(&peer.id)));
+        }
         match cell.life {
             Life::Up => {}
             Life::Paused => list.condition("", "paused"),

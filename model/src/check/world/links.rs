@@ -110,6 +110,13 @@ impl World {
         steps.link = HeartbeatLink::NONE;
     }
 
+    /// Returns the peers that cannot answer a node, because it has a wrong address for them or none,
+    /// as bits.
+    pub(super) fn misplaced_peers(&self, s: &Rest, node: usize) -> u8 {
+        let facts = self.contents.facts(s.nodes[node].state);
+        facts.wrong_addresses.iter().fold(facts.without_address, |peers, (peer, _)| peers | 1 << peer)
+    }
+
     /// Finds the steps of a node that looks for a peer at the address of another node. It pings the
     /// other node, and receives its PONG. Both messages have current headers, and no stale ones are
     /// explored. The PING changes nothing at a receiver that does not know the sender. Of the PONG

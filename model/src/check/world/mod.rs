@@ -36,6 +36,7 @@ mod outdated;
 mod pings;
 mod print;
 mod renaming;
+mod replication;
 mod state;
 mod story;
 mod symmetry;
@@ -53,7 +54,6 @@ use super::explore::{Explorable, Pair, Parts, StepKind, Successor, Taken, Visit}
 use super::questions::Question;
 use super::scenario::{Account, Client, FaultKind, MAX_NODES, Scenario, ScenarioError, ScriptStep};
 use crate::input::Timer;
-use crate::protocol::manual_failover::ManualFailover;
 
 pub(crate) use contents::node_id;
 use contents::{Contents, In, Outcome, Pick, Sent};
@@ -256,6 +256,11 @@ enum Move {
     Resync {
         node: u8,
     },
+    /// A replica copies the data of the node `there`, which lives at the address of its master.
+    WrongResync {
+        node: u8,
+        there: u8,
+    },
     /// A FAIL about `subject` arrives; the sender does not matter.
     Fail {
         node: u8,
@@ -391,11 +396,10 @@ impl World {
                 }
             }
             // Without faults no node is suspected, because every PONG arrives in time.
-            let peers =
-                if self.shape.faults || !facts.wrong_addresses.is_empty() { self.shape.nodes } else { 0 };
+            let misplaced = self.misplaced_peers(s, node);
+            let peers = if self.shape.faults || misplaced != 0 { self.shape.nodes } else { 0 };
             for peer in 0..peers {
                 let bit = 1 << peer;
-                let wrong_addresses = facts.wrong_addresses.iter().any(|(p, _)| usize::from(*p) == peer);
                 if self.scenario.options.known_failures {
                     if facts.knows & !facts.suspects & bit != 0 && self.may_be_noticed(s, peer) {
                         let what = Move::Fail { node: at, subject: peer as u8, stays: false };
@@ -411,13 +415,13 @@ impl World {
                 if self.scenario.options.pauses_below_timeout
                     || self.suspectable & bit == 0
                     || peer == node
-                    || facts.knows & bit == 0 && !wrong_addresses
+                    || (facts.knows | misplaced) & bit == 0
                     || facts.suspects & bit != 0
                 {
                     continue;
                 }
                 let away =
-                    wrong_addresses || s.nodes[peer].life != Life::Up || !self.open_both(s, node, peer);
+                    misplaced & bit != 0 || s.nodes[peer].life != Life::Up || !self.open_both(s, node, peer);
                 let ways = if away {
                     vec![(StepKind::Fair, s.next())]
                 } else if cell.suspectable_after_pause & bit != 0 {
@@ -450,46 +454,9 @@ impl World {
                 next.nodes[node].synced = cell.saved;
                 steps.add(Move::WriteBack { node: at }, StepKind::Fair, &mut next);
             }
-            if let Some(master) = facts.replica_of.filter(|&m| s.runs(usize::from(m))) {
-                let mut next = s.next();
-                for key in &mut next.keys {
-                    key.memory[node] = key.memory[usize::from(master)];
-                    if self.shape.disks {
-                        key.disk[node] = key.memory[node];
-                    }
-                }
-                let doing = (Move::Resync { node: at }, StepKind::Fair);
-                match self.told_of_slots(s, master) {
-                    Some(told) => self.take_step(next, node, told, doing, steps),
-                    None => steps.add(doing.0, doing.1, &mut next),
-                }
-            }
-            // The replication stream also contains the slots of the master.
-            let has_all = |master: u8| {
-                let changes = |told| self.contents.step(s.actor(node), told).changes(cell.state);
-                let is_told = self.told_of_slots(s, master).is_none_or(|told| !changes(told));
-                is_told && s.keys.iter().all(|k| k.memory[node] == k.memory[usize::from(master)])
-            };
-            let waits = matches!(facts.manual, ManualFailover::CatchingUp(_))
-                || facts.state.is_outdated() && facts.replica_of.is_some_and(|m| s.runs(usize::from(m)));
-            if waits && facts.replica_of.is_some_and(has_all) {
-                let doing = (Move::HasAllData { node: at }, StepKind::Fair);
-                self.take_step(s.next(), node, In::HasAllData, doing, steps);
-            }
+            self.copies_data(s, node, steps);
+            self.catches_up(s, node, steps);
         }
-    }
-
-    /// Returns what a master tells its replicas of its slots, if its rules say so. If an operator is
-    /// about to give it slots, these are included. A real master that has stopped all writes does
-    /// not report a slot that it loses then. Here its replica hears of the loss.
-    fn told_of_slots(&self, s: &Rest, master: u8) -> Option<In> {
-        let master = usize::from(master);
-        if !self.contents.configs[master].rules.replicas_know_open_slots {
-            return None;
-        }
-        let mut before_commands = (0..self.shape.operators).filter_map(|who| self.told_before(s, who));
-        let before = before_commands.find(|(at, _)| *at == master).map(|(_, told)| told);
-        Some(before.unwrap_or_else(|| In::MasterSlots(self.contents.own_slots_of(s.nodes[master].state))))
     }
 
     /// Returns whether a node that runs has marked this one PFAIL or FAIL.

@@ -244,6 +244,13 @@ impl World {
             Move::WrongName { node, peer, there } => {
                 format!("{} hears a PONG of {} where it looks for {}", n(node), n(there), n(peer))
             }
+            Move::WrongResync { node, there } => {
+                format!(
+                    "{} finds {} at the address of its master, and takes over its data",
+                    n(node),
+                    n(there)
+                )
+            }
             Move::Resync { node } => format!("{} takes over its master's data", n(node)),
         }
     }

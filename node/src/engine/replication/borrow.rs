@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use slotproof_model::{Address, NodeId};
 use tokio::time::{Instant, sleep};
 
 use super::link::{Answer, Wire, begin_sync};
@@ -47,7 +48,7 @@ impl Lender {
 
 impl Replication {
     /// Returns the error for a command that may not run while data is loaded. `None` means that this
-    /// is the PSYNC of the replica whose data is wanted. A replica with less data must not connect,
+    /// is CLUSTER MYID, or the PSYNC of the replica whose data is wanted. A replica with less data must not connect,
     /// because its data would then count as fresh in an election.
     pub(in crate::engine) fn error_while_loading(
         &self,
@@ -56,6 +57,7 @@ impl Replication {
     ) -> Option<&'static str> {
         match (self.lender.as_ref().filter(|lender| lender.clients.len() < MOST_LENDERS), command.full_name) {
             (Some(_), "ping") => Some(NOT_READY),
+            (Some(_), "cluster|myid") => None,
             (Some(Lender { request: [id, offset], .. }), "psync") if args.is(1, id) && args.is(2, offset) => {
                 None
             }
@@ -82,15 +84,15 @@ impl Server<'_> {
     }
 }
 
-/// Replaces the data of this master by that of the replica at an address, which has answered INFO with
-/// the text `info`. Clients get an error meanwhile.
+/// Replaces the data of this master by that of the replica with a name and an address, which has
+/// answered INFO with the text `info`. Clients get an error meanwhile.
 ///
 /// Returns whether it has succeeded; the log says why not. An error means that the old keys are gone
 /// from memory and the new ones could not be loaded. The files are as they were then.
 pub(crate) async fn copy_from_replica(
     shared: &Shared,
-    host: &str,
-    port: u16,
+    name: NodeId,
+    address: &Address,
     info: &str,
 ) -> Result<bool, String> {
     let had_keys = with_server(shared, |server| {
@@ -99,7 +101,7 @@ pub(crate) async fn copy_from_replica(
         server.has_keys()
     });
     let asked = tokio::select! {
-        asked = ask_for_dump(shared, host, port) => asked,
+        asked = ask_for_dump(shared, name, address) => asked,
         () = overruled(shared) => None,
     };
     // The replica goes on with a dump that it has begun, also without its master.
@@ -145,12 +147,12 @@ async fn overruled(shared: &Shared) {
 }
 
 /// Asks the replica for a dump, whenever a replica has connected that may be this one.
-async fn ask_for_dump(shared: &Shared, host: &str, port: u16) -> Option<(Wire, Answer)> {
+async fn ask_for_dump(shared: &Shared, name: NodeId, address: &Address) -> Option<(Wire, Answer)> {
     let (until, mut tried) = (Instant::now() + PATIENCE, 0);
     while Instant::now() < until {
         let connected = shared.borrow().control.replication.lender.as_ref()?.clients.len();
         if connected > std::mem::replace(&mut tried, connected)
-            && let Ok(asked) = begin_sync(shared, host, port).await
+            && let Ok(asked) = begin_sync(shared, &address.ip, address.port, Some(name)).await
         {
             return Some(asked);
         }

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slotproof_model::NodeId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::task::yield_now;
@@ -107,7 +108,8 @@ fn repl_timeout(shared: &Shared) -> Duration {
 /// Follows the master until the connection ends.
 async fn connect(shared: &Shared, host: &str, port: u16) -> Result<Infallible, Ended> {
     let log = log(shared);
-    let (mut wire, answer) = begin_sync(shared, host, port).await?;
+    let name = shared.borrow().control.cluster.as_ref().and_then(|it| it.required_name_of_master());
+    let (mut wire, answer) = begin_sync(shared, host, port, name).await?;
     let db = match answer {
         Answer::Continue => {
             log.notice("MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.");
@@ -130,8 +132,13 @@ async fn connect(shared: &Shared, host: &str, port: u16) -> Result<Infallible, E
     repeat_stream(shared, &mut wire, repeater.ok_or(Ended::Later)?).await
 }
 
-/// Connects to a server, and asks for its stream.
-pub(super) async fn begin_sync(shared: &Shared, host: &str, port: u16) -> Result<(Wire, Answer), Ended> {
+/// Connects to a server, and asks for its stream. If a `name` is given, the server must be that node.
+pub(super) async fn begin_sync(
+    shared: &Shared,
+    host: &str,
+    port: u16,
+    name: Option<NodeId>,
+) -> Result<(Wire, Answer), Ended> {
     let log = log(shared);
     with_master(shared, |master| master.link = Link::Connecting);
     log.notice("MASTER <-> REPLICA sync started");
@@ -149,7 +156,7 @@ pub(super) async fn begin_sync(shared: &Shared, host: &str, port: u16) -> Result
     log.notice("Non blocking connect for SYNC fired the event.");
     with_master(shared, |master| master.link = Link::Handshake);
     let mut wire = Wire { shared: shared.clone(), stream, input: Vec::new(), start: 0, output: Vec::new() };
-    let answer = shake_hands(shared, &mut wire).await?;
+    let answer = shake_hands(shared, &mut wire, name).await?;
     Ok((wire, answer))
 }
 
@@ -274,7 +281,7 @@ impl Wire {
 }
 
 /// Agrees with the master on where the stream begins.
-async fn shake_hands(shared: &Shared, wire: &mut Wire) -> Result<Answer, Ended> {
+async fn shake_hands(shared: &Shared, wire: &mut Wire, name: Option<NodeId>) -> Result<Answer, Ended> {
     let log = log(shared);
     let unsent = |why: String| {
         log.warning(&format!(
@@ -315,6 +322,14 @@ async fn shake_hands(shared: &Shared, wire: &mut Wire) -> Result<Answer, Ended> 
             return Err(Ended::Later);
         }
     }
+    if let Some(name) = name {
+        wire.send(&[b"CLUSTER", b"MYID"]).await.map_err(unsent)?;
+        let mut reply = wire.line().await.map_err(silent)?;
+        if reply.starts_with('$') {
+            reply = wire.line().await.map_err(silent)?;
+        }
+        check_name(&log, name, &reply)?;
+    }
     let port = [&b"REPLCONF"[..], b"listening-port", port.as_bytes()];
     let ip = [&b"REPLCONF"[..], b"ip-address", &ip];
     let abilities = [&b"REPLCONF"[..], b"capa", b"eof", b"capa", b"psync2"];
@@ -330,6 +345,25 @@ async fn shake_hands(shared: &Shared, wire: &mut Wire) -> Result<Answer, Ended> 
         }
     }
     ask_for_stream(shared, wire).await
+}
+
+/// Judges the reply of a server to CLUSTER MYID. A node of Redis may hide its name: an operator can
+/// rename the command, or allow the user of its replicas only the commands for replication. Such a
+/// server counts as the right one, because this node could never be its replica otherwise.
+fn check_name(log: &Log, name: NodeId, reply: &str) -> Result<(), Ended> {
+    if ["-NOPERM", "-ERR unknown command"].iter().any(|start| reply.starts_with(start)) {
+        log.warning(&format!(
+            "The server at the address of {name} does not tell its name. I copy it, although it may be \
+             another node. Allow CLUSTER MYID there. It has answered: {reply}"
+        ));
+    } else if reply != name.as_str() {
+        log.warning(&format!(
+            "I keep my data, because the server at the address of {name} has not shown that it is that \
+             node. It has answered CLUSTER MYID with: {reply}"
+        ));
+        return Err(Ended::Later);
+    }
+    Ok(())
 }
 
 /// Sends PSYNC, and reads the answer.
