@@ -146,6 +146,31 @@ fn a_replica_with_the_data_of_another_shard_is_not_elected() -> io::Result<()> {
     })
 }
 
+/// The master answers the PING of each handshake, and refuses the replica then. Later its address
+/// changes. Neither makes the data of the replica any newer.
+#[test]
+fn a_replica_that_its_master_has_long_refused_is_not_elected() -> io::Result<()> {
+    let mut cluster = created([&slotproof(), &slotproof()])?;
+    let info =
+        |c: &Cluster| Ok::<_, io::Error>(c.nodes[3].ask("INFO replication")?.text().unwrap_or_default());
+    cluster.wait("the replica has its data", |c| Ok(info(c)?.contains("master_link_status:up")))?;
+    // With these values data is too old after five seconds.
+    cluster.nodes[3].ask("CONFIG SET cluster-replica-validity-factor 1 repl-ping-replica-period 1")?;
+    cluster.nodes[3].ask("CONFIG SET masterauth wrong")?;
+    cluster.nodes[0].ask("CLIENT KILL TYPE replica")?;
+    cluster.wait("the data is too old", |c| {
+        let text = info(c)?;
+        let down = text.lines().find_map(|line| line.strip_prefix("master_link_down_since_seconds:"));
+        Ok(down.and_then(|seconds| seconds.parse::<i64>().ok()) > Some(5))
+    })?;
+    taken_address::restart_without_files(&mut cluster.nodes[0])?;
+    let replica = &cluster.nodes[3];
+    let asked = || logged(replica, "I ask the masters for their votes");
+    wait_for("the replica has decided", || Ok(logged(replica, "or it is too old")? + asked()? > 0))?;
+    assert_eq!(asked()?, 0);
+    Ok(())
+}
+
 /// Returns the positions of the master and of the replica in a pair of nodes, or `None` if the
 /// roles are not clear.
 fn roles(cluster: &Cluster, pair: [usize; 2]) -> io::Result<Option<[usize; 2]>> {

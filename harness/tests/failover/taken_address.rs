@@ -33,12 +33,16 @@ fn replace_master(cluster: &mut Cluster) -> io::Result<String> {
     }
     cluster.nodes[REPLICA].set("cluster-replica-validity-factor", "0")?;
     cluster.nodes[REPLICA].ask("DEBUG DROP-CLUSTER-PACKET-FILTER 1")?;
-    let master = &mut cluster.nodes[MASTER];
-    master.kill();
-    std::fs::remove_dir_all(&master.dir)?;
-    std::fs::create_dir(&master.dir)?;
-    master.restart()?;
+    restart_without_files(&mut cluster.nodes[MASTER])?;
     Ok(name)
+}
+
+/// Kills a node, and starts a new one at its address.
+pub(super) fn restart_without_files(node: &mut Node) -> io::Result<()> {
+    node.kill();
+    std::fs::remove_dir_all(&node.dir)?;
+    std::fs::create_dir(&node.dir)?;
+    node.restart()
 }
 
 /// Waits until all nodes have dropped the address of the master, and gives them a short node timeout.

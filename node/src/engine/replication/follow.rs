@@ -51,6 +51,9 @@ pub struct Master {
     pub link: Link,
     /// When something last came from it, as Unix time in milliseconds.
     pub heard_ms: i64,
+    /// When its stream last brought something, as of the last end of the connection. An answer in a
+    /// handshake does not count, because it brings no data, and may come from another server.
+    stream_heard_ms: Option<i64>,
     /// Since when the connection has been down, as Unix time in milliseconds. Absent if it has
     /// never been up.
     pub down_since_ms: Option<i64>,
@@ -94,12 +97,13 @@ impl Control {
         self.replication.master.as_ref().map(|master| master.link)
     }
 
-    /// Returns how long ago this server last received something from its master, in milliseconds.
+    /// Returns how long ago this server last received a part of its master's stream, in milliseconds.
     /// `None` means that it has no master, and `i64::MAX` that it has never had its data.
     pub fn data_age_ms(&self, now_ms: i64) -> Option<i64> {
         let master = self.replication.master.as_ref()?;
-        let has_heard = self.link_down_ms(now_ms) != Some(i64::MAX);
-        Some(if has_heard { (now_ms - master.heard_ms).max(0) } else { i64::MAX })
+        let heard =
+            if master.link == Link::Connected { Some(master.heard_ms) } else { master.stream_heard_ms };
+        Some(heard.map_or(i64::MAX, |heard| (now_ms - heard).max(0)))
     }
 
     /// Returns for how long this server has had no connection with its master, in milliseconds.
@@ -179,6 +183,7 @@ impl Server<'_> {
             port,
             link: Link::Connect,
             heard_ms: self.data.now_ms,
+            stream_heard_ms: before.as_ref().and_then(|old| old.stream_heard_ms),
             down_since_ms,
             dump_size: 0,
             is_same_history: false,
@@ -303,6 +308,7 @@ impl Server<'_> {
         let Some(master) = &mut self.control.replication.master else { return };
         let Some(client) = master.client.take() else { return };
         (master.link, master.down_since_ms) = (Link::Connect, Some(now));
+        master.stream_heard_ms = Some(master.heard_ms);
         master.db = self.control.clients[client].db;
         self.forget(client);
         self.control.clients_memory -= self.control.clients[client].weight;
