@@ -76,15 +76,19 @@ fn changed_seeds_are_taken_or_refused() {
     }
 }
 
-/// Writes the seeds that come from encoders. Seeds that the fuzzer has found stay.
+/// Makes the seeds that come from encoders. They differ from run to run, and other tests read the stored
+/// ones meanwhile. So they are written only with `SLOTPROOF_WRITE_TABLES` in the environment. Seeds that the
+/// fuzzer has found stay.
 #[test]
-#[ignore = "needs redis-server, and writes proofs/fuzz/seeds again"]
+#[ignore = "needs redis-server"]
 fn write_the_seeds() {
-    let mut written = 0;
-    for (target, name, bytes) in bad_input_seeds::all() {
+    let seeds = bad_input_seeds::all();
+    assert!(seeds.len() > 40);
+    if std::env::var_os("SLOTPROOF_WRITE_TABLES").is_none() {
+        return;
+    }
+    for (target, name, bytes) in seeds {
         std::fs::create_dir_all(folder(target)).expect("a folder");
         std::fs::write(folder(target).join(name), bytes).expect("written");
-        written += 1;
     }
-    assert!(written > 40);
 }
