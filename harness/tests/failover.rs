@@ -30,6 +30,14 @@ fn created(kinds: [&Program; 2]) -> io::Result<Cluster> {
     Ok(cluster)
 }
 
+/// Whether all nodes behind the three masters read the stream of a master.
+fn replicas_have_data(cluster: &Cluster) -> io::Result<bool> {
+    cluster.nodes[3..].iter().try_fold(true, |all, replica| {
+        let info = replica.ask("INFO replication")?.text().unwrap_or_default();
+        Ok(all && info.contains("master_link_status:up"))
+    })
+}
+
 fn role(node: &Node) -> io::Result<Option<String>> {
     match node.ask("ROLE")? {
         Value::Array(fields) => Ok(fields.first().and_then(Value::text)),
@@ -271,12 +279,7 @@ fn a_failover_that_the_master_has_not_heard_of_is_tried_again() -> io::Result<()
 /// nothing happens.
 fn masters_that_are_gone_are_replaced_on_request(kinds: [&Program; 2]) -> io::Result<()> {
     let mut cluster = created(kinds)?;
-    cluster.wait("all replicas have their data", |c| {
-        c.nodes[3..].iter().try_fold(true, |all, replica| {
-            let info = replica.ask("INFO replication")?.text().unwrap_or_default();
-            Ok(all && info.contains("master_link_status:up"))
-        })
-    })?;
+    cluster.wait("all replicas have their data", replicas_have_data)?;
     for replica in &cluster.nodes[3..] {
         replica.ask("CONFIG SET cluster-replica-no-failover yes")?;
     }
@@ -385,6 +388,8 @@ fn a_replay_tells_the_lives_of_a_node_apart() -> io::Result<()> {
         let id = cluster.nodes[master].id()?;
         cluster.nodes[replica].ask(&format!("CLUSTER REPLICATE {id}"))?;
     }
+    // A replica that has never had the data of its master is not elected (H50).
+    cluster.wait("all replicas have their data", replicas_have_data)?;
     let first = cluster.nodes[0].id()?;
     cluster.nodes[0].kill();
     cluster.wait("the other masters mark the first node FAIL", |c| {
