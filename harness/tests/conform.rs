@@ -208,3 +208,54 @@ fn only_the_report_of_a_replaced_voter_is_unavoidable() {
     assert_eq!(fail_by_report_of(1), (0, 1));
     assert_eq!(fail_by_report_of(5), (1, 0));
 }
+
+/// The first node sends a PING to the second, gets its PONG, and sends an equal PING to the third. That
+/// one records it `times` times, and its clock is far behind. Returns the number of matched frames.
+fn equal_pings(times: usize) -> Result<u64, Box<Difference>> {
+    let (dir, config, id) = (tempfile::tempdir().unwrap(), Config::default(), NodeId::from_seed);
+    let paths = [1, 2, 3].map(|me| dir.path().join(format!("{me}.trace")));
+    let mut nodes = [(1, 1), (2, 2), (3, 0)].map(|(me, hours): (u128, u64)| {
+        let (state, path) = (member(me, &config), paths[me as usize - 1].to_str().unwrap());
+        (TraceWriter::create(path, 3_600_000_000 * hours, 1000, &config, &state).unwrap(), state)
+    });
+    let mut step = |at: usize, input: Input| {
+        let ((trace, state), mut out) = (&mut nodes[at - 1], Effects::new());
+        if let Input::Receive { message, .. } = &input {
+            let (from, frame) = (message.header.sender, frame_hash(&wire::encode(message)));
+            trace.write(Event::Received { link: 1, from, frame }).unwrap();
+        }
+        state.step(&config, input.clone(), &NoKeys, &mut out);
+        trace.step(input, Vec::new(), None, &out.0, state.digest()).unwrap();
+        carry_out(trace, &out, true, true);
+        out.0.into_iter().find_map(|effect| match effect {
+            Effect::Send { message, .. } => Some(message),
+            _ => None,
+        })
+    };
+    let ping = |to: u128| Input::HeartbeatDue { to: id(to), dice: Dice::Least };
+    let receive =
+        |link, message| Input::Receive { link, message, receipt: Receipt::default(), dice: Dice::Least };
+    let first = step(1, ping(2)).unwrap();
+    let pong = step(2, receive(Link::Inbound(None), first.clone())).unwrap();
+    step(1, receive(Link::Outbound(id(2)), pong));
+    assert_eq!(step(1, ping(3)).unwrap(), first);
+    for _ in 0..times {
+        step(3, receive(Link::Inbound(None), first.clone()));
+    }
+    for (trace, _) in &mut nodes {
+        trace.write(Event::End).unwrap();
+        trace.flush().unwrap();
+    }
+    conform(&paths).map(|report| report.frames)
+}
+
+#[test]
+fn equal_frames_to_two_nodes_are_matched_although_the_clocks_differ() {
+    assert_eq!(equal_pings(1).unwrap(), 3);
+}
+
+#[test]
+fn a_frame_that_arrives_more_often_than_it_was_sent_is_named() {
+    let d = equal_pings(2).unwrap_err();
+    assert!(d.problem.contains("never sent"), "{d}");
+}

@@ -165,8 +165,9 @@ impl TraceWriter {
         config: &Config,
         state: &NodeState,
     ) -> io::Result<Self> {
+        let begun = Instant::now();
         let file = BufWriter::with_capacity(64 << 10, File::create(path)?);
-        let mut writer = Self { file, begun: Instant::now() };
+        let mut writer = Self { file, begun };
         let beginning = Beginning {
             version: VERSION,
             wall_us,

@@ -40,8 +40,15 @@ pub struct Report {
     pub took: Duration,
 }
 
-/// For a sender and the hash of a frame: how many of these frames were sent and not yet received.
-type Sent = HashMap<(NodeId, u64), i64, ahash::RandomState>;
+/// A sender, and the hash of a frame.
+type Frame = (NodeId, u64);
+
+/// How many frames of each kind were sent and not yet received. Equal frames to different nodes can't
+/// be told apart. So a node whose clock is behind may take the frame of another one, and the number is
+/// negative until the sender's next frame of this kind.
+type Sent = HashMap<Frame, i64, ahash::RandomState>;
+
+const NEVER_SENT: &str = "a frame was received that its peer never sent";
 
 /// A trace that is being merged.
 struct TraceCursor {
@@ -132,8 +139,17 @@ pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
         unavoidable: Vec::new(),
         took: Duration::ZERO,
     };
+    let mut unmatched = BTreeMap::new();
     while let Some(at) = next_lane(&lanes, &sent)? {
+        if let Some(frame) = awaited(&lanes, at, &sent) {
+            unmatched.insert(frame, lanes[at].replay.difference(NEVER_SENT, None, None));
+        }
         take(&mut lanes, at, &mut sent, &mut report)?;
+    }
+    let is_missing =
+        |frame: &Frame| sent.get(frame).is_some_and(|n| *n < 0) && sender_goes_on(&lanes, &frame.0);
+    if let Some((_, difference)) = unmatched.into_iter().find(|(frame, _)| is_missing(frame)) {
+        return Err(difference);
     }
     for lane in &lanes {
         report.steps += lane.replay.steps();
@@ -149,26 +165,25 @@ pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
     Ok(report)
 }
 
-/// Returns the trace whose next record is the earliest. Traces that wait for a frame which was not
-/// sent yet are left out.
+/// Returns the trace whose next record is the earliest. Traces that wait for a frame are left out. If
+/// all of them wait, one goes on whose frame was sent before, and may have been taken by another node.
 fn next_lane(lanes: &[TraceCursor], sent: &Sent) -> Result<Option<usize>, Box<Difference>> {
-    let open = || (0..lanes.len()).filter(|&i| lanes[i].next.is_some());
-    let waits = |i: &usize| match lanes[*i].next.as_ref().map(|r| &r.what) {
-        Some(Event::Received { from, frame, .. }) => {
-            sent.get(&(*from, *frame)).copied().unwrap_or(0) <= 0 && sender_goes_on(lanes, from)
-        }
-        _ => false,
+    let earliest = |may_go_on: &dyn Fn(Option<Frame>) -> bool| {
+        let open = (0..lanes.len()).filter(|&i| lanes[i].next.is_some());
+        open.filter(|&i| may_go_on(awaited(lanes, i, sent))).min_by_key(|&i| lanes[i].time())
     };
-    let earliest = |lanes_left: &mut dyn Iterator<Item = usize>| lanes_left.min_by_key(|&i| lanes[i].time());
-    if let Some(next) = earliest(&mut open().filter(|i| !waits(i))) {
+    let was_sent = |frame: Option<Frame>| frame.is_some_and(|frame| sent.contains_key(&frame));
+    if let Some(next) = earliest(&|frame| frame.is_none()).or_else(|| earliest(&was_sent)) {
         return Ok(Some(next));
     }
-    match earliest(&mut open()) {
-        None => Ok(None),
-        Some(stuck) => {
-            Err(lanes[stuck].replay.difference("a frame was received that its peer never sent", None, None))
-        }
-    }
+    earliest(&|_| true).map_or(Ok(None), |stuck| Err(lanes[stuck].replay.difference(NEVER_SENT, None, None)))
+}
+
+/// Returns the frame that a trace receives next, if its sender has yet to send it.
+fn awaited(lanes: &[TraceCursor], at: usize, sent: &Sent) -> Option<Frame> {
+    let Event::Received { from, frame, .. } = lanes[at].next.as_ref()?.what else { return None };
+    let is_there = sent.get(&(from, frame)).is_some_and(|n| *n > 0);
+    (!is_there && sender_goes_on(lanes, &from)).then_some((from, frame))
 }
 
 /// Whether the traces of this sender are complete or have records left, so that every frame it sent
@@ -211,7 +226,7 @@ fn take(
         }
         Replayed::Sent(frame) => *sent.entry((lane.replay.state().me(), frame)).or_default() += 1,
         Replayed::Received(from, frame) => match sent.get_mut(&(from, frame)) {
-            Some(n) if *n > 0 => {
+            Some(n) if *n > 0 || sender_goes_on(lanes, &from) => {
                 *n -= 1;
                 report.frames += 1;
             }

@@ -139,7 +139,6 @@ impl Cluster {
             }
             file.keep(&bytes).map_err(busy)?;
         }
-        let wall_us = u64::try_from(unix_micros()).unwrap_or(0);
         let (core, fresh) = match &loaded {
             Some(loaded) => (NodeState::from_saved(&loaded.saved, &config), false),
             None => (NodeState::new(NodeId::from_seed(roll()), &config), true),
@@ -160,7 +159,7 @@ impl Cluster {
             node_timeout: server.control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs(),
             link_limit: usize::MAX,
             begun: Instant::now(),
-            begun_wall: wall_us / 1000,
+            begun_wall: u64::try_from(unix_micros()).unwrap_or(0) / 1000,
             crons: 0,
             log: Rc::clone(&server.control.log),
             unsaved: None,
@@ -182,6 +181,8 @@ impl Cluster {
         }
         let trace = server.control.config.text(key::TRACE).into_owned();
         if !trace.is_empty() {
+            // The save above may have taken long, and the stamps of the trace count from now.
+            let wall_us = u64::try_from(unix_micros()).unwrap_or(0);
             let writer =
                 TraceWriter::create(&trace, wall_us, cluster.node_timeout, &cluster.config, &cluster.core)
                     .map_err(|e| StartError(format!("trace {trace}: {e}")))?;
