@@ -68,8 +68,8 @@ mod tests {
         Ok(())
     }
 
-    /// The system chooses among about 7,000 ports, so without a reservation it would choose each of
-    /// these about seven times.
+    /// The system chooses among fewer than 30,000 ports, so without a reservation it would choose some of
+    /// these.
     #[test]
     fn the_system_does_not_choose_a_reserved_port() -> io::Result<()> {
         let ports = (0..20).map(|_| ReservedPort::any()).collect::<io::Result<Vec<_>>>()?;

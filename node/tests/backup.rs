@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{TestClient, TestServer, info};
+use crate::support::{TestClient, TestServer, info, wait_for};
 use slotproof_node::rdb::crc64;
 
 /// A client that receives a dump, at its own speed.
@@ -300,6 +300,19 @@ fn a_replica_is_not_closed_for_the_silence_of_another() {
     server.wait_for("Disconnecting timedout replica (full sync)");
 }
 
+/// The reply to PING is pending only if both requests run in one turn. On a busy machine the turn may end
+/// between them. SYNC is valid then, and the test tries again.
+#[test]
+fn no_dump_begins_while_a_reply_is_pending() {
+    let server = TestServer::start(&["--repl-diskless-sync-delay", "0"]);
+    wait_for("SYNC is refused", || {
+        let mut client = server.client();
+        client.send_raw(b"PING\r\nSYNC\r\n");
+        assert_eq!(client.reply(), "+PONG");
+        client.line() == b"-ERR SYNC and PSYNC are invalid with pending output"
+    });
+}
+
 #[test]
 fn replconf_is_checked_before_a_dump() {
     let server = TestServer::start(&["--requirepass", "secret", "--repl-diskless-sync-delay", "0"]);
@@ -321,11 +334,6 @@ fn replconf_is_checked_before_a_dump() {
     assert_eq!(client.run("MULTI"), "+OK");
     assert!(client.run("SYNC").contains("not allowed inside a transaction"));
     assert_eq!(client.run("DISCARD"), "+OK");
-    client.send_raw(b"PING\r\nSYNC\r\n");
-    assert_eq!(
-        (client.reply().as_str(), client.reply().as_str()),
-        ("+PONG", "-ERR SYNC and PSYNC are invalid with pending output")
-    );
     // Without an end mark, the file follows its size. Then the writes follow.
     assert_eq!(client.run("SET k v"), "+OK");
     client.send_raw(b"SYNC\r\n");

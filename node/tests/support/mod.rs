@@ -337,7 +337,8 @@ impl TestClient {
         self.stream.write_all(bytes).expect("sent");
     }
 
-    fn line(&mut self) -> Vec<u8> {
+    /// Reads one line, and returns it without its end.
+    pub fn line(&mut self) -> Vec<u8> {
         let mut line = Vec::new();
         self.reader.read_until(b'\n', &mut line).expect("a line");
         assert!(line.ends_with(b"\r\n"), "the connection ended after {:?}", String::from_utf8_lossy(&line));
