@@ -48,8 +48,8 @@ impl Lender {
 
 impl Replication {
     /// Returns the error for a command that may not run while data is loaded. `None` means that this
-    /// is CLUSTER MYID, or the PSYNC of the replica whose data is wanted. A replica with less data must not connect,
-    /// because its data would then count as fresh in an election.
+    /// is CLUSTER MYID, or the PSYNC of the replica whose data is wanted. A replica with less data must
+    /// not connect, because its data would then count as fresh in an election.
     pub(in crate::engine) fn error_while_loading(
         &self,
         command: &Command,
