@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
-use crate::ports::ReservedPort;
+use crate::ports::{BUS_OFFSET, ReservedPort};
 use crate::resp::{Connection, Value};
 use crate::watchdog::{Leash, Watchdog};
 
@@ -297,6 +297,11 @@ impl Node {
     /// Returns its address, `127.0.0.1:port`.
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
+    }
+
+    /// Returns the port of its cluster bus.
+    pub fn bus_port(&self) -> u16 {
+        self.port + BUS_OFFSET
     }
 
     /// Opens a connection to the node.

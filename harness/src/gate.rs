@@ -209,7 +209,7 @@ pub(crate) fn each_frame(
 pub fn gates_before(cluster: &mut Cluster) -> io::Result<Vec<Gate>> {
     let mut gates = Vec::new();
     for node in &mut cluster.nodes {
-        let gate = Gate::before(node.port + 10_000)?;
+        let gate = Gate::before(node.bus_port())?;
         node.set("cluster-announce-bus-port", &gate.port.to_string())?;
         gates.push(gate);
     }

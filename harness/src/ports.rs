@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use socket2::{Domain, Socket, Type};
 
 /// The port of the cluster bus is greater than the port for clients by this number.
-const BUS_OFFSET: u16 = 10_000;
+pub const BUS_OFFSET: u16 = 10_000;
 
 /// A port on the loopback address that the system chooses for no other socket while this value
 /// lives. Connections to it are refused until a server listens there. A server can do so because it

@@ -166,7 +166,7 @@ pub(crate) fn bus_port(survey: &Survey, id: &NodeId) -> u16 {
     let own = member.and_then(|m| m.view.iter().find(|n| n.id == *id));
     own.map(|n| n.address.cport)
         .filter(|&p| p != 0)
-        .unwrap_or_else(|| member.map_or(0, |m| m.peer.port.saturating_add(10_000)))
+        .unwrap_or_else(|| member.map_or(0, |m| m.peer.port.saturating_add(crate::ports::BUS_OFFSET)))
 }
 
 fn open_slots(

@@ -111,7 +111,7 @@ impl<'a> Stage<'a> {
         }
         let states = world.node_states(start);
         let ids: Vec<NodeId> = states.iter().map(|(state, _)| state.me()).collect();
-        let bus = Bus::new(ids.clone(), cluster.nodes.iter().map(|n| n.port + 10_000).collect())?;
+        let bus = Bus::new(ids.clone(), cluster.nodes.iter().map(crate::cluster::Node::bus_port).collect())?;
         cluster.nodes.iter_mut().for_each(crate::cluster::Node::kill);
         for (i, (state, _)) in states.iter().enumerate() {
             let text = file_text(&cluster, &bus, &ids, i, state.saved());
@@ -362,7 +362,7 @@ fn file_text(cluster: &Cluster, bus: &Bus, ids: &[NodeId], i: usize, mut saved: 
         // An address may belong to another node.
         let there = machine(&node.address).unwrap_or(other);
         let port = cluster.nodes[there].port;
-        let cport = if other == i { port + 10_000 } else { bus.port(i, other) };
+        let cport = if other == i { cluster.nodes[there].bus_port() } else { bus.port(i, other) };
         node.address = Address { ip: "127.0.0.1".into(), port, pport: 0, cport };
         if there != other {
             bus.lead(i, other, there);
