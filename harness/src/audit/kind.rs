@@ -270,7 +270,7 @@ mod tests {
         assert_eq!(Kind::ALL.last(), Some(&Kind::KnownBug));
         assert!(Kind::ALL.into_iter().all(|kind| Kind::named(kind.about().name) == Some(kind)));
         assert_eq!(Kind::named("nothing"), None);
-        let page = include_str!("../../../docs/operating.md");
+        let page = include_str!("../../../docs/audit.md");
         assert!(Kind::ALL.iter().all(|kind| page.contains(&format!("`{}`", kind.about().name))));
     }
 }
