@@ -32,6 +32,22 @@ pub(crate) fn with_rules_of_redis() -> Program {
     Program::Slotproof(PathBuf::from(tool()), words.into())
 }
 
+/// Returns the server of Valkey 9.1. A test that calls this function is ignored by default.
+pub(crate) fn valkey() -> Program {
+    named_by("SLOTPROOF_VALKEY", "valkey-server 9.1")
+}
+
+/// Returns the server of Redis 8.8. A test that calls this function is ignored by default.
+pub(crate) fn redis_8() -> Program {
+    named_by("SLOTPROOF_REDIS8", "redis-server 8.8")
+}
+
+fn named_by(variable: &str, server: &str) -> Program {
+    let path = std::env::var_os(variable)
+        .unwrap_or_else(|| panic!("set {variable} to the path of {server}; scripts/install-peers gets it"));
+    Program::Compatible(path.into())
+}
+
 /// Returns the `n`-th test key in a slot.
 pub(crate) fn key_of(slot: u16, n: usize) -> String {
     let mut keys = (0..).map(|i| format!("key-{i}")).filter(|k| u16::from(key_slot(k.as_bytes())) == slot);
