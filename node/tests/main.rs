@@ -19,6 +19,7 @@ mod hostile_arguments;
 mod hyperloglog;
 mod in_process;
 mod io_threads;
+mod long_scripts;
 mod migrate;
 mod notifications;
 mod payloads;

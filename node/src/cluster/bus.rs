@@ -1,27 +1,24 @@
 //! The tasks of the cluster bus: they accept and open connections, read and write frames, and run
 //! the cron.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
 use slotproof_model::wire;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::spawn_local;
 use tokio::time::MissedTickBehavior;
 
 use super::Cluster;
+use super::channel::{Channel, MAX_FRAME};
 use super::clocks::Millis;
 use super::links::Link;
 use crate::clients::AcceptErrors;
-use crate::engine::Shared;
+use crate::engine::{Control, Server, Shared};
 
-/// The longest frame that is read, in bytes. A long PUBLISH needs it.
-const MAX_FRAME: usize = 64 << 20;
 /// The greatest length of a channel name and a message together that are sent, in bytes.
 pub(super) const MAX_PUBLISHED: usize = MAX_FRAME - 4096;
 /// How many connections of the bus may be open at once.
@@ -40,14 +37,14 @@ pub(super) const CRON: Duration = Duration::from_millis(100);
 pub(super) type Node = Rc<RefCell<Cluster>>;
 
 /// Accepts connections to the bus forever.
-pub(super) async fn accept(shared: Shared, node: Node, listener: TcpListener) {
+pub(super) async fn accept(shared: Shared, node: Node, listener: Rc<TcpListener>) {
     let log = Rc::clone(&shared.borrow().control.log);
     let mut errors = AcceptErrors::default();
     loop {
         match listener.accept().await {
             Ok((stream, peer)) => {
                 errors.accepted();
-                welcome(&shared, &node, stream, peer);
+                welcome(&shared, &node, &shared.borrow().control, stream, peer);
                 // If another connection was closed to make room, its descriptor is free only after
                 // its task has run once more.
                 tokio::task::yield_now().await;
@@ -57,31 +54,29 @@ pub(super) async fn accept(shared: Shared, node: Node, listener: TcpListener) {
     }
 }
 
-fn welcome(shared: &Shared, node: &Node, stream: TcpStream, peer: SocketAddr) {
+/// Adds a connection that was accepted.
+pub(super) fn welcome(shared: &Shared, node: &Node, control: &Control, stream: TcpStream, peer: SocketAddr) {
     let mut cluster = node.borrow_mut();
     if cluster.links.len() >= MAX_LINKS {
-        shared.borrow().control.log.warning("Too many connections on the cluster bus: one is refused");
+        control.log.warning("Too many connections on the cluster bus: one is refused");
         return;
     }
-    cluster.links.drop_old_strangers(shared.borrow().control.max_strangers);
+    cluster.links.drop_old_strangers(control.max_strangers);
     let _ = stream.set_nodelay(true);
     keep_alive(&stream, cluster.node_timeout);
-    let (frames, receiver) = unbounded_channel();
-    let (queued, unread) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(0)));
+    let channel = Rc::new(Channel::default());
     let link = Link {
         outbound: false,
         peer: None,
         opened: cluster.now(),
         from_ip: peer.ip().to_canonical().to_string().into(),
         local_ip: local_ip(&stream),
-        frames,
-        queued: Rc::clone(&queued),
-        unread: Rc::clone(&unread),
+        channel: Rc::clone(&channel),
         task: None,
     };
     let number = cluster.links.add(link);
-    let context = LinkContext { number, outbound: false, frames: receiver, queued, unread };
-    let task = spawn_local(run(Rc::clone(shared), Rc::clone(node), stream, context));
+    channel.open(stream);
+    let task = spawn_local(run(Rc::clone(shared), Rc::clone(node), number, false, channel));
     if let Some(link) = cluster.links.get_mut(number) {
         link.task = Some(task.abort_handle());
     }
@@ -90,17 +85,14 @@ fn welcome(shared: &Shared, node: &Node, stream: TcpStream, peer: SocketAddr) {
 /// Opens a connection to a peer. Frames for the peer can be queued on it from now on.
 pub(super) fn connect(shared: &Shared, node: &Node, cluster: &mut Cluster, peer: slotproof_model::NodeId) {
     let Some(address) = cluster.core.peer(&peer).map(|p| p.address.clone()) else { return };
-    let (frames, receiver) = unbounded_channel();
-    let (queued, unread) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(0)));
+    let channel = Rc::new(Channel::default());
     let link = Link {
         outbound: true,
         peer: Some(peer),
         opened: cluster.now(),
         from_ip: address.ip.clone(),
         local_ip: Box::default(),
-        frames,
-        queued: Rc::clone(&queued),
-        unread: Rc::clone(&unread),
+        channel: Rc::clone(&channel),
         task: None,
     };
     let number = cluster.links.add(link);
@@ -121,8 +113,8 @@ pub(super) fn connect(shared: &Shared, node: &Node, cluster: &mut Cluster, peer:
                     }
                     cluster.link_up(&mut shared.borrow_mut().server(), number);
                 }
-                let context = LinkContext { number, outbound: true, frames: receiver, queued, unread };
-                run(shared, node, stream, context).await;
+                channel.open(stream);
+                run(shared, node, number, true, channel).await;
             }
             Ok(Err(e)) => node.borrow_mut().connect_failed(number, was_attempted(&e)),
             Err(_) => node.borrow_mut().connect_failed(number, true),
@@ -153,115 +145,85 @@ fn keep_alive(stream: &TcpStream, node_timeout: Millis) {
     let _ = socket2::SockRef::from(stream).set_tcp_keepalive(&options);
 }
 
-/// What the task of a connection owns.
-struct LinkContext {
-    number: u64,
-    outbound: bool,
-    frames: UnboundedReceiver<Vec<u8>>,
-    queued: Rc<Cell<usize>>,
-    unread: Rc<Cell<usize>>,
-}
-
 /// Reads and writes until either side ends the connection.
-async fn run(shared: Shared, node: Node, stream: TcpStream, context: LinkContext) {
-    let (reader, writer) = stream.into_split();
-    let number = context.number;
+async fn run(shared: Shared, node: Node, number: u64, outbound: bool, channel: Rc<Channel>) {
     tokio::select! {
-        () = write_frames(context.outbound, writer, context.frames, context.queued) => {}
-        () = read_frames(&shared, &node, reader, number, &context.unread) => {}
+        () = write_frames(outbound, &channel) => {}
+        () = read_frames(&shared, &node, number, &channel) => {}
     }
     node.borrow_mut().links.close(number);
 }
 
 /// Writes the queued frames in order. On a connection that this node has opened (`announces`), a
 /// PONG is an announcement. A PONG that answers a PING is sent on the connection of the PING.
-async fn write_frames(
-    announces: bool,
-    mut writer: tokio::net::tcp::OwnedWriteHalf,
-    mut frames: UnboundedReceiver<Vec<u8>>,
-    queued: Rc<Cell<usize>>,
-) {
-    let mut next = None;
+async fn write_frames(announces: bool, channel: &Channel) {
     loop {
-        let Some(frame) = (match next.take() {
-            Some(frame) => Some(frame),
-            None => frames.recv().await,
-        }) else {
-            return;
-        };
-        if announces && is_pong(&frame) {
-            next = tokio::time::timeout(ANNOUNCEMENT_DELAY, frames.recv()).await.ok().flatten();
+        channel.has_frames(1).await;
+        if announces && channel.next_type().is_some_and(is_pong) {
+            let _ = tokio::time::timeout(ANNOUNCEMENT_DELAY, channel.has_frames(2)).await;
         }
-        if writer.write_all(&frame).await.is_err() {
+        if channel.write().await.is_err() {
             return;
         }
-        queued.set(queued.get().saturating_sub(frame.len()));
     }
 }
 
-fn is_pong(frame: &[u8]) -> bool {
-    wire::packet_type(frame).and_then(|kind| wire::TYPE_NAMES.get(usize::from(kind))) == Some(&"pong")
+fn is_pong(kind: u16) -> bool {
+    wire::TYPE_NAMES.get(usize::from(kind)) == Some(&"pong")
 }
 
-async fn read_frames(
-    shared: &Shared,
-    node: &Node,
-    mut reader: tokio::net::tcp::OwnedReadHalf,
-    number: u64,
-    unread: &Cell<usize>,
-) {
-    let mut buffer: Vec<u8> = Vec::with_capacity(16 << 10);
-    let turn = Rc::clone(&node.borrow().links.turn);
+async fn read_frames(shared: &Shared, node: &Node, number: u64, channel: &Channel) {
+    let (turn, log) = (Rc::clone(&node.borrow().links.turn), Rc::clone(&node.borrow().log));
     loop {
-        let mut taken = 0;
-        loop {
-            match wire::frame_length(&buffer[taken..], MAX_FRAME) {
-                Ok(Some(len)) if buffer.len() - taken >= len => {
-                    let frame = &buffer[taken..taken + len];
-                    // A MEET takes long, because nodes.conf is written. So frames from unknown
-                    // peers are handled one after the other, and clients are served in between.
-                    let is_stranger = node.borrow().links.is_stranger(number);
-                    let _turn = if is_stranger { Some(turn.lock().await) } else { None };
-                    if is_stranger {
-                        tokio::task::yield_now().await;
-                    }
-                    let caught_up_before = node.borrow().catches_up();
-                    if !node.borrow_mut().frame(&mut shared.borrow_mut().server(), number, frame) {
-                        return;
-                    }
-                    if !caught_up_before && node.borrow().catches_up() {
-                        spawn_local(catch_up(Rc::clone(shared), Rc::clone(node)));
-                    }
-                    if is_stranger {
-                        connect_back(shared, node, number);
-                    }
-                    taken += len;
+        match channel.next_length() {
+            Ok(Some(_)) => {
+                // A MEET takes long, because nodes.conf is written. So frames from unknown peers are
+                // handled one after the other, and clients are served in between.
+                let is_stranger = node.borrow().links.is_stranger(number);
+                let _turn = if is_stranger { Some(turn.lock().await) } else { None };
+                if is_stranger {
+                    tokio::task::yield_now().await;
                 }
-                Ok(_) => break,
-                Err(e) => {
-                    shared.borrow().control.log.warning(&format!("Bad message on the cluster bus: {e}"));
+                if !handle_frame(shared, node, &mut shared.borrow_mut().server(), number, channel) {
                     return;
                 }
             }
-        }
-        buffer.drain(..taken);
-        unread.set(buffer.len());
-        if !node.borrow().links.may_hold(number, buffer.len()) {
-            shared
-                .borrow()
-                .control
-                .log
-                .warning("Strangers on the cluster bus leave too much unfinished: closing one");
-            return;
-        }
-        if buffer.is_empty() && buffer.capacity() > 1 << 20 {
-            buffer = Vec::with_capacity(16 << 10);
-        }
-        match reader.read_buf(&mut buffer).await {
-            Ok(0) | Err(_) => return,
-            Ok(_) => {}
+            Ok(None) => {
+                let unread = channel.compact();
+                if !node.borrow().links.may_hold(number, unread) {
+                    return log
+                        .warning("Strangers on the cluster bus leave too much unfinished: closing one");
+                }
+                if channel.read().await.is_err() {
+                    return;
+                }
+            }
+            Err(e) => return log.warning(&format!("Bad message on the cluster bus: {e}")),
         }
     }
+}
+
+/// Handles the next frame of a connection, if there is a whole one. Returns whether the connection
+/// is still open.
+pub(super) fn handle_frame(
+    shared: &Shared,
+    node: &Node,
+    server: &mut Server<'_>,
+    number: u64,
+    channel: &Channel,
+) -> bool {
+    let is_stranger = node.borrow().links.is_stranger(number);
+    let caught_up_before = node.borrow().catches_up();
+    if channel.take(|frame| node.borrow_mut().frame(server, number, frame)) == Some(false) {
+        return false;
+    }
+    if !caught_up_before && node.borrow().catches_up() {
+        spawn_local(catch_up(Rc::clone(shared), Rc::clone(node)));
+    }
+    if is_stranger {
+        connect_back(shared, node, number);
+    }
+    true
 }
 
 /// Opens a connection to the node that has just sent its first message on this one, if the message

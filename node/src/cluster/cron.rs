@@ -9,6 +9,14 @@ use super::{Cluster, roll};
 use crate::engine::Server;
 use crate::trace::{Event, TraceWriter};
 
+/// The occasion on which peers are watched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pacing {
+    Cron,
+    /// A script runs. A stuck connection stays open, because no other one can be opened.
+    DuringScript,
+}
+
 impl Cluster {
     /// Runs ten times a second: fires timers, sends heartbeats that are due, and notices overdue
     /// pongs.
@@ -23,8 +31,6 @@ impl Cluster {
         self.fire_timers(server);
         let me = self.core.me();
         let pinged = |p: &&slotproof_model::Peer| p.id != me && !p.in_handshake() && !p.no_address();
-        let watched = self.core.peers().iter().filter(|p| p.owes_answers(&self.config.rules));
-        let peers: Vec<(NodeId, bool)> = watched.map(|p| (p.id, p.no_address())).collect();
         if self.crons.is_multiple_of(10) {
             let table = self.core.peers();
             let draws = (0..pace::DRAWN).filter_map(|_| table.get((roll() % table.len() as u128) as usize));
@@ -36,32 +42,7 @@ impl Cluster {
                 self.ping(server, to);
             }
         }
-        let partner = self.core.failover_partner(&self.config.rules);
-        for (id, has_no_address) in peers {
-            if has_no_address {
-                self.clocks.at(id).await_pong(now);
-            }
-            let link = self
-                .links
-                .outbound(&id)
-                .and_then(|n| self.links.get(n))
-                .map(|l| LinkAge { opened: l.opened });
-            let due = pace::due(self.clocks.of(&id), link, now, self.node_timeout, &self.config.rules);
-            if due.drop_link
-                && let Some(number) = self.links.outbound(&id)
-            {
-                self.links.close(number);
-            }
-            if due.ping || partner == Some(id) {
-                self.ping(server, id);
-            }
-            let suspected = self.core.peer(&id).is_none_or(|p| p.is_pfail() || p.is_fail());
-            if due.overdue && !suspected {
-                self.input(server, Input::Timer(Timer::PongOverdue(id)), None);
-                let receivers: Vec<NodeId> = self.core.told_of_suspicion(&self.config.rules).collect();
-                receivers.into_iter().for_each(|id| self.ping(server, id));
-            }
-        }
+        self.watch_peers(server, Pacing::Cron);
         self.report_files(server);
         if self.file.is_behind() && self.unsaved.is_none() {
             self.written = None;
@@ -77,6 +58,44 @@ impl Cluster {
                 }
             }
             self.traced(TraceWriter::flush);
+        }
+    }
+
+    /// Sends the heartbeats that are due, and notices overdue pongs.
+    pub(super) fn watch_peers(&mut self, server: &mut Server<'_>, pacing: Pacing) {
+        let now = self.now();
+        let watched = self.core.peers().iter().filter(|p| p.owes_answers(&self.config.rules));
+        let peers: Vec<(NodeId, bool)> = watched.map(|p| (p.id, p.no_address())).collect();
+        let partner = self.core.failover_partner(&self.config.rules).filter(|_| pacing == Pacing::Cron);
+        for (id, has_no_address) in peers {
+            // During a script a missing connection is not opened, so no attempt can fail.
+            let is_linked = || {
+                self.links.outbound(&id).and_then(|n| self.links.get(n)).is_some_and(|l| l.channel.is_open())
+            };
+            if has_no_address || pacing == Pacing::DuringScript && !is_linked() {
+                self.clocks.at(id).await_pong(now);
+            }
+            let link = self
+                .links
+                .outbound(&id)
+                .and_then(|n| self.links.get(n))
+                .map(|l| LinkAge { opened: l.opened });
+            let due = pace::due(self.clocks.of(&id), link, now, self.node_timeout, &self.config.rules);
+            if due.drop_link
+                && pacing == Pacing::Cron
+                && let Some(number) = self.links.outbound(&id)
+            {
+                self.links.close(number);
+            }
+            if due.ping || partner == Some(id) {
+                self.ping(server, id);
+            }
+            let suspected = self.core.peer(&id).is_none_or(|p| p.is_pfail() || p.is_fail());
+            if due.overdue && !suspected {
+                self.input(server, Input::Timer(Timer::PongOverdue(id)), None);
+                let receivers: Vec<NodeId> = self.core.told_of_suspicion(&self.config.rules).collect();
+                receivers.into_iter().for_each(|id| self.ping(server, id));
+            }
         }
     }
 

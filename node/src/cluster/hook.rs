@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
 
 use super::settings::core_config;
-use super::{bus, cannot_save, show};
+use super::{bus, cannot_save, during_script, show};
 use crate::config::key;
 use crate::engine::{Call, ClusterHook, Server};
 use crate::resp::Args;
@@ -34,7 +34,7 @@ fn asks_for_change(args: Args<'_>) -> bool {
 pub(super) struct Hook {
     pub(super) node: bus::Node,
     /// The sockets on which connections of the bus are accepted as soon as the data is loaded.
-    pub(super) listeners: Vec<TcpListener>,
+    pub(super) listeners: Vec<Rc<TcpListener>>,
     /// Present as soon as the node has tried to join the cluster: the result.
     pub(super) joined: Option<Result<(), String>>,
 }
@@ -55,8 +55,8 @@ impl Hook {
         if self.node.borrow().has_replicas() {
             server.control.replication.had_replicas(server.data.now_ms);
         }
-        for listener in self.listeners.drain(..) {
-            spawn_local(bus::accept(Rc::clone(&shared), Rc::clone(&self.node), listener));
+        for listener in &self.listeners {
+            spawn_local(bus::accept(Rc::clone(&shared), Rc::clone(&self.node), Rc::clone(listener)));
         }
         spawn_local(bus::fire_soon(Rc::clone(&shared), Rc::clone(&self.node)));
         spawn_local(bus::cron(shared, Rc::clone(&self.node)));
@@ -114,7 +114,11 @@ impl ClusterHook for Hook {
             _ => None,
         };
         // The connections are closed, and a node opens another one.
-        self.listeners.iter().any(|it| std::iter::from_fn(|| accept(it)).take(MOST_CALLS).any(is_from_node))
+        self.joined.is_none()
+            && self
+                .listeners
+                .iter()
+                .any(|it| std::iter::from_fn(|| accept(it)).take(MOST_CALLS).any(is_from_node))
     }
 
     fn master(&self) -> Option<(String, u16)> {
@@ -184,6 +188,13 @@ impl ClusterHook for Hook {
 
     fn may_confirm(&self, replicas: usize, informed: usize) -> bool {
         migrate::may_confirm(&self.node.borrow().config.rules, replicas, informed)
+    }
+
+    fn serve_bus(&mut self, server: &mut Server<'_>) -> bool {
+        let Some(shared) = server.control.this.upgrade().filter(|_| self.joined == Some(Ok(()))) else {
+            return true;
+        };
+        during_script::serve(&shared, &self.node, &self.listeners, server)
     }
 
     fn may_end(&mut self, server: &mut Server<'_>) -> bool {

@@ -1,14 +1,13 @@
 //! The connections of the cluster bus, by number and by the node to which they belong. A *stranger*
 //! is a connection that another side has opened, and on which no known node has sent anything yet.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use slotproof_model::NodeId;
-use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::AbortHandle;
 
+use super::channel::Channel;
 use super::clocks::Millis;
 
 /// A connection is closed when more than this number of bytes waits for a peer that does not read
@@ -35,12 +34,8 @@ pub(super) struct Link {
     pub(super) opened: Millis,
     pub(super) from_ip: Box<str>,
     pub(super) local_ip: Box<str>,
-    /// Passes frames to the task that writes them.
-    pub(super) frames: UnboundedSender<Vec<u8>>,
-    /// How many bytes wait to be written.
-    pub(super) queued: Rc<Cell<usize>>,
-    /// How many bytes have arrived that are not a whole frame yet.
-    pub(super) unread: Rc<Cell<usize>>,
+    /// The socket, and the bytes that wait on either side.
+    pub(super) channel: Rc<Channel>,
     /// The task that reads and writes.
     pub(super) task: Option<AbortHandle>,
 }
@@ -90,9 +85,15 @@ impl Links {
         self.all.len()
     }
 
+    /// Returns the connections that are established.
+    pub(super) fn open_channels(&self) -> Vec<(u64, Rc<Channel>)> {
+        let open = self.all.iter().filter(|(_, link)| link.channel.is_open());
+        open.map(|(number, link)| (*number, Rc::clone(&link.channel))).collect()
+    }
+
     /// The memory that the connections take, in bytes.
     pub(super) fn memory(&self) -> usize {
-        self.all.values().map(|l| size_of::<Link>() + l.queued.get() + l.unread.get()).sum()
+        self.all.values().map(|l| size_of::<Link>() + l.channel.queued.get() + l.channel.unread.get()).sum()
     }
 
     /// Ends a connection.
@@ -138,7 +139,7 @@ impl Links {
         let stranger = self.is_stranger(number);
         !stranger
             || bytes <= STRANGER_SHARE
-            || self.strangers().map(|(_, l)| l.unread.get()).sum::<usize>() <= STRANGERS_UNREAD
+            || self.strangers().map(|(_, l)| l.channel.unread.get()).sum::<usize>() <= STRANGERS_UNREAD
     }
 
     /// Returns the strangers, the oldest first.
@@ -178,7 +179,7 @@ impl Links {
     /// any more, or is closed because too much waits on it.
     pub(super) fn send(&mut self, number: u64, frame: Vec<u8>, limit: usize) -> bool {
         let Some(link) = self.all.get(&number) else { return false };
-        let queued = link.queued.get();
+        let queued = link.channel.queued.get();
         let waiting = queued + frame.len();
         let stranger = !link.outbound && link.peer.is_none();
         if waiting > MAX_QUEUED.min(limit) || stranger && queued > 0 && waiting > STRANGER_UNSENT {
@@ -186,8 +187,8 @@ impl Links {
             self.close(number);
             return false;
         }
-        link.queued.set(waiting);
-        link.frames.send(frame).is_ok()
+        link.channel.push(frame);
+        true
     }
 }
 
@@ -197,18 +198,13 @@ mod tests {
     use crate::clients::MAX_STRANGERS;
 
     fn link(outbound: bool, peer: Option<NodeId>) -> Link {
-        let (frames, receiver) = tokio::sync::mpsc::unbounded_channel();
-        // The task that writes never takes a frame.
-        std::mem::forget(receiver);
         Link {
             outbound,
             peer,
             opened: 0,
             from_ip: Box::default(),
             local_ip: Box::default(),
-            frames,
-            queued: Rc::default(),
-            unread: Rc::default(),
+            channel: Rc::default(),
             task: None,
         }
     }
@@ -277,7 +273,7 @@ mod tests {
         assert_eq!(links.len(), MAX_STRANGERS + 1);
         assert!(links.get(first).is_none() && links.get(known).is_some());
         let last = links.add(link(false, None));
-        links.strangers().for_each(|(_, l)| l.unread.set(STRANGERS_UNREAD / MAX_STRANGERS));
+        links.strangers().for_each(|(_, l)| l.channel.unread.set(STRANGERS_UNREAD / MAX_STRANGERS));
         assert!(links.may_hold(last, STRANGER_SHARE), "a whole heartbeat fits at any time");
         assert!(!links.may_hold(last, STRANGER_SHARE + 1));
         assert!(links.may_hold(known, STRANGER_SHARE + 1));

@@ -6,10 +6,12 @@
 //! file before the messages of the step are sent, and durable if the step asks for that.
 
 mod bus;
+mod channel;
 mod clocks;
 mod copied;
 mod cron;
 mod durable;
+mod during_script;
 mod hook;
 mod inquiry;
 mod links;
@@ -38,6 +40,7 @@ use crate::engine::{Control, Server, Shared};
 use crate::observe::unix_micros;
 use crate::trace::{Event, TraceWriter, frame_hash};
 use clocks::{Clocks, Millis, Shown};
+use cron::Pacing;
 use hook::Hook;
 pub(crate) use inquiry::Inquiry;
 use links::Links;
@@ -90,7 +93,7 @@ pub(crate) fn start(shared: &Shared, adjust: Adjust) -> Result<Inquiry, StartErr
     let mut listeners = Vec::new();
     for (name, optional) in bind_names(&bind) {
         match bind_listener(name, port, 511) {
-            Ok(listener) => listeners.push(listener),
+            Ok(listener) => listeners.push(Rc::new(listener)),
             Err(_) if optional => {}
             Err(e) => {
                 return Err(StartError(format!(
@@ -432,8 +435,36 @@ impl Cluster {
         if self.core.is_ahead_of_me(&message.header) {
             self.report_replication(server);
         }
+        let Some((at, receipt)) = self.receipt(number, &message) else { return false };
+        let speaker = self.core.speaker(at, &message.header.sender, &self.config.rules);
         let now = self.now();
+        if let Some(id) = speaker {
+            self.clocks.at(id).data_received = now;
+        }
+        if self.trace.is_some() {
+            let (frame, from) = (frame_hash(bytes), message.header.sender);
+            self.traced(|t| t.write(Event::Received { link: number, from, frame }));
+        }
+        let dice = self.roll();
+        self.input(
+            server,
+            Input::Receive { link: at, message: Box::new(message), receipt, dice },
+            Some(number),
+        );
         let Some(link) = self.links.get(number) else { return false };
+        // The core ties no connection of a second node to the name that it uses.
+        if let Some(peer) = speaker.filter(|id| link.peer == Some(*id) && self.config.rules.start_asks_peers)
+        {
+            self.reports.keep(peer, wire::file_report(bytes).unwrap_or_default());
+        }
+        true
+    }
+
+    /// Returns where a message has arrived, and what the clocks say about it. Returns `None` if its
+    /// connection is closed.
+    fn receipt(&self, number: u64, message: &Message) -> Option<(Link, Receipt)> {
+        let now = self.now();
+        let link = self.links.get(number)?;
         let at = match (link.outbound, link.peer) {
             (true, Some(id)) => Link::Outbound(id),
             (_, peer) => Link::Inbound(peer),
@@ -461,26 +492,7 @@ impl Cluster {
             name_is_in_use: self.is_in_use(&message.header.sender, now),
             pong_news,
         };
-        if let Some(id) = speaker {
-            self.clocks.at(id).data_received = now;
-        }
-        if self.trace.is_some() {
-            let (frame, from) = (frame_hash(bytes), message.header.sender);
-            self.traced(|t| t.write(Event::Received { link: number, from, frame }));
-        }
-        let dice = self.roll();
-        self.input(
-            server,
-            Input::Receive { link: at, message: Box::new(message), receipt, dice },
-            Some(number),
-        );
-        let Some(link) = self.links.get(number) else { return false };
-        // The core ties no connection of a second node to the name that it uses.
-        if let Some(peer) = speaker.filter(|id| link.peer == Some(*id) && self.config.rules.start_asks_peers)
-        {
-            self.reports.keep(peer, wire::file_report(bytes).unwrap_or_default());
-        }
-        true
+        Some((at, receipt))
     }
 
     /// Whether both connections with a node are open, and it answers.

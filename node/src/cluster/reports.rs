@@ -105,7 +105,7 @@ impl Cluster {
         let witnesses = self.core.told_of_files(&self.config.rules);
         let is_sent = |peer: &NodeId| {
             let link = self.links.outbound(peer).and_then(|number| self.links.get(number));
-            link.is_none_or(|link| link.queued.get() == 0)
+            link.is_none_or(|link| link.channel.queued.get() == 0)
         };
         self.reports.untold == 0 && witnesses.iter().all(is_sent) && !self.reports.is_unsaved()
     }

@@ -183,7 +183,7 @@ fn links(cluster: &Cluster, reply: &mut Reply) {
     let tied: Vec<_> = cluster.core.peers().iter().flat_map(|p| of_peer(p.id)).collect();
     reply.array(tied.len());
     for (link, peer) in tied {
-        let waiting = i64::try_from(link.queued.get()).unwrap_or(i64::MAX);
+        let waiting = i64::try_from(link.channel.queued.get()).unwrap_or(i64::MAX);
         reply.map(6);
         reply.bulk("direction");
         reply.bulk(if link.outbound { "to" } else { "from" });

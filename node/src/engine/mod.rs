@@ -312,6 +312,13 @@ pub trait ClusterHook {
         false
     }
 
+    /// Serves the bus once, from inside a script. Returns false if a message waits for the end of the
+    /// script, and will then delete data of this node.
+    fn serve_bus(&mut self, server: &mut Server<'_>) -> bool {
+        let _ = server;
+        true
+    }
+
     /// Goes on with what other nodes have to hear before the server ends. Returns whether that is done.
     fn may_end(&mut self, server: &mut Server<'_>) -> bool {
         let _ = server;

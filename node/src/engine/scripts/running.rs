@@ -17,6 +17,9 @@ use crate::engine::{Call, Command, Flag, Place, Server, ShutdownRules};
 use crate::lua::Flags;
 use crate::resp::{Args, OwnedArgs, Reply};
 
+/// The time between two turns of the cluster bus during a script, at least.
+const BETWEEN_BUS_TURNS: Duration = Duration::from_millis(20);
+
 /// The script that runs.
 pub(in crate::engine) struct Run {
     client: Place,
@@ -31,6 +34,10 @@ pub(in crate::engine) struct Run {
     begun: Instant,
     /// When other clients are served next. Absent until it takes too long.
     next_turn: Option<Instant>,
+    /// When the cluster bus is served next.
+    next_bus_turn: Instant,
+    /// Whether the cluster state was ok when it began.
+    was_cluster_up: bool,
     /// Why it has to end.
     killed: Option<&'static str>,
     /// Where its writes begin, or those of its transaction.
@@ -77,6 +84,7 @@ impl Call<'_> {
         let (client, args) = (self.client, self.args);
         let has_slot = keys > 0 && script.flags.is_some() && self.control.routes.is_some();
         let is_function = self.command.full_name.starts_with('f');
+        let begun = Instant::now();
         let run = Run {
             client,
             is_function,
@@ -85,8 +93,10 @@ impl Call<'_> {
             flags: script.flags,
             has_written: false,
             slot: args.get(3).filter(|_| has_slot).map(key_slot),
-            begun: Instant::now(),
+            begun,
+            next_bus_turn: begun + BETWEEN_BUS_TURNS,
             next_turn: None,
+            was_cluster_up: self.control.routes.as_ref().is_some_and(|routes| routes.state_ok()),
             killed: None,
             first: self.control.scripts.transaction.unwrap_or_else(|| self.control.propagation.mark()),
             request: if is_function { args.to_owned() } else { OwnedArgs::default() },
@@ -100,6 +110,7 @@ impl Call<'_> {
         let server = Server { data: self.data, control: self.control };
         let Compiled { vm, id } = &*script.compiled;
         lend(server, || vm.run(*id, &script.name, keys, argv, reply));
+        self.server().withhold_doubtful_reply();
         let run = self.control.scripts.run.take();
         self.control.propagation.restrict(true, true);
         let session = self.session_mut();
@@ -256,6 +267,7 @@ impl Server<'_> {
         if self.control.scripts.libraries.loads_too_long() {
             return Some("FUNCTION LOAD timeout");
         }
+        self.serve_bus_if_due();
         let threshold = u64::try_from(self.control.config.int(key::BUSY_REPLY_THRESHOLD)).unwrap_or(0);
         let run = self.control.scripts.run.as_mut()?;
         let now = Instant::now();
@@ -276,6 +288,39 @@ impl Server<'_> {
             run.next_turn = Some(Instant::now() + now.elapsed().max(BETWEEN));
         }
         self.control.scripts.run.as_ref()?.killed
+    }
+
+    /// Gives the cluster bus a turn. This does not wait for `busy-reply-threshold`, because the node
+    /// timeout may be shorter.
+    fn serve_bus_if_due(&mut self) {
+        let now = Instant::now();
+        if self.control.scripts.run.as_ref().is_none_or(|run| now < run.next_bus_turn) {
+            return;
+        }
+        self.with_cluster(|cluster, server| cluster.serve_bus(server));
+        if let Some(run) = &mut self.control.scripts.run {
+            run.next_bus_turn = Instant::now() + now.elapsed().max(BETWEEN_BUS_TURNS);
+        }
+    }
+
+    /// Closes the connection of a script that has written, if this node has lost slots or the
+    /// majority meanwhile. The writes may be lost then, so the client must not get a success.
+    fn withhold_doubtful_reply(&mut self) {
+        let is_long = |run: &&Run| run.has_written && run.begun.elapsed() >= BETWEEN_BUS_TURNS;
+        let Some(client) = self.control.scripts.run.as_ref().filter(is_long).map(|run| run.client) else {
+            return;
+        };
+        let keeps_data = self.with_cluster(|cluster, server| cluster.serve_bus(server)) != Some(false);
+        let is_up = self.control.routes.as_ref().is_none_or(|routes| routes.state_ok());
+        // A script without keys, and one that is loaded from a file, can write while the cluster is down.
+        let was_up = self.control.scripts.run.as_ref().is_some_and(|run| run.was_cluster_up);
+        if (!keeps_data || was_up && !is_up) && !self.control.clients[client].repeats {
+            self.control.log.warning(
+                "This node has lost slots or the majority during a script. Its writes may be lost, so its \
+                 client gets no reply.",
+            );
+            self.control.clients[client].kill();
+        }
     }
 
     /// Ends the running script, as SCRIPT KILL or FUNCTION KILL does. The error says why it goes
