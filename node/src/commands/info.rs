@@ -122,7 +122,7 @@ fn memory_section(call: &Call<'_>, out: &mut String) {
     let share = |part: usize, whole: usize| part as f64 * 100.0 / whole.max(1) as f64;
     let ratio = resident as f64 / now.max(1) as f64;
     let limit = call.control.config.int(key::MAXMEMORY);
-    let (backlog, stream, uncounted) = replication::memory(call);
+    let (backlog, stream) = replication::memory(call);
     let scripts = &call.control.scripts;
     let ((libraries, functions), (eval, fcall)) = (scripts.libraries.counts(), scripts.vm_memory());
     let (cache, code) = (scripts.cache_memory(), scripts.libraries.memory());
@@ -158,7 +158,7 @@ fn memory_section(call: &Call<'_>, out: &mut String) {
         "maxmemory_policy": call.control.config.text(key::MAXMEMORY_POLICY),
         "mem_fragmentation_ratio": format_args!("{ratio:.2}"),
         "mem_fragmentation_bytes": resident as i64 - now as i64,
-        "mem_not_counted_for_evict": uncounted,
+        "mem_not_counted_for_evict": call.control.unevictable_memory(),
         "mem_replication_backlog": backlog,
         "mem_total_replication_buffers": stream,
         "mem_clients_slaves": stream - backlog,

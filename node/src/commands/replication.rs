@@ -409,10 +409,10 @@ fn master(call: &Call<'_>, out: &mut String) {
     );
 }
 
-/// Returns three numbers in bytes for INFO: the memory of the backlog, all memory that replicas
-/// need of the stream, and the part of it that does not count for `maxmemory`.
-pub(super) fn memory(call: &Call<'_>) -> (usize, usize, usize) {
+/// Returns two numbers in bytes for INFO: the memory of the backlog, and all memory that replicas
+/// need of the stream.
+pub(super) fn memory(call: &Call<'_>) -> (usize, usize) {
     let (replication, config): (&Replication, _) = (&call.control.replication, &call.control.config);
     let total = replication.backlog().map_or(0, Backlog::memory);
-    (total.min(backlog_size(config)), total, replication.excess(config))
+    (total.min(backlog_size(config)), total)
 }

@@ -11,6 +11,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::rest::leave_to_snapshots;
+use super::set_aside::{SetAside, Unevictable};
 use super::slot_map::SlotMap;
 use super::value::Value;
 use crate::memory;
@@ -33,11 +34,16 @@ enum Trash {
     Slots(Vec<SlotMap>),
 }
 
+/// What the thread frees, the number of its objects, and its memory if a snapshot has kept it.
+type Order = (Trash, usize, Option<SetAside>);
+
 /// The queue of the thread, and what it has freed.
 #[derive(Debug, Default)]
 pub struct Garbage {
-    thread: Mutex<Option<Sender<(Trash, usize)>>>,
+    thread: Mutex<Option<Sender<Order>>>,
     done: Arc<Done>,
+    /// The memory that no eviction can free.
+    pub(crate) unevictable: Unevictable,
 }
 
 #[derive(Debug, Default)]
@@ -88,9 +94,9 @@ impl Garbage {
         self.done.pending.fetch_add(1, Relaxed);
     }
 
-    /// Lets the thread free a value that [`Garbage::hold`] has noted.
-    pub(super) fn release(&self, value: Value) {
-        self.hand_over(Trash::Value(value), 1);
+    /// Lets the thread free a value that [`Garbage::hold`] has noted. It has about `size` bytes.
+    pub(super) fn release(&self, value: Value, size: usize) {
+        self.hand_over(Trash::Value(value), 1, Some(self.unevictable.set_aside(size)));
         self.done.pending.fetch_sub(1, Release);
     }
 
@@ -99,19 +105,19 @@ impl Garbage {
     pub fn throw(self: &Arc<Self>, value: Value, lazy: bool) {
         let Some(value) = leave_to_snapshots(value, self) else { return };
         if lazy && value.pieces() > LARGE {
-            self.hand_over(Trash::Value(value), 1);
+            self.hand_over(Trash::Value(value), 1, None);
         }
     }
 
     /// Lets the thread free the keys of these slots.
-    pub(super) fn throw_slots(&self, slots: Vec<SlotMap>) {
+    pub(super) fn throw_slots(&self, slots: Vec<SlotMap>, aside: Option<SetAside>) {
         let keys = slots.iter().map(SlotMap::len).sum();
         if keys > 0 {
-            self.hand_over(Trash::Slots(slots), keys);
+            self.hand_over(Trash::Slots(slots), keys, aside);
         }
     }
 
-    fn hand_over(&self, trash: Trash, objects: usize) {
+    fn hand_over(&self, trash: Trash, objects: usize, aside: Option<SetAside>) {
         let mut thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner);
         if thread.is_none() {
             let (sender, receiver) = channel();
@@ -123,7 +129,7 @@ impl Garbage {
         let Some(sender) = &*thread else { return };
         self.done.pending.fetch_add(objects, Relaxed);
         // If the thread has ended, `send` returns the objects, and they are freed here.
-        if sender.send((trash, objects)).is_err() {
+        if sender.send((trash, objects, aside)).is_err() {
             self.done.pending.fetch_sub(objects, Relaxed);
         }
     }
@@ -136,7 +142,7 @@ impl Done {
 }
 
 /// Frees objects until all senders are gone.
-fn free(receiver: &Receiver<(Trash, usize)>, done: &Done) {
+fn free(receiver: &Receiver<Order>, done: &Done) {
     // Everything that this thread frees is counted, including the memory of the queue, which the
     // sender allocated.
     let mut before = memory::balance();
@@ -144,7 +150,7 @@ fn free(receiver: &Receiver<(Trash, usize)>, done: &Done) {
         let now = memory::balance();
         done.report(now - std::mem::replace(&mut before, now));
     };
-    for (trash, objects) in receiver {
+    for (trash, objects, aside) in receiver {
         match trash {
             Trash::Value(value) => drop(value),
             // Reports the memory after each slot, so that it can be used early.
@@ -154,6 +160,7 @@ fn free(receiver: &Receiver<(Trash, usize)>, done: &Done) {
             }),
         }
         report();
+        drop(aside);
         done.freed.fetch_add(objects, Relaxed);
         // This comes after the bytes are reported: a thread that sees no pending objects also sees
         // the bytes.

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use super::list::List;
 use super::record::Record;
 use super::rest::{Rest, lock, members};
+use super::set_aside::{SetAside, Unevictable};
 use super::snapshot::SnapshotSink;
 use super::stream::{StreamPart, StreamParts};
 use super::usage::UseNote;
@@ -127,6 +128,8 @@ pub(super) struct LargeValue {
     expiry: Option<i64>,
     used: Option<UseNote>,
     source: Source,
+    /// The memory that a copy shares with its list or stream. Evicting that key does not free it.
+    _shared: SetAside,
     /// Whether the receiver has got the start of the value.
     pub(super) is_begun: bool,
 }
@@ -147,18 +150,27 @@ impl LargeValue {
         record: &mut Record,
         used: Option<UseNote>,
         to: &Arc<Mutex<dyn SnapshotSink>>,
+        unevictable: &Unevictable,
     ) -> Option<Self> {
         if !is_large(record.value()) {
             return None;
         }
         let (key, expiry): (Box<[u8]>, _) = (record.key().into(), record.expires());
         let outline = Outline::of(record.value());
-        let source = match record.value_mut() {
-            Value::List(list) => Source::List(list.share()),
-            Value::Stream(stream) => Source::Stream(Box::new(stream.parts())),
-            value => Source::Members(Rest::new(value.rests()?, &key, outline, to)),
+        let (shared, source) = match record.value_mut() {
+            Value::List(list) => (list.bytes(), Source::List(list.share())),
+            Value::Stream(stream) => (stream.shared(), Source::Stream(Box::new(stream.parts()))),
+            value => (0, Source::Members(Rest::new(value.rests()?, &key, outline, to))),
         };
-        Some(Self { key, outline, expiry, used, source, is_begun: false })
+        Some(Self {
+            key,
+            outline,
+            expiry,
+            used,
+            source,
+            _shared: unevictable.set_aside(shared),
+            is_begun: false,
+        })
     }
 
     /// Hands over the next parts. `find` returns the collection of a key. Returns whether there are

@@ -34,6 +34,7 @@ mod record;
 mod rest;
 mod row;
 mod set;
+mod set_aside;
 mod slot_map;
 mod snapshot;
 mod stream;
@@ -58,6 +59,7 @@ pub use large::{Outline, ValuePart};
 pub use list::{End, List};
 pub use random::{next_random, random, random_below};
 pub use set::Set;
+pub(crate) use set_aside::SetAside;
 pub use snapshot::{Progress, SnapshotSink};
 pub use stream::{
     Consumer, Entries, Group, Keep, Pending, Stream, StreamBuilder, StreamEntry, StreamId, StreamPart,
@@ -553,7 +555,7 @@ impl Keyspace {
         self.count(slot, NEVER);
         let count = dropped.len();
         if self.lazy.replaced {
-            self.garbage.throw_slots(vec![dropped]);
+            self.garbage.throw_slots(vec![dropped], None);
         }
         count
     }
@@ -573,7 +575,7 @@ impl Keyspace {
         let len = self.len() as u64;
         let slots = self.take_slots();
         if lazy {
-            self.garbage.throw_slots(slots);
+            self.garbage.throw_slots(slots, None);
         } else {
             drop(slots);
         }

@@ -7,6 +7,7 @@
 
 use std::borrow::Cow;
 use std::collections::HashSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use ahash::RandomState;
@@ -43,13 +44,15 @@ pub(super) struct Rest {
 struct Deleted {
     /// Present until this is dropped.
     value: Option<Value>,
+    /// About how many bytes it has.
+    size: AtomicUsize,
     garbage: Arc<Garbage>,
 }
 
 impl Drop for Deleted {
     fn drop(&mut self) {
         if let Some(value) = self.value.take() {
-            self.garbage.release(value);
+            self.garbage.release(value, *self.size.get_mut());
         }
     }
 }
@@ -215,12 +218,14 @@ pub(super) fn leave_to_snapshots(mut value: Value, garbage: &Arc<Garbage>) -> Op
         return Some(value);
     }
     garbage.hold();
-    let deleted = Arc::new(Deleted { value: Some(value), garbage: Arc::clone(garbage) });
+    let deleted =
+        Arc::new(Deleted { value: Some(value), size: AtomicUsize::new(0), garbage: Arc::clone(garbage) });
     for rest in needed {
         let mut rest = lock(&rest);
         let some = deleted.value.iter().flat_map(|value| members(value.into(), rest.left).take(MEASURED));
         let measured: usize = some.map(|part| part.size() + MEMBER).sum();
         let size = measured / rest.left.min(MEASURED) * rest.left;
+        deleted.size.fetch_max(size, Ordering::Relaxed);
         lock(&rest.to).note_kept(size as isize);
         rest.deleted = Some((Arc::clone(&deleted), size));
     }

@@ -23,6 +23,7 @@ use slotproof_model::{Slot, SlotSet, key_slot};
 use super::large::{LARGE, LargeValue, Outline, ValuePart};
 use super::record::Record;
 use super::rest::lock;
+use super::set_aside::{SetAside, Unevictable};
 use super::slot_map::SlotMap;
 use super::{Keyspace, Str, StrRef, Usage, UseNote, Value, ValueRef};
 
@@ -81,6 +82,7 @@ pub(super) struct Snapshot {
     /// When the snapshot began, if it includes the use of keys.
     began: Option<i64>,
     to: Arc<Mutex<dyn SnapshotSink>>,
+    unevictable: Unevictable,
 }
 
 /// The position of a snapshot in a slot.
@@ -155,7 +157,7 @@ impl Snapshot {
                 }
                 to.end_value();
                 at.bytes = 0;
-            } else if let Some(large) = LargeValue::new(record, used, &self.to) {
+            } else if let Some(large) = LargeValue::new(record, used, &self.to, &self.unevictable) {
                 self.large.push_back(large);
             } else {
                 to.add_key(record.key(), record.value(), record.expires(), used);
@@ -197,6 +199,8 @@ impl Keys<'_> {
 pub(super) struct DeletedSlots {
     slots: Vec<SlotMap>,
     snapshots: Vec<Snapshot>,
+    /// Their memory is not known. It is at most all that was in use when they were deleted.
+    aside: SetAside,
 }
 
 /// Continues the snapshot `id` of these keys, or returns `None` if it is not in `snapshots`.
@@ -228,7 +232,8 @@ impl Keyspace {
     /// snapshot includes the use of keys.
     pub fn start_snapshot(&mut self, id: u64, to: Arc<Mutex<dyn SnapshotSink>>, began: Option<i64>) {
         let (pending, large) = (self.occupied.clone(), VecDeque::new());
-        self.snapshots.push(Snapshot { id, pending, current: None, large, began, to });
+        let unevictable = self.garbage.unevictable.clone();
+        self.snapshots.push(Snapshot { id, pending, current: None, large, began, to, unevictable });
     }
 
     /// Hands over more keys, until the receiver has enough for now.
@@ -268,7 +273,9 @@ impl Keyspace {
         if snapshots.is_empty() {
             return slots;
         }
-        self.deleted_slots.push(DeletedSlots { slots, snapshots });
+        let unevictable = &self.garbage.unevictable;
+        let aside = unevictable.set_aside(crate::memory::used().saturating_sub(unevictable.bytes()));
+        self.deleted_slots.push(DeletedSlots { slots, snapshots, aside });
         Vec::new()
     }
 
@@ -276,7 +283,8 @@ impl Keyspace {
     /// so another thread frees them.
     fn drop_deleted_slots(&mut self) {
         while let Some(i) = self.deleted_slots.iter().position(|deleted| deleted.snapshots.is_empty()) {
-            self.garbage.throw_slots(self.deleted_slots.swap_remove(i).slots);
+            let deleted = self.deleted_slots.swap_remove(i);
+            self.garbage.throw_slots(deleted.slots, Some(deleted.aside));
         }
     }
 

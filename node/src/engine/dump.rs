@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use super::aof::Requests;
 use super::{REDIS_VERSION, Server};
 use crate::config::key;
-use crate::data::{Outline, Progress, SnapshotSink, UseNote, ValuePart, ValueRef};
+use crate::data::{Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef};
 use crate::observe::unix_micros;
 use crate::rdb::RdbFile;
 
@@ -191,6 +191,13 @@ impl Form {
         }
     }
 
+    fn memory(&self) -> usize {
+        match self {
+            Self::Rdb(file) => file.memory(),
+            Self::Requests(file) => file.memory(),
+        }
+    }
+
     fn ready(&self) -> usize {
         match self {
             Self::Rdb(file) => file.ready(),
@@ -231,6 +238,8 @@ struct Output {
     copied: usize,
     /// How many bytes the snapshot has copied and not handed over yet.
     kept: usize,
+    /// The memory of the buffers and of the copies.
+    aside: SetAside,
     /// Notified when the dump is cut.
     wake: Arc<Notify>,
 }
@@ -262,12 +271,19 @@ impl Output {
             self.file = Form::Requests(Requests::default());
             self.wake.notify_one();
         }
+        self.weigh();
+    }
+
+    fn weigh(&mut self) {
+        self.aside.resize(self.file.memory() + self.kept);
     }
 
     fn take(&mut self) -> Vec<u8> {
         (self.asked, self.taken) = (false, Instant::now());
         self.taken_keys = self.keys;
-        self.file.take()
+        let piece = self.file.take();
+        self.weigh();
+        piece
     }
 }
 
@@ -368,6 +384,7 @@ impl Server<'_> {
             asked: false,
             copied: 0,
             kept: 0,
+            aside: control.garbage.unevictable.set_aside(0),
             wake,
         };
         let output = Arc::new(Mutex::new(output));

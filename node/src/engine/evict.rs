@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::Server;
+use super::{Control, Server};
 use crate::config::key;
 use crate::data::{Draw, EventKind, Pick, Usage};
 
@@ -166,10 +166,18 @@ impl Server<'_> {
 
     /// Returns the memory that is compared with the limit.
     fn memory_that_counts(&self) -> usize {
-        // Slow replicas may need a large backlog. No key is evicted for that, because its DEL would
-        // make the backlog larger. Much of the memory of Lua can be garbage, which it collects
-        // later.
-        let apart = self.control.replication.excess(&self.control.config) + self.control.scripts.lua_memory();
+        // Much of the memory of Lua can be garbage, which it collects later.
+        let apart = self.control.unevictable_memory() + self.control.scripts.lua_memory();
         self.control.used_memory().saturating_sub(apart)
+    }
+}
+
+impl Control {
+    /// Returns the memory that no eviction can free, in bytes: copies for snapshots, and buffers on
+    /// their way to files and replicas. It does not count for `maxmemory`. Evicting a key
+    /// copies it for a snapshot and adds a DEL to these buffers, so the eviction would never end.
+    pub(crate) fn unevictable_memory(&self) -> usize {
+        let for_replicas = self.replication.excess(&self.config) + self.replication.dump_memory();
+        self.garbage.unevictable.bytes() + self.aof.memory() + self.propagation.memory() + for_replicas
     }
 }

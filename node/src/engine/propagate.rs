@@ -137,6 +137,11 @@ impl Propagation {
         }
     }
 
+    /// Returns the memory of the buffer, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        self.writes.bytes.capacity()
+    }
+
     /// Returns how many requests have been recorded.
     pub(crate) fn requests(&self) -> u64 {
         self.requests

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Notify;
 
 use super::Account;
-use crate::data::Garbage;
+use crate::data::{Garbage, SetAside};
 use crate::disk::sync_directory;
 
 /// With incremental fsync, the number of bytes between two calls of fsync, as in Redis.
@@ -50,7 +50,7 @@ impl fmt::Display for WriteError {
 impl std::error::Error for WriteError {}
 
 enum Order {
-    Write(Vec<u8>),
+    Write(Vec<u8>, SetAside),
     Finish,
     GiveUp,
 }
@@ -61,6 +61,7 @@ enum Order {
 pub struct FileWriter {
     orders: Sender<Order>,
     progress: Arc<Progress>,
+    accounts: Arc<Garbage>,
 }
 
 /// The progress of the thread.
@@ -100,14 +101,15 @@ impl FileWriter {
             seen.ended.store(true, Ordering::Release);
             seen.changed.notify_one();
         })?;
-        Ok(Self { orders, progress })
+        Ok(Self { orders, progress, accounts: Arc::clone(accounts) })
     }
 
     /// Gives the thread the next part of the content. If the thread has failed,
     /// [`FileWriter::finish`] says why.
     pub fn write(&self, bytes: Vec<u8>) {
         self.progress.unwritten.fetch_add(bytes.len(), Ordering::Relaxed);
-        let _ = self.orders.send(Order::Write(bytes));
+        let aside = self.accounts.unevictable.set_aside(bytes.capacity());
+        let _ = self.orders.send(Order::Write(bytes, aside));
     }
 
     /// How many bytes are not written yet.
@@ -159,11 +161,12 @@ fn write(
     let mut unsynced = 0;
     loop {
         match orders.recv() {
-            Ok(Order::Write(bytes)) => {
+            Ok(Order::Write(bytes, aside)) => {
                 let written = file.write_all(&bytes);
                 let len = bytes.len();
                 drop(bytes);
                 account.report();
+                drop(aside);
                 progress.unwritten.fetch_sub(len, Ordering::Relaxed);
                 progress.changed.notify_one();
                 written.map_err(at("write"))?;

@@ -171,6 +171,11 @@ impl RdbFile {
         self.ready() + self.behind.as_ref().map_or(0, Vec::len)
     }
 
+    /// Returns the memory of its buffers, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        self.bytes.capacity() + self.behind.as_ref().map_or(0, Vec::capacity)
+    }
+
     /// Removes and returns the bytes that are ready. Until the end mark is there, it returns 1 MiB at
     /// most, because the checksum takes time.
     pub fn take(&mut self) -> Vec<u8> {

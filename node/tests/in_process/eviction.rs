@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use slotproof_node::config::key;
 use slotproof_node::data::{EncodingLimits, Expiry, Hash, Typed, Value};
-use slotproof_node::engine::Server;
+use slotproof_node::engine::{DumpStep, Place, Server};
 
 use super::{Node, request};
 
@@ -71,4 +71,80 @@ fn large_values_do_not_outrun_the_eviction_of_small_keys() {
         assert_eq!(request(&mut server, client, ["SET", &format!("large{n}"), &large]), "+OK");
         assert!(server.control.used_memory() < before + 3 * large.len(), "after {n} values");
     }
+}
+
+/// Returns bytes that do not compress.
+fn noise(len: usize, seed: u64) -> Vec<u8> {
+    let mut state = seed * 2 + 1;
+    let mut next = || {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (state >> 56) as u8
+    };
+    (0..len).map(|_| next()).collect()
+}
+
+/// Returns a cache that is full with 4,000 keys of one slot, after `more` has added to them.
+fn full_cache(more: impl FnOnce(&mut Server<'_>, Place)) -> Node {
+    let mut node = Node::new(&[("maxmemory-policy", "allkeys-lru"), ("maxmemory-eviction-tenacity", "100")]);
+    let (client, mut server) = (node.client, node.engine.server());
+    more(&mut server, client);
+    write_keys(&mut server, client, 0..4000);
+    let used = server.control.used_memory();
+    limit_memory(&mut server, used);
+    node
+}
+
+fn write_keys(server: &mut Server<'_>, client: Place, numbers: std::ops::Range<u64>) {
+    for n in numbers {
+        let words = [b"SET".to_vec(), format!("{{tag}}{n}").into_bytes(), noise(1000, n)];
+        assert_eq!(request(server, client, words), "+OK", "key {n}");
+    }
+}
+
+#[test]
+fn the_copies_of_a_snapshot_evict_no_keys() {
+    for as_requests in [false, true] {
+        let mut node = full_cache(|_, _| ());
+        let (client, mut server) = (node.client, node.engine.server());
+        let mut dump = match as_requests {
+            true => server.start_dump_as_requests(),
+            false => server.start_dump(&[], Arc::default()),
+        };
+        write_keys(&mut server, client, 4000..4100);
+        assert!(dump.copied() > 4_000_000, "the first write has copied the slot");
+        let left = server.keyspace().len();
+        assert!((3950..=4010).contains(&left), "{left} keys: only new ones take the place of old ones");
+        while matches!(server.go_on_with_dump(&mut dump), DumpStep::More(_)) {
+            write_keys(&mut server, client, 4099..4100);
+        }
+        drop(dump);
+        write_keys(&mut server, client, 4100..4200);
+        assert!((3950..=4010).contains(&server.keyspace().len()), "the limit holds again");
+    }
+}
+
+#[test]
+fn flushed_keys_that_a_snapshot_keeps_evict_no_new_keys() {
+    let mut node = full_cache(|_, _| ());
+    let (client, mut server) = (node.client, node.engine.server());
+    let dump = server.start_dump(&[], Arc::default());
+    server.keyspace().clear(false);
+    write_keys(&mut server, client, 0..3900);
+    server.end_dump(&dump);
+    write_keys(&mut server, client, 3900..3901);
+    assert_eq!(server.keyspace().len(), 3901);
+}
+
+#[test]
+fn a_deleted_list_that_a_snapshot_shares_evicts_no_keys() {
+    let mut node = full_cache(|server, client| {
+        for n in 0..4000 {
+            request(server, client, [b"RPUSH".to_vec(), b"list".to_vec(), noise(1000, n)]);
+        }
+    });
+    let (client, mut server) = (node.client, node.engine.server());
+    let _dump = server.start_dump(&[], Arc::default());
+    assert!(server.keyspace().delete(b"list", 0, false));
+    write_keys(&mut server, client, 4000..7000);
+    assert_eq!(server.keyspace().len(), 7000, "the new keys have the room of the list");
 }

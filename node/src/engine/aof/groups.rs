@@ -34,6 +34,8 @@ pub(super) struct Flight {
     group: u64,
     at: u64,
     len: usize,
+    /// The size of the buffer that holds it.
+    capacity: usize,
     /// Whether fsync is called for it.
     sync: bool,
     /// How far the file goes with it, if it ends with the last mark.
@@ -160,6 +162,12 @@ impl Aof {
         }
     }
 
+    /// Returns the memory of all buffers, in bytes.
+    pub(in crate::engine) fn memory(&self) -> usize {
+        let flights = self.flights.iter().map(|flight| flight.capacity);
+        self.gathered.capacity() + self.spare.capacity() + flights.sum::<usize>()
+    }
+
     /// Whether it is worth waiting for more writes to join the current group while no other is on its
     /// way. Clients that have just got their replies often write again at once. If an fsync is short,
     /// one fsync should serve all of them. If it is long, a part of the clients is enough, because
@@ -186,6 +194,7 @@ impl Aof {
                 bytes.append(&mut self.gathered);
                 *sync |= !no_fsync;
                 (last.group, last.len, last.sync) = (self.group, bytes.len(), *sync);
+                last.capacity = bytes.capacity();
                 last.progress = Some(self.reached.gathered);
                 self.group += 1;
             }
@@ -216,9 +225,9 @@ impl Aof {
         };
         let at = self.flights.back().map_or(target.len, |last| last.at + last.len as u64);
         let sync = self.fsync == Fsync::Always && !no_fsync;
-        let (len, begun) = (bytes.len(), Instant::now());
+        let (len, capacity, begun) = (bytes.len(), bytes.capacity(), Instant::now());
         let progress = self.gathered.is_empty().then_some(self.reached.gathered);
-        self.flights.push_back(Flight { group, at, len, sync, progress, begun, done: None });
+        self.flights.push_back(Flight { group, at, len, capacity, sync, progress, begun, done: None });
         Some(Work::Write { to: Arc::clone(&target.file), at, bytes, sync })
     }
 

@@ -220,6 +220,11 @@ impl Requests {
         self.bytes.len()
     }
 
+    /// Returns the memory of its buffer, in bytes.
+    pub(in crate::engine) fn memory(&self) -> usize {
+        self.bytes.capacity()
+    }
+
     /// Takes out what is ready.
     pub(in crate::engine) fn take(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.bytes)

@@ -62,6 +62,13 @@ impl SharedDump {
     }
 }
 
+impl super::Replication {
+    /// Returns the memory of the pieces of a dump that wait for replicas, in bytes.
+    pub(in crate::engine) fn dump_memory(&self) -> usize {
+        self.dump.as_ref().map_or(0, |dump| dump.pieces.memory())
+    }
+}
+
 /// Whether the next piece of a dump can be made.
 enum Room {
     /// There is room for the next piece.
