@@ -10,6 +10,7 @@ mod failover;
 mod fix;
 mod health;
 mod layout;
+pub(crate) mod limits;
 pub(crate) mod masterless;
 mod members;
 pub(crate) mod misplaced;

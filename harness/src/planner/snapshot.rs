@@ -90,8 +90,9 @@ impl Node {
         })
     }
 
-    /// Returns a node that does not answer, according to another node.
-    fn described(seen: &Seen, by: &Self) -> Self {
+    /// Returns a node that does not answer, according to another node. Its view has only itself and
+    /// `others`: a whole view for each such node would need memory in the square of their number.
+    fn described(seen: &Seen, by: &Self, others: impl Iterator<Item = Seen>) -> Self {
         Self {
             id: seen.id,
             address: format!("{}:{}", seen.address.ip, seen.address.port),
@@ -101,8 +102,10 @@ impl Node {
             slots: SlotSet::clone(&seen.slots),
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
+            view: others.chain([seen.clone()]).collect(),
+            server: by.server.clone(),
             is_down: true,
-            ..by.clone()
+            ..*by
         }
     }
 }
@@ -136,11 +139,17 @@ impl Snapshot {
         if nodes.len() < count {
             return Err(io::Error::other("a node did not answer in time"));
         }
-        for absent in &survey.absent {
-            let seen = |by: &Node| by.view.iter().find(|seen| seen.id == absent.id).cloned();
-            let found = nodes.iter().find_map(|by| Some(Node::described(&seen(by)?, by)));
-            nodes.extend(found);
-        }
+        let views: Vec<BTreeMap<NodeId, &Seen>> =
+            nodes.iter().map(|by| by.view.iter().map(|seen| (seen.id, seen)).collect()).collect();
+        let described = |id: &NodeId| {
+            let (by, view, seen) =
+                nodes.iter().zip(&views).find_map(|(by, view)| Some((by, view, *view.get(id)?)))?;
+            let master = seen.master.filter(|master| nodes.iter().all(|n| n.id != *master));
+            let others = nodes.iter().map(|n| n.id).chain(master);
+            Some(Node::described(seen, by, others.filter_map(|id| view.get(&id).copied().cloned())))
+        };
+        let absent: Vec<Node> = survey.absent.iter().filter_map(|absent| described(&absent.id)).collect();
+        nodes.extend(absent);
         Ok(Self { nodes })
     }
 

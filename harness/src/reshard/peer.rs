@@ -132,7 +132,7 @@ impl Peer {
     }
 
     /// Sends requests in one pipeline, and returns their replies.
-    pub(super) fn call_all(&mut self, requests: &[Vec<String>]) -> io::Result<Vec<Value>> {
+    pub(crate) fn call_all<A: AsRef<[u8]>>(&mut self, requests: &[Vec<A>]) -> io::Result<Vec<Value>> {
         let connection = self.connection()?;
         requests.iter().for_each(|words| connection.push(words));
         let replies = connection.flush().and_then(|()| connection.read_all(requests.len()));
@@ -213,10 +213,11 @@ impl Peer {
     /// has not met another node yet.
     ///
     /// # Errors
-    /// When the reply is not a valid text of this kind.
+    /// When the reply is not a valid text of this kind, or is too large.
     pub fn view(&mut self) -> io::Result<Loaded> {
         let words = ["CLUSTER", "NODES"];
         let text = self.text(&words)?;
+        crate::manager::limits::check_view(&text).map_err(|e| self.wrong("CLUSTER NODES", &e))?;
         match nodes_conf::parse(text.as_bytes()) {
             Ok(Some(view)) => Ok(view),
             Ok(None) => Err(self.wrong("CLUSTER NODES", &"an empty answer")),
