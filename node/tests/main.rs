@@ -26,6 +26,7 @@ mod payloads;
 mod plain;
 mod pressure;
 mod process;
+mod protection;
 mod rdb_files;
 mod replication;
 mod replication_bad_input;

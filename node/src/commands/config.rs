@@ -150,7 +150,8 @@ fn try_set(
     if directive.name == key::REPLICAOF.name {
         return Err("can't be changed while the server runs".to_owned());
     }
-    config.set(directive, &[value]).map_err(|e| e.to_string())
+    config.set(directive, &[value]).map_err(|e| e.to_string())?;
+    config.missing_protection(directive).map_or(Ok(()), |why| Err(why.to_owned()))
 }
 
 /// Makes the new values take effect.

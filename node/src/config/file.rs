@@ -69,6 +69,15 @@ pub fn parse_invocation(
         rest = tail;
     }
     loader.options(rest)?;
+    // Only the last value counts: an option may switch off what the file asks for.
+    let missing = loader.config.missing_protections();
+    if !missing.is_empty() {
+        return Err(StartError(format!(
+            "*** FATAL CONFIG ERROR (Slotproof, Redis 7.0.15) ***\n{}\n\
+             The server would run without this protection, so it does not start.",
+            missing.join("\n")
+        )));
+    }
     Ok(Invocation::Serve(Box::new(loader.config), loader.warnings))
 }
 

@@ -2,6 +2,7 @@
 
 mod directives;
 mod file;
+mod protection;
 mod rewrite;
 mod user;
 

@@ -1,0 +1,28 @@
+//! Directives that protect a server, and are not implemented.
+//!
+//! Other directives without an effect only cause a warning. These are refused, because the server
+//! would be open while its operator believes it to be closed.
+
+use super::{Config, DIRECTIVES, Directive, key};
+
+impl Config {
+    /// Returns why the value of a directive is refused, if it asks for a protection that does not
+    /// exist. The default asks for none, and neither does a value that switches something off.
+    pub(crate) fn missing_protection(&self, directive: &Directive) -> Option<&'static str> {
+        let value = self.value(directive);
+        let is_off = matches!(value, b"no" | b"0");
+        match directive.name {
+            _ if directive.used || value == directive.default.as_bytes() => None,
+            name if key::ACLFILE.is(name) => Some("there are no access lists in this version"),
+            name if name.starts_with("tls-") && !is_off => Some("there is no TLS in this version"),
+            name if key::SOCKET_MARK_ID.is(name) => Some("this version marks no sockets for a firewall"),
+            _ => None,
+        }
+    }
+
+    /// Returns a line for each directive that is refused. It has no values, which may be passwords.
+    pub(super) fn missing_protections(&self) -> Vec<String> {
+        let line = |d: &Directive| Some(format!("'{}': {}", d.name, self.missing_protection(d)?));
+        DIRECTIVES.iter().filter_map(line).collect()
+    }
+}

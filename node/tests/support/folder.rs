@@ -1,0 +1,77 @@
+//! A directory in which several servers start, one after the other or at the same time.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use super::{TestServer, free_port};
+
+/// The directory, which is removed when the test ends.
+pub struct Folder(TempDir);
+
+impl Folder {
+    pub fn empty() -> Self {
+        Self(TempDir::new().expect("a directory"))
+    }
+
+    pub fn name(&self) -> &str {
+        self.0.path().to_str().expect("a name")
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    pub fn read(&self, name: &str) -> Vec<u8> {
+        std::fs::read(self.path(name)).expect(name)
+    }
+
+    pub fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        let path = self.path(name);
+        std::fs::create_dir_all(path.parent().expect("a directory")).expect("created");
+        std::fs::write(path, content).expect(name);
+    }
+
+    /// Starts a server with options that spaces separate. It has no save points, unless they say so.
+    #[track_caller]
+    pub fn start(&self, options: &str) -> TestServer {
+        self.try_start("", options).unwrap_or_else(|said| panic!("{said}"))
+    }
+
+    /// Starts a server that cannot write a single byte to any file.
+    #[track_caller]
+    pub fn start_on_full_disk(&self, options: &str) -> TestServer {
+        self.try_start("ulimit -S -f 0;", options).unwrap_or_else(|said| panic!("{said}"))
+    }
+
+    /// Checks that a server does not start, and that its output has this text. Returns the output.
+    #[track_caller]
+    pub fn refuses(&self, options: &str, text: &str) -> String {
+        let Err(said) = self.try_start("", options) else { panic!("the server has started with {options}") };
+        let (_, said) = said.split_once('\n').unwrap_or_default();
+        assert!(said.contains(text) && !said.contains("panicked"), "{options}: no {text:?} in {said}");
+        said.to_owned()
+    }
+
+    fn try_start(&self, limits: &str, options: &str) -> Result<TestServer, String> {
+        loop {
+            let (mut command, port) = (Command::new("sh"), free_port());
+            command
+                .args([
+                    "-c",
+                    &format!("{limits} exec \"$0\" \"$@\" 2>&1"),
+                    env!("CARGO_BIN_EXE_slotproof-node"),
+                ])
+                .args(["--bind", "127.0.0.1", "--port", &port.to_string()])
+                .args(["--cluster-port", &free_port().to_string(), "--dir", self.name(), "--save", ""])
+                .args(["--enable-protected-configs", "yes"])
+                .args(options.split_whitespace());
+            match TestServer::try_spawn(command, port) {
+                // Another test has taken the port first.
+                Err(said) if said.contains("Address already in use") => {}
+                result => return result,
+            }
+        }
+    }
+}
