@@ -61,7 +61,7 @@ Usage: slotproof-node [FILE | -] [--DIRECTIVE VALUE ...]
 FILE is a redis.conf; - reads one from standard input. Every directive can also be
 given as an option, which wins over the file:
 
-       slotproof-node --port 7000 --cluster-enabled yes --cluster-config-file nodes-7000.conf";
+       slotproof-node --port 7000 --cluster-enabled yes --dir 7000";
 
 fn say(text: &str) -> Result<(), StartError> {
     writeln!(io::stdout(), "{text}").map_err(|e| StartError(format!("can't write to standard output: {e}")))
@@ -99,10 +99,6 @@ fn start(
     let log = Log::open(&logfile, Level::named(&config.text(key::LOGLEVEL)))
         .map_err(|e| StartError(format!("Can't open the log file '{logfile}': {e}")))?;
     let log = Rc::new(log);
-    log.notice("Slotproof is starting");
-    for warning in warnings {
-        log.warning(&format!("WARNING: {warning}"));
-    }
     crate::memory::join_at_once();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -110,7 +106,7 @@ fn start(
         .map_err(|e| StartError(format!("can't start: {e}")))?;
     let logged = Rc::clone(&log);
     let result = LocalSet::new()
-        .block_on(&runtime, async move { run_server(config, commands, log, start_cluster).await });
+        .block_on(&runtime, async move { run_server(config, commands, log, warnings, start_cluster).await });
     if let Err(e) = &result {
         logged.warning(&e.to_string());
     }
@@ -122,6 +118,7 @@ async fn run_server(
     mut config: Config,
     commands: Commands,
     log: Rc<Log>,
+    warnings: &[String],
     start_cluster: StartCluster,
 ) -> Result<IoThreads, StartError> {
     let no_signal = |e: io::Error| StartError(format!("can't handle signals: {e}"));
@@ -135,6 +132,10 @@ async fn run_server(
     let too_large = SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw());
     let _too_large = signal(too_large).map_err(no_signal)?;
 
+    log.notice("Slotproof is starting");
+    for warning in warnings {
+        log.warning(&format!("WARNING: {warning}"));
+    }
     if config.bytes(key::DIR).is_empty()
         && let Ok(dir) = std::env::current_dir()
     {
@@ -143,7 +144,6 @@ async fn run_server(
     let listeners = listen(&config, &log, &[])?;
     let (unix, _socket_file) = listen_unix(&config)?.unzip();
     let socket_path = unix.is_some().then(|| config.text(key::UNIXSOCKET).into_owned());
-    let pidfile = write_pidfile(&config, &log);
     let supervised = matches!(config.bytes(key::SUPERVISED), b"systemd" | b"auto");
     let port = config.int(key::PORT);
     let mode = if config.yes(key::CLUSTER_ENABLED) { "cluster" } else { "standalone" };
@@ -159,6 +159,8 @@ async fn run_server(
     if listeners.is_empty() && unix.is_none() {
         return Err(StartError("Configured to not listen anywhere, exiting.".into()));
     }
+    shared.borrow_mut().control.lock_files_at_start().map_err(StartError)?;
+    let pidfile = write_pidfile(&shared.borrow().control.config, &log);
     if let Some(inquiry) = &mut inquiry {
         inquiry.ask(&shared).await;
     }

@@ -186,6 +186,7 @@ fn clients_get_errors_while_data_is_loaded() {
     server.wait_for("DB loaded from disk: ");
     server.wait_for("Ready to accept connections");
     assert_eq!(client.run("GET k:99"), "\"99\"");
+    drop(server);
 
     // A data set that is only partly loaded does not replace the file.
     let mut server = TestServer::start_loading(&slow);

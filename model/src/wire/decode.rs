@@ -4,7 +4,7 @@ use core::fmt;
 
 use super::{
     BITMAP_LEN, EXTENSION_HEADER_LEN, EXTENSION_HOSTNAME, GOSSIP_LEN, HEADER_LEN, ID_LEN, IP_LEN,
-    MFLAG_EXTENSIONS, MFLAG_FORCE_ACK, MFLAG_PAUSED, VERSION, at, gossip_at, kind, take,
+    MFLAG_EXTENSIONS, MFLAG_FORCE_ACK, MFLAG_PAUSED, VERSION, at, gossip_at, greeting, kind, take,
 };
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
 use crate::types::address::{Address, Flags, MAX_HOSTNAME_LEN, MAX_IP_LEN, is_host_text};
@@ -175,10 +175,10 @@ fn read_hostname(data: &[u8]) -> Result<Option<Box<str>>, PacketError> {
     Ok(if text.is_empty() { None } else { Some(text.into()) })
 }
 
-/// Reads a gossip entry. Returns `None` if no correct node can have created it.
+/// Reads a gossip entry. Returns `None` if no correct node can have created it, and for a greeting.
 fn read_gossip(entry: &[u8; GOSSIP_LEN]) -> Option<GossipEntry> {
     let flags = Flags(u16::from_be_bytes(take(entry, gossip_at::FLAGS)));
-    if flags.any(Flags::MYSELF) || flags.has_two_roles() {
+    if flags.any(Flags::MYSELF) || flags.has_two_roles() || greeting::version_in(entry).is_some() {
         return None;
     }
     Some(GossipEntry {

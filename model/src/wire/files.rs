@@ -1,4 +1,5 @@
-//! The report about a node's files, in 30 bytes of the header that Redis and Valkey neither set nor read.
+//! The report about a node's files, in 30 reserved bytes of the header. Other servers may give these bytes
+//! a meaning, so they are written and read only between Slotproof nodes ([`super::PeerProgram`]).
 //!
 //! An extension of a heartbeat would be the usual place, but Redis 7.0 logs a warning for each one that
 //! it does not know. No step of the core reads the report, so it is no part of a [`crate::Message`].
@@ -30,7 +31,8 @@ pub fn put_file_report(frame: &mut [u8], report: &FileReport) {
     frame[FILE_REPORT].iter_mut().zip(bytes).for_each(|(place, byte)| *place = byte);
 }
 
-/// Returns the report in a frame, if it has one.
+/// Returns the report in a frame, if it has one. The bytes of another server may look like a report:
+/// [`super::PeerProgram::read`] tells them apart.
 pub fn file_report(frame: &[u8]) -> Option<FileReport> {
     let bytes = frame.first_chunk::<HEADER_LEN>()?[FILE_REPORT].strip_prefix(&SIGNATURE)?;
     let (boot, numbers) = bytes.split_first_chunk::<4>()?;

@@ -9,12 +9,13 @@
 //! A [`Message`] contains everything that a receiver reads. If a packet is decoded and encoded
 //! again, these parts are lost: unknown extensions, the body of an unknown type, bytes after the
 //! end of a text, gossip entries that no node can have sent (see [`decode`]), the bit "extensions
-//! present" if there are none, mflags without a meaning, and the report about the sender's files
-//! ([`file_report`]).
+//! present" if there are none, mflags without a meaning, the greeting ([`add_greeting`]), and the
+//! report about the sender's files ([`file_report`]).
 
 mod decode;
 mod encode;
 mod files;
+mod greeting;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +24,7 @@ use core::fmt;
 pub use decode::{PacketError, decode};
 pub use encode::{encode, encode_into};
 pub use files::{FILE_REPORT, file_report, put_file_report};
+pub use greeting::{PeerProgram, REPORT_VERSION, add_greeting, drop_foreign_flags, without_greeting};
 
 use crate::message::{Body, Heartbeat, Message};
 

@@ -4,6 +4,7 @@
 //! place of nodes.conf would also need changes of the directory on disk, which take five times as
 //! long. The file has four parts. Durable saves overwrite the first two in turn, so one complete copy
 //! is on the disk at any moment. The other two take saves in a burst that need not wait for the disk.
+//! The last bytes of the file name its version.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -11,6 +12,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use crate::disk::sync_directory;
+use crate::persistence::version;
 use crate::rdb::crc64;
 
 /// The first bytes of each part. Then follow the age of the content, its length and a checksum.
@@ -21,6 +23,8 @@ const HEADER: usize = 32;
 /// The size of a part, unless the content needs more, in bytes.
 const SMALLEST_PART: usize = 8 * 1024;
 const PARTS: usize = 4;
+/// This number of bytes stays free at the end of each part. In the last part they have the version.
+const TRAILER: usize = 32;
 /// A file that is larger than this was not written by a node.
 const LARGEST_FILE: u64 = 128 * 1024 * 1024;
 
@@ -52,6 +56,7 @@ pub(super) struct Durable {
 
 impl Durable {
     /// Opens the file at the path, and returns the last copy. Whatever is damaged counts as absent.
+    /// A file of a later version is an error.
     pub(super) fn open(path: PathBuf) -> io::Result<(Self, Option<Kept>)> {
         let mut opened = Self { path, file: None, part: 0, next_durable: 0, next_other: 2 };
         match opened.read() {
@@ -64,6 +69,12 @@ impl Durable {
     fn read(&mut self) -> io::Result<Option<Kept>> {
         let file = OpenOptions::new().read(true).write(true).open(&self.path)?;
         let len = file.metadata()?.len();
+        if let Some(at) = len.checked_sub(TRAILER as u64) {
+            let mut trailer = [0; TRAILER];
+            file.read_exact_at(&mut trailer, at)?;
+            let refusal = |later| io::Error::other(format!("{}: {later}", self.path.display()));
+            version::check_line(&trailer).map_err(refusal)?;
+        }
         if len > LARGEST_FILE {
             return Ok(None);
         }
@@ -116,7 +127,7 @@ impl Durable {
     }
 
     fn put(&mut self, bytes: &[u8], fsync: bool) -> io::Result<()> {
-        let Some(file) = self.file.as_ref().filter(|_| bytes.len() <= self.part) else {
+        let Some(file) = self.file.as_ref().filter(|_| bytes.len() + TRAILER <= self.part) else {
             return self.create(bytes);
         };
         let next = if fsync { &mut self.next_durable } else { &mut self.next_other };
@@ -131,7 +142,7 @@ impl Durable {
     /// Creates a file that is large enough, with its first copy. All of it is written, so that later
     /// copies need no new place on the disk.
     fn create(&mut self, copy: &[u8]) -> io::Result<()> {
-        let part = copy.len().next_power_of_two().max(SMALLEST_PART);
+        let part = (copy.len() + TRAILER).next_power_of_two().max(SMALLEST_PART);
         let mut temporary = self.path.clone().into_os_string();
         temporary.push(".tmp");
         let created = write_new(Path::new(&temporary), copy, PARTS * part).and_then(|file| {
@@ -146,6 +157,11 @@ impl Durable {
         Ok(())
     }
 
+    /// Makes all copies durable where they are. This needs no free space.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        self.file.as_ref().map_or(Ok(()), File::sync_data)
+    }
+
     /// Removes the file, because its content does not count any more.
     pub(super) fn remove(&mut self) {
         let _ = std::fs::remove_file(&self.path);
@@ -156,6 +172,8 @@ impl Durable {
 fn write_new(path: &Path, start: &[u8], len: usize) -> io::Result<File> {
     let mut file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
     let mut bytes = start.to_vec();
+    bytes.resize(len - TRAILER, 0);
+    bytes.extend(format!("{}\n", version::line()).bytes());
     bytes.resize(len, 0);
     file.write_all(&bytes)?;
     file.sync_all()?;

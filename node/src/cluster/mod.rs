@@ -36,6 +36,7 @@ use tokio::sync::Notify;
 
 use crate::clients::{bind_listener, bind_names};
 use crate::config::{StartError, key};
+use crate::disk::is_full;
 use crate::engine::{Control, Server, Shared};
 use crate::observe::unix_micros;
 use crate::trace::{Event, TraceWriter, frame_hash};
@@ -155,7 +156,7 @@ impl Cluster {
             timers: Timers::default(),
             armed_soon: Rc::default(),
             file,
-            reports: Reports::load(&path),
+            reports: Reports::load(&path).map_err(StartError)?,
             written: None,
             trace: None,
             statistics: Statistics::default(),
@@ -186,10 +187,13 @@ impl Cluster {
         if !trace.is_empty() {
             // The save above may have taken long, and the stamps of the trace count from now.
             let wall_us = u64::try_from(unix_micros()).unwrap_or(0);
-            let writer =
-                TraceWriter::create(&trace, wall_us, cluster.node_timeout, &cluster.config, &cluster.core)
-                    .map_err(|e| StartError(format!("trace {trace}: {e}")))?;
-            cluster.trace = Some(writer);
+            match TraceWriter::create(&trace, wall_us, cluster.node_timeout, &cluster.config, &cluster.core) {
+                Ok(writer) => cluster.trace = Some(writer),
+                Err(e) if is_full(&e) => {
+                    cluster.log.warning(&format!("There is no trace, it can't be written: {e}"))
+                }
+                Err(e) => return Err(StartError(format!("trace {trace}: {e}"))),
+            }
         }
         Ok(cluster)
     }

@@ -189,7 +189,7 @@ impl NodesConf {
             if exchange(temporary, &self.path).is_err() {
                 std::fs::rename(temporary, &self.path)?;
             }
-            (self.locked, self.stamp, self.is_durable) = (file, stamp, false);
+            (self.locked, self.stamp, self.is_durable, self.is_behind) = (file, stamp, false, false);
             return if fsync { self.keep(text.as_bytes()) } else { Ok(()) };
         }
         file.sync_all()?;
@@ -208,10 +208,15 @@ impl NodesConf {
     /// Makes the last content durable. This works too if the disk has no room for a copy.
     pub(super) fn keep(&mut self, content: &[u8]) -> io::Result<()> {
         if !self.is_durable && self.durable.write(self.stamp, content).is_err() {
-            self.locked.sync_all()?;
-            sync_directory(&self.path)?;
-            // An older copy must not count if the next file is incomplete.
-            self.durable.remove();
+            if self.is_behind {
+                // Only the copy has this content.
+                self.durable.sync()?;
+            } else {
+                self.locked.sync_all()?;
+                sync_directory(&self.path)?;
+                // An older copy must not count if the next file is incomplete.
+                self.durable.remove();
+            }
         }
         self.is_durable = true;
         Ok(())

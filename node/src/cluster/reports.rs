@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 
 use super::Cluster;
 use crate::engine::Server;
+use crate::persistence::version;
 use crate::rdb::crc64;
 
 /// A file that is longer than this has no reports, in bytes. The greatest table of nodes needs half of it.
@@ -36,15 +37,25 @@ pub(super) struct Reports {
 }
 
 impl Reports {
-    /// Reads the reports that were kept beside this nodes.conf. A damaged file has none.
-    pub(super) fn load(nodes_conf: &str) -> Self {
+    /// Reads the reports that were kept beside this nodes.conf. A damaged file has none. A file of a
+    /// later version is an error.
+    pub(super) fn load(nodes_conf: &str) -> Result<Self, String> {
         let path = PathBuf::from(format!("{nodes_conf}.reports"));
         // A later CONFIG SET dir must not move the file.
         let path = std::path::absolute(&path).unwrap_or(path);
-        let mut text = String::new();
-        let read = std::fs::File::open(&path).and_then(|file| file.take(MAX_FILE).read_to_string(&mut text));
-        let kept = read.map(|_| parse(&text)).unwrap_or_default();
-        Self { own: FileReport::default(), untold: 0, turns: 0, kept, path, is_changed: false, writing: None }
+        let mut bytes = Vec::new();
+        let _ = std::fs::File::open(&path).and_then(|file| file.take(MAX_FILE).read_to_end(&mut bytes));
+        version::check_line(&bytes).map_err(|later| format!("{} can't be used: {later}", path.display()))?;
+        let kept = parse(&String::from_utf8_lossy(&bytes));
+        Ok(Self {
+            own: FileReport::default(),
+            untold: 0,
+            turns: 0,
+            kept,
+            path,
+            is_changed: false,
+            writing: None,
+        })
     }
 
     /// Returns the last report of a peer.
@@ -119,9 +130,9 @@ fn overwrite(path: &Path, text: &str) -> io::Result<()> {
     file.set_len(text.len() as u64)
 }
 
-/// Returns a line for each peer: a checksum of the rest, its name, and its report.
+/// Returns the version, and a line for each peer: a checksum of the rest, its name, and its report.
 fn render(kept: &BTreeMap<NodeId, FileReport>) -> String {
-    kept.iter().fold(String::new(), |mut text, (peer, report)| {
+    kept.iter().fold(version::line() + "\n", |mut text, (peer, report)| {
         let line = format!("{peer} {report}");
         let _ = writeln!(text, "{:016x} {line}", crc64(0, line.as_bytes()));
         text

@@ -62,6 +62,9 @@ fn resetstat(call: &mut Call<'_>) {
 /// The directives that must not change while a file is loaded.
 const FIXED_WHILE_LOADING: [&str; 3] = [key::APPENDONLY.name, key::DIR.name, key::REPL_DISKLESS_LOAD.name];
 
+/// The directives that say which files a server writes, and whether it does.
+const NAMING_FILES: [&str; 3] = [key::DIR.name, key::DBFILENAME.name, key::SAVE.name];
+
 /// Sets all pairs or none. The values are first tried on a copy of the configuration.
 fn set(call: &mut Call<'_>) {
     let args = call.args;
@@ -96,14 +99,22 @@ fn set(call: &mut Call<'_>) {
         new.user = None;
     }
     call.control.config = new;
+    let old_dir = changed.contains(&key::DIR.name).then(std::env::current_dir);
     if let Err((name, why)) = apply(call, &changed) {
         call.control.config = old;
+        if let Some(Ok(dir)) = old_dir {
+            let _ = std::env::set_current_dir(dir);
+        }
+        call.control.unlock_former_files();
         call.server().refresh();
         if changed.iter().any(|name| [key::PORT.name, key::BIND.name].contains(name)) {
             // The former ports are free again, unless another process has taken them.
             let _ = call.control.relisten();
         }
         return call.reply.error(failed(name, &why));
+    }
+    if changed.iter().any(|name| NAMING_FILES.contains(name)) {
+        call.control.unlock_former_files();
     }
     call.reply.ok();
 }
@@ -163,6 +174,9 @@ fn apply(call: &mut Call<'_>, changed: &[&'static str]) -> Result<(), (&'static 
             let text = e.to_string();
             (key::DIR.name, text.split(" (os error").next().unwrap_or(&text).to_owned())
         })?;
+    }
+    if let Some(name) = changed.iter().find(|name| NAMING_FILES.contains(name)) {
+        call.control.lock_files().map_err(|why| (*name, why))?;
     }
     if changed.contains(&key::MAXMEMORY.name) && call.control.used_memory() > call.control.limits.max_memory {
         call.control

@@ -14,6 +14,7 @@ use super::{REDIS_VERSION, Server};
 use crate::config::key;
 use crate::data::{Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef};
 use crate::observe::unix_micros;
+use crate::persistence::version;
 use crate::rdb::RdbFile;
 
 /// A piece has about this number of bytes at most.
@@ -356,6 +357,10 @@ impl Server<'_> {
         file.field("redis-bits", usize::BITS.to_string().as_bytes());
         file.field("ctime", (unix_micros() / 1_000_000).to_string().as_bytes());
         file.field("used-mem", control.used_memory().to_string().as_bytes());
+        let mut names = position.iter().map(|(name, _)| *name).chain(fields.iter().map(|(name, _)| *name));
+        if names.any(version::covers_field) {
+            file.field(version::FIELD, version::VERSION.to_string().as_bytes());
+        }
         position.iter().for_each(|(name, value)| file.field(name, value));
         fields.iter().for_each(|(name, value)| file.field(name, value));
         self.start_snapshots(Form::Rdb(file), wake)

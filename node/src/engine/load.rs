@@ -9,6 +9,7 @@ use super::Server;
 use crate::config::key;
 use crate::data::{Expiry, Overdue, UseNote};
 use crate::observe::{Level, unix_micros};
+use crate::persistence::version;
 use crate::rdb::{BadFile, Item, RdbReader};
 use crate::replication::{Origin, Start};
 
@@ -121,6 +122,9 @@ impl RdbLoad {
             let offset = self.reader.offset();
             let Some(item) = self.reader.read_item()? else { break LoadStep::NeedsInput };
             match item {
+                Item::Field { name, value } if *name == *version::FIELD.as_bytes() => {
+                    version::check(&value).map_err(|later| BadFile { offset, why: later.to_string() })?;
+                }
                 Item::Field { name, value } => self.field(server, &name, &value),
                 Item::End => break LoadStep::Done,
                 Item::Empty { key } => self.skip(server, &key),

@@ -5,6 +5,8 @@
 //! pieces (see [`crate::persistence`]). SAVE differs from BGSAVE only in that its client waits for
 //! the end.
 
+mod locks;
+
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
@@ -17,7 +19,7 @@ use super::load::delay;
 use super::{Control, Dump, DumpStep, Pause, Server, Shared};
 use crate::config::key;
 use crate::observe::unix_micros;
-use crate::persistence::{FileWriter, Replacement, WriteError};
+use crate::persistence::{FileWriter, NameLocks, Replacement, WriteError};
 use crate::resp::parse_i64;
 
 /// The thread has at most this number of bytes to write before it gets more.
@@ -54,6 +56,8 @@ pub struct Saves {
     last_copied: usize,
     /// Threads that write the temporary file work one after the other.
     turn: Arc<Mutex<()>>,
+    /// The files that no other server may write.
+    locks: NameLocks,
 }
 
 impl Default for Saves {
@@ -71,6 +75,7 @@ impl Default for Saves {
             took_seconds: None,
             last_copied: 0,
             turn: Arc::default(),
+            locks: NameLocks::default(),
         }
     }
 }
@@ -273,7 +278,8 @@ impl Server<'_> {
         let (delay, now) = (delay(config.int(key::RDB_KEY_SAVE_DELAY)), unix_micros() / 1_000_000);
         self.control.stats.saves += 1;
         self.control.saves.tried_unix = now;
-        let writer = match FileWriter::start(replacement, &self.control.garbage) {
+        let locked = self.control.lock_snapshot(&replacement.path).map_err(std::io::Error::other);
+        let writer = match locked.and_then(|()| FileWriter::start(replacement, &self.control.garbage)) {
             Ok(writer) => writer,
             Err(e) => {
                 self.control.saves.failed |= in_background;
@@ -421,6 +427,7 @@ impl Server<'_> {
         };
         self.end_dump(&running.dump);
         self.end_save_pause(&mut running);
+        self.control.unlock_former_files();
         let (now, log) = (unix_micros() / 1_000_000, Rc::clone(&self.control.log));
         let saves = &mut self.control.saves;
         let is_saved = result.is_ok();
@@ -503,8 +510,9 @@ impl Server<'_> {
     /// that was given up may still be renaming its file.
     pub(super) fn replace_saved_file(&mut self, file: &Path) {
         let path = self.control.config.text(key::DBFILENAME).into_owned();
+        let locked = self.control.lock_snapshot(Path::new(&path)).map_err(std::io::Error::other);
         let renamed = match self.control.saves.turn.try_lock() {
-            Ok(_turn) => std::fs::rename(file, &path),
+            Ok(_turn) => locked.and_then(|()| std::fs::rename(file, &path)),
             Err(_) => Err(std::io::ErrorKind::ResourceBusy.into()),
         };
         match renamed {

@@ -2,9 +2,12 @@
 //! never wait for a disk. Nothing here needs the engine.
 
 pub mod aof;
+mod locks;
 mod reading;
+pub(crate) mod version;
 mod writing;
 
+pub(crate) use locks::{InUse, NameLocks};
 pub use reading::FileReader;
 pub use writing::{FileWriter, Replacement, WriteError};
 

@@ -30,17 +30,25 @@ const TURN: Duration = Duration::from_millis(1);
 pub(crate) async fn load_aof(shared: &Shared) -> Result<(), String> {
     load_files(shared).await?;
     let mut engine = shared.borrow_mut();
-    engine.server().open_aof()
+    let opened = engine.server().open_aof();
+    let aof = &mut engine.control.aof;
+    match opened {
+        // A base alone has all data. Only new writes need another file, which a rewrite creates.
+        Err(why) if aof.manifest.base.is_some() && aof.manifest.incremental.is_empty() => {
+            let line = format!("{why}. Writes are refused until the AOF has been rewritten.");
+            (aof.state, aof.scheduled, aof.fsync_failure) = (State::Beginning, true, Some(why));
+            engine.control.log.warning(&line);
+            Ok(())
+        }
+        opened => opened,
+    }
 }
 
 /// Loads all files that the manifest names.
 pub(crate) async fn load_files(shared: &Shared) -> Result<(), String> {
     let begun = Instant::now();
     let log = Rc::clone(&shared.borrow().control.log);
-    let directory = {
-        let control = &mut shared.borrow_mut().control;
-        control.aof.directory(&control.config)
-    };
+    let directory = shared.borrow_mut().control.lock_aof()?;
     let mut manifest = read_manifest(&directory, &log)?;
     if directory.upgrade(&mut manifest)? {
         let (file, dir) = (
@@ -238,7 +246,10 @@ impl PartLoad<'_> {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(Damage { offset, .. }) => {
-                    result = Err(self.damaged(offset));
+                    result = Err(match reader.later_version() {
+                        Some(later) => format!("The append only file {} can't be loaded: {later}", self.name),
+                        None => self.damaged(offset),
+                    });
                     break;
                 }
             }
@@ -293,23 +304,37 @@ impl PartLoad<'_> {
             if let Origin::At { id, offset } = origin { Origin::mark(id, *offset) } else { Vec::new() };
         let cut = OpenOptions::new().append(true).open(self.path).and_then(|mut file| {
             file.set_len(len)?;
-            std::io::Write::write_all(&mut file, &mark)?;
-            file.sync_all()
+            // On a full disk the mark is left out. The server writes a new one when there is room.
+            if std::io::Write::write_all(&mut file, &mark).is_err() {
+                file.set_len(len)?;
+            }
+            file.sync_all()?;
+            Ok(file.metadata()?.len())
         });
-        cut.map_err(|e| format!("Error truncating the AOF file {name}: {}", reason(&e)))?;
+        let size = cut.map_err(|e| format!("Error truncating the AOF file {name}: {}", reason(&e)))?;
         log.warning(&format!("AOF {name} loaded anyway because aof-load-truncated is enabled"));
-        Ok(len + mark.len() as u64)
+        Ok(size)
     }
 }
 
 impl Control {
-    /// Reads the manifest if the server has started without the append-only file. The files of an
-    /// earlier process count until a rewrite has succeeded, so new files must have other names.
+    /// Creates and locks the directory, and returns it. The error says why this server cannot use it.
+    pub(in crate::engine) fn lock_aof(&mut self) -> Result<Directory, String> {
+        let known = self.aof.directory.clone();
+        let directory = self.aof.directory(&self.config);
+        directory.lock(&mut self.aof.locks).inspect_err(|_| self.aof.directory = known)?;
+        Ok(directory)
+    }
+
+    /// Locks the directory, and reads the manifest if the server has started without the append-only
+    /// file. The files of an earlier process count until a rewrite has succeeded, so new files must
+    /// have other names.
     pub(super) fn find_old_files(&mut self) -> Result<(), String> {
-        if self.aof.directory.is_some() {
+        let is_known = self.aof.directory.is_some();
+        let directory = self.lock_aof()?;
+        if is_known {
             return Ok(());
         }
-        let directory = self.aof.directory(&self.config);
         let manifest = read_manifest(&directory, &self.log);
         if manifest.is_err() {
             self.aof.directory = None;
@@ -353,7 +378,6 @@ impl Server<'_> {
     fn open_aof(&mut self) -> Result<(), String> {
         let directory = self.control.aof.directory(&self.control.config);
         let mut manifest = self.control.aof.manifest.clone();
-        directory.create()?;
         if manifest.is_empty() {
             let as_rdb = self.control.config.yes(key::AOF_USE_RDB_PREAMBLE);
             let base = manifest.replace_base(&directory.file, as_rdb, 0);
@@ -377,7 +401,10 @@ impl Server<'_> {
         let (file, name) = (directory.open(&part.name, doing == "Creating")?, part.text());
         let len =
             file.size().map_err(|e| format!("Can't read the size of the AOF file {name}: {}", reason(&e)))?;
-        directory.save(&manifest)?;
+        match doing == "Creating" {
+            true => directory.save(&manifest)?,
+            false => directory.keep(&manifest)?,
+        }
         self.control.log.notice(&format!("{doing} AOF incr file {name} on server start"));
         for name in remove_history(&directory, &mut manifest) {
             self.control.log.notice(&format!("Removing the history file {name} in the background"));

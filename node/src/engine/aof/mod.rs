@@ -31,6 +31,7 @@ use tokio::sync::Notify;
 use super::{Command, Control, Flag, Place, PropagatedWrites, Server};
 use crate::config::{Config, key};
 use crate::persistence::aof::{Directory, Manifest};
+use crate::persistence::{NameLocks, version};
 use crate::replication::Origin;
 
 use groups::{Done, Flight, Handoff, Target};
@@ -92,6 +93,8 @@ pub struct Aof {
     state: State,
     /// Where the files are; absent until they are needed.
     directory: Option<Directory>,
+    /// Keeps other servers out of the directory, from its first use to the end of the process.
+    locks: NameLocks,
     manifest: Manifest,
     fsync: Fsync,
     /// Whether the files are being loaded. Their writes must not be written to them again.
@@ -137,7 +140,8 @@ pub struct Aof {
     failure: Option<Failure>,
     /// When a failure was last logged.
     failure_logged: Option<Instant>,
-    /// Present if an fsync has failed and the file may lack writes: the reason. Only a rewrite helps.
+    /// Present if only a rewrite lets writes go on: the reason. An fsync has failed, so the file may
+    /// lack writes, or the start could not create an incremental file.
     fsync_failure: Option<String>,
     rewrite: Option<Rewrite>,
     /// How many rewrites have begun, to tell them apart.
@@ -148,6 +152,8 @@ pub struct Aof {
     stamped: i64,
     /// Whether the file needs a new mark of its place in the history ([`Origin`]).
     needs_mark: bool,
+    /// Whether this process has named the version of its marks in the current file.
+    has_version: bool,
     reached: Reached,
     /// The size of all files, and what it was after the last rewrite, in bytes.
     size: u64,
@@ -176,6 +182,7 @@ impl Default for Aof {
         Self {
             state: State::Off,
             directory: None,
+            locks: NameLocks::default(),
             manifest: Manifest::default(),
             fsync: Fsync::default(),
             is_loading: false,
@@ -206,6 +213,7 @@ impl Default for Aof {
             scheduled: false,
             stamped: 0,
             needs_mark: false,
+            has_version: false,
             reached: Reached::default(),
             size: 0,
             base_size: 0,
@@ -377,7 +385,13 @@ impl Server<'_> {
         let is_cluster = self.control.cluster_enabled();
         if is_cluster && self.control.aof.gathers() && std::mem::take(&mut self.control.aof.needs_mark) {
             let mark = self.place_for_files().map(|(id, offset)| Origin::mark(id, offset));
-            self.control.aof.gathered.extend(mark.unwrap_or_default());
+            if let Some(mark) = mark {
+                let aof = &mut self.control.aof;
+                if !std::mem::replace(&mut aof.has_version, true) {
+                    aof.gathered.extend(format!("{}\r\n", version::line()).bytes());
+                }
+                aof.gathered.extend(mark);
+            }
             self.control.aof.reached.gathered = self.progress();
         }
     }

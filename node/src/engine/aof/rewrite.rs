@@ -251,10 +251,8 @@ impl Server<'_> {
             incremental_fsync: control.config.yes(key::AOF_REWRITE_INCREMENTAL_FSYNC),
             turn: Arc::clone(&control.aof.turn),
         };
-        let started = directory.create().and_then(|()| {
-            FileWriter::start(replacement, &control.garbage)
-                .map_err(|e| format!("Can't rewrite append only file in background: {e}"))
-        });
+        let started = FileWriter::start(replacement, &control.garbage)
+            .map_err(|e| format!("Can't rewrite append only file in background: {e}"));
         let writer = match started {
             Ok(writer) => writer,
             Err(why) => {
@@ -294,6 +292,7 @@ impl Server<'_> {
         if begins_file {
             aof.cut = Some((aof.gathered.len(), aof.group));
             aof.group += 1;
+            aof.has_version = false;
             aof.renew_mark();
         } else {
             opened.notify_one();

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use super::{BadManifest, Manifest, durable};
+use crate::persistence::{InUse, NameLocks};
 
 /// The directory with the files.
 #[derive(Clone, Debug)]
@@ -114,6 +115,30 @@ impl Directory {
         })?;
         durable::note(&self.path_of(&name), durable::What::Content(&content));
         Ok(())
+    }
+
+    /// Makes the manifest durable that is there already. This needs no free space. The process before
+    /// may have ended between replacing it and its last fsync.
+    pub(crate) fn keep(&self, manifest: &Manifest) -> Result<(), String> {
+        self.sync()
+            .map_err(|e| format!("Fail to fsync AOF directory {}: {}", self.path.display(), reason(&e)))?;
+        let path = self.path_of(&[&self.file, &b".manifest"[..]].concat());
+        durable::note(&path, durable::What::Content(&manifest.render()));
+        Ok(())
+    }
+
+    /// Creates the directory if it is missing, and keeps other servers out of it.
+    pub(crate) fn lock(&self, locks: &mut NameLocks) -> Result<(), String> {
+        self.create()?;
+        // All servers lock this name, whatever their files are called.
+        let name = self.path_of(b"manifest");
+        locks.keep_only(&[&name]);
+        locks.lock(&name).map_err(|InUse| {
+            format!(
+                "Another server uses the append-only directory {}. Give each server its own dir or appenddirname",
+                self.path.display()
+            )
+        })
     }
 
     /// Makes the names of the files in the directory durable.

@@ -7,6 +7,7 @@
 
 use std::fmt;
 
+use crate::persistence::version::{self, LaterVersion};
 use crate::resp::{Args, Limits, Parser};
 
 /// The place at which a file cannot be read any further.
@@ -41,7 +42,7 @@ pub struct AofReader {
     current: usize,
     /// Where `input[start..]` begins, in bytes from the start of the file.
     offset: u64,
-    /// The start of the last annotation that is no time stamp, and the offset after it.
+    /// The start of the last annotation that is no time stamp or version, and the offset after it.
     annotation: Option<(Vec<u8>, u64)>,
 }
 
@@ -92,7 +93,10 @@ impl AofReader {
                 // An annotation, such as the time.
                 Some(b'#') => match memchr::memchr(b'\n', rest) {
                     Some(end) => {
-                        if !rest.starts_with(b"#TS:") {
+                        if version::check_line(rest).is_err() {
+                            return Err(Damage { offset: self.offset, is_short: false });
+                        }
+                        if !rest.starts_with(b"#TS:") && !rest.starts_with(version::LINE_START.as_bytes()) {
                             let text = rest[..end.min(ANNOTATION_LEN)].to_vec();
                             self.annotation = Some((text, self.offset + end as u64 + 1));
                         }
@@ -115,6 +119,11 @@ impl AofReader {
         }
     }
 
+    /// Returns the version that the file names, if that is why it cannot be read any further.
+    pub(crate) fn later_version(&self) -> Option<LaterVersion> {
+        version::check_line(&self.input[self.start..]).err()
+    }
+
     fn skip(&mut self, bytes: usize) {
         self.start += bytes;
         self.offset += bytes as u64;
@@ -125,7 +134,7 @@ impl AofReader {
         self.parser.args(&self.input[self.start..])
     }
 
-    /// Returns the last annotation that is no time stamp, and whether nothing was read after it.
+    /// Returns the last annotation that is no time stamp or version, and whether nothing was read after it.
     pub fn annotation(&self) -> Option<(&[u8], bool)> {
         self.annotation.as_ref().map(|(text, end)| (&text[..], *end == self.offset()))
     }
