@@ -178,3 +178,42 @@ fn nodes_of_one_kind_read_the_nodes_conf_of_the_other() -> io::Result<()> {
     }
     Ok(())
 }
+
+/// Slotproof nodes recognize each other by a gossip entry, which another server must ignore silently.
+fn ignores_greetings(other: &Program) -> io::Result<()> {
+    let mut cluster = Cluster::new(&["--appendonly", "yes"], false)?;
+    for program in [&slotproof(), &slotproof(), other] {
+        cluster.add(program)?;
+    }
+    cluster.form(3)?;
+    let [writer, witness, other] = [0, 1, REDIS].map(|n| &cluster.nodes[n]);
+    writer.ask(&format!("SET {} value", key_of(0, 0)))?;
+    let report = |asked: &Node, of: &Node| asked.ask(&format!("CLUSTER FILES {}", of.id()?));
+    cluster.wait("the report has arrived", |_| Ok(report(witness, writer)? == report(writer, writer)?))?;
+    assert_ne!(report(witness, writer)?, report(witness, other)?);
+    assert_eq!(other.view()?.len(), 3);
+    let log = std::fs::read_to_string(other.dir.join("log-1"))?.to_lowercase();
+    assert!(log.contains("ready to accept"), "{log}");
+    for word in ["unknown", "invalid", "corrupt", "5107000000"] {
+        assert!(!log.contains(word), "{log}");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn redis_7_ignores_greetings() -> io::Result<()> {
+    ignores_greetings(&Program::Redis)
+}
+
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn redis_8_ignores_greetings() -> io::Result<()> {
+    ignores_greetings(&crate::support::redis_8())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn valkey_ignores_greetings() -> io::Result<()> {
+    ignores_greetings(&crate::support::valkey())
+}

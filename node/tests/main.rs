@@ -34,6 +34,7 @@ mod replication;
 mod replication_bad_input;
 mod replication_settings;
 mod replication_with_redis;
+mod reserved_bytes;
 mod rooms;
 mod scripts;
 mod server_commands;

@@ -16,6 +16,7 @@ use super::Cluster;
 use super::channel::{Channel, MAX_FRAME};
 use super::clocks::Millis;
 use super::links::Link;
+use super::reports::Greetings;
 use crate::clients::AcceptErrors;
 use crate::engine::{Control, Server, Shared};
 
@@ -71,6 +72,7 @@ pub(super) fn welcome(shared: &Shared, node: &Node, control: &Control, stream: T
         opened: cluster.now(),
         from_ip: peer.ip().to_canonical().to_string().into(),
         local_ip: local_ip(&stream),
+        greetings: Greetings::default(),
         channel: Rc::clone(&channel),
         task: None,
     };
@@ -92,6 +94,7 @@ pub(super) fn connect(shared: &Shared, node: &Node, cluster: &mut Cluster, peer:
         opened: cluster.now(),
         from_ip: address.ip.clone(),
         local_ip: Box::default(),
+        greetings: Greetings::default(),
         channel: Rc::clone(&channel),
         task: None,
     };

@@ -9,6 +9,7 @@ use tokio::task::AbortHandle;
 
 use super::channel::Channel;
 use super::clocks::Millis;
+use super::reports::Greetings;
 
 /// A connection is closed when more than this number of bytes waits for a peer that does not read
 /// them.
@@ -34,6 +35,7 @@ pub(super) struct Link {
     pub(super) opened: Millis,
     pub(super) from_ip: Box<str>,
     pub(super) local_ip: Box<str>,
+    pub(super) greetings: Greetings,
     /// The socket, and the bytes that wait on either side.
     pub(super) channel: Rc<Channel>,
     /// The task that reads and writes.
@@ -204,6 +206,7 @@ mod tests {
             opened: 0,
             from_ip: Box::default(),
             local_ip: Box::default(),
+            greetings: Greetings::default(),
             channel: Rc::default(),
             task: None,
         }

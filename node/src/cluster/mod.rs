@@ -398,9 +398,7 @@ impl Cluster {
         }
         let mut bytes = wire::encode(&message);
         let frame = if self.trace.is_some() { frame_hash(&bytes) } else { 0 };
-        if self.config.rules.start_asks_peers {
-            wire::put_file_report(&mut bytes, &self.reports.own);
-        }
+        self.add_report(number, &mut bytes);
         if !self.links.send(number, bytes, self.link_limit) {
             return self.traced(|t| t.write(Event::Unsent));
         }
@@ -421,12 +419,13 @@ impl Cluster {
         {
             *count += 1;
         }
+        let heard = self.hear_report(number, bytes);
         if server.control.dropped_packets.is_some()
             && server.control.dropped_packets == wire::packet_type(bytes)
         {
             return true;
         }
-        let message = match wire::decode(bytes) {
+        let mut message = match wire::decode(bytes) {
             Ok(message) => message,
             Err(e) => {
                 if !e.is_silent() {
@@ -435,6 +434,7 @@ impl Cluster {
                 return true;
             }
         };
+        wire::drop_foreign_flags(&mut message);
         self.prepare_manual_failover(server, &message);
         if self.core.is_ahead_of_me(&message.header) {
             self.report_replication(server);
@@ -446,7 +446,7 @@ impl Cluster {
             self.clocks.at(id).data_received = now;
         }
         if self.trace.is_some() {
-            let (frame, from) = (frame_hash(bytes), message.header.sender);
+            let (frame, from) = (frame_hash(&wire::without_greeting(bytes)), message.header.sender);
             self.traced(|t| t.write(Event::Received { link: number, from, frame }));
         }
         let dice = self.roll();
@@ -457,9 +457,8 @@ impl Cluster {
         );
         let Some(link) = self.links.get(number) else { return false };
         // The core ties no connection of a second node to the name that it uses.
-        if let Some(peer) = speaker.filter(|id| link.peer == Some(*id) && self.config.rules.start_asks_peers)
-        {
-            self.reports.keep(peer, wire::file_report(bytes).unwrap_or_default());
+        if let Some(peer) = speaker.filter(|id| link.peer == Some(*id)) {
+            self.keep_report(server, number, peer, heard);
         }
         true
     }

@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use slotproof_model::wire::{self, PeerProgram, REPORT_VERSION};
 use slotproof_model::{FileReport, NodeId};
 use tokio::task::JoinHandle;
 
@@ -88,7 +89,73 @@ impl Reports {
     }
 }
 
+/// What the two ends of a connection know of each other.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Greetings {
+    /// Whether this node has greeted.
+    is_sent: bool,
+    peer: PeerProgram,
+}
+
+/// What a frame has said about the files of its sender.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Heard {
+    /// Absent if the last report still holds.
+    report: Option<FileReport>,
+    /// Whether the frame has shown that the sender takes reports.
+    is_recognized: bool,
+}
+
 impl Cluster {
+    /// Adds the greeting to the first heartbeat on a connection, and the report to every frame for a
+    /// Slotproof node.
+    pub(super) fn add_report(&mut self, number: u64, frame: &mut Vec<u8>) {
+        let Some(link) = self.links.get_mut(number).filter(|_| self.config.rules.start_asks_peers) else {
+            return;
+        };
+        link.greetings.is_sent = link.greetings.is_sent || wire::add_greeting(frame);
+        if link.greetings.peer.takes_reports() {
+            wire::put_file_report(frame, &self.reports.own);
+        }
+    }
+
+    /// Reads the greeting and the report of a frame. This comes before the step, so that a PONG can
+    /// have a report already.
+    pub(super) fn hear_report(&mut self, number: u64, frame: &[u8]) -> Heard {
+        let Some(link) = self.links.get_mut(number).filter(|_| self.config.rules.start_asks_peers) else {
+            return Heard::default();
+        };
+        let (before, peer) = (link.greetings.peer, &mut link.greetings.peer);
+        let report = peer.read(frame);
+        let is_recognized = peer.takes_reports() && !before.takes_reports();
+        if let PeerProgram::Greeted(later) = *peer
+            && later > REPORT_VERSION
+            && is_recognized
+        {
+            self.log.warning(&format!(
+                "The node at {} reports about its files in version {later}, and this release reads up to version \
+                 {REPORT_VERSION}. Its reports are ignored.",
+                link.from_ip
+            ));
+        }
+        Heard { report, is_recognized }
+    }
+
+    /// Keeps what a frame has said, after the core has accepted its sender as this peer.
+    pub(super) fn keep_report(&mut self, server: &mut Server<'_>, number: u64, peer: NodeId, heard: Heard) {
+        if let Some(report) = heard.report {
+            self.reports.keep(peer, report);
+        }
+        // The PING that opened this connection had no report, and a node of 58f4022 has forgotten the
+        // last one because of that.
+        if heard.is_recognized
+            && self.links.outbound(&peer) == Some(number)
+            && self.reports.own != FileReport::default()
+        {
+            self.ping(server, peer);
+        }
+    }
+
     /// Brings the report of this node up to date, and pings one of the peers that lack it. So a busy
     /// master sends one more PING for each cron, however large the cluster is.
     pub(super) fn report_files(&mut self, server: &mut Server<'_>) {
