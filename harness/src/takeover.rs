@@ -69,7 +69,7 @@ fn longest_gap(mut client: Client, key: &str, is_over: &AtomicBool) -> Duration 
 }
 
 /// Returns a key in the last slot that a master owns.
-fn probe(master: &Node) -> io::Result<String> {
+pub(crate) fn probe(master: &Node) -> io::Result<String> {
     let id = master.id()?;
     let slots = master.view()?.into_iter().find(|n| n.id == id).map(|n| n.slots).unwrap_or_default();
     let last = slots.iter().rev().find(|range| !range.starts_with('['));

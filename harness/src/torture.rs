@@ -10,6 +10,7 @@ mod evidence;
 mod fault;
 mod operator;
 mod repair;
+mod strain;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,12 +18,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use clap::ValueEnum;
 use slotproof_model::key_slot;
 
 use self::evidence::with_views;
-pub use self::fault::Fault;
+pub use self::fault::{AnyFault, Fault};
 use self::fault::{Striker, Struck};
 use self::repair::{healed, repair};
+pub use self::strain::Strain;
+use crate::client::Client;
 use crate::cluster::{Cluster, Node, Process, Program, wait_for};
 use crate::gate::{Gate, gates_before};
 use crate::history::{Excused, Verdict, check_with};
@@ -98,12 +102,42 @@ impl Report {
     }
 }
 
+/// The result of [`run_among`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// What happened. Its `rounds` count only the faults of [`Fault`].
+    pub report: Report,
+    /// The number of finished rounds for each fault.
+    pub rounds: BTreeMap<AnyFault, u64>,
+    /// The nodes, which have ended. Their traces and logs are there until this is dropped.
+    pub cluster: Cluster,
+}
+
 /// Runs rounds with nodes of `tool` (the program `slotproof`). `told` receives a line for each
 /// round.
 ///
 /// # Errors
 /// When a node does not start, or the cluster does not recover.
-pub fn run(tool: &Path, plan: &Plan, mut told: impl FnMut(&str)) -> io::Result<(Report, Cluster)> {
+pub fn run(tool: &Path, plan: &Plan, told: impl FnMut(&str)) -> io::Result<(Report, Cluster)> {
+    let faults = if plan.faults.is_empty() { Fault::value_variants() } else { &plan.faults };
+    let among: Vec<AnyFault> = faults.iter().copied().map(AnyFault::Basic).collect();
+    run_among(tool, plan, &among, told).map(|outcome| (outcome.report, outcome.cluster))
+}
+
+/// Like [`run`], with the faults of `among` in the place of [`Plan::faults`]. If it is empty, the
+/// faults of all families may happen.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_among(
+    tool: &Path,
+    plan: &Plan,
+    among: &[AnyFault],
+    mut told: impl FnMut(&str),
+) -> io::Result<Outcome> {
+    let among = if among.is_empty() { AnyFault::value_variants() } else { among };
+    let mut rounds = BTreeMap::new();
     let mut cluster = start(tool, plan)?;
     let gates = gates_before(&mut cluster)?;
     let mut report = Report::default();
@@ -112,14 +146,17 @@ pub fn run(tool: &Path, plan: &Plan, mut told: impl FnMut(&str)) -> io::Result<(
         if begun.elapsed() >= plan.time {
             break;
         }
-        let fault = Fault::draw(&plan.faults, &mut random);
-        let moves = random.below(3) == 0;
+        let fault = among[random.below(among.len() as u64) as usize];
+        let moves = random.below(3) == 0 || fault == AnyFault::Strain(Strain::ReplicaStalled);
         let name = format!("round {round} ({fault:?}{})", if moves { ", slots move" } else { "" });
         let mut this =
             Round { tool, gates: &gates, random: &mut random, node_timeout_ms: plan.node_timeout_ms };
         let verdict = this.run(&mut cluster, &mut report, fault, moves);
         report.add(verdict.map_err(|e| with_views(&cluster, round, &e))?, &name);
-        *report.rounds.entry(fault).or_default() += 1;
+        *rounds.entry(fault).or_default() += 1;
+        if let AnyFault::Basic(fault) = fault {
+            *report.rounds.entry(fault).or_default() += 1;
+        }
         told(&format!(
             "{name}: {} changes, {} confirmed, {} lost with an excuse, {} violations",
             report.changes,
@@ -130,7 +167,7 @@ pub fn run(tool: &Path, plan: &Plan, mut told: impl FnMut(&str)) -> io::Result<(
     }
     cluster.nodes.iter_mut().try_for_each(|node| node.terminate().map(drop))?;
     report.traces = cluster.traces()?;
-    Ok((report, cluster))
+    Ok(Outcome { report, rounds, cluster })
 }
 
 /// Starts a cluster in which each master has a replica.
@@ -184,7 +221,7 @@ impl Round<'_> {
         &mut self,
         cluster: &mut Cluster,
         report: &mut Report,
-        fault: Fault,
+        fault: AnyFault,
         moves: bool,
     ) -> io::Result<Verdict> {
         healed(cluster)?;
@@ -202,6 +239,7 @@ impl Round<'_> {
         let mut record = every_key(|| load.fill())?;
         let roles = RoleWatch::start(&nodes, load.epoch());
         let running = load.start()?;
+        let moving = way.as_ref().map_or(Vec::new(), |way| way.masters.to_vec());
         let operator = way.map(|way| way.start(self.tool)).transpose()?;
         report.moves += u64::from(operator.is_some());
         let mut striker = Striker {
@@ -210,8 +248,9 @@ impl Round<'_> {
             gates: self.gates,
             random: self.random,
             node_timeout_ms: self.node_timeout_ms,
+            moving: &moving,
         };
-        let Struck { takeover, handed_over } = striker.strike(fault)?;
+        let Struck { takeover, handed_over, emptied, written, mut violations } = striker.strike(fault)?;
         let seen = running.finish()?;
         record.operations.extend(seen.operations);
         drop(operator);
@@ -222,6 +261,16 @@ impl Round<'_> {
             failovers.replaced.remove(&(master as u16));
         }
         report.replaced += failovers.replaced.len();
+        if let Some((master, when)) = emptied {
+            failovers.replaced.insert(master as u16);
+            failovers.promotions.push((master as u16, (when - load.epoch()).as_nanos() as u64));
+        }
+        if let Some((key, value)) = written
+            && Client::new(&nodes)?.call(key.as_bytes(), &["GET", &key]).done()?.text() != Some(value)
+        {
+            violations.push(format!("the write of a script to {key} was answered OK, and is lost"));
+        }
+        report.violations.extend(violations.iter().map(|text| format!("{fault:?}: {text}")));
         let late = |took: Duration| took.as_millis() as i64 - self.node_timeout_ms as i64;
         report.takeovers_ms.extend(takeover.map(|it| late(it.took)));
         report.gaps_elsewhere.extend(takeover.map(|it| it.gap_elsewhere));
@@ -250,7 +299,7 @@ impl Round<'_> {
         let keys =
             (0..KEYS).filter(|key| slots.contains(&key_slot(key_name(*key).as_bytes()).into())).collect();
         let (entry, target) = (cluster.nodes[to].address(), cluster.nodes[to].id()?);
-        Ok(Some(Way { entry, source, target, keys }))
+        Ok(Some(Way { entry, source, target, masters: [from, to], keys }))
     }
 }
 
@@ -259,6 +308,8 @@ struct Way {
     entry: String,
     source: String,
     target: String,
+    /// The positions of the source and of the target.
+    masters: [usize; 2],
     /// The keys in these slots.
     keys: Vec<u32>,
 }

@@ -2,6 +2,7 @@
 //! over.
 
 mod during_reshard;
+mod strained;
 mod taken_address;
 
 use std::io;

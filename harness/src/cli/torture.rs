@@ -1,5 +1,6 @@
 //! `slotproof torture`: injects faults into a cluster of real nodes, round after round.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -8,12 +9,12 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use slotproof::cluster::Cluster;
 use slotproof::conform::{Coverage, conform};
-use slotproof::torture::{Fault, Plan, Report, run as rounds};
+use slotproof::torture::{AnyFault, Outcome, Plan, Report, run_among};
 
 use super::out;
 
 /// Inject faults into a real cluster while clients write, and check that no data is lost. Nodes are
-/// killed, paused and promoted, connections are cut and disks are filled.
+/// killed, paused, crowded and promoted, connections are cut, and disks and caches are filled.
 #[derive(Args, Debug)]
 pub(crate) struct Torture {
     /// Minutes after which no new round starts.
@@ -30,7 +31,7 @@ pub(crate) struct Torture {
     node_timeout: u64,
     /// Only these faults happen, with commas between them.
     #[arg(long, value_delimiter = ',')]
-    faults: Vec<Fault>,
+    faults: Vec<AnyFault>,
     /// Do not replay the traces of the nodes through the model at the end.
     #[arg(long)]
     no_replay: bool,
@@ -57,11 +58,12 @@ fn all(args: &Torture) -> Result<bool, Box<dyn std::error::Error>> {
         time: Duration::from_secs(args.minutes.saturating_mul(60)),
         rounds: args.rounds,
         node_timeout_ms: args.node_timeout,
-        faults: args.faults.clone(),
+        faults: Vec::new(),
     };
-    let (report, cluster) = rounds(&std::env::current_exe()?, &plan, |text| out::line(text))?;
+    let Outcome { report, rounds, cluster, .. } =
+        run_among(&std::env::current_exe()?, &plan, &args.faults, |text| out::line(text))?;
     let mut good = report.violations.is_empty();
-    tell(&report);
+    tell(&report, &rounds);
     if !args.no_replay {
         match conform(&report.traces) {
             Ok(replayed) => {
@@ -123,9 +125,9 @@ fn tell_rules(coverage: &Coverage) {
     out::line(format_args!("Rules that no round has exercised: {never}."));
 }
 
-fn tell(report: &Report) {
-    let rounds: Vec<String> = report.rounds.iter().map(|(fault, n)| format!("{n} {fault:?}")).collect();
-    out::line(format_args!("{} rounds: {}", report.rounds.values().sum::<u64>(), rounds.join(", ")));
+fn tell(report: &Report, counts: &BTreeMap<AnyFault, u64>) {
+    let rounds: Vec<String> = counts.iter().map(|(fault, n)| format!("{n} {fault:?}")).collect();
+    out::line(format_args!("{} rounds: {}", counts.values().sum::<u64>(), rounds.join(", ")));
     out::line(format_args!(
         "{} changes and {} reads; a replica had confirmed {} of the changes, and slots moved in {} rounds",
         report.changes, report.reads, report.confirmed, report.moves

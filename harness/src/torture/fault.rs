@@ -1,13 +1,17 @@
 //! The faults: each is chosen at random, injected, and undone.
 
+use std::fmt;
 use std::io;
 use std::path::Path;
+use std::sync::LazyLock;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use clap::ValueEnum;
+use clap::builder::PossibleValue;
 use slotproof_model::NodeId;
 
-use super::{finished, with_role};
+use super::{Strain, finished, with_role};
 use crate::cluster::{Cluster, Node, wait_for};
 use crate::gate::{Gate, Passage};
 use crate::random::Random;
@@ -17,7 +21,7 @@ use crate::takeover::{Takeover, kill_master};
 const MAX_LINKS: u64 = 4;
 
 /// What goes wrong in a round.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Fault {
     /// A master is killed (`kill -9`), and started again later.
     MasterKilled,
@@ -46,26 +50,39 @@ pub enum Fault {
     ReplicaReplaced,
 }
 
-impl Fault {
-    const ALL: [Self; 12] = [
-        Self::MasterKilled,
-        Self::ReplicaKilled,
-        Self::Paused,
-        Self::RolesChanged,
-        Self::LinksCut,
-        Self::LinksDelayed,
-        Self::DiskFull,
-        Self::BusCut,
-        Self::ReplicaLost,
-        Self::EpochsRaised,
-        Self::SlotsDropped,
-        Self::ReplicaReplaced,
-    ];
+/// A fault of any family. [`Fault`] cannot grow, because programs match on all its variants.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum AnyFault {
+    /// A failure of a node, of a connection or of a disk, or an action of an operator.
+    Basic(Fault),
+    /// A fault that strains a node, or takes its place.
+    Strain(Strain),
+}
 
-    /// Chooses one of these faults at random, or one of all if none is named.
-    pub(super) fn draw(among: &[Self], random: &mut Random) -> Self {
-        let among = if among.is_empty() { &Self::ALL } else { among };
-        among[random.below(among.len() as u64) as usize]
+impl fmt::Debug for AnyFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Basic(fault) => fault.fmt(f),
+            Self::Strain(strain) => strain.fmt(f),
+        }
+    }
+}
+
+impl ValueEnum for AnyFault {
+    fn value_variants<'a>() -> &'a [Self] {
+        static ALL: LazyLock<Vec<AnyFault>> = LazyLock::new(|| {
+            let basic = Fault::value_variants().iter().copied().map(AnyFault::Basic);
+            basic.chain(Strain::value_variants().iter().copied().map(AnyFault::Strain)).collect()
+        });
+        &ALL
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        match self {
+            Self::Basic(fault) => fault.to_possible_value(),
+            Self::Strain(strain) => strain.to_possible_value(),
+        }
     }
 }
 
@@ -76,6 +93,13 @@ pub(super) struct Struck {
     pub(super) takeover: Option<Takeover>,
     /// The master that an operator has replaced. No acknowledged write may be lost there.
     pub(super) handed_over: Option<usize>,
+    /// A master that has lost its data files, and a time at which it was down. It goes on with the data
+    /// of its replica, so it may lose what a failover may lose.
+    pub(super) emptied: Option<(usize, Instant)>,
+    /// A key that was written with success, and its value.
+    pub(super) written: Option<(String, String)>,
+    /// What went wrong beside the history of the clients, one sentence each.
+    pub(super) violations: Vec<String>,
 }
 
 /// The parameters of a fault.
@@ -85,13 +109,19 @@ pub(super) struct Striker<'a> {
     pub(super) gates: &'a [Gate],
     pub(super) random: &'a mut Random,
     pub(super) node_timeout_ms: u64,
+    /// The positions of the masters between which slots move.
+    pub(super) moving: &'a [usize],
 }
 
 impl Striker<'_> {
     /// Injects a fault, and undoes it.
-    pub(super) fn strike(&mut self, fault: Fault) -> io::Result<Struck> {
+    pub(super) fn strike(&mut self, fault: AnyFault) -> io::Result<Struck> {
         self.wait(300);
         let mut struck = Struck::default();
+        let fault = match fault {
+            AnyFault::Basic(fault) => fault,
+            AnyFault::Strain(strain) => return self.strain(strain, &mut struck).map(|()| struck),
+        };
         match fault {
             Fault::MasterKilled => {
                 let victim = self.one_of(with_role(self.cluster, true)?);

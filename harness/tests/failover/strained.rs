@@ -1,0 +1,24 @@
+//! Runs a round of `slotproof torture` for each fault that strains a node.
+
+use std::io;
+use std::time::Duration;
+
+use clap::ValueEnum;
+use slotproof::torture::{AnyFault, Plan, Strain, run_among};
+
+#[test]
+#[ignore = "takes a minute"]
+fn a_strained_node_confirms_only_what_it_keeps() -> io::Result<()> {
+    const SEED: u64 = 3;
+    let plan = Plan { seed: SEED, time: Duration::MAX, rounds: 1, node_timeout_ms: 1000, faults: Vec::new() };
+    for &strain in Strain::value_variants() {
+        let fault = AnyFault::Strain(strain);
+        let outcome = run_among(crate::support::tool(), &plan, &[fault], |_| ())?;
+        assert_eq!(outcome.report.violations, [""; 0], "{strain:?}, seed {SEED}");
+        assert_eq!(outcome.rounds, [(fault, 1)].into());
+        assert!(outcome.report.changes > 0, "{strain:?}, seed {SEED}");
+        let replayed = slotproof::conform::conform(&outcome.report.traces).map_err(io::Error::other)?;
+        assert_eq!(replayed.violations, [""; 0], "{strain:?}, seed {SEED}");
+    }
+    Ok(())
+}
