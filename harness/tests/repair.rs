@@ -1,6 +1,8 @@
 //! Tests of `slotproof cluster fix`, and of repeating an interrupted reshard. Both must finish any
 //! unfinished change of an operator, and lose no key.
 
+mod further;
+
 use std::io;
 use std::ops::ControlFlow;
 

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use slotproof_model::NodeId;
 
+use crate::manager::info::{Info, Told};
 use crate::manager::parallel::side_by_side;
-use crate::manager::{Absent, Member, Survey, further_database};
+use crate::manager::{Absent, Member, Survey};
 use crate::reshard::short;
 use crate::resp::Value;
 
@@ -17,22 +18,21 @@ use crate::resp::Value;
 const EXAMPLES: usize = 3;
 const SLOTS_WITH_EXAMPLES: usize = 100;
 
-/// Limits on the number and the length of the INFO fields that are kept. redis-server has about 200
-/// short ones.
-const MAX_FIELDS: usize = 1000;
-const MAX_FIELD: usize = 200;
-
 /// The facts that one node reported.
 #[derive(Debug, Default)]
 pub(super) struct Facts {
-    /// The fields of INFO and CLUSTER INFO.
-    info: BTreeMap<String, String>,
+    /// The fields of INFO, unless the node has refused it.
+    pub(super) info: Option<Info>,
+    /// The fields of CLUSTER INFO, unless the node has refused it.
+    cluster: Option<Info>,
     /// The number of keys at the node.
     pub(super) keys: Option<usize>,
     /// The keys that a master holds of slots which are open at any node, as numbers by slot.
     pub(super) open: BTreeMap<u16, usize>,
     /// The keys that a master holds of slots which it neither owns nor imports, as numbers by slot.
     pub(super) foreign: BTreeMap<u16, usize>,
+    /// The number of further such keys, whose slots the master does not show.
+    pub(super) hidden: usize,
     /// Names of some keys in `foreign`, for the first of its slots.
     pub(super) examples: BTreeMap<u16, Vec<String>>,
     /// The requests that the node refused, with the reasons.
@@ -78,17 +78,19 @@ impl Facts {
     /// When the connection fails. A refused request is no error: it is recorded in `refused`.
     fn read(member: &mut Member, open: &[u16]) -> io::Result<Self> {
         let mut facts = Self::default();
-        for words in [&["INFO"][..], &["CLUSTER", "INFO"]] {
-            match member.peer.call(words)? {
-                Value::Error(e) => facts.refuse(&words.join(" "), &e),
-                reply => facts.fields(&reply.text().unwrap_or_default()),
-            }
+        facts.info = facts.told(Info::ask(&mut member.peer, &["INFO"])?);
+        facts.cluster = facts.told(Info::ask(&mut member.peer, &["CLUSTER", "INFO"])?);
+        if let Some(db) = facts.info.as_ref().and_then(Info::further_database) {
+            facts.refused.push(format!("it has keys in database {db}, and only database 0 was examined"));
         }
         match member.peer.call(&["DBSIZE"])? {
             Value::Int(n) => facts.keys = usize::try_from(n).ok(),
             Value::Error(e) => facts.refuse("DBSIZE", &e),
             _ => facts.refuse("DBSIZE", "an answer that is no number"),
         }
+        // DBSIZE of Redis 8.4 may leave out keys that the node hides.
+        let all = facts.info.as_ref().map_or(0, Info::keys);
+        facts.keys = facts.keys.map(|keys| keys.max(all));
         if member.is_master() && facts.keys != Some(0) {
             facts.count(member, open)?;
         }
@@ -107,6 +109,11 @@ impl Facts {
             }
             Err(e) => return Err(e),
         }
+        match member.peer.hidden_keys_given(self.info.as_ref()) {
+            Ok(hidden) => self.hidden = hidden,
+            Err(e) if member.peer.is_connected() => self.refused.push(short(&e.to_string())),
+            Err(e) => return Err(e),
+        }
         for &slot in self.foreign.keys().take(SLOTS_WITH_EXAMPLES) {
             let keys = match member.peer.some_keys(slot, EXAMPLES) {
                 Ok(keys) => keys,
@@ -123,17 +130,13 @@ impl Facts {
         self.refused.push(format!("{request}: {}", short(why)));
     }
 
-    fn fields(&mut self, text: &str) {
-        if let Some(db) = further_database(text) {
-            self.refused.push(format!("it has keys in database {db}, and only database 0 was examined"));
-        }
-        let lines = text.lines().filter(|line| line.len() <= MAX_FIELD).take(MAX_FIELDS);
-        let fields = lines.filter_map(|line| line.trim_end().split_once(':'));
-        self.info.extend(fields.map(|(name, value)| (name.to_string(), value.to_string())));
+    /// Returns an answer, or records that it was refused.
+    fn told<T>(&mut self, told: Told<T>) -> Option<T> {
+        told.map_err(|why| self.refused.push(why)).ok()
     }
 
     /// Returns a field of INFO or CLUSTER INFO.
     pub(super) fn field(&self, name: &str) -> Option<&str> {
-        self.info.get(name).map(String::as_str)
+        [&self.cluster, &self.info].into_iter().flatten().find_map(|info| info.field(name))
     }
 }

@@ -113,7 +113,7 @@ impl Kind {
             Self::MisplacedKeys => (
                 "misplaced-keys",
                 Fault,
-                "A master holds keys of slots that it does not own. SCAN shows them and backups hold them, but no client gets them.",
+                "A master holds keys of slots that it does not own. Backups hold them, but no client gets them.",
                 &["S6", "S7"],
                 &["H12", "H13", "H14", "H16"],
                 "slotproof cluster fix ENTRY brings them to the owners of their slots",

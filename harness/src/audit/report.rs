@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::facts::AllFacts;
 use super::kind::{Kind, Level};
 use crate::manager::Survey;
+use crate::manager::shell::quote;
 
 /// The page that names the properties.
 const PROPERTIES: &str = include_str!("../../../docs/properties.md");
@@ -117,7 +118,7 @@ impl Report {
                 meaning: about.meaning,
                 properties: about.properties.to_vec(),
                 hazards: about.hazards.iter().copied().chain(own).collect(),
-                remedy: about.remedy.replace("ENTRY", &survey.entry),
+                remedy: about.remedy.replace("ENTRY", &quote(&survey.entry)),
                 count,
                 details,
             }

@@ -6,7 +6,7 @@ use super::facts::{AllFacts, Facts};
 use super::kind::Kind;
 use super::report::{Detail, Findings, listed};
 use crate::manager::misplaced::{Misplaced, placed};
-use crate::manager::{Health, Survey, counted, ranges_text};
+use crate::manager::{Health, Survey, counted, hidden, ranges_text};
 
 /// Returns the health of the cluster, with the counted keys of open slots at each node.
 pub(super) fn health(survey: &Survey, facts: &AllFacts) -> Health {
@@ -39,6 +39,11 @@ pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findin
         for found in placed(survey, &health.open, *holder, &facts.foreign) {
             let examples = facts.examples.get(&found.slot).cloned().unwrap_or_default();
             findings.add(Kind::MisplacedKeys, misplaced(survey, &found, examples));
+        }
+        if facts.hidden > 0 {
+            let holder = survey.called(holder);
+            let text = format!("{}. The other findings leave them out", hidden::sentence(&holder, facts.hidden));
+            findings.add(Kind::MisplacedKeys, Detail { keys: Some(facts.hidden), ..Detail::at(&[&holder], text) });
         }
     }
 }

@@ -18,6 +18,7 @@ use slotproof_model::{NodeId, SLOTS};
 
 use super::create::left_unfinished;
 use super::health::{Health, OpenSlot, Way, holders, report, seen_owner, wait_for_agreement};
+use super::hidden::Hidden;
 use super::moves::{look_again, operator, run, step, stopped};
 use super::survey::{Survey, ranges_text, set_of};
 use super::{AGREEMENT, Console, JOINING, MoveOptions, accepted, failed, masterless, misplaced, within};
@@ -45,7 +46,7 @@ pub fn fix(
     wanted: Fix,
     how: &MoveOptions,
 ) -> io::Result<()> {
-    let (mut survey, mut health) = wait_for_agreement(entry, access)?;
+    let (mut survey, mut health, mut hidden) = with_hidden(wait_for_agreement(entry, access)?)?;
     survey.uses_one_database()?;
     report(console, &survey, &health, wanted.search_multiple_owners);
     if let Some(text) = left_unfinished(&mut survey)? {
@@ -74,20 +75,20 @@ pub fn fix(
         )));
     }
     if !unexplained.is_empty() {
-        several_owners(console, &mut survey, &unexplained, how)?;
-        (survey, health) = look_again(&survey)?;
+        several_owners(console, &mut survey, &hidden, &unexplained, how)?;
+        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if !health.strangers.is_empty() {
         introduce(console, &mut survey, &health.strangers)?;
-        (survey, health) = look_again(&survey)?;
+        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if !health.masterless.is_empty() {
         masterless::promote(console, &mut survey, &health.masterless, how.yes)?;
-        (survey, health) = look_again(&survey)?;
+        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if !health.uncovered.is_empty() {
-        cover(console, &mut survey, &health, how.yes)?;
-        (survey, health) = look_again(&survey)?;
+        cover(console, &mut survey, &health, &hidden, how.yes)?;
+        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if !health.open.is_empty() {
         if !survey.absent.is_empty() {
@@ -95,20 +96,20 @@ pub fn fix(
             views(console, &mut survey, true)?;
         }
         open_slots(console, &mut survey, &health, how)?;
-        (survey, health) = look_again(&survey)?;
+        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if !health.disagreements.is_empty() {
         views(console, &mut survey, false)?;
-        (survey, health) = look_again(&survey)?;
+        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
-    let strays = misplaced::find(&mut survey, &health.open)?;
+    let strays = misplaced::find(&mut survey, &health.open, &hidden)?;
     if !strays.is_empty() {
         misplaced::bring_home(console, &mut survey, &strays, how)?;
-        (survey, health) = look_again(&survey)?;
+        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     console.say(format_args!(">>> Checking the result."));
     report(console, &survey, &health, wanted.search_multiple_owners);
-    let strays = misplaced::find(&mut survey, &health.open)?;
+    let strays = misplaced::find(&mut survey, &health.open, &hidden)?;
     misplaced::report(console, &survey, &strays);
     if !health.is_good() || !strays.is_empty() {
         return Err(failed("the cluster is still not in order: see above"));
@@ -122,17 +123,25 @@ pub fn fix(
     Ok(())
 }
 
+/// Adds the keys that masters hide to a survey.
+fn with_hidden((mut survey, mut health): (Survey, Health)) -> io::Result<(Survey, Health, Hidden)> {
+    let hidden = Hidden::locate(&mut survey)?;
+    hidden.add_to(&mut health);
+    Ok((survey, health, hidden))
+}
+
 /// Repairs slots with several owners: the owner with the most keys gets all keys, and remains the
 /// only owner.
 fn several_owners(
     console: &mut dyn Console,
     survey: &mut Survey,
+    hidden: &Hidden,
     slots: &[(u16, Vec<NodeId>)],
     how: &MoveOptions,
 ) -> io::Result<()> {
     for (done, (slot, owners)) in slots.iter().enumerate() {
         console.say(format_args!(">>> Fixing multiple owners for slot {slot}..."));
-        let keys = holders(survey, *slot)?;
+        let keys = holders(survey, hidden, *slot)?;
         let open =
             OpenSlot { slot: *slot, owners: owners.clone(), migrating: vec![], importing: vec![], keys };
         gather(console, survey, &open, how, (done, slots.len()))?;
@@ -334,11 +343,11 @@ fn told(survey: &mut Survey, owner: &NodeId, slot: u16) -> io::Result<()> {
 /// Assigns slots without an owner. A slot goes to the master that holds the most of its keys. If
 /// there are no keys, it goes to a master at which the slot is open, or else to the master with the
 /// fewest slots.
-fn cover(console: &mut dyn Console, survey: &mut Survey, health: &Health, yes: bool) -> io::Result<()> {
+fn cover(console: &mut dyn Console, survey: &mut Survey, health: &Health, hidden: &Hidden, yes: bool) -> io::Result<()> {
     console.say(format_args!(">>> Fixing slots coverage..."));
     let (mut none, mut one, mut many) = (Vec::new(), Vec::new(), Vec::new());
     for slot in health.uncovered.iter().map(u16::from) {
-        let held = holders(survey, slot)?;
+        let held = holders(survey, hidden, slot)?;
         let group = match held.len() {
             0 => &mut none,
             1 => &mut one,

@@ -7,6 +7,7 @@ use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
 use super::create::left_unfinished;
 use super::failover::explain_missing_failovers;
+use super::hidden::{self, Hidden};
 use super::survey::{Survey, ranges_text, set_of};
 use super::{AGREEMENT, Console, failed, masterless, misplaced, within};
 use crate::reshard::{Access, Move};
@@ -250,7 +251,7 @@ fn open_slots(survey: &Survey) -> Vec<OpenSlot> {
 }
 
 /// Returns the masters that hold keys of a slot, with the number of keys.
-pub(super) fn holders(survey: &mut Survey, slot: u16) -> io::Result<Vec<(NodeId, usize)>> {
+pub(super) fn holders(survey: &mut Survey, hidden: &Hidden, slot: u16) -> io::Result<Vec<(NodeId, usize)>> {
     let mut holders = Vec::new();
     for member in survey.members.iter_mut().filter(|m| m.is_master()) {
         let keys = member.peer.keys_in_slot(slot)?;
@@ -258,6 +259,7 @@ pub(super) fn holders(survey: &mut Survey, slot: u16) -> io::Result<Vec<(NodeId,
             holders.push((member.id, keys));
         }
     }
+    hidden.add_holders(slot, &mut holders);
     Ok(holders)
 }
 
@@ -284,14 +286,18 @@ pub fn check(console: &mut dyn Console, entry: &str, access: &Access, owners: bo
     let (mut survey, health) = wait_for_agreement(entry, access)?;
     summary(console, &mut survey)?;
     report(console, &survey, &health, owners);
-    let misplaced = misplaced::find(&mut survey, &health.open)?;
+    let misplaced = misplaced::find(&mut survey, &health.open, &Hidden::default())?;
     misplaced::report(console, &survey, &misplaced);
+    let hidden = hidden::sentences(&mut survey)?;
+    for text in &hidden {
+        console.say(format_args!("[WARNING] {text}. What is said above about single slots leaves them out."));
+    }
     if let [first, ..] = &survey.absent[..] {
         let n = survey.absent.len();
         return Err(failed(format!("{n} nodes of the cluster do not answer, for example {}", first.why)));
     }
     let good = if owners { health.is_good() } else { health.is_covered() };
-    if good && misplaced.is_empty() {
+    if good && misplaced.is_empty() && hidden.is_empty() {
         return Ok(());
     }
     let remedy = left_unfinished(&mut survey)?.unwrap_or_else(|| format!("slotproof cluster fix {entry}"));

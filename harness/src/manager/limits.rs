@@ -7,6 +7,8 @@ use slotproof_model::SLOTS;
 pub(crate) const MAX_NODES: usize = 4096;
 /// The greatest length of a reply to CLUSTER NODES or INFO, in bytes.
 pub(crate) const MAX_TEXT: usize = 8 << 20;
+/// The greatest number of lines in a reply to INFO. A server has a few hundred.
+pub(crate) const MAX_FIELDS: usize = 10_000;
 /// How often a reply to CLUSTER NODES may list each slot on average. A node lists it once.
 const MAX_LISTED: usize = 16;
 

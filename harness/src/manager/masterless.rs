@@ -10,7 +10,7 @@ use std::io;
 
 use slotproof_model::{Flags, NodeId, SlotSet};
 
-use super::failover::field;
+use super::info::Info;
 use super::survey::{Member, Survey, set_of};
 use super::{Console, JOINING, accepted, counted, failed, within};
 
@@ -127,10 +127,13 @@ pub(crate) fn promotions(survey: &mut Survey, shards: &[Vec<NodeId>]) -> io::Res
 fn newest(survey: &mut Survey, replicas: &[NodeId]) -> io::Result<NodeId> {
     let mut best: Option<(bool, u64, usize, NodeId)> = None;
     for id in replicas {
-        let peer = survey.peer(id)?;
-        let keys = peer.count(&["DBSIZE"])?;
-        let offset = field(peer, &["INFO", "replication"], "slave_repl_offset")?;
-        let offset: u64 = offset.and_then(|text| text.parse().ok()).unwrap_or(0);
+        // DBSIZE of a replica of Redis 8.4 leaves out the slots that its master does not own.
+        let info = Info::read(survey.peer(id)?)?;
+        let keys = info.keys();
+        let offset = info.field("slave_repl_offset").or(info.field("master_repl_offset"));
+        let offset: u64 = offset.and_then(|text| text.parse().ok()).ok_or_else(|| {
+            failed(format!("{} does not tell how new its data is, so no master is chosen", survey.called(id)))
+        })?;
         best = best.max(Some((keys > 0, offset, keys, *id)));
     }
     best.map(|(.., id)| id).ok_or_else(|| failed("no replica answers"))
@@ -216,6 +219,9 @@ pub(crate) fn not_at_replicas(survey: &mut Survey, slots: &SlotSet) -> io::Resul
             found.push(format!("{} has keys of {}", replica.address(), counted(held, "slot")));
         }
     }
+    if !asked.is_empty() {
+        found.extend(hidden_at_replicas(survey)?);
+    }
     if found.is_empty() {
         return Ok(());
     }
@@ -225,6 +231,21 @@ pub(crate) fn not_at_replicas(survey: &mut Survey, slots: &SlotSet) -> io::Resul
          again. To give up the keys, stop the replicas first",
         found.join(", ")
     )))
+}
+
+/// Describes the replicas that hide more keys than their masters. No command shows the slots of these
+/// keys, so they may be of any slot without an owner.
+fn hidden_at_replicas(survey: &mut Survey) -> io::Result<Vec<String>> {
+    let mut hidden = BTreeMap::new();
+    for member in &mut survey.members {
+        hidden.insert(member.id, member.peer.hidden_keys()?);
+    }
+    let beyond_master = |replica: &Member| {
+        let of_master = replica.master.and_then(|id| hidden.get(&id)).copied().unwrap_or(0);
+        let keys = hidden.get(&replica.id)?.checked_sub(of_master).filter(|keys| *keys > 0)?;
+        Some(format!("{} hides {} that may be of such slots", replica.address(), counted(keys, "key")))
+    };
+    Ok(survey.members.iter().filter(|m| !m.is_master()).filter_map(beyond_master).collect())
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Keys in slots that their node does not own.
 //!
-//! SCAN returns such keys and backups contain them, but clients cannot reach them: every command
+//! Backups contain such keys, but clients cannot reach them: every command
 //! for them is redirected to the owner of the slot.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,6 +10,7 @@ use std::ops::ControlFlow;
 use slotproof_model::{NodeId, SLOTS, Slot};
 
 use super::health::OpenSlot;
+use super::hidden::Hidden;
 use super::moves::{operator, step};
 use super::survey::{Member, Survey, ranges_text, set_of};
 use super::{Console, MoveOptions, accepted, counted, failed};
@@ -65,11 +66,12 @@ impl Member {
 ///
 /// # Errors
 /// When a master does not answer, or its answer is invalid.
-pub(super) fn find(survey: &mut Survey, open: &[OpenSlot]) -> io::Result<Vec<Misplaced>> {
+pub(super) fn find(survey: &mut Survey, open: &[OpenSlot], hidden: &Hidden) -> io::Result<Vec<Misplaced>> {
     let mut found = Vec::new();
     for i in 0..survey.members.len() {
         if survey.members[i].is_master() {
-            let held = survey.members[i].foreign_keys()?;
+            let mut held = survey.members[i].foreign_keys()?;
+            held.extend(hidden.at(&survey.members[i].id));
             found.extend(placed(survey, open, survey.members[i].id, &held));
         }
     }

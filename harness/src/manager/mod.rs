@@ -9,6 +9,8 @@ mod create;
 mod failover;
 mod fix;
 mod health;
+pub(crate) mod hidden;
+pub(crate) mod info;
 mod layout;
 pub(crate) mod limits;
 pub(crate) mod masterless;
@@ -17,6 +19,7 @@ pub(crate) mod misplaced;
 mod moves;
 pub(crate) mod parallel;
 mod plan;
+pub(crate) mod shell;
 mod survey;
 
 use std::fmt;
@@ -37,7 +40,7 @@ pub use members::{Add, NodeFilter, add_node, call, del_node};
 pub use moves::{rebalance, reshard};
 pub use plan::{Transfer, balance, portions};
 pub use survey::{Absent, Member, Seen, Survey};
-pub(crate) use survey::{further_database, ranges_text, set_of};
+pub(crate) use survey::{ranges_text, set_of};
 
 /// How long nodes may take to agree before a disagreement is reported.
 pub(crate) const AGREEMENT: Duration = Duration::from_secs(3);

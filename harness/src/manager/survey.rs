@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use slotproof_model::{Address, Flags, NodeId, SLOTS, SavedNode, Slot, SlotSet};
 
+use super::info::Info;
 use super::parallel::side_by_side;
 use crate::reshard::{Access, Operator, Peer};
 use crate::resp::split_address;
@@ -275,11 +276,16 @@ impl Survey {
     /// Their keys would stay behind when a slot gets a new owner, and be deleted.
     ///
     /// # Errors
-    /// When a master has such keys, or does not answer.
+    /// When a master has such keys, or does not tell whether it has.
     pub fn uses_one_database(&mut self) -> io::Result<()> {
         for member in self.members.iter_mut().filter(|m| m.is_master()) {
-            let info = member.peer.call(&["INFO", "keyspace"])?.text().unwrap_or_default();
-            if let Some(db) = further_database(&info) {
+            let info = Info::ask(&mut member.peer, &["INFO", "keyspace"])?.map_err(|why| {
+                io::Error::other(format!(
+                    "it is not known whether {} has keys outside database 0, so nothing is done: {why}",
+                    member.address()
+                ))
+            })?;
+            if let Some(db) = info.further_database() {
                 return Err(io::Error::other(format!(
                     "{} has keys in database {db}. This tool moves only those of database 0, and the others would be \
                      destroyed, so nothing is done. CLUSTER MIGRATESLOTS of Valkey moves all of them",
@@ -371,12 +377,6 @@ impl Survey {
         });
         Ok(Operator::of(masters.collect::<io::Result<_>>()?, &self.access))
     }
-}
-
-/// Returns the first database other than 0 that has keys, according to a reply to INFO.
-pub(crate) fn further_database(info: &str) -> Option<u32> {
-    let number = |line: &str| line.strip_prefix("db")?.split_once(":keys=")?.0.parse().ok();
-    info.lines().filter_map(number).find(|db| *db != 0)
 }
 
 /// Opens a connection to `host:port`.

@@ -6,9 +6,20 @@ use std::io;
 use slotproof_model::NodeId;
 
 use super::super::cast::Cast;
-use super::super::snapshot::{Node, Snapshot};
+use super::super::snapshot::Snapshot;
 use crate::manager::Survey;
+use crate::manager::shell::{quote, quote_twice};
 use crate::reshard::{Access, Move, Operator};
+
+/// The password as an argument of `redis-cli --quoted-input`. Each of its bytes is written as `\xNN`.
+const PASSWORD: &str = r#""\"$(printf %s "$REDISCLI_AUTH" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')\"""#;
+
+/// Returns the beginning of a shell command that sends a request to the node at `host:port`.
+pub(super) fn redis_cli(address: &str, access: &Access) -> String {
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+    let user = access.user.as_ref().map_or(String::new(), |user| format!(" --user {}", quote(user)));
+    format!("redis-cli -e -h {} -p {}{user}", quote(host), quote(port))
+}
 
 /// What a command does with a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,35 +77,30 @@ impl Command {
         }
     }
 
-    /// Returns lines for a shell, in which `$slot` is the slot. They end the shell at the first
-    /// error, because a slot that gets its new owner too early loses the keys that have not moved.
-    pub(super) fn shell(&self, snapshot: &Snapshot, access: &Access) -> Vec<String> {
-        let address = |id: &NodeId| {
-            let address = snapshot.node(id).map_or("?", |n: &Node| &n.address);
-            address.rsplit_once(':').unwrap_or((address, ""))
-        };
-        let user = access.user.as_ref().map(|user| format!("'{}'", user.replace('\'', r"'\''")));
-        let login = match (&user, &access.password) {
+    /// Returns lines for a shell. `slot` is the word for the slot. With `as_ranges` it is a list of
+    /// ranges for [`Verb::Add`]. The lines end the shell at the first error, because a slot that gets
+    /// its new owner too early loses the keys that have not moved.
+    pub(super) fn shell(&self, snapshot: &Snapshot, access: &Access, slot: &str, as_ranges: bool) -> Vec<String> {
+        let login = match (&access.user, &access.password) {
             (_, None) => String::new(),
-            (None, Some(_)) => r#" auth "$REDISCLI_AUTH""#.into(),
-            (Some(user), Some(_)) => format!(r#" auth2 {user} "$REDISCLI_AUTH""#),
+            (None, Some(_)) => format!(" auth {PASSWORD}"),
+            (Some(user), Some(_)) => format!(" auth2 {} {PASSWORD}", quote_twice(user)),
         };
-        let user = user.map_or(String::new(), |user| format!(" --user {user}"));
         let one = |id: &NodeId| {
-            let (host, port) = address(id);
-            let at = format!("redis-cli -e -h {host} -p {port}{user}");
+            let at = redis_cli(snapshot.address(id), access);
             let Verb::Move(to) = &self.verb else {
-                let words = self.words("$slot", ToString::to_string).unwrap_or_default();
+                let words = match self.verb {
+                    Verb::Add if as_ranges => format!("ADDSLOTSRANGE {slot}"),
+                    _ => self.words(slot, ToString::to_string).unwrap_or_default(),
+                };
                 return vec![format!("{at} cluster {words} || exit")];
             };
-            let (host, port) = address(to);
+            let target = for_nodes(snapshot, to);
             // The names of keys pass the shell in quotes, so they may contain any bytes.
             vec![
-                format!(r#"until [ "$({at} cluster countkeysinslot $slot)" = 0 ]; do"#),
-                format!("    {at} --no-raw cluster getkeysinslot $slot 100 | sed -n 's/^ *[0-9]*) //p' |"),
-                format!(
-                    r#"        xargs -d '\n' {at} --quoted-input migrate {host} {port} '""' 0 60000{login} keys || exit"#
-                ),
+                format!(r#"until [ "$({at} cluster countkeysinslot {slot})" = 0 ]; do"#),
+                format!("    {at} --no-raw cluster getkeysinslot {slot} 100 | sed -n 's/^ *[0-9]*) //p' |"),
+                format!(r#"        xargs -d '\n' {at} --quoted-input migrate {target} '""' 0 60000{login} keys || exit"#),
                 "done".into(),
             ]
         };
@@ -120,4 +126,14 @@ impl Command {
         }
         Ok(())
     }
+}
+
+/// Returns the host and the port at which other nodes reach a node, as two arguments of MIGRATE.
+fn for_nodes(snapshot: &Snapshot, id: &NodeId) -> String {
+    let own = snapshot.node(id).and_then(|node| node.view.iter().find(|seen| seen.id == *id));
+    let (host, port) = match own.map(|own| &own.address).filter(|own| !own.ip.is_empty() && own.port != 0) {
+        Some(own) => (&*own.ip, own.port),
+        None => crate::resp::split_address(snapshot.address(id)).unwrap_or_default(),
+    };
+    format!("{} {port}", quote_twice(host))
 }

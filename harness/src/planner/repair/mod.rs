@@ -15,10 +15,12 @@ use super::Limits;
 use super::cast::shown;
 use super::snapshot::Snapshot;
 use super::trial::Laboratory;
+use crate::manager::hidden::{self, Hidden};
+use crate::manager::shell::quote;
 use crate::manager::masterless::{self, Promotion};
 use crate::manager::{self, Console, Health, Survey, accepted, counted};
 use crate::reshard::Access;
-use command::{Command, Verb};
+use command::{Command, Verb, redis_cli};
 use search::Patient;
 
 /// The greatest number of rounds in which a cluster is examined and repaired.
@@ -57,6 +59,9 @@ pub struct Repair {
     /// Lines for a shell that give a master to shards without one. They are needed before slots are
     /// repaired.
     pub promotions: Vec<String>,
+    /// A sentence for each master that hides keys. Only a repair that is carried out can find their
+    /// slots, so no slot is planned while there are any.
+    pub hidden_keys: Vec<String>,
     /// What is wrong with slots, and the commands that repair it.
     pub treatments: Vec<Treatment>,
     #[serde(skip)]
@@ -68,12 +73,12 @@ pub struct Repair {
 impl Repair {
     /// Whether nothing must be repaired.
     pub fn is_healthy(&self) -> bool {
-        self.introductions.is_empty() && self.promotions.is_empty() && self.treatments.is_empty()
+        self.introductions.is_empty() && self.promotions.is_empty() && self.hidden_keys.is_empty() && self.treatments.is_empty()
     }
 
     /// Whether a repair was found for everything.
     pub fn is_whole(&self) -> bool {
-        self.treatments.iter().all(|t| !t.commands.is_empty())
+        self.hidden_keys.is_empty() && self.treatments.iter().all(|t| !t.commands.is_empty())
     }
 }
 
@@ -83,7 +88,7 @@ impl Repair {
 /// # Errors
 /// When a node does not answer, or the cluster was never finished.
 pub fn plan_repair(entry: &str, access: &Access, limits: &Limits) -> io::Result<Repair> {
-    examine(entry, access, limits).map(|(_, repair)| repair)
+    examine(entry, access, limits, Sight::ReadOnly).map(|(_, repair)| repair)
 }
 
 /// Repairs the cluster as planned, and repeats this until nothing is wrong.
@@ -98,7 +103,7 @@ pub fn carry_out(
     yes: bool,
 ) -> io::Result<()> {
     for round in 0..MAX_ROUNDS {
-        let (mut survey, repair) = examine(entry, access, limits)?;
+        let (mut survey, repair) = examine(entry, access, limits, Sight::MayOpenSlots)?;
         console.say(format_args!("{repair}"));
         if repair.is_healthy() {
             return Ok(());
@@ -124,8 +129,12 @@ pub fn carry_out(
             for slot in treatment.set.iter() {
                 for step in &treatment.steps {
                     step.send(&mut survey, &mut operator, slot.into()).map_err(|e| {
-io::Error::new(e.kind(), format!("{e}\nThe repair has stopped. slotproof cluster fix {entry} goes on with it, and has the option --replace"))
-})?;
+                        let text = format!(
+                            "{e}\nThe repair has stopped. slotproof cluster fix {} can take a move back, and has the option --replace",
+                            quote(entry)
+                        );
+                        io::Error::new(e.kind(), text)
+                    })?;
                 }
             }
         }
@@ -133,7 +142,16 @@ io::Error::new(e.kind(), format!("{e}\nThe repair has stopped. slotproof cluster
     Err(io::Error::other("something is still wrong after several repairs"))
 }
 
-fn examine(entry: &str, access: &Access, limits: &Limits) -> io::Result<(Survey, Repair)> {
+/// What may be sent to a master that hides keys.
+#[derive(Clone, Copy)]
+enum Sight {
+    /// Only requests that read.
+    ReadOnly,
+    /// Also SETSLOT, which shows the slots of these keys.
+    MayOpenSlots,
+}
+
+fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::Result<(Survey, Repair)> {
     let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
     survey.uses_one_database()?;
     if let Some(text) = manager::left_unfinished(&mut survey)? {
@@ -161,7 +179,17 @@ fn examine(entry: &str, access: &Access, limits: &Limits) -> io::Result<(Survey,
         promote(&mut repair, &mut survey, &health)?;
         return Ok((survey, repair));
     }
-    let held = trouble::held(&mut survey)?;
+    let hidden = match sight {
+        Sight::MayOpenSlots => Hidden::locate(&mut survey)?,
+        Sight::ReadOnly => {
+            repair.hidden_keys = hidden::sentences(&mut survey)?;
+            Hidden::default()
+        }
+    };
+    if !repair.hidden_keys.is_empty() {
+        return Ok((survey, repair));
+    }
+    let held = trouble::held(&mut survey, &hidden)?;
     let snapshot = Snapshot::read(&mut survey)?;
     let mut laboratory = Laboratory::new(limits.time);
     let troubles = trouble::troubles(&snapshot, &held);
@@ -206,10 +234,9 @@ fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result
         }
         let bus = manager::bus_port(survey, node);
         let (ip, port) = survey.peer(node)?.for_nodes()?;
-        let at = survey.peer(viewer)?;
-        repair
-            .introductions
-            .push(format!("redis-cli -h {} -p {} cluster meet {ip} {port} {bus}", at.host, at.port));
+        let at = survey.called(viewer);
+        let line = format!("{} cluster meet {} {port} {bus}", redis_cli(&at, &survey.access), quote(&ip));
+        repair.introductions.push(line);
     }
     repair.strangers.clone_from(&health.strangers);
     Ok(())
@@ -219,8 +246,7 @@ fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result
 fn promote(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result<()> {
     repair.new_masters = masterless::promotions(survey, &health.masterless)?;
     for (at, line) in repair.new_masters.iter().flat_map(Promotion::commands) {
-        let peer = survey.peer(&at)?;
-        repair.promotions.push(format!("redis-cli -h {} -p {} cluster {line}", peer.host, peer.port));
+        repair.promotions.push(format!("{} cluster {line}", redis_cli(&survey.called(&at), &survey.access)));
     }
     Ok(())
 }
@@ -242,20 +268,19 @@ fn lines(snapshot: &Snapshot, access: &Access, steps: &[Command], slots: &SlotSe
     let ranges = || slots.ranges().map(|(a, b)| (u16::from(a), u16::from(b)));
     if steps.iter().all(|s| matches!(s.verb, Verb::Add | Verb::Bump)) {
         let bounds: Vec<String> = ranges().map(|(a, b)| format!("{a} {b}")).collect();
-        let whole =
-            |line: String| line.replace("ADDSLOTS $slot", &format!("ADDSLOTSRANGE {}", bounds.join(" ")));
-        return steps.iter().flat_map(|step| step.shell(snapshot, access)).map(whole).collect();
+        let whole = |step: &Command| step.shell(snapshot, access, &bounds.join(" "), true);
+        return steps.iter().flat_map(whole).collect();
     }
-    let commands = steps.iter().flat_map(|step| step.shell(snapshot, access));
+    let commands = |slot: String| steps.iter().flat_map(move |step| step.shell(snapshot, access, &slot, false));
     if let (1, Some(slot)) = (slots.len(), slots.iter().next()) {
-        return commands.map(|line| line.replace("$slot", &slot.to_string())).collect();
+        return commands(slot.to_string()).collect();
     }
     let list: Vec<String> =
         ranges().map(|(a, b)| if a == b { a.to_string() } else { format!("$(seq {a} {b})") }).collect();
     let first = format!("for slot in {}; do", list.join(" "));
     [first]
         .into_iter()
-        .chain(commands.map(|line| format!("    {line}")))
+        .chain(commands("$slot".into()).map(|line| format!("    {line}")))
         .chain(["done".to_string()])
         .collect()
 }
@@ -277,6 +302,16 @@ impl fmt::Display for Repair {
                  one with the newest data its master; then plan again:"
             )?;
             self.promotions.iter().try_for_each(|line| write!(f, "\n    {line}"))?;
+        }
+        if !self.hidden_keys.is_empty() {
+            self.hidden_keys.iter().try_for_each(|text| write!(f, "\n\n{text}."))?;
+            write!(
+                f,
+                "\n    A repair without these keys could strand them, so no commands are printed. Only SETSLOT shows their slots.\
+                 \n    slotproof plan {} fix --yes finds the slots in this way, and then plans and repairs.\n    {}",
+                quote(&self.entry),
+                manager::misplaced::FOUND_AGAIN
+            )?;
         }
         for t in &self.treatments {
             let count = counted(t.set.len(), "slot");

@@ -7,6 +7,7 @@ use std::io;
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
 use super::super::snapshot::{Node, Snapshot};
+use crate::manager::hidden::Hidden;
 use crate::manager::parallel::side_by_side;
 use crate::manager::{Member, Survey};
 
@@ -81,7 +82,7 @@ impl Trouble {
 ///
 /// # Errors
 /// When a master does not answer, or its answer is invalid.
-pub(super) fn held(survey: &mut Survey) -> io::Result<Held> {
+pub(super) fn held(survey: &mut Survey, hidden: &Hidden) -> io::Result<Held> {
     let open: BTreeSet<u16> =
         survey.masters().flat_map(|m| m.migrating.keys().chain(m.importing.keys()).copied()).collect();
     let shared: BTreeSet<u16> = crate::manager::Health::seen(survey).shared.into_keys().collect();
@@ -93,8 +94,11 @@ pub(super) fn held(survey: &mut Survey) -> io::Result<Held> {
         (member, held)
     });
     let mut all = Held::new();
-    for (member, held) in read.into_iter().flatten() {
-        all.insert(member.id, held?);
+    for read in read {
+        let (member, held) = read.ok_or_else(|| io::Error::other("a node did not count its keys in time"))?;
+        let mut held = held?;
+        held.extend(hidden.at(&member.id).map(|(slot, _)| slot));
+        all.insert(member.id, held);
         survey.members.push(member);
     }
     Ok(all)
