@@ -15,6 +15,7 @@
 //! later (BUSYKEY). **No value is replaced before both values were compared**, and no different
 //! value is replaced without [`Operator::replace`].
 
+mod back;
 mod compare;
 mod gather;
 mod group;

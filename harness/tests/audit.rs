@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::support::script::{Heard, bulk, scripted};
-use crate::support::{Kinds, key_of, ours, started, theirs, tool};
+use crate::support::{Kinds, key_of, ours, refused, started, theirs, tool};
 use slotproof::audit::{Kind, Report, audit};
 use slotproof::cluster::{Cluster, Node};
 use slotproof::ports::ReservedPort;
@@ -89,6 +89,9 @@ fn play(nodes: &[Fake]) -> io::Result<String> {
                 "CLUSTER NODES" => bulk(&view),
                 "CLUSTER INFO" => bulk("cluster_state:ok\r\n"),
                 "INFO" => bulk(node.info),
+                "CLUSTER SLOTS" => "*0\r\n".into(),
+                "CONFIG GET cluster-node-timeout" => format!("*2\r\n{}{}", bulk("name"), bulk("15000")),
+                line if line.starts_with("CONFIG GET") => format!("*2\r\n{}{}", bulk("name"), bulk("10")),
                 "DBSIZE" => format!(":{}\r\n", node.keys),
                 line if line.starts_with("CLUSTER COUNTKEYSINSLOT") => ":0\r\n".into(),
                 line => format!("-ERR {line:?} changes something, or is not expected\r\n"),
@@ -107,12 +110,16 @@ fn found(report: &Report) -> (Vec<&'static str>, String) {
 /// Changes the healthy cluster, and checks that the audit reports exactly these findings, and this
 /// text.
 fn case(kinds: &[Kind], text: &str, change: impl Fn(&mut Vec<Fake>)) {
+    named(&kinds.iter().map(|kind| kind.about().name).collect::<Vec<_>>(), text, change);
+}
+
+/// Like [`case`], with the names of the kinds.
+fn named(names: &[&str], text: &str, change: impl Fn(&mut Vec<Fake>)) {
     let mut nodes = healthy();
     change(&mut nodes);
     let entry = play(&nodes).expect("nodes start");
     let access = Access { patience: Duration::from_secs(5), ..Access::default() };
     let report = audit(&entry, &access).expect("a report");
-    let names: Vec<&str> = kinds.iter().map(|kind| kind.about().name).collect();
     let (seen, details) = found(&report);
     assert_eq!(seen, names, "{details}");
     assert!(details.contains(text), "no {text:?} in {details}");
@@ -196,13 +203,81 @@ fn keys_in_slots_of_other_nodes_are_found() {
 fn replicas_that_could_not_replace_their_master_are_found() {
     let kinds = [Kind::ReplicaWithoutMaster, Kind::MasterWithoutReplica];
     case(&kinds, "which is a replica itself", |n| n[5].master = Some(4));
-    let kinds = [Kind::ShardWithoutMaster, Kind::SlotWithoutOwner, Kind::MajorityOnOneHost];
-    case(&kinds, " follows 127.0.0.2:", |n| (n[0].master, n[0].slots) = (Some(3), ""));
+    let kinds =
+        ["shard-without-master", "slot-without-owner", "majority-on-one-host", "master-not-replaceable"];
+    named(&kinds, " follows 127.0.0.2:", |n| (n[0].master, n[0].slots) = (Some(3), ""));
     case(&[Kind::ReplicaWithoutLink], "lost 77 s ago", |n| {
         n[3].info = "slotproof_version:0\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:77\r\n";
     });
     case(&[Kind::ReplicaWithoutData], "has no keys, and its master", |n| n[3].keys = 0);
     case(&[Kind::MasterWithoutReplica], "no replica that answers", |n| n[3].master = Some(1));
+}
+
+const NOT_REPLACEABLE: &str = "master-not-replaceable";
+
+fn never_fails_over(nodes: &mut [Fake], replica: usize) {
+    sees(&mut nodes[replica], "myself,slave", "myself,slave,nofailover");
+}
+
+#[test]
+fn masters_that_no_replica_would_replace_are_found() {
+    named(&[NOT_REPLACEABLE], "cluster-replica-no-failover is yes", |n| never_fails_over(n, 3));
+    // One replica that may be elected is enough.
+    named(&[], "", |n| {
+        n.push(n[3].clone());
+        never_fails_over(n, 3);
+    });
+    named(&[NOT_REPLACEABLE], "only 1 of 3 masters answer and know it as a replica of this master", |n| {
+        sees(&mut n[1], format!("slave {} ", id(0)), format!("slave {} ", id(2)));
+    });
+    named(&["majority-on-one-host", NOT_REPLACEABLE], "only 1 of 2 masters would be left, and 2 have", |n| {
+        (n[1].slots, n[2].slots, n[2].keys, n[5].keys) = ("5461-16383", "", 0, 0);
+    });
+    named(&[NOT_REPLACEABLE], "holds 10 keys and owns no slot", |n| {
+        n.push(Fake { slots: "", epoch: 9, ..n[0].clone() });
+    });
+}
+
+#[test]
+fn replicas_with_data_that_allows_no_election_are_found() {
+    let kinds = ["replica-without-link", NOT_REPLACEABLE];
+    named(&kinds, "its data is too old: it lost its master 176 s ago", |n| {
+        n[3].info =
+            "slotproof_version:0\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:176\r\n";
+    });
+    named(&kinds, "it has not got the data of this master", |n| {
+        n[3].info = "slotproof_version:0\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:-1\r\n";
+    });
+}
+
+#[test]
+fn a_replica_that_lacks_a_write_is_found_and_gets_no_failover() -> io::Result<()> {
+    const INFO: &str = "slotproof_version:0\r\nslave_unapplied_write:unknown command 'HSETEX'\r\n";
+    let why = "it could not apply a write of its master: unknown command 'HSETEX'";
+    named(&["replica-lacks-write", NOT_REPLACEABLE], why, |n| n[3].info = INFO);
+    let mut nodes = healthy();
+    nodes.swap(0, 3);
+    nodes[0].master = Some(3);
+    nodes[0].answers.push(("INFO replication", bulk(INFO).leak()));
+    refused(&["failover", &play(&nodes)?], why);
+    Ok(())
+}
+
+#[test]
+fn a_refused_directive_is_unknown() -> io::Result<()> {
+    const INFO: &str =
+        "slotproof_version:0\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:9\r\n";
+    let deny = |n: &mut Vec<Fake>| {
+        n[4].info = INFO;
+        n[4].answers.push(("INFO replication", bulk(INFO).leak()));
+        n[4].answers.push(("CONFIG GET cluster-replica-validity-factor", "-NOPERM no\r\n"));
+    };
+    case(&[Kind::RefusedRequest, Kind::ReplicaWithoutLink], "validity-factor: NOPERM", deny);
+    let mut nodes = healthy();
+    deny(&mut nodes);
+    nodes[1].lives = false;
+    refused(&["info", &play(&nodes)?], "it is not known whether its data allows an election");
+    Ok(())
 }
 
 #[test]

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use slotproof_model::NodeId;
 
+use super::addresses::{self, Endpoint};
+use crate::manager::candidate::Candidate;
 use crate::manager::info::{Info, Told};
 use crate::manager::parallel::side_by_side;
 use crate::manager::{Absent, Member, Survey};
@@ -35,6 +37,10 @@ pub(super) struct Facts {
     pub(super) hidden: usize,
     /// Names of some keys in `foreign`, for the first of its slots.
     pub(super) examples: BTreeMap<u16, Vec<String>>,
+    /// The addresses that it gives to clients.
+    pub(super) endpoints: BTreeSet<Endpoint>,
+    /// What a replica says about its data.
+    pub(super) candidate: Candidate,
     /// The requests that the node refused, with the reasons.
     pub(super) refused: Vec<String>,
 }
@@ -83,6 +89,11 @@ impl Facts {
         if let Some(db) = facts.info.as_ref().and_then(Info::further_database) {
             facts.refused.push(format!("it has keys in database {db}, and only database 0 was examined"));
         }
+        facts.endpoints = facts.told(addresses::read(member)?).unwrap_or_default();
+        if let Some(info) = facts.info.as_ref().filter(|_| !member.is_master()) {
+            facts.candidate = Candidate::with(&mut member.peer, info)?;
+            facts.refused.extend(facts.candidate.unknown.clone());
+        }
         match member.peer.call(&["DBSIZE"])? {
             Value::Int(n) => facts.keys = usize::try_from(n).ok(),
             Value::Error(e) => facts.refuse("DBSIZE", &e),
@@ -109,7 +120,8 @@ impl Facts {
             }
             Err(e) => return Err(e),
         }
-        match member.peer.hidden_keys_given(self.info.as_ref()) {
+        // A refused INFO is a finding already.
+        match self.info.as_ref().map_or(Ok(0), |info| member.peer.hidden_keys_given(Some(info))) {
             Ok(hidden) => self.hidden = hidden,
             Err(e) if member.peer.is_connected() => self.refused.push(short(&e.to_string())),
             Err(e) => return Err(e),

@@ -13,7 +13,8 @@ pub enum Level {
     Risk,
 }
 
-/// What a finding is about.
+/// What a finding is about. Programs may match on all of these kinds, so further ones have only a
+/// name. [`kinds`] lists all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "each kind has a text, which `about` returns")]
 pub enum Kind {
@@ -37,6 +38,70 @@ pub enum Kind {
     ShardOnOneHost,
     MajorityOnOneHost,
     KnownBug,
+}
+
+/// The kinds of findings that [`Kind`] does not have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Further {
+    NodeStaysOut,
+    UnreachableAddress,
+    ReplicaLacksWrite,
+    MasterNotReplaceable,
+}
+
+/// Returns all kinds of findings, in the order of a report.
+pub fn kinds() -> Vec<About> {
+    use Further::{MasterNotReplaceable, NodeStaysOut, ReplicaLacksWrite, UnreachableAddress};
+    let mut all = vec![NodeStaysOut.into()];
+    all.extend(Kind::ALL.map(Kind::about));
+    all.extend([UnreachableAddress, ReplicaLacksWrite, MasterNotReplaceable].map(About::from));
+    all.sort_by_key(|about| about.level);
+    all
+}
+
+impl From<Kind> for About {
+    fn from(kind: Kind) -> Self {
+        kind.about()
+    }
+}
+
+impl From<Further> for About {
+    fn from(kind: Further) -> Self {
+        use Level::{Fault, Risk};
+        let (name, level, meaning, properties, remedy): (_, _, _, &[_], _) = match kind {
+            Further::NodeStaysOut => (
+                "node-stays-out",
+                Fault,
+                "A node runs and does not join the cluster, because of what its peers know about it.",
+                &["L1"],
+                "Do what the node says. If backups were restored on purpose: slotproof cluster fix ENTRY",
+            ),
+            Further::UnreachableAddress => (
+                "unreachable-address",
+                Fault,
+                "Clients are sent to an address at which the node does not answer, seen from this machine.",
+                &["S6"],
+                "Correct cluster-announce-ip, cluster-announce-port, cluster-announce-hostname or \
+                 cluster-preferred-endpoint-type. If the node has moved: slotproof cluster fix ENTRY --node HOST:PORT",
+            ),
+            Further::ReplicaLacksWrite => (
+                "replica-lacks-write",
+                Fault,
+                "A replica could not apply a write of its master. It confirms no writes and is not elected.",
+                &["L4"],
+                "Use a replica that runs the server of the master, or remove the data that this one cannot hold",
+            ),
+            Further::MasterNotReplaceable => (
+                "master-not-replaceable",
+                Risk,
+                "If a master fails, none of its replicas is elected in its place.",
+                &["L4"],
+                "Remove the cause, or add a replica. If the master has failed already: slotproof cluster failover REPLICA \
+                 --force, or --takeover if too few masters can vote",
+            ),
+        };
+        Self { name, level, meaning, properties, hazards: &[], remedy }
+    }
 }
 
 /// What is known about a kind of finding.
@@ -91,7 +156,8 @@ impl Kind {
                 "A node of the cluster does not answer.",
                 &["L4"],
                 &[],
-                "Start the node. If it is gone for good, remove it: slotproof cluster del-node ENTRY ID. \
+                "Start the node. If it runs at a new address, slotproof cluster fix ENTRY --node HOST:PORT introduces it again \
+                 with CLUSTER MEET. If it is gone for good, remove it: slotproof cluster del-node ENTRY ID. \
                  slotproof cluster info ENTRY says why no replica has replaced a master",
             ),
             Self::RefusedRequest => (
@@ -100,7 +166,7 @@ impl Kind {
                 "A node refused a request of this audit, or has keys outside database 0. So the report is not complete.",
                 &[],
                 &[],
-                "Allow the user of the audit the commands INFO, DBSIZE and CLUSTER",
+                "Allow the user of the audit the commands INFO, DBSIZE, CLUSTER, CONFIG GET, MULTI and EXEC",
             ),
             Self::ClusterDown => (
                 "cluster-down",
@@ -271,6 +337,6 @@ mod tests {
         assert!(Kind::ALL.into_iter().all(|kind| Kind::named(kind.about().name) == Some(kind)));
         assert_eq!(Kind::named("nothing"), None);
         let page = include_str!("../../../docs/audit.md");
-        assert!(Kind::ALL.iter().all(|kind| page.contains(&format!("`{}`", kind.about().name))));
+        assert!(kinds().iter().all(|about| page.contains(&format!("`{}`", about.name))));
     }
 }

@@ -4,6 +4,7 @@
 //! A node that does not answer in time is a finding. There is no report only if the first node does
 //! not answer.
 
+mod addresses;
 mod facts;
 mod kind;
 mod report;
@@ -15,12 +16,13 @@ mod views;
 use std::io;
 use std::time::{Duration, Instant};
 
-pub use kind::{Kind, Level};
+pub use kind::{About, Kind, Level, kinds};
 pub use report::{Detail, Finding, Report};
 
 use crate::manager::{AGREEMENT, Survey};
 use crate::reshard::Access;
 use facts::Facts;
+use kind::Further;
 use report::Findings;
 
 /// The pause between two readings of a cluster that has faults.
@@ -46,17 +48,26 @@ pub fn audit(entry: &str, access: &Access) -> io::Result<Report> {
 }
 
 fn look(entry: &str, access: &Access) -> io::Result<Report> {
-    let mut survey = Survey::take(entry, access)?;
+    let (mut survey, outsiders) = Survey::with_outsiders(entry, access)?;
     let facts = Facts::read_all(&mut survey);
     let health = slots::health(&survey, &facts);
     let mut findings = Findings::default();
     views::examine(&survey, &health, &mut findings);
     slots::examine(&survey, &health, &facts, &mut findings);
     shards::examine(&survey, &health, &facts, &mut findings);
+    addresses::examine(&survey, &facts, &mut findings);
     versions::examine(&survey, &facts, &mut findings);
     for absent in &survey.absent {
+        if outsiders.contains_key(&absent.id) {
+            findings.add(Further::NodeStaysOut, Detail::at(&[&absent.address], absent.why.clone()));
+            continue;
+        }
         let role = if absent.is_master { "master" } else { "replica" };
-        let text = format!("the {role} {} does not answer: {}", absent.id, absent.why);
+        let mut text = format!("the {role} {} does not answer: {}", absent.id, absent.why);
+        if !survey.is_suspected(&absent.id) {
+            text += ". No node suspects it. Unless it has only just ended, it runs and clients are sent to an address \
+                     that does not answer: see its cluster-announce-ip and cluster-announce-port";
+        }
         findings.add(Kind::UnreachableNode, Detail::at(&[&absent.address], text));
     }
     Ok(Report::new(&survey, &facts, findings))

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::facts::AllFacts;
-use super::kind::{Kind, Level};
+use super::kind::{About, Kind, Level, kinds};
 use crate::manager::Survey;
 use crate::manager::shell::quote;
 
@@ -95,11 +95,11 @@ pub struct Report {
 
 /// The findings during an audit: for each kind the number of cases, and the first 1000 of them.
 #[derive(Debug, Default)]
-pub(super) struct Findings(BTreeMap<Kind, (usize, Vec<Detail>)>);
+pub(super) struct Findings(BTreeMap<&'static str, (usize, Vec<Detail>)>);
 
 impl Findings {
-    pub(super) fn add(&mut self, kind: Kind, detail: Detail) {
-        let (count, details) = self.0.entry(kind).or_default();
+    pub(super) fn add(&mut self, kind: impl Into<About>, detail: Detail) {
+        let (count, details) = self.0.entry(kind.into().name).or_default();
         *count += 1;
         if details.len() < MAX_DETAILS {
             details.push(detail);
@@ -108,11 +108,11 @@ impl Findings {
 }
 
 impl Report {
-    pub(super) fn new(survey: &Survey, facts: &AllFacts, findings: Findings) -> Self {
-        let finding = |(kind, (count, details)): (Kind, (usize, Vec<Detail>))| {
-            let about = kind.about();
+    pub(super) fn new(survey: &Survey, facts: &AllFacts, mut findings: Findings) -> Self {
+        let finding = |about: About| {
+            let (count, details) = findings.0.remove(about.name)?;
             let own: BTreeSet<&'static str> = details.iter().flat_map(|d| d.hazards.clone()).collect();
-            Finding {
+            Some(Finding {
                 kind: about.name,
                 level: about.level,
                 meaning: about.meaning,
@@ -121,15 +121,15 @@ impl Report {
                 remedy: about.remedy.replace("ENTRY", &quote(&survey.entry)),
                 count,
                 details,
-            }
+            })
         };
         Self {
             entry: survey.entry.clone(),
             nodes: survey.members.len(),
             masters: survey.masters().count(),
             unreachable: survey.absent.len(),
-            keys: survey.masters().filter_map(|m| facts.get(&m.id)?.keys).sum(),
-            findings: findings.0.into_iter().map(finding).collect(),
+            keys: survey.masters().filter_map(|m| facts.get(&m.id)?.keys).fold(0, usize::saturating_add),
+            findings: kinds().into_iter().filter_map(finding).collect(),
         }
     }
 
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn all_properties_have_names() {
-        for id in Kind::ALL.iter().flat_map(|kind| kind.about().properties) {
+        for id in kinds().iter().flat_map(|about| about.properties) {
             assert!(property(id).len() > id.len(), "{id}");
         }
         assert_eq!(property("S6"), "S6 AckedKeyReachable");

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use slotproof_model::NodeId;
 
 use super::facts::AllFacts;
-use super::kind::Kind;
+use super::kind::{Further, Kind};
 use super::report::{Detail, Findings, listed};
+use crate::manager::candidate::Start;
 use crate::manager::{Health, Member, Survey, counted, masterless};
 
 pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findings: &mut Findings) {
@@ -26,12 +27,22 @@ pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findin
             let text = format!("{address} says that the cluster is down");
             findings.add(Kind::ClusterDown, Detail::at(&[&address], text));
         }
+        if let Some(why) = &told.candidate.unapplied {
+            findings.add(Further::ReplicaLacksWrite, Detail::at(&[&address], format!("{address}: {why}")));
+        }
+        if member.is_master() && member.slots.is_empty() {
+            without_slots(member, told, findings);
+        }
         if !member.is_master() && !health.masterless.iter().flatten().any(|id| *id == member.id) {
             replica(survey, facts, member, findings);
         }
     }
     for master in survey.masters().filter(|m| !m.slots.is_empty()) {
         shard(survey, master, findings);
+    }
+    let answering = survey.masters().filter(|m| !m.slots.is_empty()).map(|m| (m.id, m.address()));
+    for (id, address) in answering.chain(survey.missed().map(|absent| (absent.id, absent.address.clone()))) {
+        successors(survey, facts, &id, &address, findings);
     }
     majority(survey, findings);
 }
@@ -91,6 +102,38 @@ fn shard(survey: &Survey, master: &Member, findings: &mut Findings) {
         let text = format!("{} are on host {}", listed(&nodes), master.host());
         findings.add(Kind::ShardOnOneHost, Detail { nodes, text, ..Detail::default() });
     }
+}
+
+/// Reports a master if it has replicas, and something prevents the election of each of them.
+fn successors(survey: &Survey, facts: &AllFacts, master: &NodeId, address: &str, findings: &mut Findings) {
+    let (mut nodes, mut reasons) = (vec![address.to_string()], Vec::new());
+    for replica in survey.members.iter().filter(|m| m.master == Some(*master)) {
+        let obstacle =
+            facts.get(&replica.id).and_then(|it| it.candidate.obstacle(survey, replica, Start::Failure));
+        let Some(why) = obstacle else { return };
+        reasons.push(format!("{} would not replace {address}: {why}", replica.address()));
+        nodes.push(replica.address());
+    }
+    if !reasons.is_empty() {
+        findings.add(
+            Further::MasterNotReplaceable,
+            Detail { nodes, text: reasons.join("; "), ..Detail::default() },
+        );
+    }
+}
+
+/// Reports a master without slots that has keys or is about to get some.
+fn without_slots(master: &Member, facts: &super::Facts, findings: &mut Findings) {
+    let what = match (facts.keys, master.importing.len()) {
+        (Some(keys @ 1..), _) => format!("holds {}", counted(keys, "key")),
+        (_, 0) => return,
+        (_, slots) => format!("imports {}", counted(slots, "slot")),
+    };
+    let address = master.address();
+    let text = format!(
+        "{address} {what} and owns no slot. No replica is elected in place of a master without slots"
+    );
+    findings.add(Further::MasterNotReplaceable, Detail::at(&[&address], text));
 }
 
 /// Finds hosts without which the remaining masters could not elect a replica.

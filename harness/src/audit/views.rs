@@ -33,7 +33,7 @@ pub(super) fn examine(survey: &Survey, health: &Health, findings: &mut Findings)
 /// Finds nodes that do not answer and that only some of the other nodes know.
 fn half_known(survey: &Survey, findings: &mut Findings) {
     for absent in &survey.absent {
-        let knows = |m: &&Member| m.view.iter().any(|seen| seen.id == absent.id);
+        let knows = |m: &&Member| m.seen(&absent.id).is_some();
         let (know, others): (Vec<_>, Vec<_>) = survey.members.iter().partition(knows);
         if let [first, ..] = &others[..] {
             let text = format!(

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use slotproof::audit::{Kind, audit};
+use slotproof::audit::{audit, kinds};
 use slotproof::check::limits;
 
 use super::entry::{Entry, Login};
@@ -35,7 +35,7 @@ pub(crate) struct Audit {
     /// Leave out findings of this kind, for example shard-on-one-host. May be given several times,
     /// or with commas.
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = kind)]
-    ignore: Vec<Kind>,
+    ignore: Vec<String>,
     /// How long a node may take for one reply, like 10s. A node that takes longer is a finding.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = limits::duration)]
     timeout: Duration,
@@ -50,7 +50,7 @@ pub(crate) fn run(args: &Audit) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    report.ignore(&args.ignore);
+    report.findings.retain(|finding| !args.ignore.iter().any(|name| name == finding.kind));
     match args.json {
         false => out::line(&report),
         true => match serde_json::to_string_pretty(&report) {
@@ -64,9 +64,7 @@ pub(crate) fn run(args: &Audit) -> ExitCode {
     if report.findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn kind(name: &str) -> Result<Kind, String> {
-    Kind::named(name).ok_or_else(|| {
-        let all: Vec<&str> = Kind::ALL.into_iter().map(|kind| kind.about().name).collect();
-        format!("the kinds are {}", all.join(", "))
-    })
+fn kind(name: &str) -> Result<String, String> {
+    let all: Vec<&str> = kinds().iter().map(|about| about.name).collect();
+    if all.contains(&name) { Ok(name.into()) } else { Err(format!("the kinds are {}", all.join(", "))) }
 }

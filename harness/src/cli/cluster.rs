@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use slotproof::check::limits;
 use slotproof::manager::{
-    self, Add, Create, Fix, MoveOptions, NodeFilter, PlanFirst, Rebalance, Reshard, Way,
+    self, Add, Create, Fix, FixOptions, MoveOptions, NodeFilter, PlanFirst, Rebalance, Reshard, Way,
 };
 
 use super::console::{INTERRUPTED, Terminal};
@@ -60,7 +60,7 @@ struct Planning {
     /// Move the slots even if one crash meanwhile can lose keys or hide them from clients.
     #[arg(long)]
     accept_crashes: bool,
-    /// Move the slots without exploring the moves in a model first.
+    /// Move the slots without checking the keys and exploring the moves in a model first.
     #[arg(long, conflicts_with = "accept_crashes")]
     no_plan: bool,
     /// Time limit for exploring the moves, for example 1m.
@@ -159,7 +159,8 @@ enum Command {
         moves: Moves,
     },
     /// Repair a cluster: finish or close open slots, assign slots without an owner, correct
-    /// outdated views, and bring keys to the owners of their slots.
+    /// outdated views, and bring keys to the owners of their slots. Take back a move that cannot be
+    /// finished, and let in nodes that were restored from backups.
     Fix {
         #[command(flatten)]
         at: Entry,
@@ -174,6 +175,13 @@ enum Command {
         /// node's value. The value that clients get is destroyed.
         #[arg(long, conflicts_with = "replace")]
         take_misplaced: bool,
+        /// Take interrupted moves back without trying to finish them.
+        #[arg(long)]
+        take_back: bool,
+        /// The new address of a node that its peers know at another one. May be given several
+        /// times, or with commas.
+        #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+        node: Vec<String>,
         #[command(flatten)]
         moves: Moves,
     },
@@ -248,13 +256,24 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
             let how = plan.options(moves);
             manager::rebalance(console, &at.address(), &access, &wanted, &how)
         }
-        Command::Fix { at, search_multiple_owners, fix_with_unreachable_masters, take_misplaced, moves } => {
-            let wanted = Fix {
+        Command::Fix {
+            at,
+            search_multiple_owners,
+            fix_with_unreachable_masters,
+            take_misplaced,
+            take_back,
+            node,
+            moves,
+        } => {
+            let mut options = FixOptions::default();
+            options.take_back = *take_back;
+            options.new_addresses.clone_from(node);
+            options.wanted = Fix {
                 search_multiple_owners: *search_multiple_owners,
                 with_unreachable_masters: *fix_with_unreachable_masters,
             };
             let how = MoveOptions { take_misplaced: *take_misplaced, ..moves.into() };
-            manager::fix(console, &at.address(), &access, wanted, &how)
+            manager::fix_with(console, &at.address(), &access, &options, &how)
         }
         Command::Failover { at, force, takeover } => {
             let way = match (force, takeover) {

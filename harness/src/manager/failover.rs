@@ -4,6 +4,9 @@
 use std::io;
 use std::time::Duration;
 
+use slotproof_model::NodeId;
+
+use super::candidate::{Candidate, Start};
 use super::masterless::is_empty_target;
 use super::survey::{Absent, Survey};
 use super::{Console, failed, within};
@@ -44,6 +47,12 @@ const LIMIT: Duration = Duration::from_secs(7);
 pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Access) -> io::Result<()> {
     let mut survey = Survey::take(entry, access)?;
     let id = survey.members.first().map(|m| m.id).ok_or_else(|| failed("no node answers"))?;
+    // The master would stop its writes for a replica that cannot catch up with it.
+    if way == Way::Agreed
+        && let Some(why) = Candidate::ask(survey.peer(&id)?)?.unapplied
+    {
+        return Err(failed(format!("{entry} cannot replace its master: {why}")));
+    }
     let attempts = if way == Way::Agreed { 2 } else { 1 };
     for attempt in 1..=attempts {
         if attempt > 1 {
@@ -56,7 +65,7 @@ pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Acces
             console.say(format_args!("[OK] {entry} is a master now."));
             return Ok(());
         }
-        if let Some(why) = obstacle(&mut survey, &id)? {
+        if let Some(why) = obstacle(&mut survey, &id, Start::Command)? {
             return Err(failed(format!("{entry} did not become a master: {why}")));
         }
     }
@@ -76,65 +85,24 @@ pub(super) fn explain_missing_failovers(console: &mut dyn Console, survey: &mut 
             ));
         }
         for (replica, at) in replicas {
-            let why = obstacle(survey, &replica)?.unwrap_or_else(|| "it has not been elected yet".into());
+            let why = obstacle(survey, &replica, Start::Failure)?
+                .unwrap_or_else(|| "it has not been elected yet".into());
             console.say(format_args!("[WARNING] {at} does not replace {address}: {why}."));
         }
     }
     Ok(())
 }
 
-/// Returns what prevents the election of a replica, if that can be seen from outside.
-fn obstacle(survey: &mut Survey, replica: &slotproof_model::NodeId) -> io::Result<Option<String>> {
-    let master = survey.member(replica).and_then(|member| member.master);
-    if master.is_some_and(|master| is_empty_target(survey, &master)) {
-        return Ok(Some(format!(
-            "no replica is elected in place of a master without slots. Start that master again. If it is gone for \
-             good, slotproof cluster fix {} --fix-with-unreachable-masters saves the keys that have moved there",
-            survey.entry
-        )));
-    }
-    let voting = survey.masters().filter(|m| !m.slots.is_empty()).count();
-    let gone = survey.absent.iter().filter(|a| a.is_master && a.has_slots).count();
-    let needed = (voting + gone) / 2 + 1;
-    if voting < needed {
-        let all = voting + gone;
-        return Ok(Some(format!("only {voting} of {all} masters answer, and {needed} have to vote for it")));
-    }
-    let peer = survey.peer(replica)?;
-    let setting = |peer: &mut Peer, name: &str| -> io::Result<Option<String>> {
-        let reply = peer.call(&["CONFIG", "GET", name])?;
-        Ok(match reply {
-            crate::resp::Value::Array(pair) => pair.get(1).and_then(crate::resp::Value::text),
-            _ => None,
-        })
-    };
-    if setting(peer, "cluster-replica-no-failover")?.as_deref() == Some("yes") {
-        return Ok(Some("its directive cluster-replica-no-failover is yes".into()));
-    }
-    let number = |text: Option<String>| text.and_then(|t| t.parse::<u64>().ok());
-    let silent = field(peer, &["INFO", "replication"], "master_link_down_since_seconds")?;
-    let (factor, timeout) = (
-        number(setting(peer, "cluster-replica-validity-factor")?).unwrap_or(10),
-        number(setting(peer, "cluster-node-timeout")?).unwrap_or(15_000),
-    );
-    let period = number(setting(peer, "repl-ping-replica-period")?).unwrap_or(10);
-    let most = period + timeout * (factor + 1) / 1000;
-    if factor != 0 && silent.as_deref() == Some("-1") {
-        return Ok(Some(
-            "it has not got the data of this master since it started or joined its shard".into(),
-        ));
-    }
-    if let Some(silent) = number(silent).filter(|silent| factor != 0 && *silent > most) {
-        return Ok(Some(format!(
-            "its data is too old: it lost its master {silent} s ago, and {most} s are allowed \
-             (cluster-replica-validity-factor)"
-        )));
-    }
-    Ok(None)
+/// Returns what prevents the election of a replica, if that can be seen from outside. After the failure
+/// of a master it also says what is not known.
+fn obstacle(survey: &mut Survey, replica: &NodeId, start: Start) -> io::Result<Option<String>> {
+    let candidate = Candidate::ask(survey.peer(replica)?)?;
+    let known = survey.member(replica).and_then(|replica| candidate.obstacle(survey, replica, start));
+    Ok(known.or_else(|| candidate.doubt().filter(|_| start == Start::Failure)))
 }
 
 /// Returns a field of a reply that consists of `name:value` lines.
-pub(super) fn field(peer: &mut Peer, words: &[&str], name: &str) -> io::Result<Option<String>> {
+fn field(peer: &mut Peer, words: &[&str], name: &str) -> io::Result<Option<String>> {
     let text = peer.text(words)?;
     let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
     Ok(line.map(|value| value.trim().to_string()))

@@ -1,7 +1,8 @@
 //! `fix`: finishes or closes open slots, brings keys to the owners of their slots, assigns slots
 //! without an owner, gives shards a master again, and corrects differing views.
 //!
-//! The order of the repairs matters:
+//! First all nodes that run must take part: those at new addresses are introduced, and those with old
+//! files are let in. Then the order of the repairs matters:
 //!
 //! 1. Slots with several owners. A node that hears of a better claim deletes its keys.
 //! 2. Nodes that do not know each other. No command can name an unknown node.
@@ -17,11 +18,15 @@ use std::io;
 use slotproof_model::{NodeId, SLOTS};
 
 use super::create::left_unfinished;
-use super::health::{Health, OpenSlot, Way, holders, report, seen_owner, wait_for_agreement};
+use super::halfway::Halfway;
+use super::health::{Health, OpenSlot, Way, holders, report, wait_for_agreement};
 use super::hidden::Hidden;
-use super::moves::{look_again, operator, run, step, stopped};
-use super::survey::{Survey, ranges_text, set_of};
-use super::{AGREEMENT, Console, JOINING, MoveOptions, accepted, failed, masterless, misplaced, within};
+use super::moves::{look_again, operator, step, stopped};
+use super::outside::{self, Outsider};
+use super::survey::{Member, Survey, ranges_text, set_of};
+use super::{
+    AGREEMENT, Console, JOINING, MoveOptions, accepted, counted, failed, masterless, misplaced, moved, within,
+};
 use crate::reshard::{Access, Gathered, Move};
 use crate::resp::Value;
 
@@ -35,6 +40,19 @@ pub struct Fix {
     pub with_unreachable_masters: bool,
 }
 
+/// All options of `fix`. Begin with the default, and set fields.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct FixOptions {
+    /// What may be repaired.
+    pub wanted: Fix,
+    /// Whether interrupted moves are taken back without an attempt to finish them. A slot that its
+    /// target owns already stays there.
+    pub take_back: bool,
+    /// The addresses (`host:port`) of nodes that their peers know at other addresses.
+    pub new_addresses: Vec<String>,
+}
+
 /// Repairs the cluster as far as possible.
 ///
 /// # Errors
@@ -46,7 +64,22 @@ pub fn fix(
     wanted: Fix,
     how: &MoveOptions,
 ) -> io::Result<()> {
-    let (mut survey, mut health, mut hidden) = with_hidden(wait_for_agreement(entry, access)?)?;
+    fix_with(console, entry, access, &FixOptions { wanted, ..FixOptions::default() }, how)
+}
+
+/// Like [`fix`], with all options.
+///
+/// # Errors
+/// When something is still wrong at the end.
+pub fn fix_with(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    options: &FixOptions,
+    how: &MoveOptions,
+) -> io::Result<()> {
+    let wanted = options.wanted;
+    let (mut survey, mut health, mut hidden) = with_hidden(assemble(console, entry, access, options, how)?)?;
     survey.uses_one_database()?;
     report(console, &survey, &health, wanted.search_multiple_owners);
     if let Some(text) = left_unfinished(&mut survey)? {
@@ -57,13 +90,14 @@ pub fn fix(
     let away: Vec<&str> = survey.missed().map(|absent| absent.why.as_str()).collect();
     if !away.is_empty() && !health.is_good() && !wanted.with_unreachable_masters {
         return Err(failed(format!(
-            "*** Fixing slots while {} masters do not answer is dangerous: their slots would be given to others, and their keys \
-             lost when they come back. If you want that, use --fix-with-unreachable-masters ({})",
-            away.len(),
-            away.join("; ")
+            "*** Fixing slots is dangerous, because there is no answer from {}: {}\n{}. slotproof cluster info says why no replica \
+             has replaced a master. With --fix-with-unreachable-masters the slots of such a master are given to others, and its keys are lost",
+            counted(away.len(), "master"),
+            away.join("; "),
+            survey.ways_back()
         )));
     }
-    let unexplained = health.shared.iter().filter(|(slot, _)| !health.open.iter().any(|o| o.slot == **slot));
+    let unexplained = health.shared.iter().filter(|(slot, _)| open_slot(&health, **slot).is_none());
     let unexplained: Vec<(u16, Vec<NodeId>)> =
         unexplained.map(|(slot, owners)| (*slot, owners.clone())).collect();
     if let ([(slot, owners), ..], false) = (&unexplained[..], wanted.search_multiple_owners) {
@@ -95,7 +129,7 @@ pub fn fix(
             // While a master takes one that has ended for the owner of a slot, it moves no keys.
             views(console, &mut survey, true)?;
         }
-        open_slots(console, &mut survey, &health, how)?;
+        open_slots(console, &mut survey, &health, how, options.take_back)?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if !health.disagreements.is_empty() {
@@ -114,13 +148,59 @@ pub fn fix(
     if !health.is_good() || !strays.is_empty() {
         return Err(failed("the cluster is still not in order: see above"));
     }
-    match &survey.absent[..] {
-        [first, ..] if !wanted.with_unreachable_masters => {
-            return Err(failed(format!("a node does not answer: {}", first.why)));
+    if wanted.with_unreachable_masters { Ok(()) } else { survey.all_answer() }
+}
+
+/// Brings nodes back that run and take no part in the cluster. Returns the survey after that.
+fn assemble(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    options: &FixOptions,
+    how: &MoveOptions,
+) -> io::Result<(Survey, Health)> {
+    let has_moved = !options.new_addresses.is_empty();
+    if has_moved {
+        // A node that stays out refuses CLUSTER MEET.
+        for address in options.new_addresses.iter().map(String::as_str).chain([entry]) {
+            if Member::at(address, access).is_err_and(|e| Outsider::of(&e).is_some()) {
+                outside::let_in(console, address, access, how.yes)?;
+            }
         }
-        _ => {}
+        moved::introduce(console, &mut Survey::take(entry, access)?, &options.new_addresses)?;
     }
-    Ok(())
+    let first = wait_for_agreement(entry, access);
+    let is_missed =
+        first.as_ref().map_or_else(|e| Outsider::of(e).is_some(), |(it, _)| !it.absent.is_empty());
+    let has_joined = is_missed && outside::let_in(console, entry, access, how.yes)?;
+    if !has_moved && !has_joined {
+        return first;
+    }
+    // Peers keep a master marked as failed for two node timeouts, and the cluster is down meanwhile.
+    let may_go_on = || {
+        let mut survey = Survey::take(entry, access)?;
+        Ok(!survey.uncovered().is_empty() || is_up(&mut survey)?)
+    };
+    if !within(JOINING, may_go_on)? {
+        console
+            .say(format_args!("[WARNING] After {JOINING:?} a master still says that the cluster is down."));
+    }
+    wait_for_agreement(entry, access)
+}
+
+/// Whether all masters that answer serve clients.
+fn is_up(survey: &mut Survey) -> io::Result<bool> {
+    for member in survey.members.iter_mut().filter(|m| m.is_master()) {
+        let info = member.peer.text(&["CLUSTER", "INFO"])?;
+        if !info.lines().any(|l| l.trim() == "cluster_state:ok") {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+fn open_slot(health: &Health, slot: u16) -> Option<&OpenSlot> {
+    health.open.binary_search_by_key(&slot, |open| open.slot).ok().map(|at| &health.open[at])
 }
 
 /// Adds the keys that masters hide to a survey.
@@ -183,8 +263,9 @@ fn open_slots(
     survey: &mut Survey,
     health: &Health,
     how: &MoveOptions,
+    take_back: bool,
 ) -> io::Result<()> {
-    let all = health.open.len();
+    let (all, mut halfway) = (health.open.len(), Halfway::new(how, take_back));
     for (done, open) in health.open.iter().enumerate() {
         let slot = open.slot;
         console.say(format_args!(">>> Fixing open slot {slot}"));
@@ -194,7 +275,7 @@ fn open_slots(
         console.say(format_args!("Set as migrating in: {}", called(&open.migrating)));
         console.say(format_args!("Set as importing in: {}", called(&open.importing)));
         match open.way() {
-            Way::Finish(it) => run(console, survey, how, &[it])?,
+            Way::Finish(it) => halfway.repair(console, survey, &it, (done, all))?,
             // No key can be fetched, so the slot is closed at its source, the only node that has it
             // open.
             Way::Begun(it) if open.importing.is_empty() => {
@@ -274,7 +355,7 @@ fn gather(
 }
 
 fn master(survey: &Survey, id: &NodeId) -> bool {
-    survey.member(id).is_some_and(super::Member::is_master)
+    survey.member(id).is_some_and(Member::is_master)
 }
 
 /// Closes a slot at a master (SETSLOT STABLE). At a replica there is nothing to close.
@@ -326,7 +407,7 @@ fn bump(survey: &mut Survey, owner: &NodeId) -> io::Result<()> {
 
 /// Tells the new owner to all other masters that know this node.
 fn told(survey: &mut Survey, owner: &NodeId, slot: u16) -> io::Result<()> {
-    let knows = |m: &super::Member| m.view.iter().any(|n| n.id == *owner);
+    let knows = |m: &Member| m.view.iter().any(|n| n.id == *owner);
     let others: Vec<NodeId> = survey.masters().filter(|m| m.id != *owner && knows(m)).map(|m| m.id).collect();
     for id in others {
         let peer = survey.peer(&id)?;
@@ -343,7 +424,13 @@ fn told(survey: &mut Survey, owner: &NodeId, slot: u16) -> io::Result<()> {
 /// Assigns slots without an owner. A slot goes to the master that holds the most of its keys. If
 /// there are no keys, it goes to a master at which the slot is open, or else to the master with the
 /// fewest slots.
-fn cover(console: &mut dyn Console, survey: &mut Survey, health: &Health, hidden: &Hidden, yes: bool) -> io::Result<()> {
+fn cover(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    health: &Health,
+    hidden: &Hidden,
+    yes: bool,
+) -> io::Result<()> {
     console.say(format_args!(">>> Fixing slots coverage..."));
     let (mut none, mut one, mut many) = (Vec::new(), Vec::new(), Vec::new());
     for slot in health.uncovered.iter().map(u16::from) {
@@ -376,7 +463,7 @@ fn cover(console: &mut dyn Console, survey: &mut Survey, health: &Health, hidden
             shared_out(&mut sizes, group.iter().filter(|(_, held)| held.is_empty()).count()).into_iter();
         let mut covered: BTreeMap<NodeId, Vec<u16>> = BTreeMap::new();
         for (slot, held) in group {
-            let sides = health.open.iter().find(|o| o.slot == slot);
+            let sides = open_slot(health, slot);
             let side = sides.and_then(|o| {
                 o.migrating.iter().chain(&o.importing).map(|s| s.0).find(|id| master(survey, id))
             });
@@ -404,15 +491,7 @@ fn cover(console: &mut dyn Console, survey: &mut Survey, health: &Health, hidden
         told(survey, &owner, slot)?;
     }
     // The result is ignored: if the cluster is still down, the next moves of keys report it.
-    within(AGREEMENT, || {
-        for member in survey.members.iter_mut().filter(|m| m.is_master()) {
-            let info = member.peer.text(&["CLUSTER", "INFO"])?;
-            if !info.lines().any(|l| l.trim() == "cluster_state:ok") {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    })?;
+    within(AGREEMENT, || is_up(survey))?;
     if declined { Err(failed("some slots stay without an owner")) } else { Ok(()) }
 }
 
@@ -434,15 +513,24 @@ fn shared_out(sizes: &mut BTreeMap<NodeId, usize>, n: usize) -> Vec<NodeId> {
 /// recorded a different one, or with `only_absent` one that does not answer. This is needed where
 /// gossip could not correct the view.
 fn views(console: &mut dyn Console, survey: &mut Survey, only_absent: bool) -> io::Result<()> {
-    let masters: Vec<NodeId> = survey.masters().map(|m| m.id).collect();
+    let only_owner = |slot| match survey.claimants(slot)[..] {
+        [owner] => Some(owner),
+        _ => None,
+    };
+    let owners: Vec<Option<NodeId>> = (0..SLOTS).map(only_owner).collect();
+    let answering: BTreeSet<NodeId> = survey.members.iter().map(|m| m.id).collect();
     let mut wrong = Vec::new();
-    for slot in 0..SLOTS {
-        let &[owner] = &survey.claimants(slot)[..] else { continue };
-        for id in masters.iter().filter(|id| **id != owner) {
-            let seen = seen_owner(survey, id, slot);
-            let is_absent = seen.is_some_and(|seen| survey.member(&seen).is_none());
-            if seen != Some(owner) && (is_absent || !only_absent) {
-                wrong.push((*id, owner, slot));
+    for viewer in survey.masters() {
+        let mut recorded = vec![None; owners.len()];
+        for node in &viewer.view {
+            node.slots.iter().for_each(|slot| recorded[slot.index()] = Some(node.id));
+        }
+        for (slot, (owner, seen)) in (0..SLOTS).zip(owners.iter().zip(recorded)) {
+            let Some(owner) = owner.filter(|owner| *owner != viewer.id && seen != Some(*owner)) else {
+                continue;
+            };
+            if !only_absent || seen.is_some_and(|seen| !answering.contains(&seen)) {
+                wrong.push((viewer.id, owner, slot));
             }
         }
     }

@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 
-use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
+use slotproof_model::{NodeId, SLOTS, SlotSet};
 
 use super::create::left_unfinished;
 use super::failover::explain_missing_failovers;
 use super::hidden::{self, Hidden};
-use super::survey::{Survey, ranges_text, set_of};
+use super::shell::quote;
+use super::survey::{Member, Survey, ranges_text, set_of};
 use super::{AGREEMENT, Console, failed, masterless, misplaced, within};
 use crate::reshard::{Access, Move};
 
@@ -181,11 +183,17 @@ impl Health {
             }
         }
         // A node that does not answer can only be judged by the views of the others.
+        let slots_by_name = |m: &Member| -> BTreeMap<NodeId, Arc<SlotSet>> {
+            m.view.iter().filter(|n| !n.slots.is_empty()).map(|n| (n.id, Arc::clone(&n.slots))).collect()
+        };
+        let views: Vec<_> = match survey.absent.is_empty() {
+            true => Vec::new(),
+            false => survey.members.iter().map(|m| (m, slots_by_name(m))).collect(),
+        };
         for absent in &survey.absent {
-            let words: Vec<_> = survey
-                .members
+            let words: Vec<_> = views
                 .iter()
-                .map(|m| (m, m.view.iter().find(|n| n.id == absent.id).map(|n| ranges_text(&n.slots))))
+                .map(|(m, view)| (m, view.get(&absent.id).map(|slots| ranges_text(slots))))
                 .collect();
             let spread: BTreeSet<_> =
                 words.iter().map(|(_, slots)| slots.clone().unwrap_or_default()).collect();
@@ -240,7 +248,7 @@ fn open_slots(survey: &Survey) -> Vec<OpenSlot> {
         survey.masters().flat_map(|m| m.migrating.keys().chain(m.importing.keys()).copied()).collect();
     let mut open = Vec::with_capacity(slots.len());
     for slot in slots {
-        let side = |of: fn(&super::Member) -> &BTreeMap<u16, NodeId>| {
+        let side = |of: fn(&Member) -> &BTreeMap<u16, NodeId>| {
             survey.masters().filter_map(|m| Some((m.id, *of(m).get(&slot)?))).collect()
         };
         let (migrating, importing) = (side(|m| &m.migrating), side(|m| &m.importing));
@@ -292,15 +300,13 @@ pub fn check(console: &mut dyn Console, entry: &str, access: &Access, owners: bo
     for text in &hidden {
         console.say(format_args!("[WARNING] {text}. What is said above about single slots leaves them out."));
     }
-    if let [first, ..] = &survey.absent[..] {
-        let n = survey.absent.len();
-        return Err(failed(format!("{n} nodes of the cluster do not answer, for example {}", first.why)));
-    }
+    survey.all_answer()?;
     let good = if owners { health.is_good() } else { health.is_covered() };
     if good && misplaced.is_empty() && hidden.is_empty() {
         return Ok(());
     }
-    let remedy = left_unfinished(&mut survey)?.unwrap_or_else(|| format!("slotproof cluster fix {entry}"));
+    let remedy =
+        left_unfinished(&mut survey)?.unwrap_or_else(|| format!("slotproof cluster fix {}", quote(entry)));
     Err(failed(format!("the cluster is not in order: {remedy}")))
 }
 
@@ -312,10 +318,7 @@ pub fn info(console: &mut dyn Console, entry: &str, access: &Access) -> io::Resu
     let mut survey = Survey::take(entry, access)?;
     summary(console, &mut survey)?;
     explain_missing_failovers(console, &mut survey)?;
-    match &survey.absent[..] {
-        [] => Ok(()),
-        [first, ..] => Err(failed(format!("a node does not answer: {}", first.why))),
-    }
+    survey.all_answer()
 }
 
 fn summary(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
@@ -325,7 +328,7 @@ fn summary(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
         let member = &mut survey.members[i];
         if member.is_master() {
             let own = member.peer.count(&["DBSIZE"])?;
-            (keys, masters) = (keys + own, masters + 1);
+            (keys, masters) = (own.saturating_add(keys), masters + 1);
             let (address, short, slots) = (member.address(), &member.id.as_str()[..8], member.slots.len());
             console.say(format_args!(
                 "{address} ({short}...) -> {own} keys | {slots} slots | {replicas} slaves."
@@ -397,9 +400,4 @@ pub(super) fn report(console: &mut dyn Console, survey: &Survey, health: &Health
 
 fn list<'a>(slots: impl Iterator<Item = &'a u16>) -> String {
     slots.map(u16::to_string).collect::<Vec<_>>().join(",")
-}
-
-/// Returns the owner of a slot in the view of `viewer`.
-pub(super) fn seen_owner(survey: &Survey, viewer: &NodeId, slot: u16) -> Option<NodeId> {
-    survey.member(viewer)?.view.iter().find(|n| n.slots.contains(Slot::new(slot))).map(|n| n.id)
 }

@@ -97,7 +97,11 @@ impl Peer {
         // Keys may have expired meanwhile.
         match self.hidden_keys()?.saturating_sub(sum(&found)) {
             0 => Ok(found),
-            n => Err(failed(format!("{} hides {} in slots that were not found", self.address(), counted(n, "key")))),
+            n => Err(failed(format!(
+                "{} hides {} in slots that were not found",
+                self.address(),
+                counted(n, "key")
+            ))),
         }
     }
 
@@ -143,7 +147,8 @@ fn difference(replies: &[Value]) -> Result<Option<usize>, String> {
     if total != number(after)? {
         return Ok(None);
     }
-    let hidden = counts.iter().try_fold(total, |left, reply| number(reply).map(|n| left.saturating_sub(n)))?;
+    let hidden =
+        counts.iter().try_fold(total, |left, reply| number(reply).map(|n| left.saturating_sub(n)))?;
     let cluster = Info::of(cluster)?;
     let is_on = |name| cluster.field(name).is_some_and(|value| value != "0");
     let signs = ["cluster_slot_migration_active_tasks", "cluster_slot_migration_active_trim_running"];

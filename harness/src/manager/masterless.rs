@@ -55,16 +55,16 @@ pub(super) fn find(survey: &Survey) -> Vec<Vec<NodeId>> {
 fn master_of(survey: &Survey, id: &NodeId) -> Option<NodeId> {
     match survey.member(id) {
         Some(member) => member.master.filter(|_| !member.is_master()),
-        None => survey.members.iter().find_map(|m| m.view.iter().find(|n| n.id == *id))?.master,
+        None => survey.members.iter().find_map(|m| m.seen(id))?.master,
     }
 }
 
 /// Whether a node has failed, and no master that answers knows it. Then no master votes for its
 /// replicas.
 fn is_gone(survey: &Survey, id: &NodeId) -> bool {
-    let knows = |m: &Member| m.view.iter().any(|n| n.id == *id);
+    let knows = |m: &Member| m.seen(id).is_some();
     let failed = Flags::PFAIL.with(Flags::FAIL);
-    let suspects = |m: &Member| m.view.iter().any(|n| n.id == *id && n.flags.any(failed));
+    let suspects = |m: &Member| m.seen(id).is_some_and(|n| n.flags.any(failed));
     !survey.masters().any(knows) && survey.members.iter().any(suspects)
 }
 
@@ -72,7 +72,9 @@ fn is_gone(survey: &Survey, id: &NodeId) -> bool {
 /// replaces a master without slots. A master that was replaced has no slots either, but no node follows it.
 pub(crate) fn is_empty_target(survey: &Survey, id: &NodeId) -> bool {
     let is_followed = survey.members.iter().any(|member| member.master == Some(*id));
-    is_followed && survey.missed().any(|absent| absent.id == *id && !absent.has_slots)
+    is_followed
+        && survey.member(id).is_none()
+        && survey.missed().any(|absent| absent.id == *id && !absent.has_slots)
 }
 
 /// Says which node each replica of a shard follows.

@@ -6,7 +6,8 @@ use slotproof_model::NodeId;
 
 use super::create::Newcomer;
 use super::health::{Health, report, wait_for_agreement};
-use super::survey::{Survey, enter};
+use super::shell::quote;
+use super::survey::{Absent, Survey, enter};
 use super::{Console, JOINING, failed, within};
 use crate::reshard::{Access, Peer};
 use crate::resp::Value;
@@ -144,26 +145,49 @@ fn functions(console: &mut dyn Console, survey: &mut Survey, fresh: &mut Peer) -
 }
 
 /// `del-node`: makes all other nodes forget a node, and resets it. A node that does not answer is
-/// only forgotten.
+/// only forgotten. Other nodes that do not answer are left out if the cluster has lost them too.
 ///
 /// # Errors
-/// When there is no such node, when it has slots, and when a node refuses.
+/// When there is no such node, when it has slots or is getting some, and when a node refuses.
 pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Access) -> io::Result<()> {
     console.say(format_args!(">>> Removing node {node} from cluster {entry}"));
     let mut survey = Survey::take(entry, access)?;
-    let absent = survey.absent.iter().find(|a| a.id.as_str() == node.to_lowercase());
-    let (id, address) = match (survey.find(node), absent) {
-        (Some(member), _) => (member.id, member.address()),
-        (None, Some(absent)) => (absent.id, absent.address.clone()),
-        (None, None) => return Err(failed(format!("[ERR] No such node ID {node}"))),
-    };
+    let (id, address) = named(&survey, node)?;
+    if survey.missed().any(|absent| absent.id == id) {
+        return Err(failed(format!(
+            "[ERR] Node {address} does not answer, and owns slots or was getting some. Start it, or let a replica replace it: \
+             slotproof cluster info {0} says why none has. If it has no replica and is gone for good, slotproof cluster fix {0} \
+             --fix-with-unreachable-masters gives up its keys. Then run this command again",
+            quote(entry)
+        )));
+    }
     let owns = |n: &super::Seen| n.id == id && !n.slots.is_empty();
     let member = survey.member(&id);
-    if member.is_some_and(|m| !m.slots.is_empty()) || survey.members.iter().any(|m| m.view.iter().any(owns)) {
+    if member.is_some_and(|m| !m.slots.is_empty()) {
         return Err(failed(format!("[ERR] Node {address} is not empty! Reshard data away and try again.")));
     }
-    if let Some(other) = survey.absent.iter().find(|a| a.id != id) {
-        return Err(failed(format!("a node that should forget {address} does not answer: {}", other.why)));
+    if let Some(viewer) = survey.members.iter().find(|m| m.view.iter().any(owns)) {
+        return Err(failed(format!(
+            "[ERR] {} still believes that {address} owns slots. First: slotproof cluster fix {}",
+            viewer.address(),
+            quote(entry)
+        )));
+    }
+    // A node that its peers still hear would tell them about the removed node again.
+    let silent: Vec<&Absent> = survey.absent.iter().filter(|a| a.id != id).collect();
+    if let Some(other) = silent.iter().find(|a| !survey.is_suspected(&a.id)) {
+        return Err(failed(format!(
+            "a node that should forget {address} does not answer, and no other node suspects it: {}. If it has ended, run this \
+             command again after the node timeout",
+            other.why
+        )));
+    }
+    for other in silent {
+        console.say(format_args!(
+            "[WARNING] {0} does not answer, so it cannot forget {address}. Remove it too. If it starts again instead, \
+             run this command again.",
+            other.address
+        ));
     }
     let keys = match survey.peer(&id) {
         Ok(peer) => peer.count(&["DBSIZE"])?,
@@ -171,7 +195,8 @@ pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Acc
     };
     if keys > 0 && member_is_master(&survey, &id) {
         return Err(failed(format!(
-            "[ERR] Node {address} has no slots, but {keys} keys. It cannot be reset."
+            "[ERR] Node {address} has no slots, but {keys} keys. It cannot be reset. First: slotproof cluster fix {}",
+            quote(entry)
         )));
     }
     console.say(format_args!(">>> Sending CLUSTER FORGET messages to the cluster..."));
@@ -202,6 +227,25 @@ pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Acc
     }
     console.say(format_args!(">>> Sending CLUSTER RESET SOFT to the deleted node."));
     survey.peer(&id)?.command(&["CLUSTER", "RESET", "SOFT"])
+}
+
+/// Returns the name and the address of the node with this name or address, or of the only node whose
+/// name begins like this. The node need not answer.
+fn named(survey: &Survey, text: &str) -> io::Result<(NodeId, String)> {
+    let members = survey.members.iter().map(|m| (m.id, m.address()));
+    let all: Vec<(NodeId, String)> =
+        members.chain(survey.absent.iter().map(|a| (a.id, a.address.clone()))).collect();
+    let lower = text.to_lowercase();
+    let is_it = |(id, address): &&(NodeId, String)| {
+        *address == lower || !lower.is_empty() && id.as_str().starts_with(&lower)
+    };
+    match &all.iter().filter(is_it).collect::<Vec<_>>()[..] {
+        [] => Err(failed(format!("[ERR] No such node ID {text}"))),
+        [one] => Ok((*one).clone()),
+        [first, second, ..] => {
+            Err(failed(format!("[ERR] {text} stands for {} and for {}: use the whole ID", first.0, second.0)))
+        }
+    }
 }
 
 fn member_is_master(survey: &Survey, id: &NodeId) -> bool {

@@ -101,7 +101,7 @@ pub(crate) fn placed(
 /// Prints a line for each master that holds misplaced keys.
 pub(super) fn report(console: &mut dyn Console, survey: &Survey, all: &[Misplaced]) {
     for group in all.chunk_by(|a, b| a.holder == b.holder) {
-        let keys = counted(group.iter().map(|m| m.keys).sum(), "key");
+        let keys = counted(group.iter().map(|m| m.keys).fold(0, usize::saturating_add), "key");
         let slots = ranges_text(&set_of(group.iter().map(|m| m.slot)));
         let holder = survey.called(&group[0].holder);
         console.say(format_args!(
@@ -122,7 +122,7 @@ pub(super) fn bring_home(
     how: &MoveOptions,
 ) -> io::Result<()> {
     report(console, survey, all);
-    let keys = counted(all.iter().map(|m| m.keys).sum(), "key");
+    let keys = counted(all.iter().map(|m| m.keys).fold(0, usize::saturating_add), "key");
     // A cancelled import leaves keys that only this node has. A lost reply to MIGRATE leaves copies
     // of keys that clients may have deleted since.
     console.say(format_args!("{FOUND_AGAIN}"));

@@ -4,10 +4,12 @@
 //! Nodes may run Slotproof or Redis, and are not trusted: an invalid reply becomes an error that
 //! names the node. This module moves no keys itself: [`Operator`](crate::reshard::Operator) does.
 
+pub(crate) mod candidate;
 mod choose;
 mod create;
 mod failover;
 mod fix;
+mod halfway;
 mod health;
 pub(crate) mod hidden;
 pub(crate) mod info;
@@ -16,7 +18,9 @@ pub(crate) mod limits;
 pub(crate) mod masterless;
 mod members;
 pub(crate) mod misplaced;
+mod moved;
 mod moves;
+mod outside;
 pub(crate) mod parallel;
 mod plan;
 pub(crate) mod shell;
@@ -32,7 +36,7 @@ pub use choose::{Rebalance, Reshard};
 pub(crate) use create::left_unfinished;
 pub use create::{Create, create};
 pub use failover::{Way, failover};
-pub use fix::{Fix, fix};
+pub use fix::{Fix, FixOptions, fix, fix_with};
 pub(crate) use fix::{bus_port, introduce};
 pub(crate) use health::wait_for_agreement;
 pub use health::{Health, OpenSlot, check, info};

@@ -34,7 +34,9 @@ mod tests {
 
     #[test]
     fn a_shell_reads_a_quoted_word_as_its_text() {
-        for text in ["10.0.0.1:7000", "", "$(echo x)", "`echo x`", "a b;c", "it's \"so\" \\", "\x1b[2J\né", "*"] {
+        for text in
+            ["10.0.0.1:7000", "", "$(echo x)", "`echo x`", "a b;c", "it's \"so\" \\", "\x1b[2J\né", "*"]
+        {
             let word = quote(text);
             assert!(!word.contains(char::is_control), "{word:?}");
             let script = format!("printf '[%s]' {word}");

@@ -9,6 +9,8 @@ use std::time::Duration;
 use slotproof_model::{Address, Flags, NodeId, SLOTS, SavedNode, Slot, SlotSet};
 
 use super::info::Info;
+use super::limits::MAX_NODES;
+use super::outside::Outsider;
 use super::parallel::side_by_side;
 use crate::reshard::{Access, Operator, Peer};
 use crate::resp::split_address;
@@ -119,15 +121,18 @@ impl Seen {
     }
 
     /// Connects to the node and asks it about itself. An error says why this failed.
-    fn reach(&self, access: &Access, pool: &Pool) -> Result<Member, String> {
+    fn reach(&self, access: &Access, pool: &Pool) -> io::Result<Member> {
         let Address { ip, port, .. } = &self.address;
         if ip.is_empty() || self.flags.any(Flags::NOADDR) {
-            return Err("its address is not known".into());
+            return Err(io::Error::other(format!("the address of {} is not known", self.id)));
         }
         let member = Peer::open(ip, *port, access).and_then(|peer| Member::read(peer, pool));
-        match member.map_err(|e| e.to_string())? {
-            member if member.id == self.id => Ok(member),
-            other => Err(format!("{}: another node answers there, {}", self.at(), other.id)),
+        let name = member.as_ref().map_or_else(|e| Outsider::of(e)?.id, |member| Some(member.id));
+        match name.filter(|name| *name != self.id) {
+            Some(other) => {
+                Err(io::Error::other(format!("{}: another node answers there, {other}", self.at())))
+            }
+            None => member,
         }
     }
 
@@ -157,7 +162,11 @@ fn limit(access: &Access) -> Duration {
 impl Member {
     /// Asks a node about itself.
     fn read(mut peer: Peer, pool: &Pool) -> io::Result<Self> {
-        let seen = peer.view()?.saved;
+        let seen = match peer.view() {
+            Ok(view) => view.saved,
+            Err(e) if peer.is_connected() => return Err(Outsider::ask(&mut peer).map_or(e, io::Error::other)),
+            Err(e) => return Err(e),
+        };
         let me = seen.nodes.iter().find(|n| n.id == seen.me).cloned();
         let me = me.ok_or_else(|| io::Error::other(format!("{}: does not list itself", peer.address())))?;
         if !me.address.ip.is_empty() && me.address.port != 0 {
@@ -175,6 +184,16 @@ impl Member {
             view: seen.nodes.into_iter().map(|node| Seen::of(node, pool)).collect(),
             peer,
         })
+    }
+
+    /// Asks the node at `host:port` about itself.
+    pub(super) fn at(address: &str, access: &Access) -> io::Result<Self> {
+        Self::read(enter(address, access)?, &Pool::default())
+    }
+
+    /// Returns what it knows about a node. A survey sorts each view by name.
+    pub(crate) fn seen(&self, id: &NodeId) -> Option<&Seen> {
+        self.view.binary_search_by_key(id, |seen| seen.id).ok().map(|at| &self.view[at])
     }
 
     /// Returns its numeric address. This is the one that other nodes use, if the node knows it.
@@ -223,7 +242,16 @@ impl Survey {
     ///
     /// # Errors
     /// When that node cannot be asked. Other nodes that cannot be asked are listed in `absent`.
+    /// Also when the nodes name more than 4096 nodes.
     pub fn take(entry: &str, access: &Access) -> io::Result<Self> {
+        Self::with_outsiders(entry, access).map(|(survey, _)| survey)
+    }
+
+    /// Like [`Self::take`]. Also returns those of the absent nodes that run and stay out of the cluster.
+    pub(crate) fn with_outsiders(
+        entry: &str,
+        access: &Access,
+    ) -> io::Result<(Self, BTreeMap<NodeId, Outsider>)> {
         let pool = Pool::default();
         let (words, shared) = ((entry.to_string(), access.clone()), Arc::clone(&pool));
         let first = side_by_side(vec![words], limit(access), move |(entry, access)| {
@@ -233,35 +261,54 @@ impl Survey {
         let first = first.unwrap_or_else(|| Err(io::Error::other(format!("{entry}: no reply in time"))))?;
         let mut named = BTreeSet::from([first.id]);
         let mut wave = unheard(&first.view, &mut named);
-        let (mut members, mut silent) = (Vec::new(), Vec::new());
+        let (mut members, mut silent, mut outsiders) = (Vec::new(), Vec::new(), BTreeMap::new());
         for _ in 0..MAX_WAVES {
             let (shared, access) = (Arc::clone(&pool), access.clone());
             let reached =
                 side_by_side(wave.clone(), limit(&access), move |node| node.reach(&access, &shared));
             let mut next = Vec::new();
             for (node, reached) in wave.iter().zip(reached) {
-                match reached.unwrap_or_else(|| Err(format!("{}: no reply in time", node.at()))) {
+                match reached
+                    .unwrap_or_else(|| Err(io::Error::other(format!("{}: no reply in time", node.at()))))
+                {
                     Ok(member) => {
                         next.extend(unheard(&member.view, &mut named));
                         members.push(member);
                     }
-                    Err(why) => silent.push((node.clone(), why)),
+                    Err(e) => {
+                        let outsider = Outsider::of(&e).map(|it| it.clone().named(node.id));
+                        outsiders.extend(outsider.map(|it| (node.id, it)));
+                        silent.push((node.clone(), e.to_string()));
+                    }
+                }
+                if named.len() > MAX_NODES {
+                    let text =
+                        format!("the nodes of {entry} name more than {MAX_NODES} nodes, which is the limit");
+                    return Err(io::Error::other(text));
                 }
             }
             wave = next;
+        }
+        for node in wave {
+            let why = format!(
+                "{} was not asked: only a chain of more than {MAX_WAVES} nodes leads to it",
+                node.at()
+            );
+            silent.push((node, why));
         }
         members.sort_by_key(|m| (m.peer.host.clone(), m.peer.port));
         members.insert(0, first);
         let mut survey =
             Self { entry: entry.to_string(), access: access.clone(), members, absent: Vec::new() };
         let uncovered = survey.uncovered();
-        let has_slots = |id: &NodeId| {
-            let owns = |n: &Seen| n.id == *id && n.slots.iter().any(|slot| uncovered.contains(slot));
-            survey.members.iter().any(|m| m.view.iter().any(owns))
-        };
-        let absent = silent.into_iter().map(|(node, why)| node.absent(why, has_slots(&node.id))).collect();
-        survey.absent = absent;
-        Ok(survey)
+        let mut owners = BTreeSet::new();
+        if !uncovered.is_empty() {
+            let owns = |n: &&Seen| n.slots.words().iter().zip(uncovered.words()).any(|(a, b)| a & b != 0);
+            owners.extend(survey.members.iter().flat_map(|m| &m.view).filter(owns).map(|n| n.id));
+        }
+        survey.absent =
+            silent.into_iter().map(|(node, why)| node.absent(why, owners.contains(&node.id))).collect();
+        Ok((survey, outsiders))
     }
 
     /// Surveys the cluster again.
@@ -304,8 +351,33 @@ impl Survey {
     /// Returns the masters that do not answer and may have keys which no other master has: they own
     /// slots, or a slot is being moved to them.
     pub(crate) fn missed(&self) -> impl Iterator<Item = &Absent> {
-        let receives = move |id: &NodeId| self.masters().any(|m| m.migrating.values().any(|to| to == id));
-        self.absent.iter().filter(move |a| a.is_master && (a.has_slots || receives(&a.id)))
+        let targets: BTreeSet<&NodeId> = self.masters().flat_map(|m| m.migrating.values()).collect();
+        self.absent.iter().filter(move |a| a.is_master && (a.has_slots || targets.contains(&a.id)))
+    }
+
+    /// Whether a node that answers suspects this node, or has lost its address.
+    pub(crate) fn is_suspected(&self, id: &NodeId) -> bool {
+        let doubts = Flags::PFAIL.with(Flags::FAIL).with(Flags::NOADDR);
+        self.members.iter().any(|m| m.seen(id).is_some_and(|seen| seen.flags.any(doubts)))
+    }
+
+    /// Returns an error about the nodes that do not answer, if there are any. It says what to do.
+    pub(super) fn all_answer(&self) -> io::Result<()> {
+        let [first, others @ ..] = &self.absent[..] else { return Ok(()) };
+        let which = match others.len() {
+            0 => "a node does not answer: ".to_string(),
+            more => format!("{} nodes of the cluster do not answer, for example ", more + 1),
+        };
+        Err(io::Error::other(format!("{which}{}\n{}", first.why, self.ways_back())))
+    }
+
+    /// Says what an operator can do about nodes that do not answer.
+    pub(super) fn ways_back(&self) -> String {
+        format!(
+            "Start a node that does not run. If nodes run at new addresses, slotproof cluster fix {0} --node HOST:PORT,... \
+             introduces them again with CLUSTER MEET. slotproof cluster del-node {0} ID removes a node that is gone for good",
+            super::shell::quote(&self.entry)
+        )
     }
 
     /// Returns the member with this name.

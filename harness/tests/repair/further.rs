@@ -1,8 +1,12 @@
 //! Tests of repairs that need more than the views of the nodes: hidden keys, moves that cannot be
 //! finished, nodes at new addresses, and restored backups.
 
+mod back;
 mod hidden;
+mod members;
 mod printed;
+mod replaceable;
+mod sizes;
 
 use std::io;
 

@@ -12,7 +12,8 @@ use crate::manager::shell::{quote, quote_twice};
 use crate::reshard::{Access, Move, Operator};
 
 /// The password as an argument of `redis-cli --quoted-input`. Each of its bytes is written as `\xNN`.
-const PASSWORD: &str = r#""\"$(printf %s "$REDISCLI_AUTH" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')\"""#;
+const PASSWORD: &str =
+    r#""\"$(printf %s "$REDISCLI_AUTH" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')\"""#;
 
 /// Returns the beginning of a shell command that sends a request to the node at `host:port`.
 pub(super) fn redis_cli(address: &str, access: &Access) -> String {
@@ -80,7 +81,13 @@ impl Command {
     /// Returns lines for a shell. `slot` is the word for the slot. With `as_ranges` it is a list of
     /// ranges for [`Verb::Add`]. The lines end the shell at the first error, because a slot that gets
     /// its new owner too early loses the keys that have not moved.
-    pub(super) fn shell(&self, snapshot: &Snapshot, access: &Access, slot: &str, as_ranges: bool) -> Vec<String> {
+    pub(super) fn shell(
+        &self,
+        snapshot: &Snapshot,
+        access: &Access,
+        slot: &str,
+        as_ranges: bool,
+    ) -> Vec<String> {
         let login = match (&access.user, &access.password) {
             (_, None) => String::new(),
             (None, Some(_)) => format!(" auth {PASSWORD}"),
@@ -100,7 +107,9 @@ impl Command {
             vec![
                 format!(r#"until [ "$({at} cluster countkeysinslot {slot})" = 0 ]; do"#),
                 format!("    {at} --no-raw cluster getkeysinslot {slot} 100 | sed -n 's/^ *[0-9]*) //p' |"),
-                format!(r#"        xargs -d '\n' {at} --quoted-input migrate {target} '""' 0 60000{login} keys || exit"#),
+                format!(
+                    r#"        xargs -d '\n' {at} --quoted-input migrate {target} '""' 0 60000{login} keys || exit"#
+                ),
                 "done".into(),
             ]
         };

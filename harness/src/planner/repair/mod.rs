@@ -16,8 +16,8 @@ use super::cast::shown;
 use super::snapshot::Snapshot;
 use super::trial::Laboratory;
 use crate::manager::hidden::{self, Hidden};
-use crate::manager::shell::quote;
 use crate::manager::masterless::{self, Promotion};
+use crate::manager::shell::quote;
 use crate::manager::{self, Console, Health, Survey, accepted, counted};
 use crate::reshard::Access;
 use command::{Command, Verb, redis_cli};
@@ -73,7 +73,10 @@ pub struct Repair {
 impl Repair {
     /// Whether nothing must be repaired.
     pub fn is_healthy(&self) -> bool {
-        self.introductions.is_empty() && self.promotions.is_empty() && self.hidden_keys.is_empty() && self.treatments.is_empty()
+        self.introductions.is_empty()
+            && self.promotions.is_empty()
+            && self.hidden_keys.is_empty()
+            && self.treatments.is_empty()
     }
 
     /// Whether a repair was found for everything.
@@ -159,8 +162,10 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
     }
     if let Some(absent) = survey.absent.iter().find(|a| a.is_master && a.has_slots) {
         return Err(io::Error::other(format!(
-            "a master with slots does not answer: {}. Its slots are not given away: start it, or let a replica replace it",
-            absent.why
+            "a master with slots does not answer: {}. Its slots are not given away: start it, or let a replica replace it. \
+             If nodes run at new addresses, slotproof cluster fix {} --node HOST:PORT,... introduces them again",
+            absent.why,
+            quote(entry)
         )));
     }
     if let Some(absent) = survey.missed().find(|absent| masterless::is_empty_target(&survey, &absent.id)) {
@@ -271,7 +276,8 @@ fn lines(snapshot: &Snapshot, access: &Access, steps: &[Command], slots: &SlotSe
         let whole = |step: &Command| step.shell(snapshot, access, &bounds.join(" "), true);
         return steps.iter().flat_map(whole).collect();
     }
-    let commands = |slot: String| steps.iter().flat_map(move |step| step.shell(snapshot, access, &slot, false));
+    let commands =
+        |slot: String| steps.iter().flat_map(move |step| step.shell(snapshot, access, &slot, false));
     if let (1, Some(slot)) = (slots.len(), slots.iter().next()) {
         return commands(slot.to_string()).collect();
     }

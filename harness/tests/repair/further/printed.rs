@@ -1,25 +1,33 @@
 //! The commands that `plan fix` prints keep foreign text as text.
 
 use std::io;
+use std::net::TcpListener;
 
 use slotproof::resp::Value;
 use slotproof::tools::run;
 
 use super::{formed, has, slotproof_says};
+use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{LIMIT, PLAN_LIMIT, key_of, ours};
 
 #[test]
 fn an_announced_address_is_quoted() -> io::Result<()> {
-    let cluster = formed(&ours(), &[])?;
-    let nodes = &cluster.nodes;
-    nodes[1].ask(&format!("CLUSTER FORGET {}", nodes[0].id()?))?;
-    nodes[2].ask(&format!("CLUSTER FORGET {}", nodes[0].id()?))?;
-    nodes[0].ask("CONFIG SET cluster-announce-ip $(true)")?;
-    cluster.wait("it announces the text", |c| {
-        Ok(c.nodes[0].view()?.iter().any(|seen| seen.address.starts_with("$(true)")))
-    })?;
-    let out = slotproof_says(&["plan", &nodes[0].address(), "fix"])?;
-    has(&out, &format!("cluster meet '$(true)' {} ", nodes[0].port));
+    let listeners = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
+    let [first, second] = [listeners[0].local_addr()?.port(), listeners[1].local_addr()?.port()];
+    let [a, b] = ["a", "b"].map(|letter| letter.repeat(40));
+    let line_of_b = |flags| format!("{b} 127.0.0.1:{second}@2 {flags} - 0 0 2 connected\n");
+    // The second node does not know the first one.
+    let own = format!("{a} $(true):{first}@1 myself,master - 0 0 1 connected 0-16383\n");
+    let views = [own + &line_of_b("master"), line_of_b("myself,master")];
+    for (listener, view) in listeners.into_iter().zip(views) {
+        scripted(listener, 'N', &Heard::default(), move |line, _| match line {
+            "CLUSTER NODES" => bulk(&view),
+            line if line.starts_with("INFO") => bulk(""),
+            _ => ":0\r\n".into(),
+        });
+    }
+    let out = slotproof_says(&["plan", &format!("127.0.0.1:{first}"), "fix", "--user", "a b"])?;
+    has(&out, &format!("-p {second} --user 'a b' cluster meet '$(true)' {first} 1"));
     Ok(())
 }
 

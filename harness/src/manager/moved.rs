@@ -1,0 +1,168 @@
+//! Introduces nodes again that run at new addresses.
+//!
+//! A node tells its peers a new address only if it can reach them. If all addresses have changed, no
+//! node can. Then the operator names the new ones. **CLUSTER MEET goes only to nodes whose names the
+//! cluster knows**, because it would join any other cluster with this one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::IpAddr;
+
+use slotproof_model::{Address, Flags, NodeId};
+
+use super::info::directive;
+use super::survey::{Member, Seen, Survey};
+use super::{Console, JOINING, failed, within};
+
+/// A node at an address that the operator has named.
+struct Named {
+    member: Member,
+    /// The address at which other nodes reach it.
+    address: Address,
+}
+
+impl Named {
+    fn ask(given: &str, survey: &Survey) -> io::Result<Self> {
+        let mut member = Member::at(given, &survey.access)?;
+        // The IP address in its own line is the old one from its nodes.conf, until a node meets it.
+        let announced = directive(&mut member.peer, "cluster-announce-ip")?.ok().filter(|ip| !ip.is_empty());
+        let ip = announced.map_or_else(|| member.peer.ip(), Ok)?;
+        let own = member.seen(&member.id).map(|own| own.address.clone()).unwrap_or_default();
+        Ok(Self { address: Address { ip: ip.into(), ..own }, member })
+    }
+
+    fn is_loopback(&self) -> bool {
+        self.address.ip.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+    }
+}
+
+/// Tells all nodes the addresses of those at `given` (`host:port`), and waits until they use them.
+///
+/// # Errors
+/// When no node of this cluster answers at one of the addresses. Nothing was sent then. Also when the
+/// nodes do not reach each other.
+pub(super) fn introduce(console: &mut dyn Console, survey: &mut Survey, given: &[String]) -> io::Result<()> {
+    let mut named = verified(survey, given)?;
+    let addresses: BTreeMap<NodeId, Address> =
+        named.iter().map(|(id, it)| (*id, it.address.clone())).collect();
+    let others = survey.members.iter_mut().filter(|m| !addresses.contains_key(&m.id));
+    for viewer in others.chain(named.values_mut().map(|it| &mut it.member)) {
+        for (id, address) in &addresses {
+            if *id != viewer.id && viewer.seen(id).is_some_and(|seen| !is_at(seen, address)) {
+                meet(console, viewer, id, address)?;
+            }
+        }
+    }
+    let mut problem = None;
+    within(JOINING, || {
+        problem = unfinished(&survey.again()?, &addresses);
+        Ok(problem.is_none())
+    })?;
+    match problem {
+        Some(problem) => Err(failed(format!(
+            "{JOINING:?} after CLUSTER MEET, {problem}. See that the nodes reach each other's bus ports, and that \
+             cluster-announce-ip has the new address"
+        ))),
+        None => correct_own_addresses(console, &mut survey.again()?),
+    }
+}
+
+/// Asks the nodes at these addresses for their names, and checks that the cluster knows each of them.
+fn verified(survey: &Survey, given: &[String]) -> io::Result<BTreeMap<NodeId, Named>> {
+    let refuse = |why: String| failed(format!("no node was introduced: {why}"));
+    let known: BTreeSet<NodeId> =
+        survey.members.iter().map(|m| m.id).chain(survey.absent.iter().map(|a| a.id)).collect();
+    let mut named: BTreeMap<NodeId, Named> = BTreeMap::new();
+    for address in given {
+        let it = Named::ask(address, survey).map_err(|e| refuse(e.to_string()))?;
+        let id = it.member.id;
+        if !known.contains(&id) {
+            return Err(refuse(format!(
+                "the node at {address} has the name {id}, which this cluster does not know. slotproof cluster add-node adds a new node"
+            )));
+        }
+        let elsewhere = named.get(&id).map(|other| &other.member).or(survey.member(&id));
+        if let Some(other) = elsewhere.filter(|other| other.address() != it.member.address()) {
+            let other = other.address();
+            return Err(refuse(format!(
+                "the name {id} answers at {other} and at {address}. If these are two nodes, stop one"
+            )));
+        }
+        named.insert(id, it);
+    }
+    let is_remote = |host: &str| host.parse::<IpAddr>().is_ok_and(|ip| !ip.is_loopback());
+    let hosts = survey.members.iter().map(|m| &*m.peer.host).chain(named.values().map(|it| &*it.address.ip));
+    if let (Some(local), Some(remote)) =
+        (named.values().find(|it| it.is_loopback()), hosts.into_iter().find(|h| is_remote(h)))
+    {
+        return Err(refuse(format!(
+            "{} is a loopback address, at which {remote} may find another node. Name the address that the nodes use",
+            local.member.address()
+        )));
+    }
+    Ok(named)
+}
+
+fn is_at(seen: &Seen, address: &Address) -> bool {
+    !seen.flags.any(Flags::NOADDR) && seen.address == *address
+}
+
+fn meet(console: &mut dyn Console, viewer: &mut Member, id: &NodeId, address: &Address) -> io::Result<()> {
+    let Address { ip, port, cport, .. } = address;
+    console
+        .say(format_args!(">>> Send CLUSTER MEET to node {}: {id} runs at {ip}:{port}.", viewer.address()));
+    viewer.peer.command(&["CLUSTER", "MEET", ip, &port.to_string(), &cport.to_string()])
+}
+
+/// Describes one way in which the introduced nodes do not work together yet.
+fn unfinished(survey: &Survey, addresses: &BTreeMap<NodeId, Address>) -> Option<String> {
+    if let Some(absent) = survey.absent.iter().find(|a| addresses.contains_key(&a.id)) {
+        return Some(format!(
+            "{} is not found at the address that the nodes have for it: {}",
+            absent.id, absent.why
+        ));
+    }
+    let doubted = Flags::PFAIL.with(Flags::NOADDR);
+    for (viewer, node) in survey.members.iter().flat_map(|v| survey.members.iter().map(move |n| (v, n))) {
+        let Some(seen) = viewer.seen(&node.id).filter(|_| viewer.id != node.id) else { continue };
+        // The nodes that were not named have told all their peers one address.
+        let first = || survey.members.iter().find(|m| m.id != node.id)?.seen(&node.id).map(|it| &it.address);
+        let is_old = addresses.get(&node.id).or_else(first).is_some_and(|address| !is_at(seen, address));
+        if is_old || seen.flags.any(doubted) {
+            return Some(format!("{} does not reach {} at {}", viewer.address(), node.id, seen.address));
+        }
+    }
+    None
+}
+
+/// A node without `cluster-announce-ip` learns its own address from a MEET, and gives it to clients.
+/// So each node that still has an old one gets a MEET from a peer.
+fn correct_own_addresses(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
+    let mut meetings = Vec::new();
+    for node in &survey.members {
+        let Some(peer) = survey.members.iter().find(|m| m.id != node.id) else { break };
+        if let (Some(own), Some(seen)) = (node.seen(&node.id), peer.seen(&node.id))
+            && own.address.ip != seen.address.ip
+            && !seen.flags.any(Flags::NOADDR)
+        {
+            meetings.push((peer.id, node.id, seen.address.clone()));
+        }
+    }
+    for (peer, id, address) in &meetings {
+        if let Some(viewer) = survey.members.iter_mut().find(|m| m.id == *peer) {
+            meet(console, viewer, id, address)?;
+        }
+    }
+    let has_learnt = |now: &Survey, id: &NodeId, address: &Address| {
+        now.member(id).and_then(|m| m.seen(id)).is_some_and(|own| own.address.ip == address.ip)
+    };
+    let learnt = within(JOINING, || {
+        let now = survey.again()?;
+        Ok(meetings.iter().all(|(_, id, address)| has_learnt(&now, id, address)))
+    })?;
+    if learnt {
+        Ok(())
+    } else {
+        Err(failed("a node still gives clients its old address: slotproof audit names it"))
+    }
+}

@@ -1,0 +1,47 @@
+//! Replies of nodes have limits of size.
+
+use std::io;
+use std::net::TcpListener;
+
+use super::{has, slotproof_says};
+use crate::support::script::{Heard, bulk, scripted};
+
+/// Starts a master with these slots that knows this number of further nodes without an address.
+fn node(slots: &str, others: usize, info: String) -> io::Result<String> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let address = listener.local_addr()?.to_string();
+    let mut view = format!("{} {address}@1 myself,master - 0 0 1 connected {slots}\n", "a".repeat(40));
+    view.extend((1..=others).map(|n| format!("{n:040x} :0@0 master,noaddr - 0 0 0 disconnected\n")));
+    scripted(listener, 'N', &Heard::default(), move |line, _| match line {
+        "CLUSTER NODES" => bulk(&view),
+        "CLUSTER INFO" => bulk("cluster_state:ok\r\n"),
+        line if line.starts_with("INFO") => bulk(&info),
+        "CLUSTER SLOTS" => "*0\r\n".into(),
+        _ => ":0\r\n".into(),
+    });
+    Ok(address)
+}
+
+#[test]
+fn replies_beyond_a_limit_are_refused() -> io::Result<()> {
+    for (entry, text) in [
+        (node("0-16383", 4096, String::new())?, "lists 4097 nodes, and the limit is 4096"),
+        (node(&"0-16383 ".repeat(1000), 0, String::new())?, "lists each slot more than 16 times"),
+        (node("0-16383", 0, "a:b\r\n".repeat(10_001))?, "more than 10000 lines"),
+    ] {
+        for words in [&["audit", &entry][..], &["cluster", "fix", &entry], &["plan", &entry, "fix"]] {
+            let out = slotproof_says(words)?;
+            assert!(matches!(out.status.code(), Some(1 | 2)), "{}", out.text());
+            has(&out, text);
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn the_largest_view_is_read() -> io::Result<()> {
+    let entry = node("0-16383", 4095, "redis_version:7.0.15\r\n".into())?;
+    has(&slotproof_says(&["cluster", "check", &entry])?, "4095 nodes of the cluster do not answer");
+    has(&slotproof_says(&["plan", &entry, "fix"])?, "nothing has to be repaired");
+    Ok(())
+}
