@@ -35,6 +35,13 @@ fn a_missing_protection_ends_the_start_and_is_named() {
 }
 
 #[test]
+fn a_password_does_not_vanish_in_a_comment() {
+    let mut text = &b"# my node\rrequirepass secret\r"[..];
+    let parsed = slotproof_node::config::parse_invocation(&["-".into()], &mut text, &mut |_, _| Ok(()));
+    assert!(parsed.expect_err("it is refused").to_string().contains("end with CR alone"));
+}
+
+#[test]
 fn values_that_switch_a_protection_off_are_accepted() {
     let off = "--tls-port 6380 --tls-port 0 --tls-cluster no --tls-replication no --tls-auth-clients no";
     let folder = Folder::empty();

@@ -99,6 +99,12 @@ impl Loader<'_> {
     }
 
     fn text(&mut self, text: &[u8], source: &str, depth: usize) -> Result<(), StartError> {
+        // Such a file is one line. If it begins with a comment, its password would be ignored.
+        if text.trim_ascii().contains(&b'\r') && !text.trim_ascii().contains(&b'\n') {
+            return Err(StartError(format!(
+                "The lines of the configuration file {source} end with CR alone. Save it with LF or CR LF."
+            )));
+        }
         for (i, line) in text.split(|&b| b == b'\n').enumerate() {
             let line = line.trim_ascii();
             if line.is_empty() || line[0] == b'#' {
