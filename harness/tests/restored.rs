@@ -2,6 +2,7 @@
 //! copy of another node's files.
 
 mod reported;
+mod unknown;
 
 use std::io;
 use std::path::Path;

@@ -155,7 +155,7 @@ pub use protocol::command::{Command, CommandError, Failover, SetSlot, SlotList, 
 pub use protocol::election::{Election, Stage as ElectionStage, Validity};
 pub use protocol::manual_failover::{BEING_REPLACED, ManualFailover};
 pub use protocol::own_slots::OwnSlots;
-pub use protocol::returning::{Admission, Busy, Objection, Return, Witness};
+pub use protocol::returning::{Admission, Busy, Gap, Objection, Return, Witness};
 pub use route::{RequestKind, Route, RouteNode, RouteTable};
 pub use rules::Rules;
 pub use state::{NodeState, Peer, Rejoin, Report, Saved, SavedNode, Todo};

@@ -70,7 +70,14 @@ fn read_up_to(replica: &mut TestClient, text: &str) {
 /// whose part the test plays.
 fn with_replica() -> (TestServer, u16, TestClient, TestClient) {
     // The dump takes some time, as it does on a busy machine.
-    let options = ["--repl-diskless-sync-delay", "0", "--rdb-key-save-delay", "50000"];
+    let options = [
+        "--repl-diskless-sync-delay",
+        "0",
+        "--rdb-key-save-delay",
+        "50000",
+        "--cluster-node-timeout",
+        "4000",
+    ];
     let (server, bus) = TestServer::start_node(&options);
     let mut client = server.client();
     assert_eq!(client.run("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
@@ -81,23 +88,127 @@ fn with_replica() -> (TestServer, u16, TestClient, TestClient) {
     (server, bus, client, replica)
 }
 
-/// Sends a request whose answer has to wait for the replica, and checks that it does. A server
-/// waits for a short time only, so a slow machine needs more than one attempt.
+/// Sends a request whose answer has to wait for the replica, and checks that it does. On a slow
+/// machine the wait may end in an error, and the request is repeated.
 fn waits_for_replica(server: &TestServer, replica: &mut TestClient, request: &[&[u8]], answer: &str) {
     let (mut client, mut waiting) = (server.client(), server.client());
     loop {
-        server.hears_from(replica);
         waiting.send(request);
         read_up_to(replica, "GETACK\r\n$1\r\n*\r\n");
         // The answer and its line end are in the output buffer, and are not sent.
-        if client.run("CLIENT LIST").contains(&format!(" obl={} ", answer.len() + 2)) {
-            break;
+        let is_held = client.run("CLIENT LIST").contains(&format!(" obl={} ", answer.len() + 2));
+        if is_held {
+            catches_up(&mut client, replica);
         }
-        assert_eq!(waiting.reply(), answer);
+        match waiting.reply() {
+            reply if is_held && reply == answer => return,
+            reply => assert!(reply.starts_with("-NOREPLICAS ") || reply.starts_with("-TRYAGAIN "), "{reply}"),
+        }
+        catches_up(&mut client, replica);
     }
-    let offset = field(&mut client, "INFO replication", "master_repl_offset");
+}
+
+/// Lets a played replica acknowledge the whole stream, and returns when its master has read that.
+fn catches_up(client: &mut TestClient, replica: &mut TestClient) {
+    let offset = field(client, "INFO replication", "master_repl_offset");
     replica.send(&[b"REPLCONF", b"ACK", offset.as_bytes()]);
-    assert_eq!(waiting.reply(), answer);
+    wait_for("the offset is read", || client.run("INFO replication").contains(&format!(",offset={offset},")));
+}
+
+/// Lets `waiting` import a key with the value of `k`. `more` are further words of the request.
+fn import(client: &mut TestClient, waiting: &mut TestClient, key: &str, more: &[&[u8]]) {
+    client.send(&[b"DUMP", b"k"]);
+    let value = client.bulk().expect("a value");
+    waiting.send(&[&[b"RESTORE-ASKING", key.as_bytes(), b"0", &value[..]], more].concat());
+}
+
+#[test]
+fn an_import_that_no_replica_confirms_fails_and_leaves_no_copy() {
+    let (target, _, mut client, mut replica) = with_replica();
+    let source = TestServer::start_node(&[]).0;
+    let mut from = source.client();
+    assert_eq!(from.run("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
+    wait_for("the source is up", || from.run("SET moved v") == "+OK");
+    let migrate = format!("MIGRATE 127.0.0.1 {} moved 0 60000", target.port);
+    for _ in 0..2 {
+        let reply = from.run(&migrate);
+        assert!(reply.starts_with("-ERR Target instance replied with error: NOREPLICAS "), "{reply}");
+        assert_eq!((from.run("GET moved"), client.run("EXISTS moved")), ("\"v\"".into(), ":0".into()));
+    }
+    read_up_to(&mut replica, "DEL\r\n$5\r\nmoved\r\n");
+    catches_up(&mut client, &mut replica);
+    client.send(&[b"DUMP", b"k"]);
+    let value = client.bulk().expect("a value");
+    waits_for_replica(&target, &mut replica, &[b"RESTORE-ASKING", b"moved", b"0", &value], "+OK");
+}
+
+#[test]
+fn a_failed_import_deletes_no_value_that_the_source_lacks() {
+    let (target, _, mut client, mut replica) = with_replica();
+    let mut waiting = target.client();
+    import(&mut client, &mut waiting, "changed", &[]);
+    read_up_to(&mut replica, "changed\r\n");
+    assert_eq!(client.run("SET changed new"), "+OK");
+    assert!(waiting.reply().starts_with("-NOREPLICAS "));
+    assert_eq!(client.run("GET changed"), "\"new\"");
+    catches_up(&mut client, &mut replica);
+    import(&mut client, &mut waiting, "sync", &[b"REPLACE"]);
+    assert!(waiting.reply().starts_with("-NOREPLICAS "));
+    assert_eq!(client.run("EXISTS sync"), ":1", "it was there before the import");
+}
+
+#[test]
+fn an_import_whose_source_has_gone_leaves_no_copy() {
+    let (target, _, mut client, mut replica) = with_replica();
+    let mut waiting = target.client();
+    import(&mut client, &mut waiting, "moved", &[]);
+    read_up_to(&mut replica, "moved\r\n");
+    drop(waiting);
+    read_up_to(&mut replica, "DEL\r\n$5\r\nmoved\r\n");
+    assert_eq!(client.run("EXISTS moved"), ":0");
+}
+
+#[test]
+fn a_transaction_with_an_unconfirmed_import_gets_no_reply() {
+    let (target, _, mut client, _replica) = with_replica();
+    let mut waiting = target.client();
+    assert_eq!(waiting.run("MULTI"), "+OK");
+    import(&mut client, &mut waiting, "moved", &[]);
+    assert_eq!(waiting.reply(), "+QUEUED");
+    waiting.send(&[b"EXEC"]);
+    assert!(waiting.is_closed());
+}
+
+#[test]
+fn an_ask_that_no_replica_confirms_becomes_tryagain() {
+    let (_source, bus, mut client, _replica) = with_replica();
+    let target = Peer::new(7);
+    let _connections = target.joins(&mut client, bus);
+    let slot = u16::from(key_slot(b"k"));
+    assert_eq!(client.run(&format!("CLUSTER SETSLOT {slot} MIGRATING {}", target.name)), "+OK");
+    client.send_raw(b"DEL k\r\nGET k\r\nGET sync\r\n");
+    let replies = [(); 3].map(|()| client.reply());
+    assert!(
+        replies[0] == ":1" && replies[1].starts_with("-TRYAGAIN ") && replies[2] == "\"1\"",
+        "{replies:?}"
+    );
+}
+
+#[test]
+fn a_slot_of_which_no_replica_knows_is_not_taken() {
+    let (_server, _, mut client, mut replica) = with_replica();
+    let name = client.run("CLUSTER MYID").trim_matches('"').to_owned();
+    assert_eq!(client.run("CLUSTER DELSLOTS 7"), "+OK");
+    let setslot = format!("CLUSTER SETSLOT 7 NODE {name}");
+    assert!(client.run(&setslot).starts_with("-NOREPLICAS "));
+    read_up_to(&mut replica, &format!("[7-<-{name}]"));
+    // The next report takes the announcement back.
+    read_up_to(&mut replica, " 0-6 8-16383\r\n");
+    assert_eq!((client.run("MULTI"), client.run(&setslot)), ("+OK".into(), "+QUEUED".into()));
+    assert!(client.run("EXEC").contains("has to wait for a replica"));
+    let script = format!("return redis.call('CLUSTER', 'SETSLOT', 7, 'NODE', '{name}')");
+    assert!(client.run_args(&[b"EVAL", script.as_bytes(), b"0"]).contains("has to wait for a replica"));
+    assert!(client.run("CLUSTER NODES").contains(" 0-6 8-16383"));
 }
 
 #[test]
@@ -130,20 +241,23 @@ fn a_slot_is_taken_when_a_replica_knows_that_it_comes() {
     let (server, _, mut client, mut replica) = with_replica();
     let name = client.run("CLUSTER MYID").trim_matches('"').to_owned();
     let mut waiting = server.client();
+    assert_eq!(client.run("CLUSTER DELSLOTS 7"), "+OK");
+    // The server announces the slot again if another report follows, so the replica goes on reading.
+    waiting.stream.set_nonblocking(true).expect("set");
     loop {
-        assert_eq!(client.run("CLUSTER DELSLOTS 7"), "+OK");
-        server.hears_from(&mut replica);
         waiting.send(&[b"CLUSTER", b"SETSLOT", b"7", b"NODE", name.as_bytes()]);
         read_up_to(&mut replica, &format!("[7-<-{name}]"));
-        if client.run("CLUSTER NODES").contains(" 0-6 8-16383") {
-            break;
+        assert!(client.run("CLUSTER NODES").contains(" 0-6 8-16383"));
+        wait_for("the answer", || {
+            catches_up(&mut client, &mut replica);
+            waiting.stream.peek(&mut [0]).is_ok()
+        });
+        match waiting.reply() {
+            reply if reply == "+OK" => break,
+            // The server waits for a short time only, and this machine is slow.
+            reply => assert!(reply.starts_with("-NOREPLICAS "), "{reply}"),
         }
-        // The server waits for a short time only, and this machine is slow.
-        assert_eq!(waiting.reply(), "+OK");
     }
-    let offset = field(&mut client, "INFO replication", "master_repl_offset");
-    replica.send(&[b"REPLCONF", b"ACK", offset.as_bytes()]);
-    assert_eq!(waiting.reply(), "+OK");
     assert!(client.run("CLUSTER NODES").contains(" 0-16383"));
 }
 

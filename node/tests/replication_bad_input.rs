@@ -1,6 +1,8 @@
 //! Tests with masters and replicas that violate the protocol. The server must refuse or survive
 //! each violation, log the reason, and lose no data.
 
+mod confirmed;
+
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 

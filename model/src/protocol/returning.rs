@@ -56,10 +56,41 @@ pub struct Witness<'a> {
 /// A node that runs, but has not told a starting node what it knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Busy {
-    /// The node at this address loads its data.
+    /// The node at this address is awaited without a time limit: it loads its data, or see [`Gap`].
     Loading(Address),
     /// The node at this address accepts connections, and does not answer.
     Silent(Address),
+}
+
+/// Another reason why a starting node does not know whether a peer has newer data that it can copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Gap {
+    /// The peer runs, and refuses a question: it is full, runs a script, or wants a password.
+    Refuses,
+    /// A connection is neither accepted nor refused.
+    OutOfReach,
+    /// The peer has newer data, but has failed to apply a write of its master.
+    Incomplete,
+}
+
+impl Gap {
+    /// Returns how [`Saved::admission`] takes the peer at `address`, or `None` if it is not awaited.
+    ///
+    /// A peer that refuses is alive, so no time limit applies. One that is out of reach may be on a dead
+    /// machine, and counts as down when the cluster or the clock says so. Incomplete data is never
+    /// copied, but it is only given up for the newer data of another replica.
+    pub fn as_busy(self, address: &Address, is_late: bool, heard: &[Witness<'_>]) -> Option<Busy> {
+        let is_fail = |w: &Witness<'_>| w.view.at(address).any(|n| n.flags.any(Flags::FAIL));
+        let is_awaited = match self {
+            Self::Refuses => true,
+            Self::OutOfReach => !is_late && !heard.iter().any(is_fail),
+            Self::Incomplete => {
+                !heard.iter().any(|w| w.newer_data.is_some() && w.view.is_sibling_of(address))
+            }
+        };
+        is_awaited.then(|| Busy::Loading(address.clone()))
+    }
 }
 
 /// Why a node should not join.
@@ -175,7 +206,7 @@ impl Saved {
         if let Some(replica) = replicas().find(|w| w.is_taking_over && !is_late) {
             return Admission::Wait(Objection::ManualFailover(replica.view.me));
         }
-        if let Some(replica) = busy.iter().find_map(|busy| self.awaited_replica(heard, busy, is_late)) {
+        if let Some(replica) = busy.iter().find_map(|busy| self.awaited_replica(heard, busy, start)) {
             return Admission::Wait(Objection::NoAnswer(replica));
         }
         let newest = replicas().filter_map(|w| Some((w.newer_data?, w.view.me))).max();
@@ -202,19 +233,34 @@ impl Saved {
     }
 
     /// Returns the name of a busy node, if it is a replica of this one whose answer is worth the wait.
-    /// Loading ends by itself, however long it takes. Silence may last forever.
-    fn awaited_replica(&self, heard: &[Witness<'_>], busy: &Busy, is_late: bool) -> Option<NodeId> {
-        let address = match busy {
-            Busy::Silent(_) if is_late => return None,
-            Busy::Loading(address) | Busy::Silent(address) => address,
-        };
+    /// Loading ends by itself, however long it takes. Silence may last forever, so a late master gives
+    /// up a silent replica that its peers suspect too. A master without any data never does that,
+    /// because the replica would lose all.
+    fn awaited_replica(&self, heard: &[Witness<'_>], busy: &Busy, start: Return) -> Option<NodeId> {
+        let (Busy::Loading(address) | Busy::Silent(address)) = busy;
+        let is_down = |n: &SavedNode| n.flags.any(Flags::PFAIL.with(Flags::FAIL));
+        let is_suspected = heard.is_empty() || heard.iter().any(|w| w.view.at(address).any(is_down));
+        let has_data = start.loaded != Some(Progress::default());
+        if matches!(busy, Busy::Silent(_)) && start.is_late && is_suspected && has_data {
+            return None;
+        }
         // Peers know better than the file who follows this node now.
         let own = heard.is_empty().then_some(self);
         let views = heard.iter().map(|witness| witness.view).chain(own);
-        views.filter(|view| view.is_master(&self.me)).find_map(|view| {
-            let is_there = |n: &&SavedNode| n.address.ip == address.ip && n.address.port == address.port;
-            view.nodes.iter().filter(is_there).find(|n| n.master == Some(self.me)).map(|n| n.id)
-        })
+        views
+            .filter(|view| view.is_master(&self.me))
+            .find_map(|view| view.at(address).find(|n| n.master == Some(self.me)).map(|n| n.id))
+    }
+
+    /// Returns the nodes that serve clients at an address.
+    fn at(&self, address: &Address) -> impl Iterator<Item = &SavedNode> {
+        self.nodes.iter().filter(|n| n.address.ip == address.ip && n.address.port == address.port)
+    }
+
+    /// Whether the node with this view follows the master of the node at an address.
+    fn is_sibling_of(&self, address: &Address) -> bool {
+        let master = self.node(&self.me).and_then(|me| me.master);
+        master.is_some() && self.at(address).any(|n| n.master == master)
     }
 
     /// Objects if a peer has recorded slots for this node at an epoch above all in this file. A node
@@ -277,7 +323,7 @@ impl fmt::Display for Objection {
                 write!(f, "An operator has told my replica {replica} to replace me")
             }
             Self::NoAnswer(replica) => {
-                write!(f, "My replica {replica} runs, and has not told me whether it has newer data")
+                write!(f, "My replica {replica} has not told me whether it has newer data")
             }
         }
     }
@@ -390,6 +436,37 @@ mod tests {
         assert_eq!(found(&[], Busy::Loading(address(1)), false), Admission::Join, "it is not my replica");
         let replaced = view("b", &REPLACED);
         assert_eq!(found(&[plain(&replaced)], Busy::Loading(address(3)), false), Admission::Join);
+    }
+
+    #[test]
+    fn a_silent_replica_is_given_up_only_if_peers_suspect_it_and_the_master_has_data() {
+        let (file, healthy, failed) = (view("a", &[]), view("b", &[]), view("b", &[("slave", "slave,fail")]));
+        let joins = |by: &Saved, loaded: Progress| {
+            let (start, busy) =
+                (Return { loaded: Some(loaded), ..start(true) }, file.nodes[3].address.clone());
+            file.admission(&Rules::hardened(), start, &[plain(by)], &[Busy::Silent(busy)]) == Admission::Join
+        };
+        assert!(joins(&failed, at(1)));
+        assert!(!joins(&healthy, at(1)));
+        assert!(!joins(&failed, Progress::default()));
+    }
+
+    #[test]
+    fn a_refusal_or_incomplete_data_is_not_taken_for_no_replica() {
+        let (healthy, failed) = (view("b", &[]), view("b", &[("slave", "slave,fail")]));
+        let address = &healthy.nodes[3].address;
+        let waits = |gap: Gap, is_late: bool, by: Witness<'_>| gap.as_busy(address, is_late, &[by]).is_some();
+        assert!(waits(Gap::Refuses, true, plain(&failed)));
+        assert!(waits(Gap::OutOfReach, false, plain(&healthy)));
+        assert!(
+            !waits(Gap::OutOfReach, true, plain(&healthy)) && !waits(Gap::OutOfReach, false, plain(&failed))
+        );
+        let sibling = view("c", &[("master - 0 0 3 connected 2", "slave a 0 0 1 connected")]);
+        let newer = |view| Witness { newer_data: Some(at(1)), ..plain(view) };
+        assert!(
+            waits(Gap::Incomplete, true, plain(&sibling)) && waits(Gap::Incomplete, true, newer(&healthy))
+        );
+        assert!(!waits(Gap::Incomplete, true, newer(&sibling)));
     }
 
     #[test]

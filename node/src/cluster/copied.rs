@@ -8,22 +8,31 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use slotproof_model::{
-    Address, Body, Epoch, Flags, Header, Heartbeat, Message, NodeId, SLOTS, Saved, SlotSet, nodes_conf, wire,
-};
+use slotproof_model::{NodeId, Saved, nodes_conf};
+
+use crate::replication::probe;
 
 /// How long the start waits for the address in the file: for the connection, and again for the
 /// answer.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// The greatest length of an answer, in bytes.
-const MAX_ANSWER: usize = 4 << 20;
 
 /// Returns an error if a node with the name in the file answers at the address in the file. It is
 /// called before this node listens, so a node that starts at its usual address finds nothing there.
-pub(super) fn refuse_second_node(saved: &Saved, path: &str) -> Result<(), String> {
+///
+/// A program that accepts the connection and is silent may be such a node that stands still. With
+/// `asks_peers` that is an error too.
+pub(super) fn refuse_second_node(saved: &Saved, path: &str, asks_peers: bool) -> Result<(), String> {
     let Some(me) = saved.nodes.iter().find(|node| node.id == saved.me) else { return Ok(()) };
     let Ok(ip) = me.address.ip.parse() else { return Ok(()) };
-    match name_at(SocketAddr::new(ip, me.address.cport)) {
+    let Ok(stream) = TcpStream::connect_timeout(&SocketAddr::new(ip, me.address.cport), PATIENCE) else {
+        return Ok(());
+    };
+    match name_at(stream) {
+        Err(e) if asks_peers && e.kind() == io::ErrorKind::WouldBlock => Err(format!(
+            "The cluster config file {path} belongs to a node at {ip}:{}, where a program accepts connections and \
+             does not answer. It may be that node. Stop it first, or start with cluster-start-asks-peers no.",
+            me.address.port
+        )),
         Ok(name) if name == saved.me => Err(format!(
             "The cluster config file {path} belongs to the node {name}, which runs at {ip}:{}. Two nodes with one \
              name lose keys. Remove the file to start a new node, or stop the other node first.",
@@ -33,32 +42,15 @@ pub(super) fn refuse_second_node(saved: &Saved, path: &str) -> Result<(), String
     }
 }
 
-/// Returns the name of the node whose cluster bus has this address. The PING has an unknown name, so
-/// it changes nothing there.
-fn name_at(address: SocketAddr) -> io::Result<NodeId> {
-    let header = Header {
-        sender: NodeId::from_seed(super::roll()),
-        current_epoch: Epoch::ZERO,
-        config_epoch: Epoch::ZERO,
-        offset: 0,
-        slots: SlotSet::new(SLOTS),
-        master: None,
-        address: Address::default(),
-        flags: Flags::MASTER,
-        state_ok: false,
-        paused: false,
-        force_ack: false,
-    };
-    let body = Body::Heartbeat { kind: Heartbeat::Ping, gossip: Vec::new(), hostname: None };
-    let mut stream = TcpStream::connect_timeout(&address, PATIENCE)?;
+/// Returns the name of the node at the other end of a connection of the cluster bus.
+fn name_at(mut stream: TcpStream) -> io::Result<NodeId> {
     stream.set_read_timeout(Some(PATIENCE))?;
-    stream.write_all(&wire::encode(&Message { header, body }))?;
+    stream.write_all(&probe::ping())?;
     let mut frame = vec![0; 8];
     stream.read_exact(&mut frame)?;
-    let len = wire::frame_length(&frame, MAX_ANSWER).ok().flatten().ok_or(io::ErrorKind::InvalidData)?;
-    frame.resize(len, 0);
+    frame.resize(probe::frame_length(&frame)?, 0);
     stream.read_exact(&mut frame[8..])?;
-    Ok(wire::decode(&frame).map_err(|_| io::ErrorKind::InvalidData)?.header.sender)
+    Ok(probe::header_of(&frame)?.sender)
 }
 
 /// Returns an error if the file has lower epochs than `durable`, the last durable state of the same

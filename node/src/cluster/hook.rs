@@ -130,6 +130,15 @@ impl ClusterHook for Hook {
         cluster.core.required_name_of_master(&cluster.config.rules)
     }
 
+    fn bus_port_of_master(&self) -> u16 {
+        let core = &self.node.borrow().core;
+        core.myself().master.and_then(|id| core.peer(&id)).map_or(0, |master| master.address.cport)
+    }
+
+    fn listed_replicas(&self) -> Vec<migrate::ListedReplica> {
+        self.node.borrow().core.listed_replicas()
+    }
+
     fn publish(&mut self, server: &mut Server<'_>, sharded: bool, channel: &[u8], message: &[u8]) {
         let mut cluster = self.node.borrow_mut();
         if channel.len() + message.len() > bus::MAX_PUBLISHED {

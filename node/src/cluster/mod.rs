@@ -139,7 +139,8 @@ impl Cluster {
                 copied::refuse_old_backup(&loaded.saved, &durable, &path).map_err(StartError)?;
             }
             if !announces_saved_address(server.control, &loaded.saved, &config) {
-                copied::refuse_second_node(&loaded.saved, &path).map_err(StartError)?;
+                let asks_peers = server.control.config.yes(key::CLUSTER_START_ASKS_PEERS);
+                copied::refuse_second_node(&loaded.saved, &path, asks_peers).map_err(StartError)?;
             }
             file.keep(&bytes).map_err(busy)?;
         }
@@ -580,6 +581,7 @@ impl Cluster {
         let validity = settings::validity(server.control);
         let age = server.control.data_age_ms(server.data.now_ms);
         let outdated = server.control.replication.has_data_of_other_shard()
+            || server.control.replication.unapplied_write().is_some()
             || age.is_some_and(|age| validity.is_outdated(age.unsigned_abs()));
         if self.core.myself().offset != offset || self.core.is_outdated() != outdated {
             self.input(server, Input::Replicated { offset, outdated }, None);

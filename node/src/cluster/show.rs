@@ -1,6 +1,7 @@
 //! The subcommands of CLUSTER. Those that change something are inputs of the core. The others show
 //! the state of the core.
 
+use slotproof_model::migrate::{Replicas, may_confirm};
 use slotproof_model::view::{Endpoint, View};
 use slotproof_model::{Command, CommandError, Failover, Input, NodeId, Reply as Answer};
 
@@ -14,6 +15,9 @@ pub(super) fn command(cluster: &mut Cluster, call: &mut Call<'_>) {
     let words: Vec<&[u8]> = call.args.from(1).iter().collect();
     match Command::parse(&words) {
         Ok(mut command) => {
+            if let Some(text) = refusal(cluster, call, &command) {
+                return call.reply.error(text);
+            }
             if let Command::Failover(Failover::Agreed { connected }) = &mut command {
                 let master = cluster.core.myself().master;
                 *connected = master.is_some_and(|id| cluster.links.outbound(&id).is_some());
@@ -47,6 +51,23 @@ pub(super) fn command(cluster: &mut Cluster, call: &mut Call<'_>) {
             call.reply.error(format!("wrong number of arguments for 'cluster|{name}' command"));
         }
         Err(CommandError::Text(text)) => call.reply.error(text),
+    }
+}
+
+/// Returns the error for a command that the state of replication does not allow.
+fn refusal(cluster: &Cluster, call: &Call<'_>, command: &Command) -> Option<String> {
+    let (core, rules) = (&cluster.core, &cluster.config.rules);
+    match command {
+        Command::Failover(_) => call.control.replication.incomplete_error(),
+        // Within a transaction or a script, no replica can hear of the slots first.
+        Command::SetSlot { .. }
+            if call.session().in_exec && core.own_slots_before(command, rules).is_some() =>
+        {
+            let replicas = Replicas::count(&core.listed_replicas(), &call.control.streams(i64::MAX));
+            let text = "SETSLOT NODE has to wait for a replica, so it can't run in a transaction or a script";
+            (!may_confirm(rules, replicas.awaited, 0)).then(|| text.to_owned())
+        }
+        _ => None,
     }
 }
 

@@ -228,6 +228,9 @@ fn persistence_section(call: &Call<'_>, out: &mut String) {
     if let Some(cluster) = &call.control.cluster {
         lines!(out, "cluster_config_last_write_status": if cluster.is_saved() { "ok" } else { "err" });
     }
+    if let Some((kind, reason)) = call.control.stays_out() {
+        lines!(out, "cluster_stays_out": kind, "cluster_stays_out_reason": reason);
+    }
 }
 
 fn loading_fields(loading: &Loading, out: &mut String) {

@@ -79,6 +79,10 @@ fn become_master(call: &mut Call<'_>) -> bool {
         call.reply.error("PSYNC FAILOVER replid must match my replid.");
         return false;
     }
+    if let Some(text) = call.control.replication.incomplete_error() {
+        call.reply.error(text);
+        return false;
+    }
     call.server().follow(None);
     let client = call.session().describe(call.data.now_ms);
     call.control.log.notice(&format!("MASTER MODE enabled (failover request from '{client}')"));
@@ -96,6 +100,9 @@ fn synchronise(call: &mut Call<'_>, from: Option<(&[u8], i64)>) {
     }
     if call.control.link().is_some_and(|link| link != Link::Connected) {
         return call.reply.error("-NOMASTERLINK Can't SYNC while not connected with my master");
+    }
+    if let Some(text) = call.control.replication.incomplete_error() {
+        return call.reply.error(format!("-NOMASTERLINK {text}"));
     }
     if !call.reply.pending().is_empty() {
         return call.reply.error("SYNC and PSYNC are invalid with pending output");
@@ -199,6 +206,9 @@ fn replicaof(call: &mut Call<'_>) {
     }
     let client = call.session().describe(call.data.now_ms);
     if args.is(1, "no") && args.is(2, "one") {
+        if let Some(text) = call.control.replication.incomplete_error() {
+            return call.reply.error(text);
+        }
         if call.control.replication.master().is_some() {
             call.server().follow(None);
             call.control.log.notice(&format!("MASTER MODE enabled (user request from '{client}')"));
@@ -402,8 +412,13 @@ fn master(call: &Call<'_>, out: &mut String) {
         let since = master.and_then(|master| master.down_since_ms);
         lines!(out, "master_link_down_since_seconds": since.map_or(-1, seconds));
     }
+    let unapplied = control.replication.unapplied_write();
+    if let Some(write) = unapplied {
+        lines!(out, "slave_unapplied_write": write);
+    }
     lines!(out,
-        "slave_priority": control.config.int(key::REPLICA_PRIORITY),
+        // Sentinel promotes no replica with the priority 0.
+        "slave_priority": if unapplied.is_some() { 0 } else { control.config.int(key::REPLICA_PRIORITY) },
         "slave_read_only": u8::from(control.config.yes(key::REPLICA_READ_ONLY)),
         "replica_announced": u8::from(control.config.yes(key::REPLICA_ANNOUNCED)),
     );

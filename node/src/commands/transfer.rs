@@ -74,6 +74,11 @@ fn restore(call: &mut Call<'_>) {
         }
         i += 1;
     }
+    // MIGRATE sends this form of the command. Its source deletes the key after the answer.
+    let is_import = call.command.has(Flag::Asking);
+    if is_import && let Some(text) = call.import_refusal() {
+        return call.reply.error(text);
+    }
     let (now, limits, most) = (call.data.now_ms, call.data.encoding_limits, call.control.limits.max_memory);
     let db = call.data.db();
     if !replace && db.use_or_expire(&args[1], now).is_some() {
@@ -105,7 +110,7 @@ fn restore(call: &mut Call<'_>) {
             }
         }
         _ => {
-            db.delete_replaced(&args[1], now);
+            let is_new = !db.delete_replaced(&args[1], now);
             db.set(&args[1], value, expiry, now);
             db.set_used(&args[1], idle, freq, now);
             db.note(EventKind::Generic, "restore", &args[1]);
@@ -119,9 +124,9 @@ fn restore(call: &mut Call<'_>) {
                 call.propagate_instead(request);
             }
             call.with_cluster(|cluster, _| cluster.key_restored(key_slot(&args[1])));
-            // MIGRATE sends this form of the command. Its source deletes the key after the answer.
-            let is_import = call.command.has(Flag::Asking);
-            call.control.clients[call.client].has_imported |= is_import;
+            if is_import {
+                return call.answer_import(&args[1], args[3].len(), is_new);
+            }
         }
     }
     call.reply.ok();

@@ -1,9 +1,11 @@
 //! Checks a request, runs its command and counts it.
 
+use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use slotproof_model::{RequestKind, Route, RouteTable, key_slot};
 
+use super::replication::SetSlotStep;
 use super::transaction::enqueue;
 use super::{
     Blocked, Call, Command, Data, Flag, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
@@ -21,10 +23,17 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
             return false;
         }
         Some(command) if command.has(Flag::IsMigrate) && server.postpones_migrate(client) => return false,
-        Some(command) if command.has(Flag::IsSetSlot) && server.postpones_set_slot(client, args) => {
-            return false;
-        }
-        Some(command) => {
+        Some(command) => 'run: {
+            if command.has(Flag::IsSetSlot) {
+                match server.set_slot_step(client, args) {
+                    SetSlotStep::Runs => {}
+                    SetSlotStep::Waits => return false,
+                    SetSlotStep::Fails(text) => {
+                        refuse(server, client, reply, Some(command), text);
+                        break 'run;
+                    }
+                }
+            }
             let session = &mut server.control.clients[client];
             let queues = session.multi.is_some() && !command.has(Flag::RunsInMulti);
             if queues {
@@ -222,16 +231,19 @@ fn accept(
     if let Some(routes) = &server.control.routes
         && !session.repeats
         && (command.takes_keys() || command.has(Flag::IsExec))
-        && let Some(text) = refusal(routes, server.data, session, command, args)
+        && let route = route(routes, server.data, session, command, args)
+        && let Some(text) = routes.error_text(route, false)
     {
-        session.is_sent_on |= text.starts_with("ASK ");
         if command.has(Flag::IsExec) {
             session.multi = None;
             server.unwatch(client);
         } else if let Some(multi) = &mut session.multi {
             multi.doomed = true;
         }
-        reply.error(format!("-{text}"));
+        match route {
+            Route::Ask(..) => server.answer_ask(client, reply, &format!("-{text}")),
+            _ => reply.error(format!("-{text}")),
+        }
         note_refusal(server, reply, Some(command));
         return None;
     }
@@ -284,7 +296,7 @@ fn accept(
         && is_refused_while_loading(server, client, command)
         && let Some(text) = error_while_loading(server, command, args)
     {
-        return refuse(server, client, reply, Some(command), text);
+        return refuse(server, client, reply, Some(command), text.as_bytes());
     }
     if let Some(text) = server.control.scripts.busy_text()
         && !command.has(Flag::AllowBusy)
@@ -298,13 +310,13 @@ fn accept(
 }
 
 /// Returns the error for a command that may not run while data is loaded, or `None` for an exception.
-fn error_while_loading(server: &Server<'_>, command: &Command, args: Args<'_>) -> Option<&'static str> {
+fn error_while_loading(server: &Server<'_>, command: &Command, args: Args<'_>) -> Option<Cow<'static, str>> {
     let is_alone = server.control.loading.is_some_and(|loading| loading.is_alone);
     match command.full_name.split('|').next() {
         // A command for the core ends the wait, and SAVECONFIG is no reason for that.
         Some("ping" | "cluster" | "dbsize") if is_alone && command.full_name != "cluster|saveconfig" => None,
         // After any error but LOADING a replica would not try PSYNC again.
-        Some(name) if is_alone && name != "psync" => Some("-CLUSTERDOWN The cluster is down"),
+        Some(name) if is_alone && name != "psync" => Some("-CLUSTERDOWN The cluster is down".into()),
         _ => server.control.replication.error_while_loading(command, args),
     }
 }
@@ -355,17 +367,6 @@ pub(super) fn note_refusal(server: &mut Server<'_>, reply: &mut Reply, command: 
     if let Some(code) = reply.take_failure() {
         server.control.stats.failed(code);
     }
-}
-
-/// Returns the text of the redirection or error if this node does not serve the request.
-fn refusal(
-    routes: &RouteTable,
-    data: &Data,
-    session: &Session,
-    command: &'static Command,
-    args: Args<'_>,
-) -> Option<String> {
-    routes.error_text(route(routes, data, session, command, args), false)
 }
 
 /// Returns which node serves the request.

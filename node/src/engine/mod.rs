@@ -38,6 +38,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use slotproof_model::migrate::ListedReplica;
 use slotproof_model::{NodeId, RouteTable, Slot};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::Notify;
@@ -234,6 +235,16 @@ pub trait ClusterHook {
     /// any server will do.
     fn required_name_of_master(&self) -> Option<NodeId> {
         None
+    }
+
+    /// Returns the port of the bus of this replica's master, or 0 if it is not known.
+    fn bus_port_of_master(&self) -> u16 {
+        0
+    }
+
+    /// Returns the nodes that follow this one, as far as it knows.
+    fn listed_replicas(&self) -> Vec<ListedReplica> {
+        Vec::new()
     }
 
     /// Sends a message that a client has published to subscribers on other nodes.

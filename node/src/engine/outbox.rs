@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -24,15 +25,30 @@ pub struct Outbox {
     /// begins, counted from the first byte that was ever sent. It also has the group of writes that
     /// the part waits for (see [`super::Aof`]).
     held: VecDeque<(u64, u64)>,
-    /// The positions, counted in the same way, from which the output waits for a replica. Each of
-    /// these waits ends by itself.
-    awaits_replica: VecDeque<u64>,
+    /// Parts of the output that wait for a replica, in their order.
+    awaits_replica: VecDeque<ReplicaWait>,
+    /// The replies for the next of these parts.
+    promises: Vec<Promise>,
+    /// How many such parts there have been.
+    replica_waits: u64,
     /// How many bytes have been sent.
     left: u64,
     /// Since when the output has been above the soft limit, as Unix time in milliseconds.
     pub soft_limit_since: Option<i64>,
     /// Notified when there is something to do for the client's connection.
     pub wake: Arc<Notify>,
+}
+
+/// A reply that relies on a replica: its positions in the output, and the error that may replace it.
+type Promise = (Range<u64>, &'static str);
+
+/// A part of the output that waits for a replica.
+#[derive(Debug)]
+struct ReplicaWait {
+    number: u64,
+    /// Where it begins, counted from the first byte that was ever sent.
+    from: u64,
+    promises: Vec<Promise>,
 }
 
 impl Outbox {
@@ -91,17 +107,64 @@ impl Outbox {
         is_new
     }
 
-    /// Holds back all output after the first `from` unsent bytes. For each call of this,
-    /// [`Outbox::end_replica_wait`] has to be called once.
-    pub(crate) fn await_replica(&mut self, from: usize) {
-        self.awaits_replica.push_back(self.left + from as u64);
+    /// Notes that these unsent bytes are a reply that relies on a replica. It belongs to the next
+    /// wait, and `error` replaces it if that fails.
+    pub(crate) fn note_promise(&mut self, bytes: Range<usize>, error: &'static str) {
+        self.promises.push((self.left + bytes.start as u64..self.left + bytes.end as u64, error));
     }
 
-    /// Ends the earliest wait for a replica.
-    pub(crate) fn end_replica_wait(&mut self) {
-        if self.awaits_replica.pop_front().is_some() {
-            self.wake.notify_one();
+    /// Holds back all output after the first `from` unsent bytes. Returns the number of this wait, for
+    /// [`Outbox::end_replica_wait`] or [`Outbox::fail_replica_wait`].
+    pub(crate) fn await_replica(&mut self, from: usize) -> u64 {
+        self.replica_waits += 1;
+        let (number, promises) = (self.replica_waits, std::mem::take(&mut self.promises));
+        self.awaits_replica.push_back(ReplicaWait { number, from: self.left + from as u64, promises });
+        number
+    }
+
+    /// Ends a wait for a replica.
+    pub(crate) fn end_replica_wait(&mut self, number: u64) {
+        self.take_replica_wait(number);
+    }
+
+    /// Ends a wait for a replica, and replaces its promises by their errors. The stream must not be lent.
+    pub(crate) fn fail_replica_wait(&mut self, number: u64) {
+        let Some(wait) = self.take_replica_wait(number) else { return };
+        let new = self.stream.another();
+        let old = std::mem::replace(&mut self.stream, new);
+        if old.is_cut() {
+            // The connection is closed anyway, and the old positions mean nothing.
+            self.stream = old;
+            return self.awaits_replica.push_front(wait);
         }
+        let (pending, mut copied) = (old.pending(), 0);
+        for (bytes, error) in &wait.promises {
+            self.stream.raw(&pending[copied..(bytes.start - self.left) as usize]);
+            self.stream.error(error);
+            copied = (bytes.end - self.left) as usize;
+        }
+        self.stream.take_failure();
+        let (old_end, new_end) = (self.left + copied as u64, self.left + self.stream.pending().len() as u64);
+        self.stream.raw(&pending[copied..]);
+        let shift = |position: &mut u64| {
+            if *position >= old_end {
+                *position = *position - old_end + new_end;
+            }
+        };
+        self.held.iter_mut().for_each(|(from, _)| shift(from));
+        for later in self.awaits_replica.iter_mut().filter(|other| other.number > number) {
+            shift(&mut later.from);
+            for (bytes, _) in &mut later.promises {
+                shift(&mut bytes.start);
+                shift(&mut bytes.end);
+            }
+        }
+    }
+
+    fn take_replica_wait(&mut self, number: u64) -> Option<ReplicaWait> {
+        self.wake.notify_one();
+        let index = self.awaits_replica.iter().position(|wait| wait.number == number)?;
+        self.awaits_replica.remove(index)
     }
 
     /// Returns the output that may be sent now. Writes up to the group `kept` are safe.
@@ -114,7 +177,8 @@ impl Outbox {
             self.held.pop_front();
         }
         let held_from = self.held.front().map(|(from, _)| from);
-        let waits_from = held_from.into_iter().chain(self.awaits_replica.front()).min();
+        let waits_from =
+            held_from.into_iter().chain(self.awaits_replica.front().map(|wait| &wait.from)).min();
         let free = waits_from.map_or(u64::MAX, |from| from - self.left);
         &pending[..usize::try_from(free).unwrap_or(usize::MAX).min(pending.len())]
     }
@@ -215,20 +279,41 @@ mod tests {
     fn output_waits_for_a_replica() {
         let mut outbox = Outbox::default();
         outbox.send(b"read ");
-        outbox.await_replica(5);
+        let first = outbox.await_replica(5);
         outbox.send(b"restored ");
-        outbox.await_replica(14);
+        let second = outbox.await_replica(14);
         outbox.send(b"again ");
         outbox.hold(20, 3);
         outbox.send(b"written");
         assert_eq!(outbox.ready(2), b"read ");
         outbox.advance(5);
         assert_eq!(outbox.ready(2), b"");
-        outbox.end_replica_wait();
+        outbox.end_replica_wait(first);
         assert_eq!(outbox.ready(2), b"restored ", "the next answer waits by itself");
-        outbox.end_replica_wait();
+        outbox.end_replica_wait(second);
         assert_eq!(outbox.ready(2), b"restored again ");
         assert_eq!(outbox.ready(3), b"restored again written");
+    }
+
+    #[test]
+    fn errors_replace_only_the_promises_of_a_failed_wait() {
+        let mut outbox = Outbox::default();
+        outbox.send(b"sent a+b+c");
+        outbox.advance(5);
+        outbox.note_promise(1..2, "-ONE");
+        outbox.note_promise(3..4, "-TWO");
+        let first = outbox.await_replica(0);
+        outbox.send(b"d+");
+        outbox.note_promise(6..7, "-THREE");
+        let second = outbox.await_replica(5);
+        outbox.send(b"written");
+        outbox.hold(7, 3);
+        outbox.fail_replica_wait(first);
+        assert_eq!(outbox.ready(2), b"a-ONE\r\nb-TWO\r\nc");
+        outbox.advance(15);
+        outbox.fail_replica_wait(second);
+        assert_eq!(outbox.ready(2), b"d-THREE\r\n");
+        assert_eq!(outbox.ready(3), b"d-THREE\r\nwritten");
     }
 
     #[test]

@@ -47,6 +47,18 @@ impl Control {
         self.stop.notify_one();
     }
 
+    /// Whether the server is asked to end. A replica takes nothing from its master meanwhile.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.shutdown.is_some() || self.stopping
+    }
+
+    /// Whether the shutdown waits for the rewrite that brings a dump of the master into the
+    /// append-only file. The old files lack the writes that this replica has confirmed since.
+    fn awaits_rewrite(&self) -> bool {
+        let may_wait = self.shutdown.is_some_and(|rules| !rules.force) && self.loading.is_none();
+        may_wait && self.aof_lacks_dump() && (self.aof.is_rewriting() || !self.aof.stats.last_rewrite_failed)
+    }
+
     /// Ends the server because of a signal. `rules` is the directive that says how it ends.
     pub(crate) fn shut_down_by_signal(&mut self, signal: &str, rules: Key<[u8]>) {
         self.log.warning(&match self.loading {
@@ -103,6 +115,9 @@ pub(crate) async fn finish_shutdown(shared: &Shared) -> bool {
     }
     shared.borrow().control.log.warning("User requested shutdown...");
     let_replicas_catch_up(shared).await;
+    while shared.borrow().control.awaits_rewrite() {
+        tokio::time::sleep(LOOK).await;
+    }
     let number = {
         let mut engine = shared.borrow_mut();
         let mut server = engine.server();
@@ -110,10 +125,13 @@ pub(crate) async fn finish_shutdown(shared: &Shared) -> bool {
         let log = Rc::clone(&server.control.log);
         // No request runs from now on, because its changes might not be saved any more.
         server.control.stopping = true;
+        let wants_save = !rules.nosave && (rules.save || server.control.has_save_points());
         // Data that is only partly loaded must not replace the file from which it comes.
-        let nosave = rules.nosave || server.control.loading.is_some();
-        let saves = !nosave && (rules.save || server.control.has_save_points());
-        if !server.end_aof(rules.force) {
+        let saves = wants_save && server.control.has_whole_data();
+        // If the record is due and can't be written, the log has said so.
+        let _ = server.update_unapplied_record();
+        let lacks_writes = server.control.aof_lacks_dump() && server.control.loading.is_none();
+        if lacks_writes && !rules.force || !server.end_aof(rules.force) {
             log.warning("Errors trying to shut down the server. Check the logs for more information.");
             server.go_on_after_shutdown();
             return false;
@@ -126,6 +144,9 @@ pub(crate) async fn finish_shutdown(shared: &Shared) -> bool {
                 server.answer_waiting(id, Err("-ERR"));
             }
             server.control.wait_for_writers();
+            if wants_save {
+                server.keep_loading_dump();
+            }
             return true;
         }
         log.notice("Saving the final RDB snapshot before exiting.");

@@ -80,9 +80,15 @@ impl Call<'_> {
         self.session_mut().in_exec = true;
         let (client, mut server) = (self.client, Server { data: self.data, control: self.control });
         for (command, args) in &transaction.queue {
+            let mark = self.reply.mark();
             match server.control.scripts.transaction {
                 Some(_) => run(&mut server, client, self.reply, command, args.args()),
                 None => self.reply.error("the server is about to end"),
+            }
+            if let [b'-', why @ ..] = self.reply.since(mark)
+                && server.control.replication.is_master_client(client)
+            {
+                server.note_failed_request(args.args(), why);
             }
         }
         self.session_mut().in_exec = false;

@@ -3,6 +3,7 @@
 mod backlog;
 mod history;
 mod origin;
+pub(crate) mod probe;
 
 pub use backlog::Backlog;
 pub use history::{History, Mismatch};

@@ -4,6 +4,7 @@
 //! its master. So the master first lets it connect: it answers CONTINUE, and sends no write. That
 //! changes no data of the replica, and works with redis-server and Valkey too.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use slotproof_model::{Address, NodeId};
@@ -13,7 +14,7 @@ use super::link::{Answer, Wire, begin_sync};
 use super::load::receive_dump;
 use super::{Replication, with_server};
 use crate::config::key;
-use crate::engine::{Command, LOADING, Server, Shared};
+use crate::engine::{Command, Control, LOADING, Server, Shared};
 use crate::replication::{Origin, ReplicaData, info_field};
 use crate::resp::Args;
 
@@ -46,7 +47,31 @@ impl Lender {
     }
 }
 
+/// Why a node does not join its cluster.
+#[derive(Debug)]
+pub(super) struct StaysOut {
+    /// A name of the cause, for programs.
+    kind: &'static str,
+    /// The cause and the way out, in one line.
+    reason: String,
+}
+
+impl Control {
+    /// Returns why this node does not join its cluster: the kind of cause, and a line for an operator.
+    pub(crate) fn stays_out(&self) -> Option<(&str, &str)> {
+        // A command of an operator ends the wait before the inquiry notices that.
+        let stays_out = self.replication.stays_out.as_ref().filter(|_| self.loading.is_some());
+        stays_out.map(|it| (it.kind, &it.reason[..]))
+    }
+}
+
 impl Replication {
+    /// Notes why this node does not join its cluster, or that it joins.
+    pub(crate) fn set_stays_out(&mut self, why: Option<(&'static str, &str)>) {
+        let line = |text: &str| text.replace(char::is_control, "?");
+        self.stays_out = why.map(|(kind, reason)| StaysOut { kind, reason: line(reason) });
+    }
+
     /// Returns the error for a command that may not run while data is loaded. `None` means that this
     /// is CLUSTER MYID, or the PSYNC of the replica whose data is wanted. A replica with less data must
     /// not connect, because its data would then count as fresh in an election.
@@ -54,14 +79,16 @@ impl Replication {
         &self,
         command: &Command,
         args: Args<'_>,
-    ) -> Option<&'static str> {
+    ) -> Option<Cow<'static, str>> {
         match (self.lender.as_ref().filter(|lender| lender.clients.len() < MOST_LENDERS), command.full_name) {
-            (Some(_), "ping") => Some(NOT_READY),
+            (Some(_), "ping") => Some(NOT_READY.into()),
             (Some(_), "cluster|myid") => None,
             (Some(Lender { request: [id, offset], .. }), "psync") if args.is(1, id) && args.is(2, offset) => {
                 None
             }
-            _ => Some(LOADING),
+            _ => Some(
+                self.stays_out.as_ref().map_or(LOADING.into(), |it| format!("-LOADING {}", it.reason).into()),
+            ),
         }
     }
 }
@@ -152,7 +179,8 @@ async fn ask_for_dump(shared: &Shared, name: NodeId, address: &Address) -> Optio
     while Instant::now() < until {
         let connected = shared.borrow().control.replication.lender.as_ref()?.clients.len();
         if connected > std::mem::replace(&mut tried, connected)
-            && let Ok(asked) = begin_sync(shared, &address.ip, address.port, Some(name)).await
+            && let Ok(asked) =
+                begin_sync(shared, &address.ip, address.port, Some((name, address.cport))).await
         {
             return Some(asked);
         }

@@ -190,9 +190,12 @@ impl Server<'_> {
         }
         let replication = &self.control.replication;
         let db = match &replication.master {
-            Some(master) => master.selected(self.control),
+            // No start may continue the stream after data that lacks some of it.
+            Some(master) if master.resumes && replication.unapplied_write().is_none() => {
+                master.selected(self.control)
+            }
             None if replication.backlog.is_some() => self.control.propagation.selected().unwrap_or(0),
-            None => {
+            _ => {
                 let place = self.place_for_files().filter(|_| self.control.cluster_enabled());
                 return Vec::from_iter(place.map(|(id, offset)| (Origin::FIELD, Origin::mark(id, offset))));
             }

@@ -131,8 +131,13 @@ impl Server<'_> {
         }
     }
 
-    /// Follows the master that the configuration or nodes.conf names.
+    /// Follows the master that the configuration or nodes.conf names. It is called at the start.
     pub(crate) fn follow_configured(&mut self) {
+        self.take_configured_role();
+        self.load_unapplied();
+    }
+
+    fn take_configured_role(&mut self) {
         if let Some(cluster) = &self.control.cluster {
             let master = cluster.master();
             return self.follow(master);
@@ -150,6 +155,7 @@ impl Server<'_> {
         // replicas any more, and must not write a request for them.
         self.control.replication.asks = false;
         self.control.replication.start = None;
+        self.control.replication.unapplied.wants_dump = self.control.replication.unapplied_write().is_some();
         self.hand_over();
         let before = self.end_link();
         self.disconnect_waiting();
@@ -203,6 +209,7 @@ impl Server<'_> {
 
     fn stop_following(&mut self) {
         self.end_link();
+        self.forget_unapplied();
         self.control.log.role.set('M');
         if !self.control.cluster_enabled() {
             self.control.config.put(key::REPLICAOF, b"");

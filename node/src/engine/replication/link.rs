@@ -21,6 +21,7 @@ use super::{Link, Master, Repeater, with_server};
 use crate::config::key;
 use crate::engine::{Close, Shared};
 use crate::observe::{Log, unix_micros};
+use crate::replication::probe;
 use crate::resp::{parse_i64, write_request};
 
 /// How long the next attempt waits after a failure.
@@ -58,7 +59,7 @@ pub(super) enum Answer {
 pub(super) async fn keep_link(shared: Shared, host: String, port: u16) {
     let mut hasty = 0;
     loop {
-        while shared.borrow().control.loading.is_some() {
+        while shared.borrow().control.loading.is_some() || shared.borrow().control.is_ending() {
             // At the start the saved data is loaded first.
             sleep(LOOK).await;
         }
@@ -108,7 +109,12 @@ fn repl_timeout(shared: &Shared) -> Duration {
 /// Follows the master until the connection ends.
 async fn connect(shared: &Shared, host: &str, port: u16) -> Result<Infallible, Ended> {
     let log = log(shared);
-    let name = shared.borrow().control.cluster.as_ref().and_then(|it| it.required_name_of_master());
+    let name = shared
+        .borrow()
+        .control
+        .cluster
+        .as_ref()
+        .and_then(|it| Some((it.required_name_of_master()?, it.bus_port_of_master())));
     let (mut wire, answer) = begin_sync(shared, host, port, name).await?;
     let db = match answer {
         Answer::Continue => {
@@ -132,12 +138,13 @@ async fn connect(shared: &Shared, host: &str, port: u16) -> Result<Infallible, E
     repeat_stream(shared, &mut wire, repeater.ok_or(Ended::Later)?).await
 }
 
-/// Connects to a server, and asks for its stream. If a `name` is given, the server must be that node.
+/// Connects to a server, and asks for its stream. If a `name` is given, the server must be that node,
+/// whose port of the bus follows the name.
 pub(super) async fn begin_sync(
     shared: &Shared,
     host: &str,
     port: u16,
-    name: Option<NodeId>,
+    name: Option<(NodeId, u16)>,
 ) -> Result<(Wire, Answer), Ended> {
     let log = log(shared);
     with_master(shared, |master| master.link = Link::Connecting);
@@ -156,7 +163,7 @@ pub(super) async fn begin_sync(
     log.notice("Non blocking connect for SYNC fired the event.");
     with_master(shared, |master| master.link = Link::Handshake);
     let mut wire = Wire { shared: shared.clone(), stream, input: Vec::new(), start: 0, output: Vec::new() };
-    let answer = shake_hands(shared, &mut wire, name).await?;
+    let answer = shake_hands(shared, &mut wire, host, name).await?;
     Ok((wire, answer))
 }
 
@@ -281,7 +288,12 @@ impl Wire {
 }
 
 /// Agrees with the master on where the stream begins.
-async fn shake_hands(shared: &Shared, wire: &mut Wire, name: Option<NodeId>) -> Result<Answer, Ended> {
+async fn shake_hands(
+    shared: &Shared,
+    wire: &mut Wire,
+    host: &str,
+    name: Option<(NodeId, u16)>,
+) -> Result<Answer, Ended> {
     let log = log(shared);
     let unsent = |why: String| {
         log.warning(&format!(
@@ -322,13 +334,13 @@ async fn shake_hands(shared: &Shared, wire: &mut Wire, name: Option<NodeId>) -> 
             return Err(Ended::Later);
         }
     }
-    if let Some(name) = name {
+    if let Some((name, bus_port)) = name {
         wire.send(&[b"CLUSTER", b"MYID"]).await.map_err(unsent)?;
         let mut reply = wire.line().await.map_err(silent)?;
         if reply.starts_with('$') {
             reply = wire.line().await.map_err(silent)?;
         }
-        check_name(&log, name, &reply)?;
+        check_name(&log, name, &reply, (host, bus_port)).await?;
     }
     let port = [&b"REPLCONF"[..], b"listening-port", port.as_bytes()];
     let ip = [&b"REPLCONF"[..], b"ip-address", &ip];
@@ -348,13 +360,14 @@ async fn shake_hands(shared: &Shared, wire: &mut Wire, name: Option<NodeId>) -> 
 }
 
 /// Judges the reply of a server to CLUSTER MYID. A node of Redis may hide its name: an operator can
-/// rename the command, or allow the user of its replicas only the commands for replication. Such a
-/// server counts as the right one, because this node could never be its replica otherwise.
-fn check_name(log: &Log, name: NodeId, reply: &str) -> Result<(), Ended> {
-    if ["-NOPERM", "-ERR unknown command"].iter().any(|start| reply.starts_with(start)) {
-        log.warning(&format!(
-            "The server at the address of {name} does not tell its name. I copy it, although it may be \
-             another node. Allow CLUSTER MYID there. It has answered: {reply}"
+/// rename the command, or allow the user of its replicas only the commands for replication. Then the
+/// name has to come from its port of the bus, which is `bus`.
+async fn check_name(log: &Log, name: NodeId, reply: &str, bus: (&str, u16)) -> Result<(), Ended> {
+    let is_hidden = ["-NOPERM", "-ERR unknown command"].iter().any(|start| reply.starts_with(start));
+    if is_hidden && probe::header_at(bus.0, bus.1).await.is_ok_and(|header| header.sender == name) {
+        log.notice(&format!(
+            "The server at the address of {name} does not tell its name, but its cluster bus does. It has \
+             answered CLUSTER MYID with: {reply}"
         ));
     } else if reply != name.as_str() {
         log.warning(&format!(
@@ -372,7 +385,8 @@ async fn ask_for_stream(shared: &Shared, wire: &mut Wire) -> Result<Answer, Ende
     let (id, offset, is_failover) = {
         let replication = &shared.borrow().control.replication;
         let is_failover = replication.failover.as_ref().is_some_and(|failover| failover.is_in_progress());
-        match replication.master.as_ref().is_some_and(|master| master.resumes) {
+        let resumes = replication.master.as_ref().is_some_and(|master| master.resumes);
+        match resumes && !replication.unapplied.wants_dump {
             true => (replication.history.id().to_owned(), replication.position() as i64 + 1, is_failover),
             false => ("?".to_owned(), -1, is_failover),
         }
@@ -468,8 +482,9 @@ async fn repeat_stream(
             let mut server = engine.server();
             server.tick();
             // During CLIENT PAUSE the stream is only read, as in Redis. This also holds while too many
-            // writes wait for the disk.
-            let is_held = server.paused().is_some() || server.control.aof.is_behind();
+            // writes wait for the disk, and during a shutdown, whose last save would lack them.
+            let is_held =
+                server.paused().is_some() || server.control.aof.is_behind() || server.control.is_ending();
             let is_full = is_held && wire.rest().len() >= MOST_AHEAD;
             let (used, repeated) = match is_held {
                 true => (0, Ok(false)),
@@ -509,9 +524,12 @@ async fn repeat_stream(
         }
         if ack_requested || next_ack <= Instant::now() {
             next_ack = Instant::now() + Duration::from_secs(1);
-            let mut request = Vec::new();
-            write_request(&mut request, ["REPLCONF", "ACK", &offset.to_string()].iter());
-            wire.offer(&request);
+            // An acknowledgement of any offset would count for `min-replicas-to-write`.
+            if shared.borrow().control.replication.unapplied_write().is_none() {
+                let mut request = Vec::new();
+                write_request(&mut request, ["REPLCONF", "ACK", &offset.to_string()].iter());
+                wire.offer(&request);
+            }
         }
         if is_cut {
             yield_now().await;

@@ -21,11 +21,11 @@ use tokio::task::{spawn_local, yield_now};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::link::{Ended, Wire, with_master};
-use super::with_server;
+use super::{Link, with_server};
 use crate::config::key;
 use crate::data::{Keyspace, Overdue};
 use crate::engine::saving::run_save;
-use crate::engine::{Libraries, LoadRules, LoadStep, RdbLoad, Server, Shared};
+use crate::engine::{Control, Libraries, LoadRules, LoadStep, RdbLoad, Server, Shared};
 use crate::observe::{Log, unix_micros};
 use crate::persistence::{FileReader, FileWriter, Replacement};
 use crate::replication::{Backlog, ReplicaData, Start};
@@ -38,6 +38,18 @@ const SMALL_DUMP: u64 = 2 << 20;
 
 /// The length of the mark after a dump, in bytes.
 const MARK: usize = 40;
+
+/// How a dump is loaded, as far as a shutdown has to know it.
+#[derive(Debug, Default)]
+pub(super) enum Loads {
+    /// There was no old data.
+    #[default]
+    IntoNothing,
+    /// The old data stays whole meanwhile.
+    Beside,
+    /// The old data is dropped, and this file has the whole dump.
+    From(PathBuf),
+}
 
 /// How a replica finds the end of a dump.
 #[derive(Debug)]
@@ -209,6 +221,12 @@ pub(super) async fn receive_dump(
     // Redis loads a small dump before it serves any client. Here clients are served from the old
     // data for that time, and no command gets the error LOADING.
     let is_quick = !beside && collected.is_some() && source.read <= SMALL_DUMP && !is_delayed;
+    outlast_shutdown(shared).await;
+    shared.borrow_mut().control.replication.loads = match &collected {
+        Some(file) => Loads::From(file.0.clone()),
+        None if beside => Loads::Beside,
+        None => Loads::IntoNothing,
+    };
     if !beside {
         log.notice("MASTER <-> REPLICA sync: Flushing old data");
     }
@@ -229,6 +247,7 @@ pub(super) async fn receive_dump(
     if beside {
         keep_lost_writes(shared, &mut source, &load).await.map_err(failed)?;
     }
+    outlast_shutdown(shared).await;
     let db = load.position().map_or(0, |position| position.db);
     let mut engine = shared.borrow_mut();
     let mut server = engine.server();
@@ -246,12 +265,22 @@ pub(super) async fn receive_dump(
     Ok(db.min(server.data.dbs.len() - 1))
 }
 
+/// Returns when the server is not about to end. A step that replaces the data or begins a save would
+/// cancel the last save.
+async fn outlast_shutdown(shared: &Shared) {
+    const LOOK: Duration = Duration::from_millis(20);
+    while shared.borrow().control.is_ending() {
+        sleep(LOOK).await;
+    }
+}
+
 /// Saves the old data in a file of its own, if the dump says that the master has started without some
 /// of its writes. This replica was down or cut off then, so the master could not copy them.
 async fn keep_lost_writes(shared: &Shared, source: &mut Source<'_>, dump: &RdbLoad) -> Result<(), String> {
     if !dump.start.as_ref().is_some_and(|start| with_server(shared, |server| server.is_ahead_of(start))) {
         return Ok(());
     }
+    outlast_shutdown(shared).await;
     let name = format!("{}.before-sync", shared.borrow().control.config.text(key::DBFILENAME));
     let unsaved = || format!("I have writes that my master has lost, and can't save them in {name}");
     let number = with_server(shared, |server| {
@@ -393,7 +422,33 @@ async fn load(
     Ok(load)
 }
 
+impl Control {
+    /// Whether the append-only file is still that from before the last dump of a master.
+    pub(in crate::engine) fn aof_lacks_dump(&self) -> bool {
+        let aof = &self.aof;
+        let is_due = aof.is_rewriting() || aof.is_rewrite_scheduled() || aof.stats.last_rewrite_failed;
+        self.replication.rewrites_aof && aof.is_on() && is_due
+    }
+
+    /// Whether the data that clients would see is whole, so that it may replace the RDB file.
+    pub(in crate::engine) fn has_whole_data(&self) -> bool {
+        let is_beside =
+            matches!(self.replication.loads, Loads::Beside) && self.link() == Some(Link::Transfer);
+        self.loading.is_none() || is_beside
+    }
+}
+
 impl Server<'_> {
+    /// Makes the dump that is being loaded the RDB file, because the server ends. The old data is gone
+    /// from memory, and the old file may lack writes that this replica has confirmed.
+    pub(in crate::engine) fn keep_loading_dump(&mut self) {
+        if self.control.link() == Some(Link::Transfer)
+            && let Loads::From(file) = std::mem::take(&mut self.control.replication.loads)
+        {
+            self.replace_saved_file(&file);
+        }
+    }
+
     /// Whether this replica has writes that its master has not loaded at its start.
     fn is_ahead_of(&self, start: &Start) -> bool {
         let replication = &self.control.replication;
@@ -436,6 +491,8 @@ impl Server<'_> {
         replication.history.adopt(id);
         replication.last_write = position;
         replication.backlog = Some(Backlog::new(position));
+        replication.rewrites_aof = true;
+        self.forget_unapplied();
         self.refresh();
         self.restart_aof();
     }

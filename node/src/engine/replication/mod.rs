@@ -16,6 +16,7 @@ mod load;
 mod parting;
 mod repeater;
 mod replicas;
+mod unapplied;
 
 use std::collections::VecDeque;
 
@@ -26,6 +27,7 @@ use crate::engine::{Close, Control, Pause, Place, Server, Shared, StreamPosition
 use crate::replication::{Backlog, History, Origin, Start};
 use crate::resp::OwnedArgs;
 
+pub(in crate::engine) use answers::SetSlotStep;
 pub(crate) use borrow::copy_from_replica;
 pub use follow::{Link, Master};
 pub(crate) use parting::let_replicas_catch_up;
@@ -33,10 +35,12 @@ pub use repeater::Repeater;
 pub(in crate::engine) use replicas::MASTERDOWN;
 pub use replicas::{Replica, Stage};
 
-use answers::HeldAnswer;
-use borrow::Lender;
+use answers::Answers;
+use borrow::{Lender, StaysOut};
 use dumps::SharedDump;
 use failover::Failover;
+use load::Loads;
+use unapplied::Unapplied;
 
 /// A backlog is not smaller than this, in bytes (server.h `CONFIG_REPL_BACKLOG_MIN_SIZE`).
 const LEAST_BACKLOG: i64 = 16 * 1024;
@@ -78,12 +82,14 @@ pub struct Replication {
     own_expiring: VecDeque<(usize, Box<[u8]>)>,
     /// Clients that have called WAIT. For some of them the wait may have ended.
     waiting: Vec<Place>,
-    /// Answers that wait for a replica.
-    answers: Vec<HeldAnswer>,
-    /// Clients whose MIGRATE waits until all imported keys are confirmed.
-    after_imports: Vec<Place>,
-    /// Clients whose SETSLOT waits until a replica knows of the new slots.
-    after_report: Vec<Place>,
+    answers: Answers,
+    unapplied: Unapplied,
+    /// Present while this node does not join its cluster.
+    stays_out: Option<StaysOut>,
+    /// How the last dump of a master is loaded.
+    loads: Loads,
+    /// Whether the append-only file may still be that from before the last dump of a master.
+    rewrites_aof: bool,
     /// Whether the replicas have to be asked for their offsets.
     asks: bool,
     /// Whether the cluster node has to report its slots again: a replica has begun to read the
@@ -98,9 +104,9 @@ pub struct Replication {
 }
 
 impl Replication {
-    /// Whether no answer to an imported key waits for a replica.
-    pub(crate) fn imports_are_confirmed(&self) -> bool {
-        self.answers.iter().all(|answer| !answer.is_import)
+    /// Whether a client is the one that repeats the stream of the master.
+    pub(in crate::engine) fn is_master_client(&self, client: Place) -> bool {
+        self.master.as_ref().is_some_and(|master| master.client == Some(client))
     }
 
     /// Whether the cluster node has to report its slots again, since this was last asked.
@@ -235,13 +241,14 @@ impl Control {
     }
 
     /// Returns the offset that this node reports to the cluster. It is 0 if the server has only a
-    /// part of the data, or data of another history than its master. Then peers do not send clients
+    /// part of the data or of the writes, or data of another history than its master. Then peers do not send clients
     /// here (`replicationGetSlaveOffset` of Redis). A replica that has only fallen behind keeps its
     /// offset until it drops its data for the dump.
     pub fn cluster_offset(&self) -> u64 {
         let is_incomplete = |master: &Master| {
             let differs = master.link == Link::Transfer && !master.is_same_history;
-            differs || !master.resumes || master.is_of_other_shard
+            let lacks_write = self.replication.unapplied_write().is_some();
+            differs || lacks_write || !master.resumes || master.is_of_other_shard
         };
         match self.replication.master.as_ref().is_some_and(is_incomplete) {
             true => 0,
@@ -372,6 +379,8 @@ impl Server<'_> {
         self.start_due_dump();
         self.expire_own_keys();
         self.send_answers();
+        self.fail_late_answers();
+        self.control.replication.rewrites_aof = self.control.aof_lacks_dump();
         let (now, replication) = (self.data.now_ms, &mut self.control.replication);
         let period = if replication.failover.is_some() { 100 } else { 1000 };
         if (0..period).contains(&(now - replication.worked_ms)) {
@@ -381,6 +390,8 @@ impl Server<'_> {
         replication.rounds += 1;
         let rounds = replication.rounds;
         self.go_on_with_failover();
+        // The first failure is in the log, and the next round tries again.
+        let _ = self.update_unapplied_record();
         let replication = &self.control.replication;
         let period = self.control.config.int(key::REPL_PING_REPLICA_PERIOD).max(1);
         if rounds % period == 0

@@ -34,6 +34,7 @@ impl Server<'_> {
             return;
         }
         self.propagate_dropped();
+        self.control.replication.answers.reports += 1;
         let text = [SLOTS_OF_MASTER, slots().as_bytes()].concat();
         self.control.propagation.add_for_replicas(OwnedArgs::new([&b"ECHO"[..], &text]).args());
     }
@@ -100,6 +101,7 @@ impl Repeater {
                     server.with_cluster(|cluster, server| cluster.handle_master_slots(server, slots));
                 } else if let Err(why) = server.repeat(self.client, args) {
                     log_failed_request(server, &mut self.logged, &why, &args[0]);
+                    server.note_failed_request(args, why.as_bytes());
                 }
             }
             self.parser.next();
