@@ -5,6 +5,8 @@
 //! state in which the node began. A record consists of its length, its CRC-32 (4 bytes each,
 //! little-endian) and the data in postcard format. So a reader can name the record that is damaged.
 
+mod format_3;
+
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Write};
 use std::time::Instant;
@@ -12,8 +14,18 @@ use std::time::Instant;
 use serde::{Deserialize, Serialize};
 use slotproof_model::{Config, Effect, Input, NodeId, NodeState, Slot, wire};
 
-/// The version of the format.
-pub const VERSION: u32 = 15;
+/// The version of the format. It rises when the layout of a record changes, and when a step of the
+/// protocol changes. So a reader knows whether the steps of a trace are those of its own model.
+pub const VERSION: u32 = 16;
+
+/// The earlier formats that can be read, each with the release that writes it. Format 15 has the
+/// layout of the current one.
+const EARLIER: [(u32, &str); 2] = [(3, "e9cefd9"), (15, "58f4022")];
+
+/// Returns the release that writes an earlier format, or `None` for any other number.
+pub fn release_of(version: u32) -> Option<&'static str> {
+    EARLIER.into_iter().find(|(format, _)| *format == version).map(|(_, release)| release)
+}
 
 /// The largest size of a record, in bytes. A greater length means that the file is damaged.
 const MAX_RECORD: usize = 64 << 20;
@@ -21,7 +33,9 @@ const MAX_RECORD: usize = 64 << 20;
 /// The first record: how the run began.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Beginning {
-    /// [`VERSION`].
+    /// The format of the file: [`VERSION`] or an earlier one. Records of an earlier format are read
+    /// into the current types. Only the digests of format 3 differ: see
+    /// [`NodeState::digest_of_format_3`].
     pub version: u32,
     /// The Unix time in microseconds when the trace began (`at_us` is 0).
     pub wall_us: u64,
@@ -68,7 +82,8 @@ pub enum Event {
         /// was sent and when a pong was received, in seconds.
         stamps: Vec<(u32, u32)>,
     },
-    /// A `Send` of the last step found no connection.
+    /// A `Send` of the last step found no connection. In format 3 it also stands for a `Persist` that
+    /// failed.
     Unsent,
     /// A well-formed frame arrived. The next step handles it.
     Received {
@@ -237,19 +252,30 @@ pub struct TraceReader<R> {
     input: R,
     record: u64,
     offset: u64,
+    version: u32,
     ended: bool,
+    is_cut_off: bool,
 }
 
 impl<R: Read> TraceReader<R> {
     /// Reads the first record.
     pub fn new(input: R) -> Result<(Beginning, Self), TraceError> {
-        let mut reader = Self { input, record: 0, offset: 0, ended: false };
+        let mut reader =
+            Self { input, record: 0, offset: 0, version: VERSION, ended: false, is_cut_off: false };
         let bytes = reader.frame()?.ok_or_else(|| reader.error("the file is empty"))?;
-        let beginning: Beginning = postcard::from_bytes(&bytes)
-            .map_err(|e| reader.error(format!("not the beginning of a trace: {e}")))?;
-        if beginning.version != VERSION {
-            return Err(reader.error(format!("format {}; this program reads {VERSION}", beginning.version)));
-        }
+        let unreadable = |e| reader.error(format!("not the beginning of a trace: {e}"));
+        // Every format begins with its number. Nothing else is known about a later one.
+        let beginning: Beginning = match postcard::from_bytes(&bytes).map_err(unreadable)? {
+            3 => format_3::beginning(&bytes).map_err(unreadable)?,
+            15..=VERSION => postcard::from_bytes(&bytes).map_err(unreadable)?,
+            other => {
+                let earlier = EARLIER.map(|(format, _)| format.to_string()).join(", ");
+                return Err(
+                    reader.error(format!("format {other}; this program reads {earlier} and {VERSION}"))
+                );
+            }
+        };
+        reader.version = beginning.version;
         if usize::from(beginning.config.slots) != usize::from(beginning.state.slot_count()) {
             return Err(reader.error("the configuration and the state have different numbers of slots"));
         }
@@ -260,6 +286,20 @@ impl<R: Read> TraceReader<R> {
     /// Returns the number of the next record.
     pub fn position(&self) -> u64 {
         self.record
+    }
+
+    /// Whether the file has ended inside a record, as the trace of a killed node may.
+    pub fn is_cut_off(&self) -> bool {
+        self.is_cut_off
+    }
+
+    fn decode(&self, bytes: &[u8]) -> postcard::Result<Record> {
+        if self.version == 3 { format_3::record(bytes) } else { postcard::from_bytes(bytes) }
+    }
+
+    fn cut_off(&mut self) -> TraceError {
+        self.is_cut_off = true;
+        self.error("the file ends inside a record")
     }
 
     fn error(&self, problem: impl Into<String>) -> TraceError {
@@ -279,12 +319,12 @@ impl<R: Read> TraceReader<R> {
             return Ok(None);
         }
         if got < head.len() {
-            return Err(self.error("the file ends inside a record"));
+            return Err(self.cut_off());
         }
         let len = u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize;
         let crc = u32::from_le_bytes([head[4], head[5], head[6], head[7]]);
         if len > MAX_RECORD {
-            return Err(self.error(format!("a length of {len} bytes: damaged")));
+            return Err(self.error(format!("a length of {len} bytes, above {MAX_RECORD}: damaged")));
         }
         // The length may be damaged. So memory is allocated only for bytes that are really there.
         let mut bytes = vec![0; len.min(64 << 10)];
@@ -293,7 +333,7 @@ impl<R: Read> TraceReader<R> {
         let rest = (len - got) as u64;
         (&mut self.input).take(rest).read_to_end(&mut bytes).map_err(|e| self.error(e.to_string()))?;
         if bytes.len() < len {
-            return Err(self.error("the file ends inside a record"));
+            return Err(self.cut_off());
         }
         if crc32fast::hash(&bytes) != crc {
             return Err(self.error("the checksum is wrong: damaged"));
@@ -312,7 +352,7 @@ impl<R: Read> Iterator for TraceReader<R> {
         let record = match self.frame() {
             Ok(None) => return None,
             Err(e) => Err(e),
-            Ok(Some(bytes)) => match postcard::from_bytes(&bytes) {
+            Ok(Some(bytes)) => match self.decode(&bytes) {
                 Ok(record) => {
                     self.advance(bytes.len());
                     Ok(record)

@@ -32,6 +32,11 @@ pub(crate) fn run(args: &Conform) -> ExitCode {
             out::line(&report);
             if report.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
+        // The trace could not be opened, so nothing was compared.
+        Err(difference) if difference.record == 0 => {
+            out::mistake(format_args!("{}: {}", difference.trace, difference.problem));
+            ExitCode::from(2)
+        }
         Err(difference) => {
             out::line(difference);
             ExitCode::FAILURE

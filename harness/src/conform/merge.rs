@@ -48,6 +48,9 @@ type Frame = (NodeId, u64);
 /// negative until the sender's next frame of this kind.
 type Sent = HashMap<Frame, i64, ahash::RandomState>;
 
+/// The traces that have records left: the time of the next record, and the position of the trace.
+type Queue = BTreeSet<(u64, usize)>;
+
 const NEVER_SENT: &str = "a frame was received that its peer never sent";
 
 /// A trace that is being merged.
@@ -103,7 +106,7 @@ impl TraceCursor {
                 None
             }
             // A killed node may leave an incomplete last record.
-            Some(Err(e)) if e.problem.contains("ends inside") => {
+            Some(Err(_)) if self.reader.is_cut_off() => {
                 self.done = true;
                 None
             }
@@ -140,11 +143,15 @@ pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
         took: Duration::ZERO,
     };
     let mut unmatched = BTreeMap::new();
-    while let Some(at) = next_lane(&lanes, &sent)? {
+    let place = |lanes: &[TraceCursor], at: usize| lanes[at].next.is_some().then(|| (lanes[at].time(), at));
+    let mut queue: Queue = (0..lanes.len()).filter_map(|at| place(&lanes, at)).collect();
+    while let Some(at) = next_lane(&lanes, &queue, &sent)? {
+        queue.remove(&(lanes[at].time(), at));
         if let Some(frame) = awaited(&lanes, at, &sent) {
             unmatched.insert(frame, lanes[at].replay.difference(NEVER_SENT, None, None));
         }
         take(&mut lanes, at, &mut sent, &mut report)?;
+        queue.extend(place(&lanes, at));
     }
     let is_missing =
         |frame: &Frame| sent.get(frame).is_some_and(|n| *n < 0) && sender_goes_on(&lanes, &frame.0);
@@ -167,10 +174,9 @@ pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
 
 /// Returns the trace whose next record is the earliest. Traces that wait for a frame are left out. If
 /// all of them wait, one goes on whose frame was sent before, and may have been taken by another node.
-fn next_lane(lanes: &[TraceCursor], sent: &Sent) -> Result<Option<usize>, Box<Difference>> {
+fn next_lane(lanes: &[TraceCursor], queue: &Queue, sent: &Sent) -> Result<Option<usize>, Box<Difference>> {
     let earliest = |may_go_on: &dyn Fn(Option<Frame>) -> bool| {
-        let open = (0..lanes.len()).filter(|&i| lanes[i].next.is_some());
-        open.filter(|&i| may_go_on(awaited(lanes, i, sent))).min_by_key(|&i| lanes[i].time())
+        queue.iter().map(|&(_, at)| at).find(|&at| may_go_on(awaited(lanes, at, sent)))
     };
     let was_sent = |frame: Option<Frame>| frame.is_some_and(|frame| sent.contains_key(&frame));
     if let Some(next) = earliest(&|frame| frame.is_none()).or_else(|| earliest(&was_sent)) {

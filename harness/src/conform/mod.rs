@@ -6,6 +6,7 @@
 //! properties are checked during the run.
 
 mod coverage;
+mod format_3;
 mod merge;
 mod replay;
 
@@ -17,6 +18,9 @@ pub use coverage::{Coverage, RULES};
 pub use merge::{Report, conform};
 pub use replay::{Replay, Replayed};
 use slotproof_node::trace::{Beginning, TraceReader};
+
+/// The greatest number of traces in one run.
+pub const MAX_TRACES: usize = 10_000;
 
 /// The first place where a run differs from the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,20 +72,18 @@ pub(crate) fn open(path: &Path) -> Result<(String, Beginning, TraceReader<BufRea
 }
 
 /// Returns the traces that are named on a command line. A directory stands for all `.trace` files
-/// in it, at any depth.
+/// below it, within the limits of [`crate::input`]. More than [`MAX_TRACES`] are refused.
 pub fn find(paths: &[PathBuf]) -> std::io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
-    let mut open = paths.to_vec();
-    while let Some(path) = open.pop() {
+    for path in paths {
         if path.is_dir() {
-            for entry in std::fs::read_dir(&path)? {
-                let path = entry?.path();
-                if path.is_dir() || path.extension().is_some_and(|e| e == "trace") {
-                    open.push(path);
-                }
-            }
+            let named = |e: std::io::Error| std::io::Error::new(e.kind(), format!("{}: {e}", path.display()));
+            found.extend(crate::input::files_below(path, "trace").map_err(named)?);
         } else {
-            found.push(path);
+            found.push(path.clone());
+        }
+        if found.len() > MAX_TRACES {
+            return Err(std::io::Error::other(format!("a run has at most {MAX_TRACES} traces")));
         }
     }
     found.sort();

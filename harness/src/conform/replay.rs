@@ -4,14 +4,16 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use slotproof_model::{Body, Config, Effect, Effects, Input, Keyspace, NodeId, NodeState, Slot, wire};
-use slotproof_node::trace::{Answer, Beginning, Event, Record, frame_hash};
+use slotproof_node::trace::{Answer, Beginning, Event, Record, frame_hash, release_of};
 
-use super::Difference;
 use super::coverage::Coverage;
+use super::{Difference, format_3};
 
 /// A trace that is being replayed, with the state of the node after the last record.
 pub struct Replay {
     name: String,
+    /// The format of the trace.
+    version: u32,
     config: Config,
     state: NodeState,
     /// The state before the last step that changed it.
@@ -66,9 +68,10 @@ impl Replay {
     /// Starts a replay before the first record.
     pub fn new(name: String, beginning: Beginning) -> Self {
         let mut state = beginning.state;
-        let digest = state.digest();
+        let digest = digest_in(beginning.version, &mut state);
         Self {
             name,
+            version: beginning.version,
             config: beginning.config,
             before: state.clone(),
             state,
@@ -115,18 +118,25 @@ impl Replay {
         self.ended
     }
 
-    /// Describes a difference at the current record.
+    /// Describes a difference at the current record. It names the release that wrote an earlier format.
     pub fn difference(
         &self,
         problem: impl Into<String>,
         model: Option<String>,
         trace: Option<String>,
     ) -> Box<Difference> {
+        let mut problem = problem.into();
+        if let Some(release) = release_of(self.version) {
+            problem += &format!(
+                " (release {release} wrote this trace, in format {}; a later version may have corrected the step)",
+                self.version
+            );
+        }
         Box::new(Difference {
             trace: self.name.clone(),
             record: self.record,
             step: self.steps,
-            problem: problem.into(),
+            problem,
             model,
             trace_says: trace,
         })
@@ -150,6 +160,10 @@ impl Replay {
             },
             Event::Unsent => match self.duty()? {
                 Some(Duty::Send(_)) => Ok(Replayed::Nothing),
+                Some(Duty::Write) if self.version == format_3::VERSION => {
+                    self.duties.retain(|duty| !matches!(duty, Duty::Sync));
+                    Ok(Replayed::Nothing)
+                }
                 _ => Err(self.difference(
                     "the shell did not send a message, but the core asked for none",
                     None,
@@ -196,6 +210,9 @@ impl Replay {
             Event::Restored { slot } => self.nothing_left().map(|()| Replayed::Restored(slot)),
             Event::Config(config) => {
                 self.nothing_left()?;
+                if config.slots != self.config.slots {
+                    return Err(self.difference("the number of slots changes", None, None));
+                }
                 self.config = *config;
                 Ok(Replayed::Nothing)
             }
@@ -265,6 +282,9 @@ impl Replay {
             tried = true;
             unsaved.clone().map_or(Ok(()), Err)
         });
+        if self.version == format_3::VERSION {
+            format_3::as_recorded(&self.config, &input, &mut out);
+        }
         if unsaved.is_some() && !tried {
             return Err(self.difference(
                 "the shell failed to save a step that saves nothing",
@@ -297,7 +317,7 @@ impl Replay {
         if self.encoded != effects {
             return Err(self.other_effects(&out, effects, &input));
         }
-        let now = self.state.digest();
+        let now = digest_in(self.version, &mut self.state);
         if now != digest {
             let (model, trace) =
                 (format!("digest {now:016x}, {:?}", self.state), format!("digest {digest:016x}"));
@@ -383,6 +403,11 @@ impl Replay {
         }
         Ok(Replayed::Sent(frame))
     }
+}
+
+/// Returns the digest of a state as a format records it.
+fn digest_in(version: u32, state: &mut NodeState) -> u64 {
+    if version == format_3::VERSION { state.digest_of_format_3() } else { state.digest() }
 }
 
 /// Returns the hash of a message's frame. `frame` is a buffer that is overwritten.

@@ -60,6 +60,20 @@ impl NodeState {
     /// Returns the digest of this state. It only hashes the entries that have changed since the
     /// last call, and adds up those of the others. Its time does not depend on the number of slots.
     pub fn digest(&mut self) -> u64 {
+        let (tables, mut h) = self.common_digest(Some(self.master_reports));
+        self.hash_failover(&mut h);
+        tables ^ h.end()
+    }
+
+    /// Returns the digest that traces of format 3 record. It leaves out all state of failovers.
+    pub fn digest_of_format_3(&mut self) -> u64 {
+        let (tables, h) = self.common_digest(None);
+        tables ^ h.end()
+    }
+
+    /// Returns the digest of the slots and the node table, and the unfinished hash of the other values
+    /// that all formats have. Format 3 lacks the bit `master_reports`.
+    fn common_digest(&mut self, master_reports: Option<bool>) -> (u64, Hash) {
         let mut all = self.scratch.slots_digest;
         for peer in &mut self.peers {
             let part = peer.digest.0.unwrap_or_else(|| peer_digest(peer));
@@ -81,12 +95,15 @@ impl NodeState {
             self.todo.save,
             self.todo.fsync,
             self.todo.update_state,
-            self.master_reports,
         ];
-        h.word(bits.iter().fold(0, |w, &b| w << 1 | u64::from(b)));
+        h.word(bits.iter().chain(&master_reports).fold(0, |w, &b| w << 1 | u64::from(b)));
         for id in &self.blacklist {
             h.id(id);
         }
+        (all, h)
+    }
+
+    fn hash_failover(&self, h: &mut Hash) {
         let Election { stage, epoch, votes, rank, repeats } = &self.election;
         h.word(epoch.0);
         let bits = (*stage as u64) << 2 | u64::from(*repeats) << 1 | u64::from(self.outdated);
@@ -115,7 +132,6 @@ impl NodeState {
             h.id(id);
             h.word(*offset);
         }
-        all ^ h.end()
     }
 
     /// Computes the digest of the slots from the beginning, for a state that was read from outside.

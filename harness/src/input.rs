@@ -1,0 +1,72 @@
+//! Reads the files and directories that a user names, within limits. `docs/limits.md` lists them.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+/// The greatest number of entries in a directory and in all directories below it.
+pub const MAX_ENTRIES: usize = 100_000;
+/// The greatest number of directories within each other.
+pub const MAX_DEPTH: usize = 32;
+
+/// Reads a text in UTF-8, and leaves out a byte order mark at its start.
+///
+/// # Errors
+/// If the file can't be read, is no such text, or has more than `max_bytes`. No more than that is read,
+/// so a file without an end is refused too.
+pub fn read_text(path: &Path, max_bytes: usize) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take((max_bytes as u64).saturating_add(1)).read_to_end(&mut bytes)?;
+    if bytes.len() > max_bytes {
+        return Err(refusal(format!("such a file has at most {max_bytes} bytes")));
+    }
+    let mut text = String::from_utf8(bytes).map_err(|e| {
+        let valid = &e.as_bytes()[..e.utf8_error().valid_up_to()];
+        let line = valid.iter().filter(|&&byte| byte == b'\n').count() + 1;
+        refusal(format!("line {line} is not in UTF-8: save the file in this encoding"))
+    })?;
+    if text.starts_with('\u{feff}') {
+        text.remove(0);
+    }
+    Ok(text)
+}
+
+/// Returns the files with this extension below a directory, sorted by path. Symbolic links are
+/// followed, and a directory that several of them lead to is read once.
+pub(crate) fn files_below(directory: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    let mut visited = BTreeSet::new();
+    let mut entries = 0;
+    let mut open = vec![(directory.to_path_buf(), 0)];
+    while let Some((directory, depth)) = open.pop() {
+        let metadata = directory.metadata()?;
+        if !visited.insert((metadata.dev(), metadata.ino())) {
+            continue;
+        }
+        if depth > MAX_DEPTH {
+            return Err(refusal(format!("more than {MAX_DEPTH} directories are within each other")));
+        }
+        for entry in std::fs::read_dir(&directory)? {
+            entries += 1;
+            if entries > MAX_ENTRIES {
+                return Err(refusal(format!("more than {MAX_ENTRIES} entries are below the directory")));
+            }
+            let path = entry?.path();
+            match path.metadata() {
+                Ok(metadata) if metadata.is_dir() => open.push((path, depth + 1)),
+                // Opening a named pipe or a device may block for ever.
+                Ok(metadata) if !metadata.is_file() => {}
+                _ if path.extension().is_some_and(|e| e == extension) => found.push(path),
+                _ => {}
+            }
+        }
+    }
+    found.sort();
+    Ok(found)
+}
+
+fn refusal(problem: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, problem)
+}
