@@ -34,6 +34,7 @@ pub struct Checked {
     /// The greatest depth up to which every state was expanded.
     pub complete_depth: usize,
     /// The number of outdated heartbeats that may be on their way at once.
+    #[serde(flatten, serialize_with = "under_both_names")]
     pub stale_headers: u8,
     /// Whether all states were explored, without a limit or a bound that cut any off.
     pub complete: bool,
@@ -64,6 +65,11 @@ pub struct Checked {
     /// Whether some run lost an acknowledged write that S6m excuses, because the master was
     /// replaced before its replica had the write.
     pub excused_writes: bool,
+}
+
+/// Writes `stale_headers`, and also `d`, which is its name in version 1 of the scenario language.
+fn under_both_names<S: serde::Serializer>(stale_headers: &u8, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_map([("stale_headers", stale_headers), ("d", stale_headers)])
 }
 
 /// The result for one property.

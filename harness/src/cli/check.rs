@@ -8,10 +8,13 @@ use std::time::Duration;
 use clap::Args;
 use slotproof::check::limits::{self, Limits};
 use slotproof::check::{Checked, News, check};
+use slotproof::input::read_text;
 use slotproof::picture::picture;
 use slotproof_model::Rules;
+use slotproof_model::check::limits::MAX_WORLD_BYTES;
 use slotproof_model::check::scenario::{BUILT_IN, Expect, Scenario, ScenarioError};
 use slotproof_model::check::world::{LEGEND, Story};
+use slotproof_model::check::{language, retrace};
 
 use super::table::{self, Sweep};
 use super::{explain, interrupt, out, pages};
@@ -43,6 +46,10 @@ pub(crate) struct Check {
     /// the long scenarios. This takes long and needs gigabytes of memory.
     #[arg(long)]
     all: bool,
+    /// Explain a key of the scenario language in one line; `all` lists every key. `slotproof
+    /// explain` says more.
+    #[arg(long, value_name = "KEY")]
+    explain: Option<String>,
     /// Use these rules of the protocol, redis_7_0 or hardened, instead of those that the scenario
     /// names.
     #[arg(long, value_name = "NAME")]
@@ -93,13 +100,27 @@ pub(crate) struct Check {
 }
 
 pub(crate) fn run(args: &Check) -> ExitCode {
-    match all(args) {
+    match args.explain.as_deref().map_or_else(|| all(args), explain_key) {
         Ok(status) => status,
         Err(e) => {
             out::mistake(e);
             ExitCode::from(MISTAKE)
         }
     }
+}
+
+fn explain_key(name: &str) -> Result<ExitCode, ScenarioError> {
+    let keys = if name == "all" { language::keys() } else { language::explain(language::current_name(name)) };
+    if keys.is_empty() {
+        return Err(ScenarioError(format!("no key {name:?}: `slotproof check --explain all` lists them")));
+    }
+    for key in &keys {
+        out::line(format_args!("{} {} ({}): {}", key.table, key.name, key.kind, key.text));
+    }
+    if ["script", "resume"].contains(&name) {
+        out::line(language::script_lines());
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
@@ -205,7 +226,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         pages::report(directory, &reported)?;
     }
     if told_steps {
-        out::line(format_args!("{LEGEND}\n"));
+        out::line(format_args!("{LEGEND}\n{}\n", retrace::version_line()));
     }
     if let Some(text) = explain::hint(named.as_deref()).filter(|_| !args.json) {
         out::line(text);
@@ -294,7 +315,7 @@ fn draw(file: &Path, has_others: bool, c: &Checked) -> Result<(), ScenarioError>
     for (of, story) in &stories {
         let mut name = file.file_stem().unwrap_or_default().to_os_string();
         if has_others {
-            name.push(format!("-{}", c.scenario));
+            name.push(format!("-{}", c.scenario.replace(|c: char| c == '/' || c.is_control(), "-")));
         }
         if stories.len() > 1 {
             name.push(format!("-{of}"));
@@ -320,7 +341,7 @@ pub(super) fn text_of(name: &str) -> Result<String, ScenarioError> {
     if !is_file {
         return Scenario::built_in_text(name).map(str::to_string);
     }
-    std::fs::read_to_string(name).map_err(|e| ScenarioError(format!("{name}: {e}")))
+    read_text(path, MAX_WORLD_BYTES).map_err(|e| ScenarioError(format!("{name}: {e}")))
 }
 
 /// Reads a scenario, and returns it with its name. If it has a mistake, prints the mistake and returns

@@ -140,6 +140,7 @@ fn is_number(word: &str) -> bool {
 
 /// Returns the text about a subject. Its name may have spaces in place of `_` and `-`.
 pub(super) fn explain(subject: &str) -> Option<String> {
+    let subject = language::current_name(subject);
     let name = subject.replace(' ', "_");
     let of_world = || world(&subject.replace(' ', "-"));
     let of_code = || {

@@ -5,8 +5,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 use slotproof::cluster::Program;
+use slotproof::input::read_text;
 use slotproof::replay::{Row, Setup, Verdict, files, live, replay_all, scenario, table};
 use slotproof_model::check::explore::Counterexample;
+use slotproof_model::check::limits::{MAX_COUNTEREXAMPLE_BYTES, MAX_WORLD_BYTES};
 use slotproof_model::check::retrace::{Told, follow, read};
 use slotproof_model::check::world::World;
 
@@ -97,12 +99,12 @@ fn setups(args: &Replay) -> Result<Vec<Setup>, Failure> {
 }
 
 fn one(args: &Replay, file: &Path) -> Result<bool, Failure> {
-    let text = contents(file)?;
+    let text = contents(file, MAX_COUNTEREXAMPLE_BYTES)?;
     let stories = read(&text).map_err(|e| format!("{}: {e}", file.display()))?;
     if stories.is_empty() {
         return Err(format!("{}: there is no counterexample in it", file.display()).into());
     }
-    let world = args.world.as_deref().map(contents).transpose()?;
+    let world = args.world.as_deref().map(|file| contents(file, MAX_WORLD_BYTES)).transpose()?;
     let setups = setups(args)?;
     let mut good = true;
     for told in &stories {
@@ -121,8 +123,8 @@ fn one(args: &Replay, file: &Path) -> Result<bool, Failure> {
     Ok(good)
 }
 
-fn contents(file: &Path) -> Result<String, Failure> {
-    std::fs::read_to_string(file).map_err(|e| format!("{}: {e}", file.display()).into())
+fn contents(file: &Path, max_bytes: usize) -> Result<String, Failure> {
+    read_text(file, max_bytes).map_err(|e| format!("{}: {e}", file.display()).into())
 }
 
 fn story(args: &Replay, told: &Told, world: &World, setups: &[Setup]) -> Result<bool, Failure> {
@@ -215,7 +217,7 @@ const END: &str = "<!-- end -->";
 
 /// Replaces the text between the marks of a page.
 fn write(page: &Path, text: &str) -> Result<(), Failure> {
-    let old = std::fs::read_to_string(page)?;
+    let old = read_text(page, MAX_COUNTEREXAMPLE_BYTES)?;
     let parts = old.split_once(BEGIN).and_then(|(head, rest)| Some((head, rest.split_once(END)?.1)));
     let (head, tail) = parts.ok_or_else(|| format!("it has no {BEGIN} with an {END} behind it"))?;
     std::fs::write(page, format!("{head}{BEGIN}\n\n{text}\n{END}{tail}"))?;

@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use slotproof_model::check::limits::MAX_COUNTEREXAMPLE_BYTES;
 use slotproof_model::check::retrace::{Told, follow, read};
 use slotproof_model::check::world::World;
 
 use super::{Setup, Verdict, live, scenario};
+use crate::input::{files_below, read_text};
 
 /// A counterexample, and the results of its replays.
 #[derive(Clone, Debug)]
@@ -30,22 +32,9 @@ pub struct Row {
 /// Returns the files of all counterexamples below a directory, sorted by name.
 ///
 /// # Errors
-/// If it can't be read.
+/// If it can't be read, or is beyond the limits of [`crate::input`].
 pub fn files(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut all = Vec::new();
-    let mut open = vec![directory.to_path_buf()];
-    while let Some(directory) = open.pop() {
-        for entry in std::fs::read_dir(&directory)? {
-            let path = entry?.path();
-            if path.is_dir() {
-                open.push(path);
-            } else if path.extension().is_some_and(|e| e == "txt") {
-                all.push(path);
-            }
-        }
-    }
-    all.sort();
-    Ok(all)
+    files_below(directory, "txt")
 }
 
 /// Replays these files with the nodes of each setup, `jobs` files at a time. Without a setup only
@@ -93,7 +82,7 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 }
 
 fn replay_file(file: &Path, setups: &[Setup]) -> io::Result<Vec<Row>> {
-    let text = std::fs::read_to_string(file)?;
+    let text = read_text(file, MAX_COUNTEREXAMPLE_BYTES)?;
     let stories = read(&text).map_err(io::Error::other)?;
     if stories.is_empty() {
         return Err(io::Error::other("there is no counterexample in it"));

@@ -2,8 +2,11 @@
 //! scenario, so each key is documented in one place.
 
 mod mistakes;
+mod versions;
 
 pub(super) use mistakes::{line_of, mistake};
+pub(super) use versions::RENAMED_KEYS;
+pub use versions::{VERSION, current_name};
 
 /// The source files that define these types.
 const SOURCE: &str = concat!(
@@ -114,6 +117,15 @@ pub fn keys() -> Vec<Key> {
         kind: "String".into(),
         text: "A built-in scenario that this one is laid over: tables are merged key by key, all else is replaced.".into(),
     }];
+    keys.push(Key {
+        table: TABLES[0].1,
+        name: "version".into(),
+        kind: "u8".into(),
+        text: format!(
+            "The version of the language in which the file is written. The current one is {VERSION}, and a \
+             later one is refused. A file without this key may have the keys of the versions 1 and 2."
+        ),
+    });
     for (owner, table) in TABLES {
         let head = format!("pub struct {owner} {{\n");
         let body = SOURCE

@@ -3,8 +3,10 @@
 pub mod cards;
 pub mod explore;
 pub mod language;
+pub mod limits;
 pub mod properties;
 pub mod questions;
+mod renamed;
 pub mod retrace;
 pub mod scenario;
 pub mod world;

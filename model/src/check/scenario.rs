@@ -7,6 +7,7 @@ mod built_in;
 mod changed;
 mod clients;
 mod faults;
+mod file;
 mod node;
 mod script;
 mod smaller;
@@ -433,7 +434,8 @@ impl Scenario {
     /// that it names exist, and they can be together.
     pub fn parse(text: &str) -> Result<Self, ScenarioError> {
         let wrong = |e: toml::de::Error| ScenarioError(language::mistake(text, &e));
-        let own: toml::Table = toml::from_str(text).map_err(wrong)?;
+        let file = file::File::read(text)?;
+        let own: toml::Table = file.to()?;
         let like = own.get("like").map(ToString::to_string);
         let located = |e: ScenarioError| match (language::line_of(text, &e.0), &like) {
             (Some(line), _) => ScenarioError(format!("line {line}: {e}")),
@@ -444,10 +446,11 @@ impl Scenario {
             )),
             (None, None) => e,
         };
-        let scenario: Self = match own.get("like") {
-            None => toml::from_str(text).map_err(wrong)?,
+        let mut scenario: Self = match own.get("like") {
+            None => file.to()?,
             Some(_) => Self::whole(own, 0).and_then(|t| t.try_into().map_err(wrong)).map_err(located)?,
         };
+        file.complete(&mut scenario);
         scenario.check().and_then(|()| World::new(scenario.clone())).map_err(located)?;
         Ok(scenario)
     }
@@ -464,8 +467,7 @@ impl Scenario {
         }
         let text = Self::built_in_text(name)
             .map_err(|e| ScenarioError(format!("`like` is the name of a built-in world: {e}")))?;
-        let other: toml::Table = toml::from_str(text).map_err(|e| ScenarioError(e.to_string()))?;
-        let mut whole = Self::whole(other, depth + 1)?;
+        let mut whole = Self::whole(file::File::read(text)?.to()?, depth + 1)?;
         // These keys describe the other scenario only: its further bounds, its duration and its
         // questions.
         for key in ["also_with", "long", "reach", "never"] {
@@ -708,6 +710,10 @@ fn twice<'a>(names: impl IntoIterator<Item = &'a String>) -> Option<&'a String> 
 /// Returns the most similar of several names as a question that follows a message. The text is
 /// empty if no name is similar.
 pub(crate) fn nearest<'a>(word: &str, names: impl IntoIterator<Item = &'a str>) -> String {
+    // The distance takes time for each pair of letters, and no name is this long.
+    if word.len() > 128 {
+        return String::new();
+    }
     let distance = |name: &str| strsim::damerau_levenshtein(&word.to_lowercase(), &name.to_lowercase());
     let best = names.into_iter().map(|name| (distance(name), name)).min();
     // Any two names of one letter differ in one letter only, and are not similar.

@@ -18,6 +18,9 @@ const HINTS: [(&str, &str); 5] = [
 const OTHER_WORDS: [(&str, &str); 4] =
     [("master", "replica_of"), ("role", "replica_of"), ("restarts", "crashes"), ("partitions", "cuts_out")];
 
+/// How many quoted texts of a message are searched for in the file. Each search reads the whole file.
+const MAX_QUOTES: usize = 32;
+
 const NO_RANGES: &str = "There are no ranges: a list names each number, as in `[0, 1, 2]`";
 
 /// Describes an error in a scenario file, and says what belongs at this place.
@@ -161,7 +164,7 @@ fn path_in(text: &str) -> Option<&str> {
 /// something that the message quotes. A line that has the quoted text as a whole value comes first.
 pub(in crate::check) fn line_of(file: &str, message: &str) -> Option<usize> {
     let key = path_in(message).and_then(|path| path.rsplit('.').next());
-    let quoted: Vec<&str> = message.split(['"', '`']).skip(1).step_by(2).collect();
+    let quoted: Vec<&str> = message.split(['"', '`']).skip(1).step_by(2).take(MAX_QUOTES).collect();
     let line_with = |is_it: &dyn Fn(&str) -> bool| file.lines().position(is_it).map(|at| at + 1);
     let sets_key = |line: &str| {
         let mut settings = line.split(['{', ',']).filter_map(|part| part.split_once('='));

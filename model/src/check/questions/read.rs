@@ -5,6 +5,7 @@ use cel::common::ast::{CallExpr, Expr as Tree, LiteralValue, operators as cel_na
 
 use super::condition::{Condition, Expr, MAX_VARIABLES, Mentions, NULL, Quantifier, Relation};
 use super::names::{Fact, NAMES, Name, Type};
+use crate::check::limits::{MAX_CONDITION_DEPTH, MAX_TEXT_BYTES};
 use crate::check::scenario::{Scenario, ScenarioError, nearest};
 
 /// The type of a value, and the expression that computes it.
@@ -14,6 +15,11 @@ type Result<T> = core::result::Result<T, ScenarioError>;
 const FORM: &str =
     "a condition reads like `A.claims(0) && !B.up`, with ==, !=, <, <=, >, >=, &&, ||, ! and brackets";
 
+/// The stack on which a condition is parsed, in bytes. The parser of `cel` recurses for each link of
+/// a chain such as `a.b.c`, and has no limit for that. This size holds the longest chain in a text of
+/// [`MAX_TEXT_BYTES`]. Only the part that is used takes memory.
+const PARSER_STACK_BYTES: usize = 64 << 20;
+
 fn wrong<T>(text: impl Into<String>) -> Result<T> {
     Err(ScenarioError(text.into()))
 }
@@ -22,6 +28,8 @@ struct Reader<'a> {
     scenario: &'a Scenario,
     variables: Vec<(String, Type)>,
     mentions: Mentions,
+    /// How many values are being read within each other.
+    depth: usize,
 }
 
 impl Condition {
@@ -30,10 +38,22 @@ impl Condition {
     /// # Errors
     /// If the condition is wrong. The error says why, and lists the names that exist.
     pub fn read(scenario: &Scenario, text: &str) -> Result<Self> {
+        if text.len() > MAX_TEXT_BYTES {
+            return wrong(format!("a condition has at most {MAX_TEXT_BYTES} bytes"));
+        }
+        std::thread::scope(|scope| {
+            let parser = std::thread::Builder::new().stack_size(PARSER_STACK_BYTES);
+            let parser = parser.spawn_scoped(scope, || Self::parse(scenario, text));
+            let parser = parser.map_err(|e| ScenarioError(format!("no thread to read a condition: {e}")))?;
+            parser.join().unwrap_or_else(|_| wrong(format!("condition `{text}`: {FORM}")))
+        })
+    }
+
+    fn parse(scenario: &Scenario, text: &str) -> Result<Self> {
         let located = |ScenarioError(why)| ScenarioError(format!("condition `{text}`: {why}"));
         // This environment has no macros: `exists` and `all` are calls like others.
         let tree = cel::Env::default().parser().parse(text).map_err(|errors| located(syntax(&errors)))?;
-        let mut reader = Reader { scenario, variables: Vec::new(), mentions: Mentions::default() };
+        let mut reader = Reader { scenario, variables: Vec::new(), mentions: Mentions::default(), depth: 0 };
         let root = reader.value(&tree.expr, Type::Bool).map_err(located)?;
         if reader.mentions.facts.is_empty() {
             return Err(located(ScenarioError(format!("it says nothing of the world; {FORM}"))));
@@ -75,8 +95,18 @@ impl Reader<'_> {
         wrong(format!("here is a value of type \"{found}\", and \"{wanted}\" is wanted{hint}"))
     }
 
-    /// Reads a value of any type.
+    /// Reads a value of any type. The depth is limited, because evaluation recurses too.
     fn any(&mut self, tree: &Tree) -> Result<Typed> {
+        if self.depth == MAX_CONDITION_DEPTH {
+            return wrong(format!("more than {MAX_CONDITION_DEPTH} values are within each other"));
+        }
+        self.depth += 1;
+        let value = self.by_kind(tree);
+        self.depth -= 1;
+        value
+    }
+
+    fn by_kind(&mut self, tree: &Tree) -> Result<Typed> {
         match tree {
             Tree::Ident(name) => self.named(name),
             Tree::Literal(LiteralValue::Boolean(b)) => Ok((Type::Bool, Expr::Value((*b.inner()).into()))),

@@ -9,7 +9,7 @@ mod text;
 
 use std::fmt;
 
-pub use text::{TextError, Told, ToldStep, read};
+pub use text::{TextError, Told, ToldStep, VERSION, read, version_line};
 
 use super::explore::{Explorable, Path, PathStep};
 use super::world::{World, WorldState};

@@ -3,6 +3,18 @@
 
 use std::fmt;
 
+use crate::check::limits::{MAX_COUNTEREXAMPLE_BYTES, MAX_COUNTEREXAMPLES, MAX_LINE_BYTES, MAX_STEPS};
+
+/// The version of the format. A text without a [`version_line`] has version 1.
+pub const VERSION: u32 = 1;
+
+const VERSION_PREFIX: &str = "counterexample version ";
+
+/// Returns the line that names the version of a text. It may stand anywhere outside the steps.
+pub fn version_line() -> String {
+    format!("{VERSION_PREFIX}{VERSION}")
+}
+
 /// A counterexample, as it was read from a text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Told {
@@ -49,8 +61,10 @@ impl core::error::Error for TextError {}
 /// Reads all counterexamples of a text. Other lines are skipped.
 ///
 /// # Errors
-/// If a step is missing, or its number is wrong.
+/// If a step is missing or has a wrong number, if the text has a later version, or if it is beyond
+/// one of the [limits](crate::check::limits).
 pub fn read(text: &str) -> Result<Vec<Told>, TextError> {
+    check_version_and_size(text)?;
     let mut all: Vec<Told> = Vec::new();
     let mut next = Told::default();
     // While the steps of a counterexample are read: the column at which the texts of its steps
@@ -66,6 +80,10 @@ pub fn read(text: &str) -> Result<Vec<Told>, TextError> {
                 if n != told.steps.len() + 1 {
                     let problem =
                         format!("it is step {n}, and step {} should stand here", told.steps.len() + 1);
+                    return Err(TextError { line: number, problem });
+                }
+                if n > MAX_STEPS {
+                    let problem = format!("a counterexample has at most {MAX_STEPS} steps");
                     return Err(TextError { line: number, problem });
                 }
                 let text = text.strip_suffix("  (fault)").unwrap_or(text).to_string();
@@ -84,6 +102,10 @@ pub fn read(text: &str) -> Result<Vec<Told>, TextError> {
         }
         inside = None;
         if let Some((0, "start")) = step(line) {
+            if all.len() == MAX_COUNTEREXAMPLES {
+                let problem = format!("a file has at most {MAX_COUNTEREXAMPLES} counterexamples");
+                return Err(TextError { line: number, problem });
+            }
             // The text of a step follows its number and two blanks.
             inside = Some(indent + "0  ".len());
             all.push(std::mem::take(&mut next));
@@ -100,6 +122,24 @@ pub fn read(text: &str) -> Result<Vec<Told>, TextError> {
         }
     }
     Ok(all)
+}
+
+fn check_version_and_size(text: &str) -> Result<(), TextError> {
+    if text.len() > MAX_COUNTEREXAMPLE_BYTES {
+        let problem = format!("a file with counterexamples has at most {MAX_COUNTEREXAMPLE_BYTES} bytes");
+        return Err(TextError { line: 1, problem });
+    }
+    for (number, line) in (1..).zip(text.lines()) {
+        let problem = match line.strip_prefix(VERSION_PREFIX).map(str::trim) {
+            _ if line.len() > MAX_LINE_BYTES => format!("a line has at most {MAX_LINE_BYTES} bytes"),
+            Some(version) if !matches!(version.parse(), Ok(1..=VERSION)) => {
+                format!("the counterexample has version {version}, and this program reads version {VERSION}")
+            }
+            _ => continue,
+        };
+        return Err(TextError { line: number, problem });
+    }
+    Ok(())
 }
 
 /// Returns whether a line is a detail of a step. The texts of steps begin at `column`.

@@ -52,6 +52,16 @@ impl Scenario {
                  world with `votes_split_again` can't try them"
             ));
         }
+        // Files in version 1 of the language can set these options.
+        let options = &self.options;
+        let reductions = [
+            (!options.two_links, "messages that overtake others on a second connection", "two_links = false"),
+            (!options.redeliver_stale, "outdated heartbeats that arrive twice", "leave_it_there = false"),
+            (options.update_at_once, "UPDATE messages that arrive late", "update_at_once = true"),
+            (options.queues.is_some(), "more heartbeats on a connection than its queue holds", "queues"),
+        ];
+        let left_out = reductions.into_iter().filter(|(is_set, ..)| *is_set);
+        all.extend(left_out.map(|(_, what, key)| format!("{what}; remove `{key}` to try them")));
         // If no run repeats an election, a greater number of them changes nothing.
         let elections = self.faults.more_elections.0.as_slice();
         if let [first, others @ ..] = elections

@@ -263,7 +263,7 @@ impl Scenario {
 
     /// Returns the text of the built-in scenario with this name.
     pub fn built_in_text(name: &str) -> Result<&'static str, ScenarioError> {
-        match BUILT_IN.iter().find(|(n, _)| *n == name) {
+        match BUILT_IN.iter().find(|(n, _)| *n == crate::check::language::current_name(name)) {
             Some((_, text)) => Ok(text),
             None => {
                 let stem = name.rsplit('/').next().unwrap_or_default().trim_end_matches(".toml");

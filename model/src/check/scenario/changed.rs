@@ -3,6 +3,7 @@
 
 use toml::Value;
 
+use super::file::File;
 use super::{Scenario, ScenarioError, nearest};
 use crate::check::{cards, language};
 
@@ -16,8 +17,9 @@ impl Scenario {
     pub fn parse_changed(text: &str, key: &str, value: &str) -> Result<Self, ScenarioError> {
         Self::parse(text)?;
         let wrong = |e: toml::de::Error| ScenarioError(format!("{key} = {value}: {}", e.message()));
-        let mut whole = Self::whole(toml::from_str(text).map_err(wrong)?, 0)?;
-        let path = path_of(key)?;
+        let file = File::read(text)?;
+        let mut whole = Self::whole(file.to()?, 0)?;
+        let path = path_of(language::current_name(key))?;
         let table = whole_path(&mut whole, &path[..path.len() - 1], key)?;
         let value_found = value.parse::<i64>().map(Value::from).or(value.parse::<bool>().map(Value::from));
         let value_found = value_found.unwrap_or_else(|_| value.into());
@@ -36,7 +38,8 @@ impl Scenario {
             }
             _ => drop(table.insert(last.into(), value_found)),
         }
-        let scenario: Self = whole.try_into().map_err(wrong)?;
+        let mut scenario: Self = whole.try_into().map_err(wrong)?;
+        file.complete(&mut scenario);
         scenario.check().map_err(|ScenarioError(why)| ScenarioError(format!("{key} = {value}: {why}")))?;
         Ok(scenario)
     }
