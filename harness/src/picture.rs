@@ -252,7 +252,7 @@ fn indented(text: &str) -> Vec<String> {
 fn wrapped(text: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split_whitespace() {
-        let mut word: Vec<char> = word.chars().collect();
+        let mut word: Vec<char> = crate::text::printable(word).chars().collect();
         let used = lines.last().map_or(0, |line| line.chars().count());
         if used > 0 && used + 1 + word.len() > width {
             lines.push(String::new());
@@ -272,8 +272,9 @@ fn wrapped(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// Escapes a text for XML.
+/// Escapes a text for XML or HTML. Control characters become [visible](crate::text::printable).
 pub fn escaped(text: &str) -> String {
+    let text = crate::text::printable(text);
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 

@@ -1,17 +1,24 @@
-//! Prints to standard output and standard error. No other module of the tool does.
+//! Prints to standard output and standard error. No other module of the tool does. Control
+//! characters in any text are escaped here, so no server and no file can command the terminal.
 #![allow(clippy::print_stdout)]
 
 use std::io::{IsTerminal, Write};
 
+use slotproof::text::printable;
+
+fn shown(text: impl std::fmt::Display) -> String {
+    printable(&text.to_string()).into_owned()
+}
+
 /// Prints a line on standard output.
 pub(crate) fn line(text: impl std::fmt::Display) {
     // The tool goes on with its work if its output is no longer read.
-    let _ = writeln!(std::io::stdout(), "{text}");
+    let _ = write!(std::io::stdout(), "{}", shown(format_args!("{text}\n")));
 }
 
 /// Prints an error message on standard error.
 pub(crate) fn mistake(text: impl std::fmt::Display) {
-    let _ = writeln!(std::io::stderr(), "slotproof: {text}");
+    let _ = writeln!(std::io::stderr(), "slotproof: {}", shown(text));
 }
 
 /// Writes a line on standard error that the next one overwrites. Without a terminal it writes
@@ -19,7 +26,7 @@ pub(crate) fn mistake(text: impl std::fmt::Display) {
 pub(crate) fn passing(text: impl std::fmt::Display) {
     let mut err = std::io::stderr();
     if err.is_terminal() {
-        let _ = write!(err, "\r\x1b[2K{text}");
+        let _ = write!(err, "\r\x1b[2K{}", shown(text).replace('\n', " "));
         let _ = err.flush();
     }
 }
@@ -27,7 +34,7 @@ pub(crate) fn passing(text: impl std::fmt::Display) {
 /// Prints a line on standard error that stays, and removes the line of [`passing`].
 pub(crate) fn aside(text: impl std::fmt::Display) {
     passed();
-    let _ = writeln!(std::io::stderr(), "{text}");
+    let _ = writeln!(std::io::stderr(), "{}", shown(text));
 }
 
 /// Removes the line of [`passing`].
@@ -38,7 +45,7 @@ pub(crate) fn passed() {
 /// Prints a question without a line break, so that the answer can follow on its line.
 pub(crate) fn question(text: &str) {
     let mut out = std::io::stdout();
-    let _ = write!(out, "{text}");
+    let _ = write!(out, "{}", shown(text));
     let _ = out.flush();
 }
 

@@ -52,12 +52,16 @@ fn write(directory: &Path, all: &[Checked]) -> std::io::Result<()> {
 
 /// Returns the file name for a result. A world that was checked several times has several files.
 fn file(all: &[Checked], at: usize) -> String {
-    let name: String =
-        all[at].scenario.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
-    match all[..at].iter().filter(|c| c.scenario == all[at].scenario).count() {
+    let name = in_file_name(&all[at].scenario);
+    match all[..at].iter().filter(|c| in_file_name(&c.scenario) == name).count() {
         0 => format!("world-{name}.html"),
         n => format!("world-{name}-{}.html", n + 1),
     }
+}
+
+/// Returns the name of a world as a part of a file name. It can't lead into another directory.
+fn in_file_name(world: &str) -> String {
+    world.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect()
 }
 
 fn page(title: &str, body: &str) -> String {
