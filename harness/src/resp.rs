@@ -1,9 +1,13 @@
 //! A small blocking RESP2 client. It has one connection, typed replies, and limits on the size of a
 //! reply.
 
+mod paced;
+
 use std::io::{self, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
+
+use paced::Paced;
 
 /// A reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +48,7 @@ impl Value {
 /// A connection to a server.
 #[derive(Debug)]
 pub struct Connection {
-    stream: BufReader<TcpStream>,
+    stream: BufReader<Paced>,
     out: Vec<u8>,
     /// How many more bytes the current reply may take.
     left: usize,
@@ -86,7 +90,8 @@ impl Connection {
     /// request is an array.
     pub fn over(stream: TcpStream, patience: Duration) -> io::Result<Self> {
         stream.set_nodelay(true)?;
-        let it = Self { stream: BufReader::with_capacity(64 << 10, stream), out: Vec::new(), left: 0 };
+        let it =
+            Self { stream: BufReader::with_capacity(64 << 10, Paced::new(stream)), out: Vec::new(), left: 0 };
         it.set_patience(patience)?;
         Ok(it)
     }
@@ -102,14 +107,14 @@ impl Connection {
 
     /// Sets the time limit for each read and each write.
     pub fn set_patience(&self, patience: Duration) -> io::Result<()> {
-        let stream = self.stream.get_ref();
+        let stream = &self.stream.get_ref().socket;
         stream.set_read_timeout(Some(patience))?;
         stream.set_write_timeout(Some(patience))
     }
 
     /// Returns the address of the other side.
     pub fn peer(&self) -> io::Result<SocketAddr> {
-        self.stream.get_ref().peer_addr()
+        self.stream.get_ref().socket.peer_addr()
     }
 
     /// Adds a request to the output, without sending it.
@@ -125,7 +130,7 @@ impl Connection {
 
     /// Sends all requests that were added.
     pub fn flush(&mut self) -> io::Result<()> {
-        self.stream.get_mut().write_all(&self.out)?;
+        self.stream.get_mut().socket.write_all(&self.out)?;
         self.out.clear();
         Ok(())
     }
@@ -155,6 +160,9 @@ impl Connection {
     }
 
     fn value(&mut self, depth: usize) -> io::Result<Value> {
+        if depth == 0 {
+            self.stream.get_mut().next_reply();
+        }
         let line = self.line()?;
         self.spend(ELEMENT + line.len())?;
         let (kind, rest) = line.split_at_checked(1).ok_or_else(|| bad("an empty line"))?;
@@ -183,6 +191,7 @@ impl Connection {
             "*" if depth >= MAX_DEPTH => Err(bad("a reply nested too deep")),
             "*" => match usize::try_from(number()?) {
                 Err(_) => Ok(Value::Nil),
+                Ok(len) if len > self.left / ELEMENT => Err(bad("a reply too long")),
                 Ok(len) => {
                     (0..len).map(|_| self.value(depth + 1)).collect::<io::Result<_>>().map(Value::Array)
                 }
