@@ -295,3 +295,7 @@ fn range(value: &Value) -> Option<(usize, usize, String)> {
     let sane = first <= last && last < usize::from(SLOTS);
     sane.then_some((first, last, format!("{}:{port}", host.text()?)))
 }
+
+/// The former name of [`RedirectCounts`].
+#[deprecated = "use `RedirectCounts`"]
+pub type Detours = RedirectCounts;

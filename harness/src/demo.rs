@@ -266,3 +266,13 @@ fn number(line: &str, name: &str) -> usize {
     let word = line.split(' ').find_map(|word| word.strip_prefix(name));
     word.and_then(|n| n.parse().ok()).unwrap_or(0)
 }
+
+/// The former name of [`DemoReport`].
+#[deprecated = "use `DemoReport`"]
+pub type Story = DemoReport;
+
+/// The former form of [`DemoReport::traces`].
+#[deprecated = "use `DemoReport::traces`"]
+pub fn traces(report: &DemoReport) -> io::Result<Vec<PathBuf>> {
+    report.traces()
+}

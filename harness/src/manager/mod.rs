@@ -177,3 +177,11 @@ fn within(limit: Duration, mut so: impl FnMut() -> io::Result<bool>) -> io::Resu
         std::thread::park_timeout(PAUSE);
     }
 }
+
+/// The former name of [`MoveOptions`].
+#[deprecated = "use `MoveOptions`"]
+pub type Moving = MoveOptions;
+
+/// The former name of [`NodeFilter`].
+#[deprecated = "use `NodeFilter`"]
+pub type Which = NodeFilter;
