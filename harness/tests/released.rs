@@ -1,0 +1,202 @@
+//! Opens the worlds, traces and counterexamples that releases have written, and uses their names.
+//!
+//! `released/RELEASE` holds the files. They never change; a new format gets a new folder. The traces
+//! are of three masters and a replica: the nodes meet, move a slot with a key, change a directive, and
+//! lose a master. In the last step of `e9cefd9`'s trace `a`, nodes.conf can't be written.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use slotproof::conform::{conform, find};
+use slotproof_model::check::language::{self, current_name};
+use slotproof_model::check::retrace;
+use slotproof_model::check::scenario::Scenario;
+use slotproof_model::mutation::Mutation;
+use slotproof_node::trace::{self, TraceReader};
+
+use crate::foreign_input::run;
+
+const RELEASES: [(&str, u32); 2] = [("e9cefd9", 3), ("58f4022", 15)];
+
+fn released(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(path)
+}
+
+fn files(folder: &str) -> Vec<PathBuf> {
+    let all: Vec<PathBuf> =
+        fs::read_dir(released(folder)).unwrap().map(|entry| entry.unwrap().path()).collect();
+    assert!(!all.is_empty(), "{folder}");
+    all
+}
+
+/// Splits a trace into its records, each with its length and checksum.
+fn records(mut bytes: &[u8]) -> Vec<&[u8]> {
+    let mut all = Vec::new();
+    while let Some(length) = bytes.first_chunk() {
+        all.push(bytes.split_off(..8 + u32::from_le_bytes(*length) as usize).unwrap());
+    }
+    all
+}
+
+#[test]
+fn traces_are_replayed_under_their_own_rules() {
+    let runs = [
+        ("e9cefd9/traces/redis_7_0", 262, 156),
+        ("e9cefd9/traces/hardened", 259, 154),
+        ("58f4022/traces/redis_7_0", 442, 274),
+        ("58f4022/traces/hardened", 381, 237),
+    ];
+    // The numbers are those that the release reports.
+    for (run, steps, frames) in runs {
+        let report = conform(&find(&[released(run)]).unwrap()).unwrap_or_else(|e| panic!("{run}: {e}"));
+        assert_eq!(
+            (report.traces, report.steps, report.frames, report.untraced),
+            (4, steps, frames, 0),
+            "{run}"
+        );
+        assert!(report.violations.is_empty() && report.cut_off.is_empty(), "{run}: {report}");
+    }
+}
+
+#[test]
+fn a_difference_in_an_old_trace_names_the_release() {
+    let dir = tempfile::tempdir().unwrap();
+    for (release, format) in RELEASES {
+        let bytes = fs::read(released(&format!("{release}/traces/hardened/a.trace"))).unwrap();
+        let (beginning, mut reader) = TraceReader::new(&bytes[..]).unwrap();
+        assert_eq!(beginning.version, format);
+        // Without its first step, the node has not started.
+        assert!(matches!(reader.next().unwrap().unwrap().what, trace::Event::Step { .. }));
+        let mut records = records(&bytes);
+        records.remove(1);
+        let path = dir.path().join("a.trace");
+        fs::write(&path, records.concat()).unwrap();
+        let difference = conform(&[path]).unwrap_err();
+        let says = format!("release {release} wrote this trace, in format {format}");
+        assert!(difference.problem.contains(&says), "{difference}");
+    }
+}
+
+#[test]
+fn worlds_are_read_with_and_without_their_version() {
+    for ((release, _), version) in RELEASES.into_iter().zip(1..) {
+        for file in files(&format!("{release}/worlds")) {
+            let text = fs::read_to_string(&file).unwrap();
+            for text in [format!("version = {version}\n{text}"), text] {
+                let scenario = Scenario::parse(&text).unwrap_or_else(|e| panic!("{}: {e}", file.display()));
+                assert_eq!(Some(scenario.name.as_ref()), file.file_stem());
+            }
+        }
+    }
+}
+
+#[test]
+fn an_old_world_has_its_old_result_and_the_field_d() {
+    let file = released("e9cefd9/worlds/gossip-forget-late.toml");
+    let (status, text) = run(&["check", "--json", "--quiet", file.to_str().unwrap()]);
+    let json: serde_json::Value = serde_json::from_str(&text).unwrap();
+    assert_eq!((status, json["verdict"].as_str()), (0, Some("as expected")));
+    assert_eq!([&json["states"], &json["d"], &json["stale_headers"]], [278, 1, 1]);
+}
+
+#[test]
+fn each_key_of_version_1_keeps_its_meaning() {
+    let text = "like = 'fd-3-2-deaths'\nd = 1\nfurther_d = [2]\nalike = [['A', 'B']]\nfault = 'fail_forever'\n\
+                [options]\npatient = true\nidle_reports = false\nfail_bits = true\n\
+                [switches]\npersist_first = false\nmeet_errors_say_tcp = false";
+    let s = Scenario::parse(text).unwrap();
+    assert_eq!((s.stale_headers, &s.also_with[..], s.symmetric.len()), (1, &[2][..], 1));
+    assert_eq!(s.mutation, Some(Mutation::FailForever));
+    assert!(s.options.pauses_below_timeout && !s.options.keep_unread_reports && s.switches.is_empty());
+
+    let text = "like = 'gossip-2'\n[options]\ntwo_links = false\nleave_it_there = false\nqueues = 2\n\
+                split_before_sleep = true\ndirect = true\nupdate_at_once = true\ngossip_sets = true";
+    for s in [Scenario::parse(text).unwrap(), Scenario::parse_changed(text, "d", "0").unwrap()] {
+        let o = &s.options;
+        assert_eq!([o.two_links, o.redeliver_stale, o.memoize], [false; 3]);
+        assert_eq!([o.split_before_sleep, o.update_at_once, o.gossip_sets], [true; 3]);
+        assert_eq!(o.queues, Some(2));
+        let left_out = s.beyond_bounds(&Default::default()).join("\n");
+        assert!(left_out.contains("`two_links = false`"), "{left_out}");
+    }
+}
+
+#[test]
+fn version_1_allows_what_it_allowed() {
+    let world = "like = 'gossip-collision-2'\n[expect]\nS13 = 'holds'\n[faults]\nnodes = ['A']";
+    assert!(Scenario::parse(world).is_err());
+    let scenario = Scenario::parse(&format!("version = 1\n{world}")).unwrap();
+    assert!(!scenario.expect.contains_key("S13"), "a world of one cluster proves nothing about two");
+}
+
+#[test]
+fn a_mistake_with_an_old_key_has_its_line() {
+    for (text, says) in [
+        ("like = 'gossip-2'\nd = 0\nstale_headers = 1", "line 2: `d` is another name of `stale_headers`"),
+        ("like = 'gossip-2'\n[options]\ndirect = 1", "line 3: `direct` is `true` or `false`"),
+        ("name = 'w'\nd = 'many'", "line 2"),
+        ("version = 2\nlike = 'gossip-2'\nd = 0", "there is no key `d`"),
+        ("version = 'two'", "line 1: `version` is a number"),
+    ] {
+        let error = Scenario::parse(text).unwrap_err().to_string();
+        assert!(error.contains(says), "{text}: {error}");
+    }
+}
+
+#[test]
+fn old_names_of_worlds_and_keys_are_found() {
+    let worlds = "gossip-3-hub gossip-3-in hardened-h09 hardened-h21 hardened-tug migration-again migration-h09 \
+                  migration-h12 migration-h21 mixed-h09-source mixed-h09-target";
+    for old in worlds.split(' ') {
+        assert_eq!(Scenario::built_in(old).unwrap().name, current_name(old));
+    }
+    let (status, text) = run(&["check", "--explain", "all"]);
+    assert_eq!((status, text.lines().count()), (0, language::keys().len()));
+    assert!(run(&["check", "--explain", "d"]).1.starts_with("a scenario stale_headers (u8): How many"));
+    assert_eq!(run(&["check", "--explain", "nothing"]).0, 2);
+    assert_eq!(run(&["explain", "migration-h12"]), run(&["explain", "abort-during-ask"]));
+}
+
+#[test]
+fn counterexamples_are_replayed() {
+    for file in files("58f4022/counterexamples") {
+        let (status, text) = run(&["replay", file.to_str().unwrap()]);
+        assert!(status == 0 && text.contains("The model does the same"), "{}: {text}", file.display());
+    }
+}
+
+#[test]
+fn a_later_version_is_refused_by_its_number() {
+    let dir = tempfile::tempdir().unwrap();
+    let refused = |command: &str, bytes: &[u8], says: String| {
+        let path = dir.path().join("later");
+        fs::write(&path, bytes).unwrap();
+        let (status, text) = run(&[command, path.to_str().unwrap()]);
+        assert!(status == 2 && text.contains(&says), "{text}");
+    };
+    let later = language::VERSION + 1;
+    refused("check", format!("new_key = 1\nversion = {later}").as_bytes(), format!("has version {later},"));
+
+    let (_, saved) = run(&["check", "abort-during-ask"]);
+    let later = retrace::VERSION + 1;
+    let saved = saved.replace(&retrace::version_line(), &format!("counterexample version {later}"));
+    refused("replay", saved.as_bytes(), format!("has version {later},"));
+
+    // A first record that has only the number 99, with its length and its CRC-32.
+    refused("conform", &[1, 0, 0, 0, 0x6f, 0xdf, 0xb9, 0x06, 99], "format 99;".into());
+}
+
+#[test]
+#[allow(deprecated)]
+fn renamed_items_of_the_libraries_work_under_their_old_names() {
+    use slotproof_model::check::explore::{Claim, Explorer, Step};
+    use slotproof_model::check::world::World;
+
+    let world = World::new(Scenario::built_in("migration-h12").unwrap()).unwrap();
+    let never = Claim::settled("never", |_: &World, _| false);
+    let report = World::explored(Explorer::new(&world).claims(world.claims()).claim(never), 1);
+    let steps: &[Step<World>] = &report.counterexample("S6").unwrap().path.steps;
+    assert_eq!(steps.len(), 6);
+    assert!(report.counterexample("never").is_some());
+    assert_eq!(slotproof::client::Detours::default().moved, 0);
+}
