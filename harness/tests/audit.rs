@@ -145,7 +145,8 @@ fn members_that_are_gone_silent_or_not_known_are_found() {
     case(&[Kind::ClusterDown], "says that the cluster is down", |n| {
         n[1].answers.push(("CLUSTER INFO", "$18\r\ncluster_state:fail\r\n"));
     });
-    case(&[Kind::UnknownNode], " does not know ", |n| {
+    // A master does not vote for a replica that it does not know.
+    named(&["unknown-node", NOT_REPLACEABLE], " does not know ", |n| {
         // The first node only has a handshake with this replica, of which it has learned by gossip.
         let line = format!("{} 127.0.0.1:", id(5));
         sees(&mut n[0], line, format!("{} 127.0.0.1:", "0".repeat(40)));
