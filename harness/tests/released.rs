@@ -198,5 +198,6 @@ fn renamed_items_of_the_libraries_work_under_their_old_names() {
     let steps: &[Step<World>] = &report.counterexample("S6").unwrap().path.steps;
     assert_eq!(steps.len(), 6);
     assert!(report.counterexample("never").is_some());
+    assert_eq!(slotproof_model::fault::Fault::FailForever, Mutation::FailForever);
     assert_eq!(slotproof::client::Detours::default().moved, 0);
 }

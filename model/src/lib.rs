@@ -170,3 +170,11 @@ pub use types::slot::{SLOTS, Slot, SlotOutOfRange, SlotSet};
 
 #[cfg(feature = "check")]
 pub mod mutation;
+
+/// The former name of [`mutation`].
+#[cfg(feature = "check")]
+pub mod fault {
+    /// The former name of [`Mutation`](crate::mutation::Mutation).
+    #[deprecated = "use `mutation::Mutation`"]
+    pub type Fault = crate::mutation::Mutation;
+}
