@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use slotproof_model::check::retrace::version_line;
+
 use crate::pages::{is_writing, table};
 use crate::{Explored, Row, built_in};
 
@@ -23,10 +25,11 @@ pub fn text(e: &Explored, property: &str) -> String {
     let story = e.world.story(property, found);
     let scenario = e.world.scenario();
     format!(
-        "{}: {}\nrules: {}\n\n{property} is violated: {}\n\n{}",
+        "{}: {}\nrules: {}\n{}\n\n{property} is violated: {}\n\n{}",
         scenario.name,
         scenario.about,
         scenario.rules_in_words(),
+        version_line(),
         story.complaint,
         story.steps()
     )
