@@ -13,19 +13,24 @@
 //!
 //! If the answer to a MIGRATE is lost, the target may keep a copy of a key, and refuse the key
 //! later (BUSYKEY). **No value is replaced before both values were compared**, and no different
-//! value is replaced without [`Operator::replace`].
+//! value is replaced without [`Operator::replace`]. The one exception is a copy that this operator
+//! is known to have made: the target had no keys of the slot, and has refused a MIGRATE because its
+//! replica was late (`confirm.rs`).
 
 mod back;
 mod compare;
+mod confirm;
 mod gather;
 mod group;
 mod keys;
 mod peer;
 mod replaced;
+mod route;
 mod setslot;
+mod sizes;
 mod waits;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::ControlFlow;
 
@@ -34,7 +39,10 @@ use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 pub use self::gather::{Gathered, Keep};
 pub(crate) use self::peer::short;
 pub use self::peer::{Access, Peer};
+pub(crate) use self::route::{Reached, Route};
+pub(crate) use self::sizes::Size;
 use crate::resp::{Value, split_address};
+use confirm::{RETRY_PAUSE, Retries, lacks_replica};
 use setslot::setslot_words;
 use waits::{is_stop, or_stopped, pause};
 
@@ -100,14 +108,29 @@ pub struct Moved {
     pub stopped: bool,
 }
 
+/// What the checks before a move have found out.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Checked {
+    /// Whether the targets held no keys of the slots that move.
+    pub(crate) targets_were_empty: bool,
+    /// Keys that get a MIGRATE of their own, because many of them would block the source for long.
+    pub(crate) large_keys: BTreeSet<Vec<u8>>,
+}
+
 /// An operator: moves slots between masters.
 #[derive(Debug)]
 pub struct Operator {
     masters: BTreeMap<NodeId, Peer>,
     /// Masters that have become replicas since the start, each with its new master.
     replaced: BTreeMap<NodeId, NodeId>,
-    /// For each target, whether it had a replica when it received its first slot.
-    with_replica: BTreeMap<NodeId, bool>,
+    /// Targets whose copies of keys are known to be at a replica too.
+    replicated: BTreeSet<NodeId>,
+    /// Masters that take no part in a move, and whose replicas have not confirmed a SETSLOT. They hear
+    /// of new owners by gossip.
+    left_to_gossip: BTreeSet<NodeId>,
+    /// The route from each source to each target.
+    routes: BTreeMap<(NodeId, NodeId), Route>,
+    pub(crate) checked: Checked,
     access: Access,
     /// The number of keys in one MIGRATE. `None` adapts it to the time that a MIGRATE takes.
     pub batch: Option<usize>,
@@ -189,7 +212,10 @@ impl Operator {
         Self {
             masters,
             replaced: BTreeMap::new(),
-            with_replica: BTreeMap::new(),
+            replicated: BTreeSet::new(),
+            left_to_gossip: BTreeSet::new(),
+            routes: BTreeMap::new(),
+            checked: Checked::default(),
             access: access.clone(),
             batch: None,
             adapted: keys::FIRST_BATCH,
@@ -282,7 +308,11 @@ impl Operator {
             let now = self.as_it_is_now(it);
             match self.steps(&now, keys, observer) {
                 Err(e) if is_stop(&e) || !self.finds_replacement_after(&e, &now, observer)? => return Err(e),
-                Err(e) => last = e.to_string(),
+                Err(e) => {
+                    // A new master, or one that has restarted, may have old copies of moved keys.
+                    self.checked.targets_were_empty = false;
+                    last = e.to_string();
+                }
                 done => return done,
             }
         }
@@ -323,7 +353,7 @@ impl Operator {
         }
         self.setslot(it, to, "NODE", Some(to), "", observer)?;
         done!(MoveStep::NodeAtTarget);
-        self.wait_until_told(to)?;
+        self.wait_until_told(it, observer)?;
         let given = self.setslot(it, from, "NODE", Some(to), ONLY_MASTERS, observer)?;
         if given == Taken::Already {
             self.close_at_successor(it, observer)?;
@@ -343,15 +373,30 @@ impl Operator {
     /// Tells the new owner to the masters that neither give nor take the slot.
     fn tell_others(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<ControlFlow<()>> {
         for other in self.other_masters(it) {
-            unless_loading(self.setslot(it, &other, "NODE", Some(&it.to), ONLY_MASTERS, observer))?;
+            let told = self.setslot(it, &other, "NODE", Some(&it.to), ONLY_MASTERS, observer);
+            self.or_by_gossip(other, told)?;
         }
         Ok(observer(it, MoveStep::NodeAtOthers))
     }
 
-    /// Returns the masters that neither give nor take the slot, without those that were replaced.
+    /// Ignores that a master without a part in the move is loading data or waits for a replica. It
+    /// hears of the new owner from other nodes.
+    fn or_by_gossip(&mut self, other: NodeId, told: io::Result<Taken>) -> io::Result<()> {
+        match told.as_ref().err().and_then(peer::error_reply) {
+            Some(reply) if reply.starts_with("LOADING ") => Ok(()),
+            Some(reply) if lacks_replica(reply) => {
+                self.left_to_gossip.insert(other);
+                Ok(())
+            }
+            _ => told.map(drop),
+        }
+    }
+
+    /// Returns the masters that are told of a new owner. They neither give nor take the slot, and were
+    /// not replaced.
     fn other_masters(&self, it: &Move) -> Vec<NodeId> {
         let is_other = |id: &&NodeId| **id != it.from && **id != it.to && !self.replaced.contains_key(*id);
-        self.masters.keys().filter(is_other).copied().collect()
+        self.masters.keys().filter(is_other).filter(|id| !self.left_to_gossip.contains(id)).copied().collect()
     }
 
     fn setslot(
@@ -364,9 +409,17 @@ impl Operator {
         observer: Observer<'_>,
     ) -> io::Result<Taken> {
         let (master, slot) = (self.master(at)?, it.slot);
-        match master.setslot_with(slot, verb, node, &mut |time| pause(it, observer, time))? {
-            Value::Error(e) if e == tolerated => Ok(Taken::Already),
-            reply => master.is_ok(&setslot_words(slot, verb, node), &reply).map(|()| Taken::Now),
+        let (words, mut retries) = (setslot_words(slot, verb, node), Retries::default());
+        let takes_part = *at == it.from || *at == it.to;
+        loop {
+            match master.setslot_with(slot, verb, node, &mut |time| pause(it, observer, time))? {
+                Value::Error(e) if e == tolerated => return Ok(Taken::Already),
+                Value::Error(e) if takes_part && lacks_replica(&e) => {
+                    retries.allow(master, &format!("SETSLOT {slot} {verb}"), &e)?;
+                    pause(it, observer, RETRY_PAUSE)?;
+                }
+                reply => return master.is_ok(&words, &reply).map(|()| Taken::Now),
+            }
         }
     }
 
@@ -378,14 +431,6 @@ impl Operator {
         self.masters
             .get_mut(id)
             .ok_or_else(|| io::Error::other(format!("{id} is not a master that can be reached")))
-    }
-}
-
-/// Ignores that a node is loading data. It was a master, and hears of the new owner from other nodes.
-fn unless_loading(told: io::Result<Taken>) -> io::Result<()> {
-    match told {
-        Err(e) if peer::error_reply(&e).is_some_and(|reply| reply.starts_with("LOADING ")) => Ok(()),
-        told => told.map(drop),
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::TcpListener;
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{done, key_of, refused, says};
@@ -39,6 +40,7 @@ fn the_target_owns_the_slot_only_after_it_heard_of_the_sources_epoch() -> io::Re
             "CLUSTER INFO" if times(heard, "B CLUSTER INFO") < 3 => epochs(6, 6),
             "CLUSTER INFO" => epochs(6, 7),
             line if line.starts_with("CLUSTER GETKEYSINSLOT") => "*0\r\n".into(),
+            "INFO replication" => bulk("connected_slaves:0\r\n"),
             _ => "+OK\r\n".into(),
         });
         masters.insert(id(name)?, Peer::open("127.0.0.1", port, &Access::default())?);
@@ -87,6 +89,7 @@ fn a_group_needs_one_command_or_one_for_each_slot() -> io::Result<()> {
             line if line.starts_with("CLUSTER SETSLOTSRANGE") && !unknown.is_empty() => {
                 format!("{unknown} subcommand 'SETSLOTSRANGE'. Try CLUSTER HELP.\r\n")
             }
+            "INFO replication" => bulk("connected_slaves:0\r\n"),
             _ => "+OK\r\n".into(),
         });
         masters.insert(id(name)?, Peer::open("127.0.0.1", port, &Access::default())?);
@@ -151,6 +154,7 @@ fn a_source_may_follow_the_target_before_it_answers() -> io::Result<()> {
                 let slot = line.split(' ').nth(2).unwrap_or_default();
                 format!("-ERR I'm already the owner of hash slot {slot}\r\n")
             }
+            "INFO replication" => bulk("connected_slaves:0\r\n"),
             _ => "+OK\r\n".into(),
         });
         masters.insert(id(name)?, Peer::open("127.0.0.1", port, &Access::default())?);
@@ -204,6 +208,7 @@ fn with_replaced_target(heard: &Heard, knows_owner: bool) -> io::Result<Operator
             line if knows_owner && *line == format!("CLUSTER SETSLOT 5 MIGRATING {R}") => {
                 "-ERR I'm not the owner of hash slot 5\r\n".into()
             }
+            "INFO replication" => bulk("connected_slaves:0\r\n"),
             _ => "+OK\r\n".into(),
         });
         if letter != 'R' {
@@ -302,6 +307,7 @@ fn an_operator_can_be_stopped_while_it_waits() -> io::Result<()> {
                     format!("*1\r\n{}", bulk(&key_of(5, 0)))
                 }
                 line if line.starts_with("CLUSTER GETKEYSINSLOT") => "*0\r\n".into(),
+                "INFO replication" => bulk("connected_slaves:0\r\n"),
                 _ => "+OK\r\n".into(),
             });
             masters.insert(id(name)?, Peer::open("127.0.0.1", port, &Access::default())?);
@@ -355,6 +361,7 @@ fn a_view_that_gossip_does_not_heal_is_made_equal() -> io::Result<()> {
             }
             "CLUSTER INFO" => bulk("cluster_state:ok\r\n"),
             "DBSIZE" => ":0\r\n".into(),
+            line if line.starts_with("INFO") => bulk("redis_version:7.0.15\r\n"),
             line if line.starts_with("CLUSTER COUNTKEYSINSLOT") => ":0\r\n".into(),
             line if line.starts_with("CLUSTER SETSLOT 42 NODE") => "+OK\r\n".into(),
             _ => "-ERR not in the script\r\n".into(),
@@ -368,4 +375,90 @@ fn a_view_that_gossip_does_not_heal_is_made_equal() -> io::Result<()> {
     assert_eq!(times(&heard, &format!("A {told}")), 0, "the owner knows");
     done(&["check", &entry])?;
     Ok(())
+}
+
+const NO_REPLICA: &str = "-NOREPLICAS Not enough good replicas to write.\r\n";
+const NO_REPLICA_OF_TARGET: &str = "-ERR Target instance replied with error: NOREPLICAS not confirmed\r\n";
+
+/// Moves slots 5 and 6 from A to B, which has a replica. Slot 5 has a key until a MIGRATE succeeds. C
+/// is a third master. `differs` has the replies that a test changes.
+fn moved_with(heard: &Heard, differs: fn(char, &str, usize) -> Option<String>) -> io::Result<usize> {
+    let view = format!(
+        "{B} 127.0.0.1:2@1 myself,master - 0 0 1 connected\n{} 127.0.0.1:3@1 slave {B} 0 0 1 connected\n",
+        "d".repeat(40)
+    );
+    let mut masters = BTreeMap::new();
+    for (letter, name) in [('A', A), ('B', B), ('C', R)] {
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let port = listener.local_addr()?.port();
+        let (view, has_key) = (view.clone(), AtomicBool::new(true));
+        scripted(listener, letter, heard, move |line, heard| {
+            let nth = times(heard, &format!("{letter} {line}"));
+            let keys = usize::from(line.contains("INSLOT 5") && has_key.load(Ordering::SeqCst));
+            differs(letter, line, nth).unwrap_or_else(|| match line {
+                "CLUSTER NODES" => bulk(&view),
+                "CLUSTER INFO" => epochs(u64::from(letter == 'A'), 1),
+                "CONFIG GET cluster-node-timeout" => "*2\r\n+cluster-node-timeout\r\n+0\r\n".into(),
+                "INFO replication" => bulk("connected_slaves:1\r\nslave0:state=online,offset=1\r\n"),
+                "WAIT 1 1000" => ":1\r\n".into(),
+                _ if line.starts_with("CLUSTER SETSLOTSRANGE") => "-ERR unknown subcommand\r\n".into(),
+                _ if line.starts_with("CLUSTER COUNTKEYSINSLOT") => format!(":{keys}\r\n"),
+                _ if line.starts_with("CLUSTER GETKEYSINSLOT") => {
+                    format!("*{keys}\r\n{}", bulk(&key_of(5, 0)).repeat(keys))
+                }
+                _ => {
+                    has_key.fetch_and(!line.starts_with("MIGRATE"), Ordering::SeqCst);
+                    "+OK\r\n".into()
+                }
+            })
+        });
+        masters.insert(id(name)?, Peer::open("127.0.0.1", port, &Access::default())?);
+    }
+    let (from, to) = (id(A)?, id(B)?);
+    let moves = [5, 6].map(|slot| Move { slot, from, to });
+    let moved =
+        Operator::of(masters, &Access::default()).move_slots(&moves, &mut |_, _| ControlFlow::Continue(()));
+    Ok(moved?.slots)
+}
+
+#[test]
+fn steps_that_a_replica_confirms_late_are_repeated() -> io::Result<()> {
+    let heard = Heard::default();
+    let slots = moved_with(&heard, |letter, line, nth| match (letter, nth) {
+        ('A', 1) if line.starts_with("MIGRATE") => Some(NO_REPLICA_OF_TARGET.into()),
+        ('B', 1 | 2) if line.starts_with("CLUSTER SETSLOT 5 NODE") => Some(NO_REPLICA.into()),
+        _ if line.ends_with("node-timeout") => Some("*2\r\n+cluster-node-timeout\r\n+600000\r\n".into()),
+        ('B', 1) if line.starts_with("WAIT") => Some(":0\r\n".into()),
+        ('C', _) if line.starts_with("CLUSTER SETSLOT ") => Some(NO_REPLICA.into()),
+        _ => None,
+    })?;
+    assert_eq!((slots, times(&heard, "B WAIT 1 1000")), (2, 3));
+    let asked = [5, 6].map(|slot| times(&heard, &format!("C CLUSTER SETSLOT {slot} NODE {B}")));
+    assert_eq!(asked, [1, 0], "the third master hears of the owner by gossip");
+    Ok(())
+}
+
+#[test]
+fn the_source_keeps_a_slot_that_no_replica_of_the_target_confirms() {
+    type Differs = fn(char, &str, usize) -> Option<String>;
+    let cases: [(Differs, &str); 2] = [
+        (
+            |_, line, _| line.starts_with("MIGRATE").then(|| NO_REPLICA_OF_TARGET.into()),
+            "the keys of a MIGRATE",
+        ),
+        (
+            |_, line, _| match line {
+                "INFO replication" => Some("-NOPERM no\r\n".into()),
+                "WAIT 1 1000" => Some(":0\r\n".into()),
+                _ => None,
+            },
+            "the new owner of the slot",
+        ),
+    ];
+    for (differs, step) in cases {
+        let heard = Heard::default();
+        let error = moved_with(&heard, differs).expect_err("no replica confirms").to_string();
+        assert!(error.contains(&format!("have not confirmed {step}")), "{error}");
+        assert_eq!(times(&heard, &format!("A CLUSTER SETSLOT 5 NODE {B}")), 0, "{step}");
+    }
 }

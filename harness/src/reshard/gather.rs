@@ -142,6 +142,9 @@ impl Operator {
         if equal + texts.len() > 0 && observer(it, MoveStep::Copies(equal, texts)).is_break() {
             return Ok(ControlFlow::Break(()));
         }
+        if !dropped.is_empty() {
+            self.wait_until_replicated(it, observer)?;
+        }
         for key in dropped {
             let words: [&[u8]; 2] = [b"DEL", key];
             let source = self.master(&it.from)?;
@@ -150,7 +153,7 @@ impl Operator {
                 return Err(source.unexpected(&words, &reply));
             }
         }
-        self.overwrite(it, &replacing)?;
+        self.overwrite(it, &replacing, observer)?;
         Ok(ControlFlow::Continue(()))
     }
 }

@@ -10,9 +10,10 @@ use std::ops::ControlFlow;
 
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
+use super::confirm::is_unconfirmed;
 use super::keys::Migrated;
 use super::waits::{is_stop, tell, tell_all};
-use super::{Move, MoveStep, Moved, ONLY_MASTERS, Observer, Operator, Taken, unless_loading};
+use super::{Move, MoveStep, Moved, ONLY_MASTERS, Observer, Operator, Taken};
 
 /// The greatest number of slots in a group.
 const MAX_SLOTS: usize = 64;
@@ -71,8 +72,12 @@ impl Operator {
         let left = match self.steps_for_all(group, keys, observer) {
             Ok(left) => left,
             Err(e) if is_stop(&e) => return Ok(ControlFlow::Break(())),
+            Err(e) if is_unconfirmed(&e) => return Err(e),
             // Every step can be repeated.
-            Err(_) => group.to_vec(),
+            Err(_) => {
+                self.checked.targets_were_empty = false;
+                group.to_vec()
+            }
         };
         for it in &left {
             if self.move_slot(it, keys, observer)?.is_break() {
@@ -108,7 +113,7 @@ impl Operator {
         self.wait_epochs(first, observer)?;
         self.master(&to)?.setslots(&slots, "NODE", &to, "")?;
         tell_all(&group, observer, &MoveStep::NodeAtTarget)?;
-        self.wait_until_told(&to)?;
+        self.wait_until_told(first, observer)?;
         let given = self.master(&from)?.setslots(&slots, "NODE", &to, ONLY_MASTERS)?;
         if given == Taken::Already
             && let Some(now) = self.next_source(first, observer)?
@@ -117,7 +122,8 @@ impl Operator {
         }
         tell_all(&group, observer, &MoveStep::NodeAtSource)?;
         for other in self.other_masters(first) {
-            unless_loading(self.master(&other)?.setslots(&slots, "NODE", &to, ONLY_MASTERS))?;
+            let told = self.master(&other)?.setslots(&slots, "NODE", &to, ONLY_MASTERS);
+            self.or_by_gossip(other, told)?;
         }
         tell_all(&group, observer, &MoveStep::NodeAtOthers)?;
         Ok(left)

@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use slotproof_model::{NodeId, Slot};
 
 use super::compare::{Compared, compare};
+use super::confirm::{RETRY_PAUSE, Retries, TARGET_REPLIED, lacks_replica};
 use super::gather::{Gathered, Keep};
-use super::peer::{Peer, short};
+use super::peer::{Peer, error_reply, short};
 use super::waits::pause;
-use super::{Move, MoveStep, Observer, Operator};
+use super::{Move, MoveStep, Observer, Operator, Route};
 use crate::resp::Value;
 
 /// How often a MIGRATE is repeated after IOERR, or after the target had copies of keys.
@@ -130,10 +131,32 @@ impl Operator {
         keys: &[Vec<u8>],
         observer: Observer<'_>,
     ) -> io::Result<Migrated> {
+        let mut migrated = Migrated::All;
+        for part in self.parts(keys) {
+            if self.migrate_part(it, part, observer)? == Migrated::SomeAreThere {
+                migrated = Migrated::SomeAreThere;
+            }
+        }
+        Ok(migrated)
+    }
+
+    /// Splits keys into parts for one MIGRATE each, so that a large key moves alone.
+    fn parts<'a>(&self, keys: &'a [Vec<u8>]) -> Vec<&'a [Vec<u8>]> {
+        let large = &self.checked.large_keys;
+        keys.chunk_by(|a, b| !large.contains(a) && !large.contains(b)).collect()
+    }
+
+    fn migrate_part(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> io::Result<Migrated> {
         let (mut retries, until) = (0, Instant::now() + DOWN_LIMIT);
+        let (mut unconfirmed, mut replace) = (Retries::default(), false);
         loop {
-            let Err(reply) = self.send(it, keys, false)? else { return Ok(Migrated::All) };
+            let Err(reply) = self.send(it, keys, replace)? else { return Ok(Migrated::All) };
             match &reply {
+                Value::Error(e) if lacks_replica(e) => {
+                    self.pause_for_replica(it, &mut unconfirmed, e, observer)?;
+                    // Clients use the source's value as long as it exists, and may have changed it.
+                    replace = self.checked.targets_were_empty;
+                }
                 // A node that has just joined considers the cluster down for a while.
                 Value::Error(e) if e.contains("CLUSTERDOWN") && Instant::now() < until => {
                     pause(it, observer, DOWN_PAUSE)?;
@@ -144,6 +167,19 @@ impl Operator {
                 _ => return Err(self.master(&it.from)?.unexpected(&["MIGRATE"], &reply)),
             }
         }
+    }
+
+    /// Waits before a MIGRATE is repeated that has failed with `reply` for lack of a replica.
+    fn pause_for_replica(
+        &mut self,
+        it: &Move,
+        retries: &mut Retries,
+        reply: &str,
+        observer: Observer<'_>,
+    ) -> io::Result<()> {
+        let master = if reply.starts_with(TARGET_REPLIED) { &it.to } else { &it.from };
+        retries.allow(self.master(master)?, "the keys of a MIGRATE, which the source keeps", reply)?;
+        pause(it, observer, RETRY_PAUSE)
     }
 
     /// Compares keys of which some are at both nodes. Copies at the target are replaced if they are
@@ -178,27 +214,47 @@ impl Operator {
         if observer(it, MoveStep::Copies(equal, texts)).is_break() {
             return Ok(ControlFlow::Break(()));
         }
-        self.overwrite(it, &copies)?;
+        self.overwrite(it, &copies, observer)?;
         Ok(ControlFlow::Continue(()))
     }
 
     /// Replaces keys at the target by those of the source.
-    pub(super) fn overwrite(&mut self, it: &Move, keys: &[Vec<u8>]) -> io::Result<()> {
-        if keys.is_empty() {
-            return Ok(());
+    pub(super) fn overwrite(
+        &mut self,
+        it: &Move,
+        keys: &[Vec<u8>],
+        observer: Observer<'_>,
+    ) -> io::Result<()> {
+        for part in self.parts(keys) {
+            let mut unconfirmed = Retries::default();
+            while let Err(reply) = self.send(it, part, true)? {
+                match &reply {
+                    Value::Error(e) if lacks_replica(e) => {
+                        self.pause_for_replica(it, &mut unconfirmed, e, observer)?;
+                    }
+                    // The next attempt will show whether the keys arrived.
+                    Value::Error(e) if e.starts_with("IOERR") => break,
+                    _ => return Err(self.master(&it.from)?.unexpected(&["MIGRATE"], &reply)),
+                }
+            }
         }
-        match self.send(it, keys, true)? {
-            Ok(()) => Ok(()),
-            // The next attempt will show whether the keys arrived.
-            Err(Value::Error(e)) if e.starts_with("IOERR") => Ok(()),
-            Err(reply) => Err(self.master(&it.from)?.unexpected(&["MIGRATE"], &reply)),
-        }
+        Ok(())
     }
 
     /// Compares the values of a key at the source and at the target.
     pub(super) fn compare(&mut self, it: &Move, key: &[u8]) -> io::Result<Found> {
         let (source, target) = self.two(&it.from, &it.to)?;
-        Ok(match compare(source, target, key)? {
+        let mut retries = Retries::default();
+        let compared = loop {
+            let compared = compare(source, target, key);
+            // The source answers TRYAGAIN in place of ASK until a replica knows that the key is gone.
+            match compared.as_ref().err().and_then(error_reply).filter(|reply| lacks_replica(reply)) {
+                Some(reply) => retries.allow(source, "that a key has left", reply)?,
+                None => break compared?,
+            }
+            std::thread::park_timeout(RETRY_PAUSE);
+        };
+        Ok(match compared {
             Compared::Alone => Found::Alone,
             Compared::Equal => Found::Equal,
             Compared::Different(mine, its) => {
@@ -216,30 +272,32 @@ impl Operator {
         keys: &[Vec<u8>],
         replace: bool,
     ) -> io::Result<Result<(), Value>> {
-        let (host, port) = self.master(&it.to)?.for_nodes()?;
-        let port = port.to_string();
-        let timeout = self.migrate_timeout_ms.to_string();
-        let login = self.access.clone();
-        let mut words: Vec<&[u8]> =
-            vec![b"MIGRATE", host.as_bytes(), port.as_bytes(), b"", b"0", timeout.as_bytes()];
-        if replace {
-            words.push(b"REPLACE");
-        }
-        words.extend(login.for_migrate());
-        words.push(b"KEYS");
-        words.extend(keys.iter().map(Vec::as_slice));
-        // MIGRATE applies its timeout to connecting, writing and reading. It does all of this twice
-        // if it has used an old connection.
-        let longer = Duration::from_millis(self.migrate_timeout_ms.saturating_mul(6));
-        let begun = Instant::now();
-        let reply = self.master(&it.from)?.call_slow(&words, longer)?;
+        let (route, login, timeout_ms) = (self.route(it)?, self.access.clone(), self.migrate_timeout_ms);
+        let (option, begun) = (replace.then_some("REPLACE"), Instant::now());
+        let reply = self.master(&it.from)?.migrate(&route, &login, timeout_ms, option, keys)?;
         match reply {
             Value::Status(s) if s == "OK" || s == "NOKEY" => {
                 self.adapted = adapted(self.adapted, keys.len(), begun.elapsed());
                 Ok(Ok(()))
             }
-            reply => Ok(Err(reply)),
+            reply => {
+                // A MIGRATE that fails in any other way may leave copies that no replica has.
+                if !matches!(&reply, Value::Error(e) if e.contains("BUSYKEY")) {
+                    self.replicated.remove(&it.to);
+                }
+                Ok(Err(reply))
+            }
         }
+    }
+
+    fn route(&mut self, it: &Move) -> io::Result<Route> {
+        if let Some(known) = self.routes.get(&(it.from, it.to)) {
+            return Ok(known.clone());
+        }
+        let with_tls = self.master(&it.from)?.migrates_with_tls()?;
+        let route = self.master(&it.to)?.route(with_tls)?;
+        self.routes.insert((it.from, it.to), route.clone());
+        Ok(route)
     }
 
     fn two(&mut self, one: &NodeId, other: &NodeId) -> io::Result<(&mut Peer, &mut Peer)> {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::{Flags, NodeId, SLOTS, SavedNode, Slot, SlotSet};
 
+use super::confirm::TARGET_REPLIED;
 use super::peer::error_reply;
 use super::waits::{is_stop, pause, tell};
 use super::{Move, MoveStep, Observer, Operator, Peer};
@@ -15,8 +16,6 @@ use crate::resp::Value;
 /// checks.
 const NEWS_LIMIT: Duration = Duration::from_secs(15);
 const NEWS_PAUSE: Duration = Duration::from_millis(50);
-/// The node timeout of a node that does not name it.
-const USUAL_TIMEOUT_MS: u64 = 15_000;
 
 impl Operator {
     /// Returns the move with the current masters, if its source or its target was replaced since it
@@ -203,8 +202,8 @@ impl Operator {
     /// master runs again. Returns false if it has no replica.
     fn wait_for_successor(&mut self, ended: &NodeId, it: &Move, observer: Observer<'_>) -> io::Result<bool> {
         let is_replica = |node: &SavedNode| node.master == Some(*ended);
-        let (nodes, timeout) =
-            self.ask_another(ended, |master| Ok((master.view()?.saved.nodes, node_timeout(master))))?;
+        let (nodes, timeout) = self
+            .ask_another(ended, |master| Ok((master.view()?.saved.nodes, master.node_timeout_or_usual())))?;
         let replicas: Vec<NodeId> =
             nodes.iter().filter(|node| is_replica(node)).map(|node| node.id).collect();
         if replicas.is_empty() {
@@ -268,27 +267,6 @@ impl Operator {
         matches!(answer, Ok(Value::Error(e)) if e.starts_with("LOADING"))
     }
 
-    /// Waits until a replica of the target knows that the target owns another slot. Otherwise, if
-    /// the target fails after the source has given the slot away, no node owns the slot (H05). A
-    /// Redis master does not report its slots in the replication stream, so there the wait ends at
-    /// once. But it has sent the heartbeat with the slot before it answers.
-    pub(super) fn wait_until_told(&mut self, target: &NodeId) -> io::Result<()> {
-        let has_replica = match self.with_replica.get(target) {
-            Some(known) => *known,
-            None => {
-                let info = self.master(target)?.call(&["INFO", "replication"])?.text().unwrap_or_default();
-                let has =
-                    info.lines().any(|line| line.starts_with("slave0:") && line.contains("state=online"));
-                *self.with_replica.entry(*target).or_insert(has)
-            }
-        };
-        if has_replica {
-            // A replica that does not answer within this time is ignored.
-            self.master(target)?.count(&["WAIT", "1", "1000"])?;
-        }
-        Ok(())
-    }
-
     /// Whether the source has become a replica of the target, because it has given away its last slot.
     /// Its keys are copies then.
     pub(super) fn follows_target(&mut self, it: &Move) -> bool {
@@ -335,17 +313,8 @@ impl Operator {
 /// master: a node is loading its data, or the other node of a move is no master.
 fn is_sign_of_replacement(reply: &str) -> bool {
     // MIGRATE quotes the reply of its target.
-    let quoted = reply.strip_prefix("ERR Target instance replied with error: ");
+    let quoted = reply.strip_prefix(TARGET_REPLIED);
     quoted.unwrap_or(reply).starts_with("LOADING ") || reply == "ERR Target node is not a master"
-}
-
-/// Returns the node timeout of a node, or the usual one if the node does not tell it.
-fn node_timeout(node: &mut Peer) -> Duration {
-    let told = match node.call(&["CONFIG", "GET", "cluster-node-timeout"]) {
-        Ok(Value::Array(pair)) => pair.get(1).and_then(Value::text),
-        _ => None,
-    };
-    Duration::from_millis(told.and_then(|text| text.parse().ok()).unwrap_or(USUAL_TIMEOUT_MS))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::{BEING_REPLACED, NodeId, SlotSet};
 
+use super::confirm::lacks_replica;
 use super::{Peer, Taken};
 use crate::resp::Value;
 
@@ -61,8 +62,8 @@ impl Peer {
     /// and receive a SETSLOT for each slot.
     ///
     /// # Errors
-    /// When the node refuses a slot. A Slotproof node has changed no slot then. Another node has
-    /// changed the slots that it did not refuse.
+    /// When the node refuses a slot. A Slotproof node has changed no slot then. Another node may
+    /// have changed some.
     pub(super) fn setslots(
         &mut self,
         slots: &SlotSet,
@@ -77,7 +78,12 @@ impl Peer {
         let mut replies = self.call_all(&requests)?;
         if replies.iter().any(is_unknown_subcommand) {
             requests = slots.iter().map(|slot| setslot_words(slot.into(), verb, Some(node))).collect();
-            replies = self.call_all(&requests)?;
+            // Valkey waits two seconds for a stalled replica at each SETSLOT, so one is sent first.
+            let (first, others) = requests.split_at(requests.len().min(1));
+            replies = self.call_all(first)?;
+            if !matches!(&replies[..], [Value::Error(e)] if lacks_replica(e)) {
+                replies.extend(self.call_all(others)?);
+            }
         }
         let mut taken = Taken::Now;
         for (words, reply) in requests.iter().zip(&replies) {
