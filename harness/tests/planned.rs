@@ -1,6 +1,8 @@
 //! Tests of `slotproof plan`, which says what a change can lose. The clusters are real nodes, and a
 //! large one that is scripted.
 
+mod checks;
+
 use std::io;
 use std::net::TcpListener;
 
@@ -34,6 +36,18 @@ fn id(node: usize) -> String {
 /// Starts scripted nodes that describe a cluster. `replicas` has the number of the master that each
 /// replica follows. Returns the address of the first master.
 fn described(masters: usize, replicas: &[usize], info: &'static str) -> io::Result<String> {
+    Ok(described_with(masters, replicas, info, |_, _| None)?.0)
+}
+
+/// Like [`described`], with the replies that `differs` returns for the number of a node and a request.
+/// Also returns the requests.
+fn described_with(
+    masters: usize,
+    replicas: &[usize],
+    info: &'static str,
+    differs: impl Fn(usize, &str) -> Option<String> + Copy + Send + Sync + 'static,
+) -> io::Result<(String, Heard)> {
+    let heard = Heard::default();
     let nodes = masters + replicas.len();
     let listeners = (0..nodes).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<io::Result<Vec<_>>>()?;
     let ports = listeners.iter().map(|l| Ok(l.local_addr()?.port())).collect::<io::Result<Vec<_>>>()?;
@@ -51,14 +65,18 @@ fn described(masters: usize, replicas: &[usize], info: &'static str) -> io::Resu
         let mut own = all.clone();
         own[n] = own[n].replace(" master ", " myself,master ").replace(" slave ", " myself,slave ");
         let view = own.concat();
-        scripted(listener, 'n', &Heard::default(), move |request, _| match request {
+        let usual = move |request: &str| match request {
             "CLUSTER NODES" => bulk(&view),
             "CLUSTER INFO" => bulk(&format!("cluster_state:ok\r\ncluster_current_epoch:{masters}\r\n")),
             "INFO" | "INFO keyspace" => bulk(info),
+            "CONFIG GET cluster-rules" => format!("*2\r\n{}{}", bulk("cluster-rules"), bulk("hardened")),
             _ => ":0\r\n".into(),
+        };
+        scripted(listener, 'n', &heard, move |request, _| {
+            differs(n, request).unwrap_or_else(|| usual(request))
         });
     }
-    Ok(format!("127.0.0.1:{}", ports[0]))
+    Ok((format!("127.0.0.1:{}", ports[0]), heard))
 }
 
 #[test]
@@ -101,7 +119,7 @@ fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
     }
     let out = planned(&[0], REDIS, &["--by", "redis-cli"])?;
     for part in [
-        "\nNOT SAFE against one crash: clients do not find keys until the cluster is repaired.\n",
+        "\nNOT SAFE against one crash: clients do not find keys until the cluster is repaired.",
         "\n    Read: slotproof explain S6m H11\n",
         "\nEach of these ways avoids a part of it",
         "\n    - Use slotproof cluster in place of redis-cli",
@@ -266,8 +284,8 @@ fn the_advice_names_the_replicas_of_all_masters_that_take_part() -> io::Result<(
     Ok(())
 }
 
-/// A reshard that can lose keys if something crashes is refused, until the operator accepts that or
-/// follows the advice of the plan.
+/// A reshard that can lose keys if something crashes is refused, until the operator accepts that. A
+/// replica that does not replace its master by itself does not help if that master ends for good.
 fn unsafe_moves_are_refused(program: &Program, advice: &str) -> io::Result<()> {
     let cluster = small(program)?;
     let (target, replica, source) = (&cluster.nodes[0], &cluster.nodes[3], &cluster.nodes[1]);
@@ -289,8 +307,11 @@ fn unsafe_moves_are_refused(program: &Program, advice: &str) -> io::Result<()> {
     assert_eq!(slots()?, before, "no slot has moved");
     done(&[&words[..], &["--yes", "--accept-crashes"]].concat())?;
     replica.ask("CONFIG SET cluster-replica-no-failover yes")?;
-    let out = done(&[&words[..], &["--yes"]].concat())?;
-    assert!(out.stdout.contains("[OK] SAFE against one crash"), "{}", out.text());
+    let out = refused(
+        &[&words[..], &["--yes"]].concat(),
+        "replaces it after CLUSTER FAILOVER FORCE: a key is lost",
+    );
+    assert!(!out.stdout.contains("Set cluster-replica-no-failover"), "{}", out.text());
     Ok(())
 }
 

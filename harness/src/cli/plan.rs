@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use slotproof::check::limits;
 use slotproof::manager::{Add, Reshard, Way};
-use slotproof::planner::{Answer, By, Change, Faults, Limits, carry_out, plan, plan_repair};
+use slotproof::planner::{Answer, By, Change, Faults, Limits, carry_out, plan_repair, report};
 use slotproof::reshard::Access;
 
 use super::cluster::Shares;
@@ -25,15 +25,15 @@ Exit status:
   0  safe: clients find every key that they have written
   1  not safe
   2  wrong arguments, the change is not possible, or a node does not answer
-  3  nothing was found, but the time was over before everything was explored";
+  3  nothing was found, but the time was over, or a node has refused a check";
 
 /// The exit status if not everything was explored.
 const NOT_FINISHED: u8 = 3;
 
 /// Find out whether a change of a cluster can lose keys, before any command is sent.
 ///
-/// The cluster is only read. Its state becomes the start of small models, in which every order of
-/// events is explored: messages, commands, requests of clients, and faults.
+/// The cluster is not changed. Its state becomes the start of small models, in which the orders of
+/// messages, commands, requests of clients and faults are explored. The answer lists what they leave out.
 #[derive(Args, Debug)]
 #[command(after_help = STATUSES)]
 pub(crate) struct Plan {
@@ -162,16 +162,16 @@ fn work(args: &Plan) -> io::Result<ExitCode> {
         What::Failover { takeover: true, .. } => Change::Failover(Way::Takeover),
         What::Failover { .. } => Change::Failover(Way::Agreed),
     };
-    let answer = plan(&args.entry, &access, &change, &limits)?;
+    let report = report(&args.entry, &access, &change, &limits)?;
     if let Some(dir) = &args.worlds {
-        write_worlds(dir, &answer)?;
+        write_worlds(dir, &report.answer)?;
     }
     if args.json {
-        out::line(serde_json::to_string_pretty(&answer)?);
+        out::line(serde_json::to_string_pretty(&report)?);
     } else {
-        out::line(&answer);
+        out::line(&report);
     }
-    Ok(match (answer.safe, answer.complete) {
+    Ok(match (report.answer.safe, report.is_complete()) {
         (false, _) => ExitCode::FAILURE,
         (true, false) => ExitCode::from(NOT_FINISHED),
         (true, true) => ExitCode::SUCCESS,

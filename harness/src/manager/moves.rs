@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::ControlFlow;
 
-use slotproof_model::{NodeId, SLOTS};
+use slotproof_model::{NodeId, SLOTS, Slot};
 
 use super::choose::{self, Rebalance, Reshard, all_sources, master, number, taken, unknown};
 use super::health::{Health, Way, report, wait_for_agreement};
 use super::survey::{Member, Survey, ranges_text, set_of};
-use super::{Console, MoveOptions, Progress, accepted, failed};
+use super::{Console, MoveOptions, Progress, accepted, counted, failed};
 use crate::planner::guard;
-use crate::reshard::{Access, Move, MoveStep, Operator};
+use crate::reshard::{Access, Checked, Move, MoveStep, Operator};
 
 /// `reshard`: moves slots to a node. Asks for missing parts of `wanted`.
 ///
@@ -33,7 +33,8 @@ pub fn reshard(
     let slots = number(slots)?;
     let to = target(console, &survey, wanted.to.as_deref())?;
     let from = sources(console, &survey, wanted.from.as_deref(), to)?;
-    console.say(format_args!("\nReady to move {slots} slots.\n  Source nodes:"));
+    let plan = taken(&survey, &from, to, slots);
+    console.say(format_args!("\nReady to move {} slots.\n  Source nodes:", plan.len()));
     let masters: Vec<&Member> = from.iter().filter_map(|id| survey.member(id)).collect();
     let show = |console: &mut dyn Console, m: &Member| {
         let text = m.described(survey.replicas_of(&m.id)).replace('\n', "\n    ");
@@ -43,7 +44,6 @@ pub fn reshard(
     console.say(format_args!("  Destination node:"));
     survey.member(&to).into_iter().for_each(|m| show(console, m));
     console.say(format_args!("  Resharding plan:"));
-    let plan = taken(&survey, &from, to, slots);
     for it in &plan {
         console.say(format_args!("    Moving slot {} from {}", it.slot, it.from));
     }
@@ -53,11 +53,11 @@ pub fn reshard(
     if plan.len() < slots {
         console.say(format_args!("[WARNING] The source nodes have {} slots only.", plan.len()));
     }
-    guard(console, &mut survey, &plan, how)?;
+    let checked = guard(console, &mut survey, &plan, how)?;
     if !accepted(console, how.yes, "Do you want to proceed with the proposed reshard plan (yes/no)? ")? {
         return Err(failed("the plan was not accepted: nothing was done"));
     }
-    run(console, &survey, how, &plan)
+    run(console, &survey, how, &plan, checked)
 }
 
 /// `rebalance`: moves slots so that each master has its share.
@@ -90,8 +90,8 @@ pub fn rebalance(
         return Ok(());
     }
     let plan = shares.moves();
-    guard(console, &mut survey, &plan, how)?;
-    run(console, &survey, how, &plan)
+    let checked = guard(console, &mut survey, &plan, how)?;
+    run(console, &survey, how, &plan, checked)
 }
 
 /// Finishes interrupted moves, and returns the survey of a cluster without faults.
@@ -112,7 +112,7 @@ fn in_order(
         if !accepted(console, how.yes, question)? {
             return Err(failed("the open slots were not finished: nothing was done"));
         }
-        run(console, &survey, how, &unfinished)?;
+        run(console, &survey, how, &unfinished, Checked::default())?;
         (survey, health) = wait_for_agreement(entry, access)?;
     }
     let good = health.is_covered();
@@ -136,13 +136,15 @@ fn finishable(open: &super::OpenSlot) -> Option<Move> {
 }
 
 /// Makes moves. If it is stopped in between, the error says how to continue.
-pub(super) fn run(
+fn run(
     console: &mut dyn Console,
     survey: &Survey,
     how: &MoveOptions,
     plan: &[Move],
+    checked: Checked,
 ) -> io::Result<()> {
     let mut operator = operator(survey, how)?;
+    operator.checked = checked;
     let planned: BTreeMap<u16, &Move> = plan.iter().map(|it| (it.slot, it)).collect();
     // The slots that were begun and are not done.
     let mut begun: BTreeMap<u16, Told> = BTreeMap::new();
@@ -164,13 +166,40 @@ pub(super) fn run(
             Err(interrupted(survey, &left_open(survey, plan, &begun), (done, plan.len())))
         }
         Ok(_) => Ok(()),
-        Err(e) => {
-            let entry = &survey.entry;
-            let hint = format!(
-                "slotproof cluster check {entry} shows what is open, slotproof cluster fix {entry} finishes it"
-            );
-            Err(io::Error::new(e.kind(), format!("{e}\n{done} of {} slots are moved. {hint}", plan.len())))
-        }
+        Err(e) => Err(io::Error::new(e.kind(), format!("{e}\n{}", after_failure(survey, plan, done)))),
+    }
+}
+
+/// Says how far the moves have come after an error, and how to go on. A refused step may have had an
+/// effect, so the nodes are asked again. `done` slots are known to have moved.
+fn after_failure(survey: &Survey, plan: &[Move], done: usize) -> String {
+    let (entry, all) = (&survey.entry, plan.len());
+    let fix = format!(
+        "slotproof cluster fix {entry} finishes the move, or takes it back if the target cannot take the keys"
+    );
+    let now = survey.again().ok();
+    let masters: BTreeMap<NodeId, &Member> =
+        now.iter().flat_map(Survey::masters).map(|m| (m.id, m)).collect();
+    // A source that has given away its last slot may be a replica by now.
+    let answers = |it: &Move| {
+        masters.contains_key(&it.to) && now.as_ref().is_some_and(|now| now.member(&it.from).is_some())
+    };
+    if !plan.iter().all(answers) {
+        return format!(
+            "At least {done} of {all} slots are moved. A master of the move does not answer or was replaced, so it is not \
+             known which slots are open. slotproof cluster check {entry} shows them. If one is open, {fix}"
+        );
+    }
+    let is_moved = |it: &&Move| masters.get(&it.to).is_some_and(|m| m.slots.contains(Slot::new(it.slot)));
+    let moved = plan.iter().filter(is_moved).count();
+    let open = set_of(masters.values().flat_map(|m| m.migrating.keys().chain(m.importing.keys())).copied());
+    match open.len() {
+        0 => format!("{moved} of {all} slots are moved, and no slot is open"),
+        count => format!(
+            "{moved} of {all} slots are moved. This leaves {} open: {}. {fix}",
+            counted(count, "slot"),
+            ranges_text(&open)
+        ),
     }
 }
 

@@ -70,10 +70,15 @@ pub struct Answer {
 impl Answer {
     pub(super) fn new(snapshot: &Snapshot, entry: &str, limits: &Limits) -> Self {
         let mut servers = BTreeMap::new();
-        snapshot.nodes.iter().for_each(|n| *servers.entry(n.server.name.clone()).or_default() += 1);
+        snapshot
+            .nodes
+            .iter()
+            .filter(|n| !n.is_down)
+            .for_each(|n| *servers.entry(n.server.name.clone()).or_default() += 1);
         let mut not_tried = limits.faults.not_tried();
-        let without = |n: &&super::Node| snapshot.replica_of(&n.id).is_none();
-        let lonely = snapshot.voters().filter(without).count();
+        let followed: BTreeSet<_> =
+            snapshot.nodes.iter().filter(|n| !n.is_down).filter_map(|n| n.master).collect();
+        let lonely = snapshot.voters().filter(|n| !followed.contains(&n.id)).count();
         if lonely > 0 && limits.faults.crashes > 0 {
             let all = snapshot.voters().count();
             not_tried.push(format!(
@@ -157,9 +162,27 @@ impl Answer {
         self.complete = self.trials.iter().all(|t| t.complete);
     }
 
-    /// Returns the verdict, the faults that do harm, and the ways to avoid it, in a few lines.
-    pub(super) fn briefly(&self) -> String {
-        let mut text = self.headline();
+    /// Returns each harm that the change can do, the worst first.
+    pub(super) fn harms(&self) -> Vec<Harm> {
+        let mut all = BTreeSet::new();
+        for tried in self.trials.iter().filter(|tried| tried.cause != Cause::Cluster) {
+            // Clients do not find a lost key either, which is no second harm.
+            let is_the_loss = |it: &&Finding| {
+                tried.harm() == Harm::KeyLost && it.harm == Harm::Unreachable && it.property.starts_with("S6")
+            };
+            all.extend(tried.findings.iter().filter(|it| !is_the_loss(it)).map(|it| it.harm));
+        }
+        all.into_iter().rev().collect()
+    }
+
+    /// Returns the line that lists what was not explored.
+    pub(super) fn left_out(&self) -> String {
+        format!("Not tried: {}.", self.not_tried.join("; "))
+    }
+
+    /// Returns the faults that do harm, and the ways to avoid it. Each begins a new line.
+    pub(super) fn causes(&self) -> String {
+        let mut text = String::new();
         let mut told: Vec<&str> = Vec::new();
         for tried in self.of_change().filter(|t| t.harm() >= Harm::Unreachable) {
             if !told.contains(&tried.fault.as_str()) {
@@ -168,13 +191,17 @@ impl Answer {
             }
         }
         for remedy in &self.remedies {
-            let part = if self.remedies.len() > 1 { "a part of it" } else { "it" };
+            let part = if self.one_way_avoids_all() { "it" } else { "a part of it" };
             text += &format!("\n    This avoids {part}: {}.", remedy.text);
         }
         for fault in self.faults_without_remedy() {
             text += &format!("\n    {}, no way was found to avoid it.", if_fault(fault));
         }
         text
+    }
+
+    fn one_way_avoids_all(&self) -> bool {
+        self.remedies.len() == 1 && self.faults_without_remedy().is_empty()
     }
 
     /// Returns the harmful faults against which no way helps, if there are ways against others.
@@ -198,10 +225,16 @@ impl Answer {
         ))
     }
 
-    /// Returns the verdict as a sentence.
-    pub(super) fn headline(&self) -> String {
+    /// Returns the verdict, which names each harm. `is_checked` is false if a check of the real nodes has
+    /// no result.
+    pub(super) fn headline(&self, is_checked: bool) -> String {
         let against = self.faults.against();
-        let far = if self.complete { "" } else { ", as far as it was explored" };
+        let far = match (self.complete, is_checked) {
+            (true, true) => "",
+            (true, false) => ", as far as it could be checked",
+            (false, true) => ", as far as it was explored",
+            (false, false) => ", as far as it was explored and could be checked",
+        };
         let condition =
             if self.without_append_only_file.is_empty() { "" } else { ", if a restart keeps the data" };
         let except = match self.trials.iter().any(|tried| tried.unreplicated_writes_lost) {
@@ -212,13 +245,22 @@ impl Answer {
             true => "",
             false => ", unless the crashes would harm them without this change too",
         };
-        match (self.safe, self.without_faults >= Harm::Unreachable) {
-            (true, _) => format!(
-                "SAFE {against}{far}{condition}: clients find every key that they have written{except}{unless}."
+        let (first, named) = match (self.safe, self.without_faults >= Harm::Unreachable) {
+            (true, _) => {
+                let finds = "clients find every key that they have written";
+                (format!("SAFE {against}{far}{condition}: {finds}{except}{unless}."), Harm::None)
+            }
+            (false, true) => (
+                format!("NOT SAFE, even without a fault: {}.", self.without_faults.sentence()),
+                self.without_faults,
             ),
-            (false, true) => format!("NOT SAFE, even without a fault: {}.", self.without_faults.sentence()),
-            (false, false) => format!("NOT SAFE {against}: {}.", self.with_faults.sentence()),
-        }
+            (false, false) => {
+                (format!("NOT SAFE {against}: {}.", self.with_faults.sentence()), self.with_faults)
+            }
+        };
+        let others: Vec<&str> =
+            self.harms().into_iter().filter(|harm| *harm != named).map(Harm::sentence).collect();
+        if others.is_empty() { first } else { format!("{first} Also found: {}.", others.join("; ")) }
     }
 }
 
@@ -238,13 +280,20 @@ impl fmt::Display for Finding {
 
 impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, &self.headline(true), self.restart_warning().as_slice())
+    }
+}
+
+impl Answer {
+    /// Writes the whole answer, with this verdict and these lines after it.
+    pub(super) fn write(&self, f: &mut fmt::Formatter<'_>, verdict: &str, remarks: &[String]) -> fmt::Result {
         let servers: Vec<String> = self.servers.iter().map(|(name, n)| format!("{n} run {name}")).collect();
         let (nodes, masters) = (counted(self.nodes, "node"), counted(self.masters, "master"));
         writeln!(f, "The cluster of {}: {nodes}, {masters} with slots; {}.", self.entry, servers.join(", "))?;
         writeln!(f, "The change, as {} makes it:", self.by)?;
         self.change.iter().try_for_each(|part| writeln!(f, "    {part}"))?;
-        writeln!(f, "\n{}", self.headline())?;
-        self.restart_warning().iter().try_for_each(|warning| writeln!(f, "{warning}"))?;
+        writeln!(f, "\n{verdict}")?;
+        remarks.iter().try_for_each(|remark| writeln!(f, "{remark}"))?;
         let problem = |tried: &Tried| {
             tried.findings.first().map(|worst| (tried.fault.clone(), worst.harm, worst.property.clone()))
         };
@@ -288,7 +337,8 @@ impl fmt::Display for Answer {
         }
         match self.remedies.len() {
             0 => {}
-            1 => writeln!(f, "\nThis avoids it, and was explored too:")?,
+            1 if self.one_way_avoids_all() => writeln!(f, "\nThis avoids it, and was explored too:")?,
+            1 => writeln!(f, "\nThis avoids a part of it, and was explored against that part:")?,
             _ => {
                 writeln!(f, "\nEach of these ways avoids a part of it, and was explored against that part:")?
             }
@@ -310,11 +360,9 @@ impl fmt::Display for Answer {
             writeln!(f, "    {}: {}.", if_fault(&tried.fault), tried.harm().sentence())?;
         }
         self.write_explored(f)?;
-        write!(f, "Not tried: {}.", self.not_tried.join("; "))
+        f.write_str(&self.left_out())
     }
-}
 
-impl Answer {
     /// Lists the faults, each with the size of its worlds. All worlds with several crashes share one line
     /// for those that are complete, and one for the others.
     fn write_explored(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

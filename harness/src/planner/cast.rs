@@ -66,6 +66,9 @@ pub(super) struct Cast<'a> {
     pub(super) nodes: Vec<&'a Node>,
     pub(super) classes: Vec<Class>,
     epochs: BTreeMap<u64, u64>,
+    /// Masters that end for good, so that the operator promotes a replica in spite of
+    /// `cluster-replica-no-failover`.
+    pub(super) forced: Vec<NodeId>,
 }
 
 impl<'a> Cast<'a> {
@@ -76,7 +79,7 @@ impl<'a> Cast<'a> {
         nodes.sort_by_key(|n| n.id);
         let classes = classes(&nodes, mark);
         let epochs = scale(&nodes);
-        Self { nodes, classes, epochs }
+        Self { nodes, classes, epochs, forced: Vec::new() }
     }
 
     /// Like [`Self::new`], but in the order of `ids` if the names of the nodes make no difference. Pairs
@@ -103,7 +106,7 @@ impl<'a> Cast<'a> {
         let mut classes = classes(&nodes, mark);
         classes.sort_by(|a, b| (b.mark, &a.owners).cmp(&(a.mark, &b.owners)));
         let epochs = scale(&nodes);
-        Self { nodes, classes, epochs }
+        Self { nodes, classes, epochs, forced: Vec::new() }
     }
 
     /// Returns the name of a node in the small cluster.
@@ -192,7 +195,7 @@ impl<'a> Cast<'a> {
             if !node.is_down && self.nodes[master].is_master() && !self.nodes[master].is_down {
                 let _ = writeln!(text, "has_report = true");
             }
-            if node.no_failover {
+            if node.no_failover && !self.forced.contains(&self.nodes[master].id) {
                 let _ = writeln!(text, "no_failover = true");
             }
         }

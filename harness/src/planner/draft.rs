@@ -6,6 +6,7 @@ use std::fmt::Write;
 use slotproof_model::NodeId;
 
 use super::cast::{Cast, Opened};
+use super::server::RulesUsed;
 
 /// A key of the scenario.
 #[derive(Clone, Debug)]
@@ -128,6 +129,20 @@ impl<'a> Draft<'a> {
         Self { keys, opened: None, script: Vec::new(), ..self.clone() }
     }
 
+    /// Returns the switches of the scenario. They hold for all nodes, so there are none where nodes of
+    /// different versions meet.
+    fn switches(&self) -> &[(&'static str, bool)] {
+        let mut all = self.cast.nodes.iter().map(|n| &n.server.switches[..]);
+        let first = all.next().unwrap_or_default();
+        if self.rules.is_none() && all.all(|switches| switches == first) { first } else { &[] }
+    }
+
+    /// Returns the rules that each running server of the scenario gets.
+    pub(super) fn rules_used(&self) -> Vec<RulesUsed> {
+        let running = self.cast.nodes.iter().filter(|n| !n.is_down);
+        running.map(|n| n.server.judged_with(self.switches())).collect()
+    }
+
     /// Returns the text of the scenario file.
     pub(super) fn toml(&self) -> String {
         let mut text = String::new();
@@ -147,14 +162,9 @@ impl<'a> Draft<'a> {
         if !self.forgotten.is_empty() {
             let _ = writeln!(text, "forgotten = {:?}", self.forgotten);
         }
-        let servers = || self.cast.nodes.iter().map(|n| &n.server);
-        let first = servers().next();
-        if self.rules.is_none()
-            && let Some(first) = first.filter(|first| servers().all(|s| s.switches == first.switches))
-            && !first.switches.is_empty()
-        {
+        if !self.switches().is_empty() {
             let switches: Vec<String> =
-                first.switches.iter().map(|(name, on)| format!("{name} = {on}")).collect();
+                self.switches().iter().map(|(name, on)| format!("{name} = {on}")).collect();
             let _ = writeln!(text, "switches = {{ {} }}", switches.join(", "));
         }
         text += &self.cast.tables(self.rules, self.opened.as_ref());

@@ -8,11 +8,13 @@ use slotproof_model::{Flags, NodeId};
 
 use super::cast::Cast;
 use super::crashes::{Combination, Crash, End, combinations};
+use super::doubts::UNAPPLIED;
 use super::draft::{Draft, Key, REPLACEMENT};
 use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
 use super::{Faults, Part, Way};
 use crate::manager::{self, Survey};
+use crate::reshard::short;
 
 /// A replica that shall replace its master.
 #[derive(Clone, Debug)]
@@ -27,6 +29,9 @@ pub(super) struct Successor {
     /// The other nodes at which these slots are open.
     partners: BTreeSet<NodeId>,
 }
+
+/// What no world has in which a master is replaced and returns.
+pub(super) const NEW_MASTER_ENDS: &str = "the end of a new master before the former one has connected to it (real servers do not promote the former one then)";
 
 /// The mark of slots that are open at the master.
 const OPEN: u8 = 1;
@@ -46,19 +51,34 @@ impl Successor {
                 "{entry} is a master: name the replica that is to replace its master"
             )));
         };
+        let is_suspected =
+            replica.view.iter().any(|seen| seen.id == id && seen.flags.any(Flags::PFAIL.with(Flags::FAIL)));
         let replica = replica.id;
         let info = survey.peer(&replica)?.text(&["INFO", "replication"])?;
+        let field =
+            |name: &str| info.lines().find_map(|line| line.trim_end().strip_prefix(name)?.strip_prefix(':'));
+        if let Some(write) = field(UNAPPLIED).filter(|write| !write.is_empty()) {
+            return Err(io::Error::other(format!(
+                "{entry} cannot be promoted: it could not apply a write of its master ({}), and lacks that write",
+                short(write)
+            )));
+        }
+        let is_linked = field("master_link_status") == Some("up");
         let master = survey.member(&id);
         let voters = survey.masters().filter(|m| !m.slots.is_empty()).count();
         let silent_voters = survey.absent.iter().filter(|a| a.is_master && a.has_slots).count();
         let obstacle = match how {
-            _ if info.contains("master_link_down_since_seconds:-1") => {
+            _ if field("master_link_down_since_seconds") == Some("-1") => {
                 Some("it has not reached its master since its start, so it may lack all keys")
             }
             manager::Way::Agreed if master.is_none() => {
                 Some("its master does not answer. --force does not wait for the master")
             }
-            manager::Way::Agreed if info.contains("master_link_status:down") => {
+            _ if master.is_none() && is_linked && !is_suspected => Some(
+                "its master does not answer this tool, but may still accept writes: the replica has a link to it, and \
+                 does not suspect it. Check the login, or plan again after the node timeout",
+            ),
+            manager::Way::Agreed if !is_linked => {
                 Some("it gets no data from its master, so it can't catch up")
             }
             manager::Way::Agreed | manager::Way::Force if voters <= silent_voters => {
@@ -221,11 +241,18 @@ impl Part for Successor {
         ways
     }
 
-    fn left_out(&self, _: &Snapshot, crashes: u8) -> Vec<&'static str> {
+    fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str> {
         let mut all = vec![
             "requests of clients during a restart or the end of another node than the master",
             "an election in another shard at the same time",
+            "a failover that runs out of time because a running node is slow",
+            NEW_MASTER_ENDS,
         ];
+        if self.master_is_down {
+            all.push("the end of the replica for good, which has the only copy of the keys");
+        } else if snapshot.node(&self.replica).is_some_and(|n| n.no_failover) {
+            all.push("the end of the master for good, whose replica does not replace it by itself");
+        }
         all.extend((crashes > 1).then_some("requests of clients together with several crashes"));
         all
     }

@@ -18,6 +18,17 @@ pub struct Faults {
     pub cuts: u8,
 }
 
+/// What no world of a plan has.
+const NOT_IN_WORLDS: [&str; 7] = [
+    "late heartbeats, which arrive after newer ones",
+    "a slow replica, for which its master stops waiting",
+    "the replication stream (a replica gets all keys of its master in one step)",
+    "the choice between replicas by their offsets",
+    "data on disk (each write is durable at once)",
+    "keys that expire or are evicted",
+    "more than one node, slot and key of each kind",
+];
+
 impl Faults {
     /// Returns the world in which nodes lose power, if that is to be explored. `when` is a part of
     /// the sentence that describes the fault.
@@ -84,7 +95,14 @@ impl Faults {
         add(self.cuts > 0, "cuts that last longer than the node timeout");
         let different = kinds.iter().filter(|(times, ..)| *times > 0).count();
         add(different > 1, "faults of different kinds in one run");
-        add(true, "heartbeats that arrive after newer ones");
+        add(
+            self.crashes > 0,
+            &format!(
+                "more than {} in one run",
+                if self.crashes == 1 { "one crash".into() } else { format!("{} crashes", self.crashes) }
+            ),
+        );
+        all.extend(NOT_IN_WORLDS.map(String::from));
         all
     }
 }

@@ -3,14 +3,10 @@
 
 use std::io;
 
-use super::snapshot::Snapshot;
 use super::trial::Harm;
-use super::{Answer, By, Faults, Limits};
+use super::{By, Faults, Limits};
 use crate::manager::{Console, MoveOptions, PlanFirst, Survey, accepted};
-use crate::reshard::Move;
-
-/// Faults that only `slotproof plan` explores.
-const MORE: &str = "power failures and cuts of the network";
+use crate::reshard::{Checked, Move};
 
 /// Returns an error if the moves can lose keys, or hide them from clients. An operator at a
 /// terminal may accept what only happens if something crashes meanwhile.
@@ -22,51 +18,44 @@ pub(crate) fn guard(
     survey: &mut Survey,
     moves: &[Move],
     how: &MoveOptions,
-) -> io::Result<()> {
+) -> io::Result<Checked> {
     let crashes = match how.plan_first {
-        PlanFirst::Nothing => return Ok(()),
+        PlanFirst::Nothing => return Ok(Checked::default()),
         PlanFirst::WithoutFaults => 0,
         PlanFirst::WithCrash => 1,
     };
     console.say(format_args!(">>> Planning: can clients lose keys while these slots move?"));
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
-    let answer = planned(survey, moves, &limits).map_err(|e| {
-        let text = format!("the moves can't be planned: {e}. With --no-plan they are made all the same");
+    let (report, checked) = super::plan_moves(survey, moves, &limits).map_err(|e| {
+        let text = format!(
+            "{e}\nNo slot was moved. With --no-plan the slots are moved without a plan and its checks"
+        );
         io::Error::new(e.kind(), text)
     })?;
     let plan = format!("`slotproof plan {}` with the same change", survey.entry);
-    if let Some(warning) = answer.restart_warning() {
-        console.say(format_args!("{warning}"));
-    }
+    console.say(format_args!("{}", report.briefly()));
+    console.say(format_args!("{plan} shows the details, and has the options for other faults."));
+    let answer = &report.answer;
     if answer.safe {
-        match answer.complete {
-            true => console.say(format_args!("[OK] {}", answer.headline())),
-            false => console.say(format_args!(
+        if !answer.complete {
+            console.say(format_args!(
                 "[WARNING] It is not known whether this is safe: not everything was explored in this time. --plan-time gives it more."
-            )),
+            ));
         }
-        console.say(format_args!("Not tried: {MORE}. {plan} can try them."));
-        return Ok(());
+        return Ok(checked);
     }
-    console.say(format_args!("[WARNING] {}", answer.briefly()));
     if answer.without_faults >= Harm::Unreachable {
-        return Err(io::Error::other(format!(
-            "this would not be safe, even if nothing fails, so no slot was moved. {plan} shows why. \
-             With --no-plan the slots are moved nevertheless"
-        )));
+        return Err(io::Error::other(
+            "this would not be safe, even if nothing fails, so no slot was moved. \
+             With --no-plan the slots are moved nevertheless",
+        ));
     }
     if !how.yes && accepted(console, false, "Move the slots nevertheless (yes/no)? ")? {
-        return Ok(());
+        return Ok(checked);
     }
-    Err(io::Error::other(format!(
-        "this would not be safe if something crashes meanwhile, so no slot was moved. {plan} shows why, \
-         and can also try {MORE}. With --accept-crashes the slots are moved nevertheless"
-    )))
-}
-
-fn planned(survey: &mut Survey, moves: &[Move], limits: &Limits) -> io::Result<Answer> {
-    super::targets_hold_no_keys(survey, moves)?;
-    let snapshot = Snapshot::read(survey)?;
-    super::answer(&snapshot, &survey.entry, &super::moves(moves), limits)
+    Err(io::Error::other(
+        "this would not be safe if something crashes meanwhile, so no slot was moved. \
+         With --accept-crashes the slots are moved nevertheless",
+    ))
 }

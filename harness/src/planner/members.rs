@@ -7,10 +7,12 @@ use slotproof_model::NodeId;
 use super::cast::Cast;
 use super::crashes::{Crash, End, combinations};
 use super::draft::{Draft, Key};
+use super::report::Report;
 use super::snapshot::Snapshot;
 use super::trial::Trial;
-use super::{Answer, Faults, Limits, Part, Way, answer};
+use super::{Faults, Limits, Part, Way, answer, doubts};
 use crate::manager::{Add, Survey};
+use crate::reshard::Peer;
 
 /// What these worlds leave out.
 const ELECTIONS: &str = "elections before the last command, which comes long before the node timeout";
@@ -35,14 +37,14 @@ pub(super) struct Leaver {
 ///
 /// # Errors
 /// When the node is not empty or knows other nodes, or there is no such master.
-pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits) -> io::Result<Answer> {
+pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits) -> io::Result<Report> {
     let mut new = Survey::take(&wanted.node, &survey.access)?;
     let joiner = new.members.first_mut().ok_or_else(|| io::Error::other("no node answers"))?;
     let (id, node) = (joiner.id, joiner.address());
     if survey.member(&id).is_some() {
         return Err(io::Error::other(format!("{node} is part of this cluster already")));
     }
-    if joiner.view.len() > 1 || !joiner.slots.is_empty() || joiner.peer.count(&["DBSIZE"])? > 0 {
+    if joiner.view.len() > 1 || !joiner.slots.is_empty() || has_keys(&mut joiner.peer)? {
         return Err(io::Error::other(format!(
             "{node} has keys or slots, or knows other nodes: it would be refused"
         )));
@@ -56,9 +58,15 @@ pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits) -> io::Res
         None if wanted.replica => survey.neediest_master(&id).map(|m| m.id),
         None => None,
     };
-    let mut snapshot = Snapshot::read(survey)?;
+    let (mut snapshot, facts) = Snapshot::read_with_facts(survey)?;
+    let notes = doubts::notes(&snapshot, &facts);
     snapshot.nodes.extend(Snapshot::read(&mut new)?.nodes);
-    answer(&snapshot, &survey.entry, &[Box::new(Joiner { id, host, master })], limits)
+    answer(&snapshot, &survey.entry, &[Box::new(Joiner { id, host, master })], limits, notes)
+}
+
+/// Whether a node has keys, also ones that it hides because it does not own their slots.
+fn has_keys(node: &mut Peer) -> io::Result<bool> {
+    Ok(node.count(&["DBSIZE"])? > 0 || node.hidden_keys()? > 0)
 }
 
 /// Returns a world without faults, and one for each kind of fault.
@@ -147,7 +155,7 @@ impl Leaver {
             return Err(io::Error::other(format!("{address} has {slots} slots: move them away first")));
         }
         let (id, address) = (member.id, member.address());
-        if member.is_master() && survey.peer(&id)?.count(&["DBSIZE"])? > 0 {
+        if member.is_master() && has_keys(survey.peer(&id)?)? {
             let entry = &survey.entry;
             return Err(io::Error::other(format!(
                 "{address} has no slots, but keys. First: slotproof plan {entry} fix"

@@ -1,20 +1,23 @@
 //! Plans a change of a live cluster before anything is sent.
 //!
 //! The views of the nodes become the start of small worlds (`cast`), in which an operator sends the
-//! commands of the change. The checker explores every order of events in them, without faults and
-//! with them. The answer says that nothing is lost, or what is lost, with the shortest way to the
+//! commands of the change. The checker explores the orders of events in them, without faults and
+//! with them. `preflight` checks the real keys. The answer says that nothing is lost, or what is lost, with the shortest way to the
 //! loss and a way to avoid it. **Every proposal was explored like the change itself.**
 
 mod answer;
 mod cast;
 mod crashes;
+mod doubts;
 mod draft;
 mod failover;
 mod faults;
 mod guard;
 mod members;
+mod preflight;
 mod remedy;
 mod repair;
+mod report;
 mod server;
 mod slots;
 mod snapshot;
@@ -24,20 +27,18 @@ mod tests;
 mod trial;
 mod words;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use slotproof_model::NodeId;
-
 use crate::manager::{self, Add, Health, Rebalance, Reshard, Survey};
-use crate::reshard::{Access, Move};
+use crate::reshard::{Access, Checked, Move};
 
 pub use answer::{Answer, Remedy};
 pub use faults::Faults;
 pub(crate) use guard::guard;
 pub use repair::{Repair, Treatment, carry_out, plan_repair};
-pub use server::Server;
+pub use report::Report;
+pub use server::{RulesUsed, Server};
 pub use snapshot::{Node, Snapshot};
 use study::answer;
 use trial::Trial;
@@ -108,60 +109,57 @@ trait Part {
     fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str>;
 }
 
+/// Like [`report`], but returns only what the worlds have shown. Checks without a result are listed in
+/// [`Answer::not_tried`].
+///
+/// # Errors
+/// As [`report`].
+pub fn plan(entry: &str, access: &Access, change: &Change, limits: &Limits) -> io::Result<Answer> {
+    let Report { mut answer, unchecked, .. } = report(entry, access, change, limits)?;
+    answer.not_tried.extend(unchecked);
+    Ok(answer)
+}
+
 /// Plans a change of the cluster that the node at `entry` (`host:port`) belongs to.
 ///
 /// # Errors
 /// When the cluster is not in order, the change is not possible, or a node does not answer.
-pub fn plan(entry: &str, access: &Access, change: &Change, limits: &Limits) -> io::Result<Answer> {
+pub fn report(entry: &str, access: &Access, change: &Change, limits: &Limits) -> io::Result<Report> {
     let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
-    let parts: Vec<Box<dyn Part>> = match change {
+    let part: Box<dyn Part> = match change {
         Change::Reshard(wanted) => {
             in_order(&survey, &health)?;
             survey.uses_one_database()?;
-            let wanted = wanted.moves(&survey)?;
-            targets_hold_no_keys(&mut survey, &wanted)?;
-            moves(&wanted)
+            let moves = wanted.moves(&survey)?;
+            return Ok(plan_moves(&mut survey, &moves, limits)?.0);
         }
         Change::Rebalance(wanted) => {
             in_order(&survey, &health)?;
             survey.uses_one_database()?;
-            let wanted = wanted.moves(&survey)?;
-            targets_hold_no_keys(&mut survey, &wanted)?;
-            moves(&wanted)
+            let moves = wanted.moves(&survey)?;
+            return Ok(plan_moves(&mut survey, &moves, limits)?.0);
         }
         Change::AddNode(wanted) => {
             in_order(&survey, &health)?;
             return members::add(&mut survey, wanted, limits);
         }
-        Change::DelNode(name) => vec![Box::new(members::Leaver::find(&mut survey, name)?)],
-        Change::Failover(way) => vec![Box::new(failover::Successor::find(&mut survey, *way)?)],
+        Change::DelNode(name) => Box::new(members::Leaver::find(&mut survey, name)?),
+        Change::Failover(way) => Box::new(failover::Successor::find(&mut survey, *way)?),
     };
-    answer(&Snapshot::read(&mut survey)?, entry, &parts, limits)
+    let (snapshot, facts) = Snapshot::read_with_facts(&mut survey)?;
+    answer(&snapshot, entry, &[part], limits, doubts::notes(&snapshot, &facts))
 }
 
-fn moves(moves: &[Move]) -> Vec<Box<dyn Part>> {
-    slots::pairs(moves).into_iter().map(|pair| Box::new(pair) as Box<dyn Part>).collect()
-}
-
-/// Returns an error if a target has keys of a slot before the slot moves there. The worlds of a move
-/// begin without such keys.
-fn targets_hold_no_keys(survey: &mut Survey, moves: &[Move]) -> io::Result<()> {
-    let mut slots: BTreeMap<NodeId, Vec<u16>> = BTreeMap::new();
-    moves.iter().for_each(|it| slots.entry(it.to).or_default().push(it.slot));
-    for (target, slots) in slots {
-        let held = survey.peer(&target)?.keys_in_slots(&slots)?;
-        if !held.is_empty() {
-            return Err(io::Error::other(format!(
-                "{} holds {} of slots that it is to get: {}. After the move clients would find these old keys, also \
-                 those that they have deleted. First: slotproof plan {} fix",
-                survey.called(&target),
-                manager::counted(held.values().sum(), "key"),
-                cast::shown(&manager::set_of(held.into_keys())),
-                survey.entry
-            )));
-        }
-    }
-    Ok(())
+/// Checks and explores moves, for `slotproof plan` and `slotproof cluster` alike.
+fn plan_moves(survey: &mut Survey, moves: &[Move], limits: &Limits) -> io::Result<(Report, Checked)> {
+    let (mut snapshot, facts) = Snapshot::read_with_facts(survey)?;
+    let mut notes = doubts::notes(&snapshot, &facts);
+    doubts::assume_silent_replicas_run(&mut snapshot, &mut notes);
+    notes.obstacles.extend(preflight::keys_at_targets(survey, moves)?);
+    let checked = preflight::check(survey, &snapshot, &facts, moves, &mut notes)?;
+    preflight::refuse(&notes.obstacles)?;
+    let parts: Vec<_> = slots::pairs(moves).into_iter().map(|pair| Box::new(pair) as Box<dyn Part>).collect();
+    Ok((answer(&snapshot, &survey.entry, &parts, limits, notes)?, checked))
 }
 
 /// Returns an error if slots cannot be moved in this cluster.

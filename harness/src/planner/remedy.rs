@@ -8,7 +8,8 @@ use super::trial::{Harm, Laboratory};
 use super::{Faults, Part, Remedy, Way};
 
 /// Returns the first other way in which clients lose nothing, if there is one. It must be safe
-/// in the world that has this position and this fault.
+/// in the world that has this position and this fault. A way that needs a dead master to start again
+/// does not count against its death.
 ///
 /// # Errors
 /// As [`Laboratory::one`].
@@ -25,7 +26,11 @@ pub(super) fn find(
         let Some(trial) = trials.get(number) else { continue };
         let tried = laboratory.one(trial, laboratory.left() / 2)?;
         if tried.complete && tried.harm() < Harm::Unreachable {
-            return Ok(Some(Remedy { text, against: vec![fault.to_string()], states: tried.states }));
+            let against = match trial.spares_a_death {
+                true => format!("{fault}, if that master can be started again after all"),
+                false => fault.to_string(),
+            };
+            return Ok(Some(Remedy { text, against: vec![against], states: tried.states }));
         }
     }
     Ok(None)
@@ -33,7 +38,7 @@ pub(super) fn find(
 
 /// Proposes the hardened rules, if all nodes are Slotproof nodes and some have other rules.
 pub(super) fn hardened(snapshot: &Snapshot, way: &Way) -> Option<(String, Way)> {
-    let own = snapshot.nodes.iter().all(|n| n.server.name.starts_with("slotproof"));
+    let own = snapshot.nodes.iter().all(|n| n.server.is_slotproof());
     let text = "Start the nodes with cluster-rules hardened, one after the other";
     let some = snapshot.nodes.iter().any(|n| n.server.can_be_hardened());
     (own && some).then(|| (text.to_string(), Way { rules: Some("hardened"), ..way.clone() }))

@@ -1,8 +1,13 @@
 //! Derives the rules of the protocol that a server follows from its fields of INFO.
 
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::Serialize;
 use slotproof_model::Rules;
 
 use crate::audit::versions::{Product, Version, version};
+use crate::reshard::short;
 
 /// The program that a node runs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,6 +19,43 @@ pub struct Server {
     /// The switches of these rules that differ in its version.
     pub switches: Vec<(&'static str, bool)>,
 }
+
+/// The rules by which a plan has judged a server.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[non_exhaustive]
+pub struct RulesUsed {
+    /// The name and version of the server.
+    pub server: String,
+    /// The name of the rules, one of [`Rules::NAMES`].
+    pub rules: &'static str,
+    /// The switches that were changed in these rules, with their values.
+    pub switches: BTreeMap<&'static str, bool>,
+    /// Whether these are the rules of the server's version. Otherwise they only stand in for them.
+    pub exact: bool,
+}
+
+impl fmt::Display for RulesUsed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Rules for {}: {}", self.server, self.rules)?;
+        match self.switches.len() {
+            0 => f.write_str(".")?,
+            1 => f.write_str(" with 1 switch changed.")?,
+            n => write!(f, " with {n} switches changed.")?,
+        }
+        if self.exact {
+            return Ok(());
+        }
+        f.write_str(
+            " These rules only stand in for those of this server, which may have other faults or fewer.",
+        )
+    }
+}
+
+/// The parts of [`Server::name`] that say what kind of server it is.
+const SLOTPROOF: &str = "slotproof ";
+const REDIS_7_0: &str = "redis 7.0.";
+const UNKNOWN_RULES: &str = ", cluster-rules unknown";
+const UNKNOWN_SERVER: &str = "an unknown server";
 
 /// Switches of the rules that a version of Redis or Valkey has changed, as `Rules` describes them.
 /// A change holds for the named version and all later ones.
@@ -48,16 +90,17 @@ const CHANGES: [(Product, Version, &str, bool); 23] = {
 
 impl Server {
     /// Creates the server from its fields of INFO and the value of its directive `cluster-rules`,
-    /// if it has one.
+    /// if that is known. Without it the weaker rules are assumed.
     pub(super) fn new<'a>(field: impl Fn(&str) -> Option<&'a str>, rules: Option<&str>) -> Self {
         if let Some(own) = field("slotproof_version") {
             let rules = rules.and_then(Rules::named);
             let rules = Rules::NAMES.into_iter().find(|name| Rules::named(name) == rules);
-            let rules = rules.unwrap_or("hardened");
-            return Self { name: format!("slotproof {own}, cluster-rules {rules}"), rules, switches: vec![] };
+            let suffix = rules.map_or(UNKNOWN_RULES.into(), |rules| format!(", cluster-rules {rules}"));
+            let name = format!("{SLOTPROOF}{}{suffix}", short(own));
+            return Self { name, rules: rules.unwrap_or("redis_7_0"), switches: vec![] };
         }
         let Some((product, version)) = version(&field) else {
-            return Self { name: "an unknown server".into(), rules: "redis_7_0", switches: vec![] };
+            return Self { name: UNKNOWN_SERVER.into(), rules: "redis_7_0", switches: vec![] };
         };
         let [a, b, c] = version;
         let changed = CHANGES.iter().filter(|(of, since, ..)| *of == product && *since <= version);
@@ -71,7 +114,33 @@ impl Server {
 
     /// Whether it could follow the hardened rules, but does not.
     pub(super) fn can_be_hardened(&self) -> bool {
-        self.name.starts_with("slotproof") && self.rules != "hardened"
+        self.is_slotproof() && !self.hides_rules() && self.rules != "hardened"
+    }
+
+    pub(super) fn is_slotproof(&self) -> bool {
+        self.name.starts_with(SLOTPROOF)
+    }
+
+    /// Whether it is a Slotproof node that has not reported its rules.
+    pub(super) fn hides_rules(&self) -> bool {
+        self.name.ends_with(UNKNOWN_RULES)
+    }
+
+    /// Whether both servers are known to write and read the same dumps.
+    pub(super) fn is_same_program(&self, other: &Self) -> bool {
+        self.is_slotproof() && other.is_slotproof() || self.name == other.name && self.name != UNKNOWN_SERVER
+    }
+
+    /// Describes its rules in a world that has these switches. The model has the rules of Slotproof and
+    /// of Redis 7.0. Of other versions it has only some changes.
+    pub(super) fn judged_with(&self, switches: &[(&'static str, bool)]) -> RulesUsed {
+        let is_modelled = self.is_slotproof() && !self.hides_rules() || self.name.starts_with(REDIS_7_0);
+        RulesUsed {
+            server: self.name.clone(),
+            rules: self.rules,
+            switches: switches.iter().copied().collect(),
+            exact: is_modelled && switches == self.switches,
+        }
     }
 }
 

@@ -6,11 +6,10 @@ use std::io;
 
 use slotproof_model::{Flags, NodeId, SlotSet};
 
+use super::doubts::UNAPPLIED;
 use super::server::Server;
 use crate::manager::parallel::side_by_side;
 use crate::manager::{Member, Seen, Survey};
-use crate::reshard::Peer;
-use crate::resp::Value;
 
 /// A node, according to itself.
 #[derive(Clone, Debug)]
@@ -35,9 +34,10 @@ pub struct Node {
     pub view: Vec<Seen>,
     /// The program that it runs.
     pub server: Server,
-    /// Whether it never replaces its master by itself (`cluster-replica-no-failover`).
+    /// Whether it never replaces its master by itself: it has `cluster-replica-no-failover yes`, or could
+    /// not apply a write of its master.
     pub no_failover: bool,
-    /// Whether it has no append-only file, so that a restart loses its latest keys.
+    /// Whether it is not known to have an append-only file, so that a restart may lose its latest keys.
     pub is_volatile: bool,
     /// Whether it does not answer. Then all fields are known only from another node.
     pub is_down: bool,
@@ -50,6 +50,20 @@ pub struct Snapshot {
     pub nodes: Vec<Node>,
 }
 
+/// The fields of INFO and CLUSTER INFO of one node.
+type Fields = BTreeMap<String, String>;
+
+/// The fields of all nodes that answer.
+#[derive(Debug, Default)]
+pub(super) struct Facts(BTreeMap<NodeId, Fields>);
+
+impl Facts {
+    /// Returns a field of a node, or `None` if the node has not reported it.
+    pub(super) fn field(&self, node: &NodeId, name: &str) -> Option<&str> {
+        self.0.get(node)?.get(name).map(String::as_str)
+    }
+}
+
 impl Node {
     /// Whether it is a master.
     pub fn is_master(&self) -> bool {
@@ -57,7 +71,7 @@ impl Node {
     }
 
     /// Asks a member for the facts that a survey does not contain.
-    fn read(member: &mut Member) -> io::Result<Self> {
+    fn read(member: &mut Member) -> io::Result<(Self, Fields)> {
         let peer = &mut member.peer;
         let mut fields = BTreeMap::new();
         for words in [&["CLUSTER", "INFO"][..], &["INFO"]] {
@@ -68,12 +82,12 @@ impl Node {
         let field = |name: &str| fields.get(name).map(String::as_str);
         let current = field("cluster_current_epoch").and_then(|n| n.parse().ok()).unwrap_or(0);
         let is_own = field("slotproof_version").is_some();
-        let rules = if is_own { directive(peer, "cluster-rules")? } else { None };
+        let rules = if is_own { peer.directive("cluster-rules")? } else { None };
         let is_replica = member.flags.any(Flags::REPLICA);
-        let no_failover =
-            is_replica && directive(peer, "cluster-replica-no-failover")?.as_deref() == Some("yes");
+        let lacks_a_write = field(UNAPPLIED).is_some_and(|write| !write.is_empty());
+        let no_failover = is_replica && (member.flags.any(Flags::NOFAILOVER) || lacks_a_write);
         let server = Server::new(field, rules.as_deref());
-        Ok(Self {
+        let node = Self {
             id: member.id,
             address: member.address(),
             master: member.master.filter(|_| is_replica),
@@ -85,9 +99,10 @@ impl Node {
             view: member.view.clone(),
             server,
             no_failover,
-            is_volatile: field("aof_enabled") == Some("0"),
+            is_volatile: field("aof_enabled") != Some("1"),
             is_down: false,
-        })
+        };
+        Ok((node, fields))
     }
 
     /// Returns a node that does not answer, according to another node. Its view has only itself and
@@ -104,17 +119,10 @@ impl Node {
             importing: BTreeMap::new(),
             view: others.chain([seen.clone()]).collect(),
             server: by.server.clone(),
+            no_failover: seen.flags.any(Flags::NOFAILOVER),
             is_down: true,
             ..*by
         }
-    }
-}
-
-/// Returns the value of a directive, or `None` if the node does not tell it.
-fn directive(peer: &mut Peer, name: &str) -> io::Result<Option<String>> {
-    match peer.call(&["CONFIG", "GET", name])? {
-        Value::Array(pair) => Ok(pair.get(1).and_then(Value::text)),
-        _ => Ok(None),
     }
 }
 
@@ -124,6 +132,11 @@ impl Snapshot {
     /// # Errors
     /// When a member does not answer, or its answer is invalid.
     pub fn read(survey: &mut Survey) -> io::Result<Self> {
+        Ok(Self::read_with_facts(survey)?.0)
+    }
+
+    /// Like [`Self::read`], and keeps what the nodes have reported.
+    pub(super) fn read_with_facts(survey: &mut Survey) -> io::Result<(Self, Facts)> {
         let limit = survey.access.patience.saturating_mul(3);
         let members = std::mem::take(&mut survey.members);
         let count = members.len();
@@ -131,10 +144,12 @@ impl Snapshot {
             let node = Node::read(&mut member);
             (member, node)
         });
-        let mut nodes = Vec::with_capacity(count);
+        let (mut nodes, mut facts) = (Vec::with_capacity(count), Facts::default());
         for (member, node) in read.into_iter().flatten() {
             survey.members.push(member);
-            nodes.push(node?);
+            let (node, fields) = node?;
+            facts.0.insert(node.id, fields);
+            nodes.push(node);
         }
         if nodes.len() < count {
             return Err(io::Error::other("a node did not answer in time"));
@@ -150,7 +165,7 @@ impl Snapshot {
         };
         let absent: Vec<Node> = survey.absent.iter().filter_map(|absent| described(&absent.id)).collect();
         nodes.extend(absent);
-        Ok(Self { nodes })
+        Ok((Self { nodes }, facts))
     }
 
     /// Returns the node with this name.

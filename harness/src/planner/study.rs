@@ -2,10 +2,12 @@
 //! cause of each loss. Worlds with one fault come first, and ways to avoid what they have found. Then
 //! follow worlds in which a node returns late, and those with more and more crashes.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::io;
 
 use super::crashes::includes;
+use super::report::{Notes, Report};
+use super::server::RulesUsed;
 use super::snapshot::Snapshot;
 use super::trial::{Cause, Harm, Laboratory, Trial, Tried};
 use super::{Answer, Limits, Part, Way, remedy};
@@ -26,6 +28,7 @@ struct Study<'a> {
     way: Way,
     laboratory: Laboratory,
     answer: Answer,
+    rules: BTreeSet<RulesUsed>,
 }
 
 /// Explores the worlds of all parts. Where something is lost, explores other ways too.
@@ -34,7 +37,8 @@ pub(super) fn answer(
     entry: &str,
     parts: &[Box<dyn Part>],
     limits: &Limits,
-) -> io::Result<Answer> {
+    notes: Notes,
+) -> io::Result<Report> {
     let mut study = Study {
         snapshot,
         parts,
@@ -42,13 +46,14 @@ pub(super) fn answer(
         way: Way { by: limits.by, ..Way::default() },
         laboratory: Laboratory::new(limits.time),
         answer: Answer::new(snapshot, entry, limits),
+        rules: BTreeSet::new(),
     };
     let worlds = study.worlds();
     for group in worlds.chunk_by(|a, b| a.trial.round == b.trial.round) {
         study.explore(group)?;
     }
     study.answer.judge();
-    Ok(study.answer)
+    Ok(Report::new(study.answer, study.rules.into_iter().collect(), notes))
 }
 
 impl Study<'_> {
@@ -64,6 +69,7 @@ impl Study<'_> {
             for (number, trial) in
                 part.trials(self.snapshot, self.limits.faults, &self.way).into_iter().enumerate()
             {
+                self.rules.extend(trial.rules.iter().cloned());
                 // Pairs of masters that differ only by their names have equal worlds.
                 match texts.insert(trial.text.clone()) {
                     true => worlds.push(World { part: position, number, trial }),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use slotproof_model::{Address, Flags, NodeId, Rules, SlotSet};
 
 use super::crashes::{End, Kind, includes};
+use super::report::Notes;
 use super::slots::{Pair, pairs};
 use super::trial::{Laboratory, Round};
 use super::*;
@@ -157,7 +158,8 @@ fn many_pairs_of_masters_have_few_worlds() {
 fn planned(snapshot: &Snapshot, slots: u16, by: By, faults: Faults) -> Answer {
     let limits = Limits { faults, by, time: UNLIMITED };
     let part = Box::new(pair(snapshot, slots));
-    answer(snapshot, "10.0.0.1:7000", &[part], &limits).unwrap_or_else(|e| panic!("{e}"))
+    let report = answer(snapshot, "10.0.0.1:7000", &[part], &limits, Notes::default());
+    report.unwrap_or_else(|e| panic!("{e}")).answer
 }
 
 #[test]
@@ -194,7 +196,7 @@ fn a_power_failure_can_undo_a_move_of_redis() {
     assert!(answer.without_faults < Harm::Unreachable, "{answer}");
     let text = answer.to_string();
     for part in [
-        "\nNOT SAFE against one power failure: a key is lost that a client has written.\n",
+        "\nNOT SAFE against one power failure: a key is lost that a client has written.",
         "\nIf a node loses power and starts again at once: ",
         "\n    Read: slotproof explain S6 H21\n",
         "\n    - Start the nodes with cluster-rules hardened",
@@ -335,11 +337,36 @@ fn a_loss_by_two_crashes_is_laid_to_the_change_only_if_it_needs_the_change() {
     }
 }
 
-/// A master without slots does not vote, and no replica replaces it.
+/// A master without slots does not vote, and no replica replaces it. Keeping the replica from a failover
+/// does not bring the keys back, so it is no advice, and does not change the verdict.
 #[test]
 fn a_new_master_is_not_replaced_before_it_has_a_slot() {
-    let snapshot = cluster(&[(0..300, 1), (0..0, 4), (300..600, 2), (600..900, 3)], &[1], "hardened");
-    let answer = planned(&snapshot, 10, By::Slotproof, ONE_CRASH);
-    assert!(answer.with_faults == Harm::Unreachable && answer.remedies.len() == 1, "{answer}");
-    assert!(answer.to_string().contains("replaces it only if it has a slot by then: "), "{answer}");
+    let mut snapshot = cluster(&[(0..300, 1), (0..0, 4), (300..600, 2), (600..900, 3)], &[1], "hardened");
+    for no_failover in [false, true] {
+        snapshot.nodes[4].no_failover = no_failover;
+        let answer = planned(&snapshot, 10, By::Slotproof, ONE_CRASH);
+        assert!(answer.with_faults == Harm::Unreachable && answer.remedies.is_empty(), "{answer}");
+        assert!(answer.to_string().contains("replaces it only if it has a slot by then: "), "{answer}");
+    }
+}
+
+/// A directive does not keep a master alive, so the worlds in which it ends for good stay.
+#[test]
+fn no_failover_removes_no_crash_from_the_search() {
+    let mut snapshot = cluster(&masters(5), &[0, 1], "redis_7_0");
+    let deaths = |snapshot: &Snapshot| {
+        let trials = pair(snapshot, 10).trials(snapshot, ONE_CRASH, &Way::default());
+        let of_pair = |it: &Trial| matches!(it.crashes[..], [("source" | "target", End::Death)]);
+        trials.into_iter().filter(of_pair).map(|it| it.text).collect::<Vec<_>>()
+    };
+    let before = deaths(&snapshot);
+    snapshot.nodes[5..].iter_mut().for_each(|replica| replica.no_failover = true);
+    assert!(!before.is_empty() && before == deaths(&snapshot));
+}
+
+#[test]
+fn the_headline_names_a_deleted_key_that_comes_back() {
+    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, ONE_CUT);
+    let headline = answer.headline(true);
+    assert!(answer.safe && headline.contains(Harm::KeyReturns.sentence()), "{headline}");
 }

@@ -11,6 +11,7 @@ use slotproof_model::check::scenario::Scenario;
 
 use super::crashes::{Combination, End, Kind};
 use super::draft::{DESTROYED, Draft, MISSED};
+use super::server::RulesUsed;
 use super::words::Words;
 use crate::check::limits::Limits;
 use crate::check::{Checked, check};
@@ -95,6 +96,10 @@ pub(super) struct Trial {
     pub(super) round: Round,
     /// The text of a scenario with the same crashes, in which the change is not made.
     pub(super) without_change: Option<String>,
+    /// The rules that stand for its servers.
+    pub(super) rules: Vec<RulesUsed>,
+    /// Whether a master starts again in it, although its fault says that the master ends for good.
+    pub(super) spares_a_death: bool,
 }
 
 /// The rounds in which worlds are explored. The results of one round can make later worlds needless.
@@ -192,6 +197,8 @@ impl Trial {
             crashes: Vec::new(),
             round: Round::First,
             without_change: None,
+            rules: draft.rules_used(),
+            spares_a_death: false,
         }
     }
 

@@ -1,6 +1,6 @@
 //! Builds the worlds in which nodes, or the operator's program, crash while a slot moves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use slotproof_model::NodeId;
 use slotproof_model::check::scenario::MAX_NODES;
@@ -29,6 +29,10 @@ pub(super) struct Worlds<'a> {
     present: usize,
     /// Many worlds have the same nodes, and it takes long to find the classes of their slots.
     casts: BTreeMap<Vec<NodeId>, Cast<'a>>,
+    /// The masters that have a replica which may replace them by itself.
+    followed: BTreeSet<NodeId>,
+    /// The number of masters with slots.
+    voters: usize,
 }
 
 /// The masters that vote in a world.
@@ -51,20 +55,22 @@ impl<'a> Worlds<'a> {
         observers: &'a [&'a Node],
         present: usize,
     ) -> Self {
-        Self { pair, snapshot, way, observers, present, casts: BTreeMap::new() }
+        let candidates = snapshot.nodes.iter().filter(|n| !n.is_down && !n.no_failover);
+        let (followed, voters) = (candidates.filter_map(|n| n.master).collect(), snapshot.voters().count());
+        Self { pair, snapshot, way, observers, present, casts: BTreeMap::new(), followed, voters }
     }
 
     /// Returns the worlds with up to `most` crashes.
     pub(super) fn all(mut self, most: u8) -> Vec<Trial> {
         let (single, mut trials) = (self.single_crashes(), Vec::new());
-        let has_many = self.snapshot.voters().count() >= MANY_VOTERS;
+        let has_many = self.voters >= MANY_VOTERS;
         for crashes in combinations(&single, most) {
             trials.extend(self.with(&crashes, Voters::Three));
             match self.masters_away(&crashes)[..] {
                 [one]
                     if has_many
                         && crashes.victims(End::Death).contains(&self.pair.from)
-                        && self.is_replaceable(&one) =>
+                        && self.is_replaced(&one, &crashes) =>
                 {
                     trials.extend(self.with(&crashes, Voters::WithoutTarget));
                 }
@@ -81,8 +87,21 @@ impl<'a> Worlds<'a> {
 
     /// Whether a replica replaces this master by itself. Two masters have no majority without one.
     fn is_replaceable(&self, master: &NodeId) -> bool {
-        self.snapshot.replica_of(master).is_some_and(|replica| !replica.no_failover)
-            && self.snapshot.voters().count() > 2
+        self.followed.contains(master) && self.voters > 2
+    }
+
+    /// Whether the source or the target can end for good without the loss of all its keys. This does not
+    /// depend on `cluster-replica-no-failover`: the directive does not keep a master alive.
+    fn may_die(&self, master: &NodeId) -> bool {
+        [self.pair.from, self.pair.to].contains(master)
+            && self.snapshot.replica_of(master).is_some()
+            && (self.voters > 2 || !self.has_slots(master))
+    }
+
+    /// Whether a replica may replace this master when it is away in these crashes. If the master ends for
+    /// good, the operator has to promote even a replica that would not ask for votes by itself.
+    fn is_replaced(&self, master: &NodeId, crashes: &Combination<'_>) -> bool {
+        self.is_replaceable(master) || self.may_die(master) && crashes.victims(End::Death).contains(master)
     }
 
     /// Returns the crashes that can happen. Replicas of other masters have none: the move waits for
@@ -100,7 +119,7 @@ impl<'a> Worlds<'a> {
         for (role, of_replica, master) in [("source", "source's", pair.from), ("target", "target's", pair.to)]
         {
             let (address, replicas) = (snapshot.address(&master), ids(&snapshot.replicas_of(&master)));
-            if self.is_replaceable(&master) {
+            if self.may_die(&master) {
                 add((role, End::Death), &[master], format!("{address} ends for good"));
             }
             add((role, End::Return), &[master], format!("{address} ends until after the node timeout"));
@@ -130,9 +149,11 @@ impl<'a> Worlds<'a> {
     }
 
     /// Returns the masters that are away, and that no replica may replace because of the way in which
-    /// the change is made. The operator starts them again.
+    /// the change is made. The operator starts them again. A master without slots is not replaced in any
+    /// case, so that way changes nothing for it.
     fn kept(&self, crashes: &Combination<'_>) -> Vec<NodeId> {
-        let is_kept = |id: &NodeId| self.way.no_failover && self.pair.masters.contains(id);
+        let is_kept =
+            |id: &NodeId| self.way.no_failover && self.pair.masters.contains(id) && self.has_slots(id);
         self.masters_away(crashes).into_iter().filter(is_kept).collect()
     }
 
@@ -143,7 +164,7 @@ impl<'a> Worlds<'a> {
         let mut ids = vec![self.pair.from, self.pair.to];
         ids.extend(masters_away.iter().filter(|id| ![self.pair.from, self.pair.to].contains(id)));
         for master in ids.clone() {
-            let is_replaced = away.contains(&master) && self.is_replaceable(&master);
+            let is_replaced = away.contains(&master) && self.is_replaced(&master, crashes);
             let replicas = self.snapshot.replicas_of(&master);
             let ending = replicas.iter().filter(|n| away.contains(&n.id)).count();
             let needed = if kept.contains(&master) { 0 } else { ending + usize::from(is_replaced) };
@@ -174,6 +195,7 @@ impl<'a> Worlds<'a> {
         if voters == Voters::WithoutTarget {
             cast = cast.without_own_slots(&pair.to);
         }
+        cast.forced = crashes.victims(End::Death).into_iter().filter(|id| self.may_die(id)).collect();
         let mut quiet = pair.draft(&cast, self.way);
         let (away, masters_away) = (crashes.away(), self.masters_away(crashes));
         let has_replicas = cast.nodes.iter().any(|n| !n.is_master());
@@ -187,11 +209,11 @@ impl<'a> Worlds<'a> {
         }
         // L4 is about masters that have a replica and never return.
         let is_dead = |id: &NodeId| crashes.victims(End::Death).contains(id) && !kept.contains(id);
-        quiet
-            .properties
-            .extend(masters_away.iter().any(|id| is_dead(id) && self.is_replaceable(id)).then_some("L4"));
+        quiet.properties.extend(
+            masters_away.iter().any(|id| is_dead(id) && self.is_replaced(id, crashes)).then_some("L4"),
+        );
         let replaced: Vec<NodeId> =
-            holders.into_iter().filter(|id| away.contains(id) && self.is_replaceable(id)).collect();
+            holders.into_iter().filter(|id| away.contains(id) && self.is_replaced(id, crashes)).collect();
         if !replaced.is_empty() {
             quiet.properties.iter_mut().filter(|p| **p == "S6").for_each(|p| *p = "S6m");
             quiet.script.retain(|line| !self.is_needless_wait(&cast, line));
@@ -222,7 +244,10 @@ impl<'a> Worlds<'a> {
                 Draft { script: vec![NOT_FINISHED.into()], recover, clients: 1, ..self.opened(&draft) };
             trials.extend(self.at_stage(crashes, &open, "while clients change keys of an open slot", "H48"));
         }
-        trials.iter_mut().filter(|_| !kept.is_empty()).for_each(|trial| trial.hazard = None);
+        let spares_a_death = crashes.victims(End::Death).iter().any(|id| kept.contains(id));
+        for trial in trials.iter_mut().filter(|_| !kept.is_empty()) {
+            (trial.hazard, trial.spares_a_death) = (None, spares_a_death);
+        }
         trials
     }
 
@@ -234,7 +259,12 @@ impl<'a> Worlds<'a> {
         let first = Draft { script, clients: 0, ..whole.clone() };
         let mut last = Draft { script: whole.script[moved..].to_vec(), clients: 0, ..self.opened(whole) };
         last.keys.iter_mut().for_each(|key| key.at = whole.cast.name(&self.pair.to));
-        let [early, late] = if master == self.pair.to { ["H47", "H05"] } else { ["H11", "H01"] };
+        let is_hardened = self.snapshot.node(&master).is_some_and(|n| n.server.rules == "hardened");
+        let [early, late] = match (master == self.pair.to, is_hardened && !self.has_slots(&master)) {
+            (true, true) => ["H52", "H52"],
+            (true, false) => ["H47", "H05"],
+            (false, _) => ["H11", "H01"],
+        };
         let first = self.at_stage(crashes, &first, "while keys move", early);
         [first, self.at_stage(crashes, &last, "when the slot gets its new owner", late)].concat()
     }
@@ -259,7 +289,11 @@ impl<'a> Worlds<'a> {
             [master] if crashes.count() == 1 => {
                 let address = self.snapshot.address(&master);
                 let replica = self.snapshot.replica_of(&master).map_or("?", |n| &n.address);
-                let condition = if self.has_slots(&master) { "" } else { " only if it has a slot by then" };
+                let condition = match (self.has_slots(&master), self.is_replaceable(&master)) {
+                    (true, true) => "",
+                    (true, false) => " after CLUSTER FAILOVER FORCE",
+                    (false, _) => " only if it has a slot by then",
+                };
                 let text = format!(
                     "{address} ends for good {when}, and its replica {replica} replaces it{condition}"
                 );

@@ -5,6 +5,7 @@ mod crashes;
 mod script;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use slotproof_model::{NodeId, SlotSet};
 
@@ -29,7 +30,7 @@ pub(super) struct Pair {
     /// Whether several slots move to the target.
     with_others: bool,
     /// All masters that give or take slots in the whole change.
-    masters: BTreeSet<NodeId>,
+    masters: Rc<BTreeSet<NodeId>>,
 }
 
 /// The mark of the slot that moves.
@@ -42,15 +43,17 @@ const PROPERTIES: [&str; 5] = ["L1", "L2", "L5", "S7", "S8"];
 pub(super) fn pairs(moves: &[Move]) -> Vec<Pair> {
     let mut slots: BTreeMap<(NodeId, NodeId), Vec<u16>> = BTreeMap::new();
     moves.iter().for_each(|it| slots.entry((it.from, it.to)).or_default().push(it.slot));
-    let several = |to: NodeId| moves.iter().filter(|it| it.to == to).nth(1).is_some();
-    let masters: BTreeSet<NodeId> = moves.iter().flat_map(|it| [it.from, it.to]).collect();
+    let mut received: BTreeMap<NodeId, usize> = BTreeMap::new();
+    moves.iter().for_each(|it| *received.entry(it.to).or_default() += 1);
+    let several = |to: NodeId| received.get(&to).is_some_and(|slots| *slots > 1);
+    let masters: Rc<BTreeSet<NodeId>> = Rc::new(moves.iter().flat_map(|it| [it.from, it.to]).collect());
     let pair = |((from, to), slots)| Pair {
         from,
         to,
         slots: set_of(slots),
         by_role: true,
         with_others: several(to),
-        masters: masters.clone(),
+        masters: Rc::clone(&masters),
     };
     slots.into_iter().map(pair).collect()
 }
@@ -90,7 +93,8 @@ impl Part for Pair {
         if !replicas.is_empty() {
             let text = format!(
                 "Set cluster-replica-no-failover to yes at {} while the slots move. If a master ends meanwhile, start it again: \
-                 its slots are not served until then",
+                 its slots are not served until then. This does not help if a master ends for good, so it does not \
+                 make the verdict SAFE",
                 replicas.join(", ")
             );
             ways.push((text, Way { no_failover: true, ..way.clone() }));
@@ -108,8 +112,24 @@ impl Part for Pair {
                 "the commands after an empty target has taken its first slot, while the source is replaced",
             );
         }
+        let has_replica = |id: &NodeId| snapshot.replica_of(id).is_some();
+        if snapshot.voters().all(|n| n.id != self.to) && !has_replica(&self.to) {
+            all.push("the end of a new master without a replica, which loses the keys that have moved there");
+        }
+        if snapshot.voters().count() <= 2 && (has_replica(&self.from) || has_replica(&self.to)) {
+            all.push("the end of one of only two masters with slots, whose replica no majority can elect");
+        }
+        if snapshot
+            .nodes
+            .iter()
+            .any(|n| n.is_down && n.master.is_some_and(|id| id == self.from || id == self.to))
+        {
+            all.push("the return of a replica that is marked as failed");
+        }
+        all.push("what the operator does after an error, such as fix");
         if crashes > 1 {
             all.push("requests of clients together with commands, while a replica and something else crash");
+            all.push(super::failover::NEW_MASTER_ENDS);
             all.push("crashes whose world would need more than seven nodes");
         }
         all

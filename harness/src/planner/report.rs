@@ -1,0 +1,86 @@
+//! The whole result of a plan: its answer, the rules behind it, and what the nodes have reported.
+//! `slotproof plan` and `slotproof cluster` print their verdict from it, so that they cannot differ.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use super::Answer;
+use super::server::RulesUsed;
+use super::trial::Harm;
+
+/// The answer to a plan, with all that an operator must know to rely on it.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// What the worlds have shown.
+    #[serde(flatten)]
+    pub answer: Answer,
+    /// The verdict, in one line.
+    pub verdict: String,
+    /// Each harm that the change can do, the worst first.
+    pub harms: Vec<Harm>,
+    /// The rules that the worlds have used for each server.
+    pub rules: Vec<RulesUsed>,
+    /// Dangers that do not stop the change, and assumptions that stand in for missing answers.
+    pub warnings: Vec<String>,
+    /// Checks that have no result because a node did not answer a request.
+    pub unchecked: Vec<String>,
+}
+
+/// What was found out beside the worlds. Each text is a sentence without its full stop.
+#[derive(Debug, Default)]
+pub(super) struct Notes {
+    /// Reasons for which the change is refused.
+    pub(super) obstacles: Vec<String>,
+    pub(super) warnings: Vec<String>,
+    pub(super) unchecked: Vec<String>,
+    /// Additions to [`Answer::not_tried`].
+    pub(super) not_tried: Vec<String>,
+}
+
+impl Report {
+    pub(super) fn new(mut answer: Answer, rules: Vec<RulesUsed>, notes: Notes) -> Self {
+        answer.not_tried.extend(notes.not_tried);
+        if rules.iter().any(|used| !used.exact) {
+            answer
+                .not_tried
+                .push("the ways in which a server differs from the rules that stand in for it".into());
+        }
+        let verdict = answer.headline(notes.unchecked.is_empty());
+        Self {
+            verdict,
+            harms: answer.harms(),
+            answer,
+            rules,
+            warnings: notes.warnings,
+            unchecked: notes.unchecked,
+        }
+    }
+
+    /// Whether all worlds were explored completely, and all checks have a result.
+    pub fn is_complete(&self) -> bool {
+        self.answer.complete && self.unchecked.is_empty()
+    }
+
+    /// Returns the lines that follow the verdict.
+    fn remarks(&self) -> Vec<String> {
+        let rules = self.rules.iter().map(ToString::to_string);
+        let warnings = self.warnings.iter().map(|text| format!("[WARNING] {text}."));
+        let unchecked = self.unchecked.iter().map(|text| format!("[WARNING] It is not known {text}."));
+        rules.chain(self.answer.restart_warning()).chain(warnings).chain(unchecked).collect()
+    }
+
+    /// Returns the report without the steps of its counterexamples and the sizes of its worlds.
+    pub(super) fn briefly(&self) -> String {
+        let mark = if self.answer.safe && self.is_complete() { "[OK]" } else { "[WARNING]" };
+        let first = format!("{mark} {}{}", self.verdict, self.answer.causes());
+        [vec![first], self.remarks(), vec![self.answer.left_out()]].concat().join("\n")
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.answer.write(f, &self.verdict, &self.remarks())
+    }
+}
