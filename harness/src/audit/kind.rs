@@ -89,7 +89,7 @@ impl From<Further> for About {
                 Fault,
                 "A replica could not apply a write of its master. It confirms no writes and is not elected.",
                 &["L4"],
-                "Use a replica that runs the server of the master, or remove the data that this one cannot hold",
+                "Stop the clients that send such writes and restart the replica, or use a replica that runs the server of the master",
             ),
             Further::MasterNotReplaceable => (
                 "master-not-replaceable",

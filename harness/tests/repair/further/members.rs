@@ -3,10 +3,10 @@
 use std::io;
 use std::path::Path;
 
-use slotproof::cluster::{Node, Program};
+use slotproof::cluster::{Cluster, Node, Program};
 
 use super::{formed, get, has, slotproof_says};
-use crate::support::{checked, done, key_of, redis_8, refused, slotproof, valkey};
+use crate::support::{checked, done, key_of, operate, redis_8, refused, slotproof, valkey};
 
 fn two_dead_nodes(program: &Program) -> io::Result<()> {
     let mut cluster = formed(&vec![program.clone(); 5], &[])?;
@@ -94,4 +94,81 @@ fn nodes_of_valkey_at_new_addresses_are_introduced() -> io::Result<()> {
 #[ignore = "needs Redis 8.8"]
 fn nodes_of_redis_8_at_new_addresses_are_introduced() -> io::Result<()> {
     new_addresses(&redis_8())
+}
+
+/// The backups of two masters are older than that of the third, which knows of their later writes.
+#[test]
+fn a_restored_cluster_comes_up_after_one_question() -> io::Result<()> {
+    let mut cluster = formed(&vec![slotproof(); 3], &["--appendonly", "yes"])?;
+    let (backups, keys) = (tempfile::tempdir()?, [key_of(0, 0), key_of(8000, 0)]);
+    for (n, key) in keys.iter().enumerate() {
+        let node = &cluster.nodes[n];
+        node.ask(&format!("SET {key} old"))?;
+        copy(&node.dir.join("appendonlydir"), &backups.path().join(n.to_string()))?;
+        node.ask(&format!("SET {key} new"))?;
+        let question = format!("CLUSTER FILES {}", node.id()?);
+        cluster
+            .wait("the third has the report", |c| Ok(c.nodes[2].ask(&question)? == node.ask(&question)?))?;
+    }
+    for (n, node) in cluster.nodes[..2].iter_mut().enumerate() {
+        node.kill();
+        std::fs::remove_dir_all(node.dir.join("appendonlydir"))?;
+        copy(&backups.path().join(n.to_string()), &node.dir.join("appendonlydir"))?;
+    }
+    cluster.nodes[..2].iter_mut().try_for_each(Node::restart)?;
+    let stays_out =
+        |n: &Node| Ok::<_, io::Error>(n.ask("INFO")?.text().is_some_and(|t| t.contains(":old-backup")));
+    cluster.wait("both stay out", |c| Ok(stays_out(&c.nodes[0])? && stays_out(&c.nodes[1])?))?;
+
+    let (outside, inside) = (cluster.nodes[0].address(), cluster.nodes[2].address());
+    has(&slotproof_says(&["audit", &inside])?, "[FAULT] node-stays-out");
+    for entry in [&outside, &inside] {
+        has(&slotproof_says(&["audit", entry])?, "an old backup");
+        has(&refused(&["check", entry], "an old backup"), "cluster-start-asks-peers");
+    }
+    has(&operate(&["fix", &inside], "no\n")?, "no node was let in");
+    assert!(stays_out(&cluster.nodes[0])?);
+    let out = operate(&["fix", &outside], "yes\n")?.success()?;
+    assert_eq!(out.stdout.matches("(type 'yes' to accept)").count(), 1, "{}", out.text());
+    for (node, key) in cluster.nodes.iter().zip(&keys) {
+        assert_eq!(get(node, key)?.as_deref(), Some("old"));
+        assert!(
+            format!("{:?}", node.ask("CONFIG GET cluster-start-asks-peers")?)
+                .contains(&format!("{:?}", b"yes"))
+        );
+    }
+    Ok(())
+}
+
+/// A master with an old `nodes.conf` is not let in while its replica answers.
+#[test]
+fn a_replica_comes_before_an_old_configuration() -> io::Result<()> {
+    let mut cluster: Cluster = formed(&vec![slotproof(); 4], &["--cluster-replica-no-failover", "yes"])?;
+    let (name, backup) = (cluster.nodes[0].id()?, tempfile::tempdir()?);
+    cluster.nodes[3].ask(&format!("CLUSTER REPLICATE {name}"))?;
+    cluster
+        .wait("all know the replica", |c| c.all(|n| Ok(n.view()?.iter().any(|seen| seen.master == name))))?;
+    cluster.nodes[0].ask("CLUSTER SAVECONFIG")?;
+    let file = std::fs::read(cluster.nodes[0].dir.join("nodes.conf"))?;
+    std::fs::write(backup.path().join("nodes.conf"), file)?;
+    // A second bump is needed if the first master has the greatest epoch already.
+    cluster.nodes[1].ask("CLUSTER BUMPEPOCH")?;
+    cluster.wait("it takes a new epoch", |c| {
+        Ok(c.nodes[0].ask("CLUSTER BUMPEPOCH")?.text().is_some_and(|text| text.starts_with("BUMPED")))
+    })?;
+    cluster.wait("all know the epoch", |c| {
+        let epoch = c.nodes[0].info("cluster_my_epoch")?;
+        c.all(|n| Ok(n.view()?.iter().any(|seen| seen.id == name && seen.epoch.to_string() == epoch)))
+    })?;
+    cluster.nodes[0].kill();
+    std::fs::remove_dir_all(&cluster.nodes[0].dir)?;
+    copy(backup.path(), &cluster.nodes[0].dir)?;
+    cluster.nodes[0].restart()?;
+    cluster.wait("it stays out", |c| {
+        Ok(c.nodes[0].ask("INFO")?.text().is_some_and(|t| t.contains(":old-config")))
+    })?;
+    let replica = cluster.nodes[3].address();
+    refused(&["fix", &cluster.nodes[0].address(), "--yes"], "a node that does not stay out");
+    refused(&["fix", &replica, "--yes"], &format!("slotproof cluster failover {replica} --takeover"));
+    Ok(())
 }
