@@ -10,10 +10,14 @@ use std::io;
 
 use slotproof_model::{NodeId, Slot};
 
+use super::info::Info;
 use super::moves::{operator, step, stopped};
 use super::survey::Survey;
 use super::{Console, MoveOptions, accepted, counted, failed, misplaced};
-use crate::reshard::{Gathered, Move, MoveStep, Operator};
+use crate::reshard::{Gathered, Move, MoveStep, Operator, Size};
+
+/// The greatest number of keys of a slot from which its size is estimated.
+const MEASURED: usize = 10_000;
 
 /// The decisions about the interrupted moves of one run of `fix`.
 pub(super) struct Halfway<'a> {
@@ -24,11 +28,13 @@ pub(super) struct Halfway<'a> {
     blocked: BTreeSet<(NodeId, NodeId)>,
     /// Whether the operator has accepted that clients miss keys for a moment.
     is_accepted: bool,
+    /// Whether the operator has accepted that a target evicts keys.
+    may_evict: bool,
 }
 
 impl<'a> Halfway<'a> {
     pub(super) fn new(how: &'a MoveOptions, always_back: bool) -> Self {
-        Self { how, always_back, blocked: BTreeSet::new(), is_accepted: how.yes }
+        Self { how, always_back, blocked: BTreeSet::new(), is_accepted: how.yes, may_evict: how.yes }
     }
 
     /// Finishes a move, or takes it back. `at` has the number of open slots that are repaired, and the
@@ -45,6 +51,28 @@ impl<'a> Halfway<'a> {
         if goes_back && is_undecided(&mut operator, it)? {
             return self.take_back(console, survey, &mut operator, it, at);
         }
+        let (from, to) = (survey.called(&it.from), survey.called(&it.to));
+        if would_evict(&mut operator, it.slot, &it.from, &it.to)? && is_undecided(&mut operator, it)? {
+            console.say(format_args!(
+                "[WARNING] {to} would evict keys to make room for those of slot {}.",
+                it.slot
+            ));
+            if !would_evict(&mut operator, it.slot, &it.to, &it.from)? {
+                self.blocked.insert((it.from, it.to));
+                return self.take_back(console, survey, &mut operator, it, at);
+            }
+            let question = format!(
+                "{from} would evict keys too if the move were taken back. Finish such moves anyway? (type 'yes' to accept): "
+            );
+            self.may_evict = accepted(console, self.may_evict, &question)?;
+            if !self.may_evict {
+                let state = format!("slot {} stays open, and clients find all its keys", it.slot);
+                return Err(failed(format!(
+                    "{state}. Raise maxmemory at {from} or at {to}. {}",
+                    progress(at)
+                )));
+            }
+        }
         let error =
             match step(console, survey, it, at, &mut |observer| operator.move_slot(it, &mut 0, observer)) {
                 Ok(None) => return Ok(()),
@@ -52,7 +80,6 @@ impl<'a> Halfway<'a> {
                 Ok(Some(last)) => return Err(stopped(survey, it, &last, at)),
                 Err(e) => e,
             };
-        let (from, to) = (survey.called(&it.from), survey.called(&it.to));
         // If a node does not answer these questions, the first error says more.
         if !is_undecided(&mut operator, it).unwrap_or(false) {
             return Err(io::Error::new(error.kind(), format!("{error}\n{}", progress(at))));
@@ -80,6 +107,9 @@ impl<'a> Halfway<'a> {
             ">>> Taking the move back: slot {slot} stays with {from}, and {to} holds {} of it.",
             counted(keys, "key")
         ));
+        if would_evict(operator, slot, &it.to, &it.from)? {
+            console.say(format_args!("[WARNING] {from} will evict keys to make room for them."));
+        }
         if keys > 0 && !self.is_accepted {
             let question = "Clients miss the keys of the target until they are back. If they write one meanwhile, both \
                             values stay; if they delete one, it returns. Take such moves back? (type 'yes' to accept): ";
@@ -138,6 +168,35 @@ fn is_undecided(operator: &mut Operator, it: &Move) -> io::Result<bool> {
     let source = operator.master(&it.from)?.view()?.saved;
     let owns = source.nodes.iter().any(|n| n.id == it.from && n.slots.contains(slot));
     Ok(owns && operator.master(&it.to)?.view()?.saved.importing.contains_key(&slot))
+}
+
+/// Whether `receiver` would evict keys to make room for those that `holder` has of a slot. A node that
+/// does not evict refuses them instead.
+fn would_evict(operator: &mut Operator, slot: u16, holder: &NodeId, receiver: &NodeId) -> io::Result<bool> {
+    // A master that has ended gets no keys. The move waits for its replica.
+    let Ok(info) = operator.master(receiver).and_then(Info::read) else { return Ok(false) };
+    let number = |info: &Info, name| info.field(name).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
+    let limit = number(&info, "maxmemory");
+    if limit == 0 || info.field("maxmemory_policy") == Some("noeviction") {
+        return Ok(false);
+    }
+    let used = number(&info, "used_memory").saturating_sub(number(&info, "mem_not_counted_for_evict"));
+    let holder = operator.master(holder)?;
+    let (count, own) = (holder.keys_in_slot(slot)? as u64, Info::read(holder)?);
+    let keys = holder.some_keys(slot, MEASURED)?;
+    let sizes = match own.field("slotproof_version") {
+        Some(_) => holder.sizes_by_length(&keys)?,
+        None => holder.sizes_by_usage(&keys)?,
+    };
+    let sum = sizes.iter().try_fold(0u64, |sum, size| match size {
+        Size::Bytes(bytes) => Some(sum.saturating_add(*bytes)),
+        Size::Gone => Some(sum),
+        Size::Unknown => None,
+    });
+    // Keys that are not measured take at most all memory of their holder.
+    let scaled = |sum: u64| sum.saturating_mul(count) / keys.len().max(1) as u64;
+    let needed = sum.map_or_else(|| number(&own, "used_memory"), scaled);
+    Ok(needed > 0 && used.saturating_add(needed) > limit)
 }
 
 fn progress((done, all): (usize, usize)) -> String {

@@ -73,14 +73,7 @@ impl Outsider {
 
 impl fmt::Display for Outsider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} runs and stays out of the cluster. It says: \"{}\"", self.address(), self.reason)?;
-        match self.cause {
-            Cause::Other => Ok(()),
-            Cause::OldBackup | Cause::OldConfig => write!(
-                f,
-                ". If its files were restored on purpose, slotproof cluster fix lets it in (CONFIG SET {ASKS_PEERS} no)"
-            ),
-        }
+        write!(f, "{} runs and stays out of the cluster. It says: \"{}\"", self.address(), self.reason)
     }
 }
 
@@ -114,8 +107,8 @@ pub(super) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, ye
             ));
             has_no_successor(it, survey.as_ref())?;
         }
-        let question = "Writes that are not in such files are lost, also at replicas that start later. Say no if newer \
-                        files or a replica exist. Let in all nodes of this cluster that have old files? (type 'yes' to accept): ";
+        let question = "Writes that are not in such files are lost, also at replicas that start later. Say no if later \
+                        files exist, or a replica is down. Let in all nodes of this cluster that have old files? (type 'yes' to accept): ";
         if !new.is_empty() && admitted.is_empty() && !accepted(console, yes, question)? {
             return Err(failed("no node was let in. Start each with its latest files, or start its replica"));
         }

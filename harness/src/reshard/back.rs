@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use super::keys::{Found, MAX_SAME};
 use super::waits::{or_stopped, tell};
 use super::{Gathered, Keep, Move, MoveStep, Observer, Operator, short};
+use crate::manager::info::Info;
 use crate::resp::Value;
 
 /// The timeout of a MIGRATE that is expected to fail, in milliseconds. Its sender answers no client
@@ -167,6 +168,14 @@ impl Operator {
             };
         }
         self.master(&it.to)?.is_ok(&restore[..2], &reply)?;
+        // The copy may be the only one in a moment, so a replica of the owner must have it. WAIT makes
+        // the replicas report their offsets at once.
+        let owner = self.master(&it.to)?;
+        if Info::read(owner)?.field("connected_slaves").is_some_and(|replicas| replicas != "0") {
+            owner.call(&["WAIT", "1", "1000"])?;
+        }
+        self.replicated.remove(&it.to);
+        self.wait_until_replicated(it, observer)?;
         let holder = self.master(&it.from)?;
         let delete: [Vec<&[u8]>; 4] = [vec![b"ASKING"], vec![b"MULTI"], vec![b"DEL", key], vec![b"EXEC"]];
         let replies = holder.call_all(&delete)?;

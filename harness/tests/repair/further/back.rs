@@ -87,6 +87,21 @@ fn a_move_to_a_full_redis_8_is_taken_back() -> io::Result<()> {
 }
 
 #[test]
+fn a_move_is_not_finished_by_evicting_keys() -> io::Result<()> {
+    let cluster = halfway(&ours())?;
+    let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let large = key_of(SLOTS[0], 0);
+    source.ask(&format!("SETRANGE {large} 20000000 x"))?;
+    let info = target.ask("INFO memory")?.text().unwrap_or_default();
+    let used = info.lines().find_map(|line| line.strip_prefix("used_memory:")?.parse::<u64>().ok());
+    target.ask(&format!("CONFIG SET maxmemory {}", used.expect("a number") + 10_000_000))?;
+    target.ask("CONFIG SET maxmemory-policy allkeys-lru")?;
+    has(&done(&["fix", &target.address(), "--yes"])?, "would evict keys");
+    source.ask(&format!("SET {large} 0"))?;
+    source_has_all(&cluster)
+}
+
+#[test]
 #[ignore = "needs Redis 8.8, Valkey 9.1 and redis-server 7.0"]
 fn a_move_to_a_target_that_cannot_read_the_dumps_is_taken_back() -> io::Result<()> {
     for source in [redis_8(), valkey()] {
