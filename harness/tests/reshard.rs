@@ -259,12 +259,17 @@ fn a_copy_that_is_equal_is_replaced_without_leave() -> io::Result<()> {
 /// The target of a reshard ends, and its replica does not replace it for half a minute.
 #[test]
 fn ctrl_c_ends_a_wait_for_a_replica() -> io::Result<()> {
-    let mut cluster = Cluster::start(4, &slotproof(), &["--cluster-node-timeout", "30000"], false)?;
+    let options = ["--cluster-node-timeout", "30000", "--repl-diskless-sync-delay", "0"];
+    let mut cluster = Cluster::start(4, &slotproof(), &options, false)?;
     cluster.form(3)?;
     let (entry, from, to) = (cluster.nodes[2].address(), cluster.nodes[0].id()?, cluster.nodes[1].id()?);
     cluster.nodes[3].ask(&format!("CLUSTER REPLICATE {to}"))?;
     cluster.wait("all nodes know the replica", |c| {
         c.all(|node| Ok(node.view()?.iter().any(|seen| seen.flags.contains("slave"))))
+    })?;
+    // The target takes no slot before its replica can confirm that.
+    cluster.wait("the replica has the data", |c| {
+        Ok(c.nodes[3].ask("INFO replication")?.text().is_some_and(|it| it.contains("master_link_status:up")))
     })?;
     let words = ["cluster", "reshard", &entry, "--from", &from, "--to", &to, "--slots", "5000"];
     let mut command = Command::new(tool());

@@ -39,6 +39,7 @@ for port in $q $r; do await "$id_b" at "$port" cluster nodes; done
 at $q cluster replicate "$id_a" >/dev/null
 at $r cluster replicate "$id_b" >/dev/null
 for port in $q $r; do await link_status:up at "$port" info replication; done
+for port in $a $b $c; do await cluster_state:ok at "$port" cluster info; done
 
 # The key k2 is in slot 449, which A owns.
 say "A client writes k2 at A: $(at $a set k2 precious)"
@@ -51,7 +52,12 @@ say "The replica of B has lost its connection to B."
 
 at $b cluster setslot 449 importing "$id_a" >/dev/null
 at $a cluster setslot 449 migrating "$id_b" >/dev/null
-say "MIGRATE sends k2 from A to B: $(at $a migrate 127.0.0.1 $b k2 0 5000)"
+answer=$(at $a migrate 127.0.0.1 $b k2 0 5000)
+say "MIGRATE sends k2 from A to B: $answer"
+if [[ $answer == *NOREPLICAS* ]]; then
+    say "A keeps the key. GET k2 answers: \"$(at $a get k2)\""
+    exit
+fi
 for port in $b $a $c; do at "$port" cluster setslot 449 node "$id_b" >/dev/null; done
 await "master.* 449 " at $r cluster nodes
 say "B owns the slot, and its replica knows that."

@@ -24,7 +24,7 @@ await() {
 
 for port in $a $b $c $q $r; do
     mkdir "$dir/$port"
-    "$server" --port "$port" --dir "$dir/$port" --cluster-enabled yes --cluster-node-timeout 2000 \
+    "$server" --port "$port" --dir "$dir/$port" --cluster-enabled yes --cluster-node-timeout 5000 \
         --cluster-replica-validity-factor 0 --save "" --repl-diskless-sync-delay 0 >"$dir/$port/log" 2>&1 &
     pids+=($!)
     disown
@@ -54,7 +54,12 @@ head -c 64000000 /dev/zero | at $a -x set bar >/dev/null
 say "The replica of A is paused, and a client writes 64 MB at A."
 
 say "MIGRATE sends k2 from A to B: $(at $a migrate 127.0.0.1 $b k2 0 5000)"
-say "A client asks A for k2: $(at $a get k2)"
+answer=$(at $a get k2)
+say "A client asks A for k2: $answer"
+if [[ $answer == TRYAGAIN* ]]; then
+    say "A does not send the client to B, so no new value can be hidden."
+    exit
+fi
 say "It writes \"new\" to k2 at B. Replicas of B that confirm it: $(write new)"
 
 kill -9 "${pids[0]}"

@@ -7,7 +7,7 @@ use super::{
     APPEND_ONLY, copy, created_with, has_copied, logs, replica_of_first, replicate, wait_for_replica,
     with_backup, without_failover, write,
 };
-use crate::support::{key_of, slotproof};
+use crate::support::{key_of, slotproof, valkey};
 use slotproof::cluster::{Cluster, Node};
 use slotproof::resp::Value;
 
@@ -138,5 +138,42 @@ fn an_import_waits_for_a_replica_that_is_not_connected_until_it_is_fail() -> io:
     cluster.live().try_for_each(|node| node.ask("CONFIG SET cluster-node-timeout 1500").map(drop))?;
     cluster.wait("the key moves", |_| Ok(error(source, &migrate)?.is_empty()))?;
     assert_eq!(target.ask(&format!("CLUSTER COUNTKEYSINSLOT {slot}"))?, Value::Int(1));
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn a_replica_of_valkey_confirms_nothing_after_an_unknown_write_until_it_starts_again() -> io::Result<()> {
+    let mut cluster = created_with(&[], &[vec![valkey(); 3], vec![slotproof(); 3]].concat())?;
+    let (replica, key) = (replica_of_first(&cluster)?, key_of(0, 0));
+    let mut client = cluster.nodes[0].connect()?;
+    // Valkey sends this command to its replicas, and waits for their acknowledgement.
+    client.ask(&["CLUSTER", "SETSLOT", "0", "STABLE", "TIMEOUT", "20000"])?;
+    client.ask(&["MSETEX", "1", &key, "new", "EX", "900"])?;
+    cluster.wait("the replica names the write", |c| {
+        Ok(field(&c.nodes[replica], "slave_unapplied_write")?.is_some_and(|it| it.starts_with("MSETEX: ")))
+    })?;
+    assert_eq!(client.ask(&["WAIT", "1", "1200"])?, Value::Int(0));
+    cluster.nodes[replica].restart()?;
+    wait_for_replica(&cluster, replica)?;
+    assert_eq!(field(&cluster.nodes[replica], "slave_unapplied_write")?, None);
+    cluster.wait("it confirms again", |c| {
+        let mut client = c.nodes[0].connect()?;
+        client.ask(&["SET", &key_of(0, 1), "v"])?;
+        Ok(client.ask(&["WAIT", "1", "1000"])? == Value::Int(1))
+    })
+}
+
+/// A node that stands still at the address in nodes.conf may have the name in that file.
+#[test]
+fn a_copy_of_a_node_that_stands_still_does_not_start() -> io::Result<()> {
+    let mut cluster = created_with(&[], &vec![slotproof(); 3])?;
+    let second = cluster.add(&slotproof())?;
+    cluster.nodes[second].kill();
+    cluster.nodes[0].ask("CLUSTER SAVECONFIG")?;
+    cluster.nodes[0].pause()?;
+    copy(&cluster.nodes[0].dir, &cluster.nodes[second].dir)?;
+    let refusal = cluster.nodes[second].restart().expect_err("it does not start").to_string();
+    assert!(refusal.contains("accepts connections and does not answer"), "{refusal}");
     Ok(())
 }
