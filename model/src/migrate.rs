@@ -57,7 +57,8 @@ impl NodeState {
     }
 }
 
-/// A connection that takes the replication stream of a master.
+/// A connection that takes the replication stream of a master. One that has ended counts for another
+/// node timeout, unless the bus has named its replica: the bus may be that much slower than the stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stream {
     ip: String,
@@ -70,6 +71,11 @@ impl Stream {
     /// acknowledged the write in question.
     pub fn new(ip: String, port: u16, is_informed: bool) -> Self {
         Self { ip, port, is_informed }
+    }
+
+    /// Returns the replica that has the address of this stream.
+    pub fn entry<'l>(&self, listed: &'l [ListedReplica]) -> Option<&'l ListedReplica> {
+        listed.iter().find(|it| *it.ip == self.ip && it.port == self.port)
     }
 }
 
@@ -92,7 +98,7 @@ impl Replicas {
     /// be that of a new replica. Such a stream may also be that of a backup tool, so it informs no one
     /// while a replica of the table is connected.
     pub fn count(listed: &[ListedReplica], streams: &[Stream]) -> Self {
-        let entry = |stream: &Stream| listed.iter().find(|it| *it.ip == stream.ip && it.port == stream.port);
+        let entry = |stream: &Stream| stream.entry(listed);
         let is_listed = |stream: &Stream| entry(stream).is_some_and(|it| !it.is_fail);
         let counts = |stream: &&Stream| entry(stream).is_some() || !streams.iter().any(is_listed);
         let unlisted = streams.iter().filter(|stream| entry(stream).is_none()).count();

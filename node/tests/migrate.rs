@@ -143,6 +143,25 @@ fn an_import_that_no_replica_confirms_fails_and_leaves_no_copy() {
 }
 
 #[test]
+fn a_replica_that_leaves_before_the_bus_has_named_it_is_awaited_for_the_node_timeout() {
+    let (target, _) = TestServer::start_node(&["--cluster-node-timeout", "600000"]);
+    let (mut client, mut waiting, mut replica) = (target.client(), target.client(), target.client());
+    assert_eq!(client.run("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
+    wait_for("the cluster is up", || client.run("SET k v") == "+OK");
+    assert_eq!(replica.run("REPLCONF listening-port 1"), "+OK");
+    assert!(replica.run("PSYNC ? -1").starts_with("+FULLRESYNC "));
+    drop(replica);
+    wait_for("it has left", || field(&mut client, "INFO replication", "connected_slaves") == "0");
+    import(&mut client, &mut waiting, "moved", &[]);
+    assert!(waiting.reply().starts_with("-NOREPLICAS "));
+    assert_eq!(client.run("CONFIG SET cluster-node-timeout 100"), "+OK");
+    wait_for("it is forgotten", || {
+        import(&mut client, &mut waiting, "moved", &[]);
+        waiting.reply() == "+OK"
+    });
+}
+
+#[test]
 fn a_failed_import_deletes_no_value_that_the_source_lacks() {
     let (target, _, mut client, mut replica) = with_replica();
     let mut waiting = target.client();

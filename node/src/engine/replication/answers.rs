@@ -26,6 +26,9 @@ const IMPORT_UNCONFIRMED: &str =
 /// The error of SETSLOT NODE.
 const SLOT_UNCONFIRMED: &str = "-NOREPLICAS No replica of this node has confirmed the new slots in time";
 
+/// The greatest number of streams that are remembered until the bus names their replicas.
+const MAX_NEWCOMERS: usize = 64;
+
 /// All that waits for a replica.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
@@ -37,6 +40,9 @@ pub(super) struct Answers {
     /// Clients whose MIGRATE waits until all imported keys are confirmed.
     after_imports: Vec<Place>,
     announcements: Vec<Announcement>,
+    /// The replicas that have connected, and that the bus has not named yet. Each has the last time at
+    /// which it was connected, as Unix time in milliseconds.
+    newcomers: Vec<((String, u16), i64)>,
     /// How many reports of slots without an announcement the stream has had.
     pub(super) reports: u64,
 }
@@ -106,7 +112,8 @@ impl Control {
             // The offset 0 is that of a replica which has acknowledged nothing.
             Stream::new(ip, port, replica.stage == Stage::Online && replica.acknowledged >= offset.max(1))
         });
-        streams.collect()
+        let newcomers = self.replication.answers.newcomers.iter();
+        streams.chain(newcomers.map(|((ip, port), _)| Stream::new(ip.clone(), *port, false))).collect()
     }
 }
 
@@ -146,6 +153,39 @@ impl Call<'_> {
 }
 
 impl Server<'_> {
+    /// Remembers a replica that has connected. If it leaves before the bus has named it, it can still be
+    /// elected.
+    pub(super) fn note_newcomer(&mut self, client: Place) {
+        let session = &self.control.clients[client];
+        let address = session.replica_address();
+        // A node announces its port. Other clients that take the stream can't be elected.
+        if !self.control.cluster_enabled() || address.1 == 0 || session.handshake.rdb_only {
+            return;
+        }
+        let newcomers = &mut self.control.replication.answers.newcomers;
+        newcomers.retain(|(other, _)| *other != address);
+        if newcomers.len() == MAX_NEWCOMERS {
+            newcomers.remove(0);
+        }
+        newcomers.push((address, self.data.now_ms));
+    }
+
+    /// Forgets the newcomers that the bus has named, or that have been gone for the node timeout.
+    pub(super) fn forget_newcomers(&mut self) {
+        let (now, control) = (self.data.now_ms, &mut *self.control);
+        let cluster = control.cluster.as_ref().filter(|_| !control.replication.answers.newcomers.is_empty());
+        let Some(listed) = cluster.map(|cluster| cluster.listed_replicas()) else { return };
+        let connected: Vec<_> = control.replicas().map(|(session, _)| session.replica_address()).collect();
+        let node_timeout = control.config.int(key::CLUSTER_NODE_TIMEOUT);
+        control.replication.answers.newcomers.retain_mut(|(address, seen_ms)| {
+            if connected.contains(address) {
+                *seen_ms = now;
+            }
+            let is_listed = Stream::new(address.0.clone(), address.1, false).entry(&listed).is_some();
+            !is_listed && now - *seen_ms <= node_timeout
+        });
+    }
+
     /// Writes the error `ask`, which then waits for a replica.
     pub(in crate::engine) fn answer_ask(&mut self, client: Place, reply: &mut Reply, ask: &str) {
         // A replica that answers a READONLY client knows itself that the key is gone.

@@ -378,6 +378,7 @@ impl Server<'_> {
     pub(super) fn replication_cron(&mut self) {
         self.start_due_dump();
         self.expire_own_keys();
+        self.forget_newcomers();
         self.send_answers();
         self.fail_late_answers();
         self.control.replication.rewrites_aof = self.control.aof_lacks_dump();

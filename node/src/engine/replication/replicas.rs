@@ -279,6 +279,7 @@ impl Server<'_> {
             "Partial resynchronization request from {name} accepted. Sending {bytes} bytes of backlog starting from \
              offset {offset}."
         ));
+        self.note_newcomer(client);
         Some(bytes)
     }
 
@@ -299,6 +300,7 @@ impl Server<'_> {
         }
         self.control.replication.loaded_db = None;
         self.control.replication.replicas.push(client);
+        self.note_newcomer(client);
         if !only_dump {
             self.begin_stream();
         }
