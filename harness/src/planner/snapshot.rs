@@ -8,6 +8,7 @@ use slotproof_model::{Flags, NodeId, SlotSet};
 
 use super::doubts::UNAPPLIED;
 use super::server::Server;
+use crate::manager::info::Info;
 use crate::manager::parallel::side_by_side;
 use crate::manager::{Member, Seen, Survey};
 
@@ -51,7 +52,7 @@ pub struct Snapshot {
 }
 
 /// The fields of INFO and CLUSTER INFO of one node.
-type Fields = BTreeMap<String, String>;
+type Fields = [Info; 2];
 
 /// The fields of all nodes that answer.
 #[derive(Debug, Default)]
@@ -60,7 +61,7 @@ pub(super) struct Facts(BTreeMap<NodeId, Fields>);
 impl Facts {
     /// Returns a field of a node, or `None` if the node has not reported it.
     pub(super) fn field(&self, node: &NodeId, name: &str) -> Option<&str> {
-        self.0.get(node)?.get(name).map(String::as_str)
+        self.0.get(node)?.iter().find_map(|info| info.field(name))
     }
 }
 
@@ -73,13 +74,10 @@ impl Node {
     /// Asks a member for the facts that a survey does not contain.
     fn read(member: &mut Member) -> io::Result<(Self, Fields)> {
         let peer = &mut member.peer;
-        let mut fields = BTreeMap::new();
-        for words in [&["CLUSTER", "INFO"][..], &["INFO"]] {
-            let text = peer.text(words)?;
-            let lines = text.lines().filter_map(|line| line.trim_end().split_once(':'));
-            fields.extend(lines.map(|(name, value)| (name.to_string(), value.to_string())));
-        }
-        let field = |name: &str| fields.get(name).map(String::as_str);
+        let cluster = Info::ask(peer, &["CLUSTER", "INFO"])?;
+        let cluster = cluster.map_err(|why| io::Error::other(format!("{}: {why}", peer.address())))?;
+        let fields = [cluster, Info::read(peer)?];
+        let field = |name: &str| fields.iter().find_map(|info| info.field(name));
         let current = field("cluster_current_epoch").and_then(|n| n.parse().ok()).unwrap_or(0);
         let is_own = field("slotproof_version").is_some();
         let rules = if is_own { peer.directive("cluster-rules")? } else { None };

@@ -2,6 +2,7 @@
 //! `slotproof plan` and `slotproof cluster reshard` must agree in each of them.
 
 use std::io;
+use std::ops::ControlFlow;
 
 use super::{OWN, REDIS, VALKEY, described, described_with, id, plan, small};
 use crate::support::script::{Heard, bulk};
@@ -9,6 +10,7 @@ use crate::support::{
     LIMIT, PLAN_LIMIT, checked, done, key_of, operate, redis_8, refused, says, slotproof, started, valkey,
 };
 use slotproof::cluster::{Cluster, Node, Program};
+use slotproof::reshard::{Access, Move, Operator};
 use slotproof::resp::Value;
 use slotproof::tools::{Output, run};
 
@@ -380,4 +382,42 @@ fn hidden_keys_at_the_target_stop_a_reshard_until_fix_has_run() -> io::Result<()
     done(&["fix", &from, "--yes"])?;
     reshard(&from, &to)?;
     checked(&cluster, 2)
+}
+
+/// The replica of the target stands still, so the target confirms no key until the replica is marked as
+/// failed.
+#[test]
+fn a_reshard_goes_on_when_a_stalled_replica_is_marked_as_failed() -> io::Result<()> {
+    let cluster = small(&slotproof())?;
+    let (target, source, replica) = (&cluster.nodes[0], &cluster.nodes[1], &cluster.nodes[3]);
+    source.ask(&format!("SET {} value", key_of(5000, 0)))?;
+    let mut operator = Operator::connect(&source.address(), &Access::default())?;
+    let name = |node: &Node| node.id()?.parse().map_err(io::Error::other);
+    let it = Move { slot: 5000, from: name(source)?, to: name(target)? };
+    replica.pause()?;
+    let moved = operator.move_slots(&[it], &mut |_, _| ControlFlow::Continue(()));
+    replica.resume()?;
+    assert_eq!(moved?.slots, 1);
+    assert_eq!([source.ask("DBSIZE")?, target.ask("DBSIZE")?], [Value::Int(0), Value::Int(1)]);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn a_replica_that_lacks_a_write_of_valkey_is_named() -> io::Result<()> {
+    let cluster = started(&[valkey(), valkey(), valkey(), slotproof()])?;
+    cluster.form(3)?;
+    let (master, replica) = (&cluster.nodes[0], &cluster.nodes[3]);
+    let reports =
+        |text: &str| Ok(replica.ask("INFO replication")?.text().is_some_and(|info| info.contains(text)));
+    replica.ask(&format!("CLUSTER REPLICATE {}", master.id()?))?;
+    cluster.wait("the replica has the data", |_| reports("master_link_status:up"))?;
+    master.ask("HSETEX {06S}expiring EX 9000 FIELDS 1 field value")?;
+    cluster.wait("the replica has met the write", |_| reports("slave_unapplied_write:"))?;
+    let (from, to) = (cluster.nodes[1].address(), master.address());
+    both_refuse(&from, &from, &to, &["could not apply a write of its master"])?;
+    let out = plan(&[&replica.address(), "failover"])?;
+    assert!(out.status.code() == Some(2) && out.stderr.contains("cannot be promoted"), "{}", out.text());
+    done(&["del-node", &from, &replica.id()?])?;
+    reshard(&from, &to).map(drop)
 }
