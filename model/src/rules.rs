@@ -81,7 +81,8 @@ pub struct Rules {
     pub lost_keys_stay_deleted: bool,
     /// Votes for an earlier election count until the node asks for votes again, even if it has won
     /// that election (`failover_auth_count`, 3575; H28). If it is off, only votes for the epoch of
-    /// the current request count.
+    /// the current request count. A manual failover then ends an election that is lost, and its
+    /// requests skip the voters' check of FAIL only when the failover is ready.
     pub old_votes_count: bool,
     /// A master makes its vote durable before it sends it (Redis since 3.2.12 and 4.0.9). If it is off,
     /// the master can vote twice in one epoch, with a power failure in between (H27).
@@ -126,12 +127,12 @@ pub struct Rules {
     pub stopped_master_stays_in_shard: bool,
     /// A node that has replicas confirms a migrated key when one of them has the key too, and the
     /// source keeps its copy until then (never in Redis; H47). The source answers ASK when one of
-    /// its own replicas knows too that the key is not there (H48). Both wait for half a second at
-    /// most.
+    /// its own replicas knows too that the key is not there (H48). A wait that takes too long ends
+    /// in an error.
     pub imports_reach_replicas: bool,
     /// A node that has replicas takes slots by SETSLOT NODE when one of them knows that they come
-    /// (Valkey since 8.0, in another form; H49). It waits for half a second at most, and only with
-    /// `imports_reach_replicas`.
+    /// (Valkey since 8.0, in another form; H49). It waits only with `imports_reach_replicas`, and a
+    /// wait that takes too long ends in an error.
     pub new_slots_reach_replicas: bool,
     /// A node that joins another shard does not replace its new master before it has the data of
     /// that master, unless an operator forces it to (Valkey since 8.0, in another form, valkey #885;
@@ -261,7 +262,8 @@ impl Rules {
     /// - `lost_keys_stay_deleted` on: the keys of a lost slot do not come back with a restart (H16;
     ///   world `migration-stolen-crash-newer`).
     /// - `old_votes_count` off: votes for an earlier election do not count (H28; world
-    ///   `hardened-late-votes`).
+    ///   `hardened-late-votes`). A manual failover that still waits for the master forces no vote
+    ///   (world `hardened-pending`).
     /// - `importing_ignores_claims` off: a node that imports a slot accepts a new owner of the
     ///   slot, and continues the import from there (H43; world `hardened-import`).
     /// - `slotless_masters_report` off: only masters with slots report failures, so FAIL needs a

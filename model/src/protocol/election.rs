@@ -10,7 +10,7 @@
 //! - **Worlds**: `failover`, `failover-force`, `failover-late-votes`, `hardened-late-votes`,
 //!   `failover-there-and-back`, `failover-two-masters`, `hardened-two-masters`,
 //!   `failover-two-replicas`, `failover-both-replicas`, `failover-power-loss-two-replicas`,
-//!   `failover-unsaved-vote`
+//!   `failover-unsaved-vote`, `failover-replica-restarts`
 //! - **Seeded faults**: `VotesTwice` (S2), `VoteIsNotDurable` (S2), `SendsVoteTwice` (S3),
 //!   `OneVoteIsEnough` (S3), `NeverAsksForVotes` (L4), `TakesNotAllSlots` (S12)
 
@@ -148,7 +148,7 @@ impl NodeState {
     pub(crate) fn go_on_with_election(&mut self, cx: &mut StepContext<'_>) {
         let Some(master) = self.master_to_replace(cx) else { return };
         match self.election.stage {
-            Stage::None if self.manual != ManualFailover::None => {
+            Stage::None if self.is_wanted_by_operator(cx) => {
                 self.election.stage = Stage::Due;
                 self.election.votes.clear();
                 self.arm(Timer::ElectionTimeout, Delay::ElectionTimeout, cx.out);
@@ -164,8 +164,34 @@ impl NodeState {
                 cx.out.push(Effect::Log(Note::ElectionWon(self.election.epoch)));
                 self.replace_master(&master, cx);
             }
+            // The repetition has ended while this node could not replace its master.
+            Stage::Asking if !self.election.repeats && self.is_asking_in_current_epoch() => {
+                self.repeat_requests_later(cx);
+            }
             _ => {}
         }
+    }
+
+    /// Whether this node asks for votes at once, and tells the voters not to check that its master is
+    /// FAIL. Redis does so at any stage of a manual failover. So a replica that still lacks writes can
+    /// go ahead of a better one, and be elected by voters for which its master is up.
+    fn is_wanted_by_operator(&self, cx: &StepContext<'_>) -> bool {
+        match cx.config.rules.old_votes_count {
+            true => self.manual != ManualFailover::None,
+            false => self.manual == ManualFailover::Ready,
+        }
+    }
+
+    /// Whether this node has asked for votes, and no later epoch has begun.
+    fn is_asking_in_current_epoch(&self) -> bool {
+        self.election.stage == Stage::Asking && self.election.epoch == self.current_epoch
+    }
+
+    /// Whether this node may still win the election in which it has asked for votes: the epoch is the
+    /// current one, and no master has taken it.
+    pub(crate) fn may_still_be_elected(&self) -> bool {
+        let has_epoch = |p: &crate::Peer| p.is_master() && p.config_epoch >= self.election.epoch;
+        self.is_asking_in_current_epoch() && !self.peers.iter().any(has_epoch)
     }
 
     /// Whether the config epoch of the master is not below the epoch of the election. The other
@@ -266,6 +292,10 @@ impl NodeState {
         self.todo.update_state = true;
         cx.out.push(Effect::Log(Note::ElectionStarted(next)));
         self.send_vote_requests(cx);
+        self.repeat_requests_later(cx);
+    }
+
+    fn repeat_requests_later(&mut self, cx: &mut StepContext<'_>) {
         if repeats_requests(&cx.config.rules) {
             self.election.repeats = true;
             self.arm(Timer::AskForVotesAgain, Delay::AskAgain, cx.out);
@@ -273,8 +303,7 @@ impl NodeState {
     }
 
     fn send_vote_requests(&self, cx: &mut StepContext<'_>) {
-        let is_wanted = self.manual != ManualFailover::None;
-        let header = Header { force_ack: is_wanted, ..self.header(cx.config) };
+        let header = Header { force_ack: self.is_wanted_by_operator(cx), ..self.header(cx.config) };
         for p in self.peers.iter().filter(|p| p.id != self.me && !p.in_handshake()) {
             if self.election.votes.binary_search(&p.id).is_err() {
                 let message = Box::new(Message { header: header.clone(), body: Body::AuthRequest });
@@ -287,7 +316,7 @@ impl NodeState {
     /// master is FAIL. The repetition ends when the current epoch has grown, because their votes
     /// would not count then.
     pub(crate) fn ask_again(&mut self, cx: &mut StepContext<'_>) {
-        let goes_on = self.election.stage == Stage::Asking && self.election.epoch == self.current_epoch;
+        let goes_on = self.is_asking_in_current_epoch();
         if !self.election.repeats || !goes_on || self.master_to_replace(cx).is_none() {
             self.election.repeats = false;
             return;

@@ -7,9 +7,11 @@
 //! - **Source**: the command FAILOVER (7.0:5784), `clusterHandleManualFailover` (7.0:3914),
 //!   `manualFailoverCheckTimeout` (7.0:3905), `resetManualFailover` (7.0:3892), the message MFSTART
 //!   (7.0:2584)
-//! - **Switches**: `votes_wait_after_takeover`, `elections_wait`, `new_shard_needs_data`
+//! - **Switches**: `votes_wait_after_takeover`, `elections_wait`, `new_shard_needs_data`,
+//!   `old_votes_count`
 //! - **Worlds**: `failover-manual`, `failover-there-and-back`, `hardened-there-and-back`,
-//!   `failover-force`, `failover-takeover`
+//!   `failover-force`, `failover-takeover`, `failover-plain`, `failover-twice`, `failover-pending`,
+//!   `hardened-pending`
 //! - **Seeded faults**: `StartsBehind` (S6)
 
 use crate::effect::{Effect, To};
@@ -116,8 +118,9 @@ impl NodeState {
     }
 
     fn begin_manual_failover(&mut self, part: ManualFailover, cx: &mut StepContext<'_>) {
-        // An earlier election that failed must not delay this failover.
-        if !cx.config.rules.old_votes_count {
+        // An earlier election that failed must not delay this failover. One that may still be won
+        // goes on, because its voters would refuse a second vote for two node timeouts.
+        if !cx.config.rules.old_votes_count && !self.may_still_be_elected() {
             self.end_election(cx);
         }
         self.manual = part;

@@ -1,9 +1,10 @@
 //! Elections among nodes that send wrong messages: which votes count, and which replica gets one.
 
+use crate::protocol::command::Failover;
 use crate::{
-    Address, Body, Config, Denial, Dice, Effect, Effects, ElectionStage, Epoch, Flags, Header, Heartbeat,
-    Input, Link, Message, NoKeys, NodeId, NodeState, Note, Peer, Receipt, Rules, Slot, SlotSet, Timer,
-    Validity,
+    Address, Body, Command, Config, Denial, Dice, Effect, Effects, ElectionStage, Epoch, Flags, Header,
+    Heartbeat, Input, Link, Message, NoKeys, NodeId, NodeState, Note, Peer, Receipt, Rules, Slot, SlotSet,
+    Timer, Validity,
 };
 
 const SLOTS: u16 = 3;
@@ -449,5 +450,76 @@ fn a_replica_learns_the_slots_of_its_failed_master() {
             replica.hears(VOTERS[0], |h| *h = header, body);
             assert_eq!(replica.state.election().stage, ElectionStage::Delayed);
         }
+    }
+}
+
+impl Node {
+    /// Executes CLUSTER FAILOVER FORCE.
+    fn is_forced(&mut self) -> Effects {
+        self.step(Input::Command { command: Command::Failover(Failover::Force), dice: Dice::Least })
+    }
+}
+
+/// Returns the flag FORCEACK of each request for votes.
+fn requests(out: &Effects) -> Vec<bool> {
+    let requests = out.0.iter().filter_map(|effect| match effect {
+        Effect::Send { message, .. } if message.body == Body::AuthRequest => Some(message.header.force_ack),
+        _ => None,
+    });
+    requests.collect()
+}
+
+/// The voters have voted already, and would refuse a second vote about this master.
+#[test]
+fn a_manual_failover_keeps_the_votes_of_a_running_election() {
+    for rules in [Rules::redis_7_0(), Rules::hardened()] {
+        let mut node = Node::candidate(rules);
+        node.is_forced();
+        assert!(!node.is_elected_by(VOTERS[0], 4));
+        node.is_forced();
+        assert!(node.is_elected_by(VOTERS[1], 4));
+    }
+}
+
+#[test]
+fn a_manual_failover_does_not_wait_for_an_election_that_is_lost() {
+    let losses: [fn(&mut Node) -> Effects; 3] = [
+        |node| node.step(Input::Timer(Timer::ElectionTimeout)),
+        |node| node.hears(VOTERS[0], |header| header.current_epoch = Epoch(5), pong()),
+        |node| node.hears(EMPTY, |header| header.config_epoch = Epoch(4), pong()),
+    ];
+    for lose in losses {
+        let mut node = Node::candidate(Rules::hardened());
+        lose(&mut node);
+        let next = node.state.current_epoch().next();
+        assert_eq!(requests(&node.is_forced()), [true; 4]);
+        assert_eq!(Some(node.state.election().epoch), next);
+    }
+}
+
+#[test]
+fn a_second_manual_failover_repeats_the_requests_of_the_first() {
+    let mut node = Node::new(REPLICA, Rules::hardened());
+    node.state.peer_mut(&id(MASTER)).expect("known").flags = Flags::MASTER;
+    node.is_forced();
+    node.step(Input::Timer(Timer::ManualFailoverEnds));
+    assert_eq!(requests(&node.step(Input::Timer(Timer::AskForVotesAgain))), [false; 0]);
+    let is_armed = |e: &Effect| matches!(e, Effect::Arm { timer: Timer::AskForVotesAgain, .. });
+    assert!(node.is_forced().0.iter().any(is_armed));
+    assert_eq!(requests(&node.step(Input::Timer(Timer::AskForVotesAgain))), [true; 4]);
+    assert_eq!(node.state.election().epoch, Epoch(4));
+}
+
+/// The master fails before it has stopped its writes. The election is then an ordinary one.
+#[test]
+fn a_manual_failover_that_is_not_ready_forces_no_vote() {
+    for (rules, is_forced) in [(Rules::redis_7_0(), true), (Rules::hardened(), false)] {
+        let mut node = Node::new(REPLICA, rules);
+        node.state.peer_mut(&id(MASTER)).expect("known").flags = Flags::MASTER;
+        let command = Command::Failover(Failover::Agreed { connected: true });
+        node.step(Input::Command { command, dice: Dice::Least });
+        let at_once = requests(&node.hears(VOTERS[0], |_| {}, Body::Fail(id(MASTER))));
+        let after_delay = requests(&node.step(Input::Timer(Timer::ElectionDelay)));
+        assert_eq!(if is_forced { at_once } else { after_delay }, [is_forced; 4]);
     }
 }
