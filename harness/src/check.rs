@@ -2,9 +2,10 @@
 
 mod answers;
 pub mod limits;
+mod spent;
 mod watch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -60,7 +61,8 @@ pub struct Checked {
     /// sentence.
     pub untried: Vec<String>,
     /// What no run has tried because of a bound of the scenario, each as a sentence that also says
-    /// how to try it. The list is empty if nothing was found to hold.
+    /// how to try it. If nothing was found to hold, the list has only the bounds that have cut the
+    /// search off or have caused a violation.
     pub beyond_bounds: Vec<String>,
     /// Whether some run lost an acknowledged write that S6m excuses, because the master was
     /// replaced before its replica had the write.
@@ -135,10 +137,17 @@ pub fn check(
     // States that were asked for are all found at some moment. What must hold is known at the end.
     let only_reach = scenario.expect.is_empty() && scenario.never.is_empty() && !scenario.reach.is_empty();
     let watch = Watch::new(limits, only_reach.then_some(scenario.reach.len()), tell);
+    let properties = world.all_properties();
+    let asked: BTreeSet<String> = properties.iter().map(|property| property.name().into()).collect();
     let mut explorer = Explorer::new(&world)
-        .properties(world.all_properties())
+        .properties(properties)
+        .properties(world.properties_with_elections_left())
         .on_progress(|at| watch.progress(at))
-        .on_violation(|property, steps| watch.violation(property, steps));
+        .on_violation(|property, steps| {
+            if asked.contains(property) {
+                watch.violation(property, steps);
+            }
+        });
     if let Some(states) = limits.states {
         explorer = explorer.max_states(states);
     }
@@ -156,6 +165,8 @@ pub fn check(
         let other = if violated { Limit::FirstViolation } else { Limit::States };
         limits::correct(&mut checked, &report, watch.reached().unwrap_or(other));
     }
+    checked.beyond_bounds.extend(world.advice_on_bounds(&report));
+    spent::name_violations(&mut checked, &world, &report);
     Ok(checked)
 }
 
@@ -165,10 +176,14 @@ const NONE_ELECTED: &str = "a replica that wins an election. It needs the votes 
 
 fn told(world: &World, report: &Report<World>, took: Duration) -> Checked {
     let scenario = world.scenario();
+    // These are read first, because the choice of a counterexample takes steps beyond the budgets.
+    let mut found = if report.complete() { world.untried() } else { BTreeMap::new() };
+    let (excused_writes, elections_fail) = (world.excused_writes(), world.elections_fail());
+    let assumed_connections = world.assumed_connections();
     let mut runs: Vec<(&str, &Counterexample<World>)> = Vec::new();
     let mut properties = Vec::new();
     for (name, expect) in &scenario.expect {
-        let violated = report.counterexample(name);
+        let violated = world.telling_counterexample(report, name);
         let same = violated.and_then(|c| runs.iter().find(|(_, other)| c.is_same_run(other)));
         let same_run_as = same.map(|(name, _)| (*name).to_string());
         runs.extend(violated.map(|c| (name.as_str(), c)));
@@ -188,8 +203,7 @@ fn told(world: &World, report: &Report<World>, took: Duration) -> Checked {
             same_run_as,
         });
     }
-    let questions = answers::answers(world, report);
-    let mut found = if report.complete() { world.untried() } else { BTreeMap::new() };
+    let questions = answers::answers(world, report, excused_writes);
     if report.complete() && report.depth <= 1 {
         let what = "nothing happens in any run: the world needs an operator, a client or a fault";
         found.insert("events".into(), what.into());
@@ -199,9 +213,10 @@ fn told(world: &World, report: &Report<World>, took: Duration) -> Checked {
         || questions.iter().any(|q| ["no", "holds"].contains(&q.answer.as_str()));
     let mut beyond_bounds = if is_proof { scenario.beyond_bounds(&found) } else { Vec::new() };
     let is_said = ["L4", "S3"].iter().any(|property| found.contains_key(*property));
-    if is_proof && world.elections_fail() && !is_said {
+    if is_proof && elections_fail && !is_said {
         beyond_bounds.push(NONE_ELECTED.into());
     }
+    beyond_bounds.extend(assumed_connections.filter(|_| is_proof));
     let complete = report.complete() && report.verdict() != Verdict::CutOff;
     let verdict = match (
         complete,
@@ -233,7 +248,7 @@ fn told(world: &World, report: &Report<World>, took: Duration) -> Checked {
         larger_bottoms: report.bottoms.larger.len(),
         untried,
         beyond_bounds,
-        excused_writes: world.excused_writes(),
+        excused_writes,
     }
 }
 

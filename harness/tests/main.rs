@@ -27,3 +27,4 @@ mod restored;
 mod scripted;
 mod support;
 mod unfinished;
+mod verdicts;

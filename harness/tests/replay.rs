@@ -145,3 +145,38 @@ fn the_answer_to_a_question_is_replayed() -> io::Result<()> {
     assert!(other.stdout.contains("not so after the last step"), "{}", other.text());
     Ok(())
 }
+
+/// Checks a world, and replays the run that answers its question with this server.
+fn replay_answer(world: &str, server: &str) -> io::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let [file, story] =
+        ["world.toml", "story.txt"].map(|name| directory.path().join(name).display().to_string());
+    std::fs::write(&file, world)?;
+    let checked =
+        run(&tool().to_string_lossy(), &["check", &file], "", Duration::from_secs(120))?.success()?;
+    std::fs::write(&story, checked.stdout)?;
+    let same = replay(&[&story, "--world", &file, "--live", "--server", server])?.success()?;
+    assert!(same.stdout.contains("this has happened"), "{}", same.text());
+    Ok(())
+}
+
+/// The replica asks for votes without a delay, while its manual failover still waits for the master.
+#[test]
+fn a_pending_manual_failover_is_replayed() -> io::Result<()> {
+    replay_answer(include_str!("../../model/scenarios/failover-pending.toml"), "slotproof")
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn a_pending_manual_failover_is_replayed_with_redis() -> io::Result<()> {
+    replay_answer(include_str!("../../model/scenarios/failover-pending.toml"), "redis-server")
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn no_server_promotes_a_replica_that_restarts_alone() -> io::Result<()> {
+    let setups = [setup(None, None), setup(Some(Program::Redis), None)];
+    let rows = replay_all(&[file("failover-replica-restarts/L4")], &setups, 1, |_| ())?;
+    assert_eq!(rows[0].verdicts, [Verdict::Same, Verdict::Same], "{:?}", rows[0].logs);
+    Ok(())
+}

@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use slotproof_model::check::explore::{Explorable, Parts, spawn_bfs_counts};
+use slotproof_model::check::explore::{Explorable, Explorer, Parts, spawn_bfs_counts};
 use slotproof_model::check::scenario::{BUILT_IN, Expect};
 use slotproof_model::check::world::{LEGEND, World};
 use slotproof_proofs::{
@@ -141,9 +141,15 @@ ledger! {
         failover_late_votes: ("failover-late-votes", 0, 14_432, 28, "S3 9"),
         failover_lag: ("failover-lag", 0, 2_260, 24, ""),
         restart_without_data: ("restart-without-data", 0, 468, 13, "S6 6"),
-        failover_manual: ("failover-manual", 0, 77_976, 29, ""),
-        failover_there_and_back: ("failover-there-and-back", 0, 42_977, 50, "S3 25, S9 25"),
-        hardened_there_and_back: ("hardened-there-and-back", 0, 3_884, 45, ""),
+        failover_manual: ("failover-manual", 0, 77_936, 29, ""),
+        failover_plain: ("failover-plain", 0, 1_621, 22, ""),
+        failover_slow: ("failover-slow", 0, 4_491, 22, ""),
+        failover_twice: ("failover-twice", 0, 3_506, 20, ""),
+        failover_pending: ("failover-pending", 0, 10_424, 25, ""),
+        hardened_pending: ("hardened-pending", 0, 24_803, 22, ""),
+        failover_replica_restarts: ("failover-replica-restarts", 0, 5_318, 25, "L4 9"),
+        failover_there_and_back: ("failover-there-and-back", 0, 42_943, 50, "S3 25, S9 25"),
+        hardened_there_and_back: ("hardened-there-and-back", 0, 3_844, 45, ""),
         failover_old_epoch: ("failover-old-epoch", 0, 1_485, 23, "L4 18"),
         hardened_old_epoch: ("hardened-old-epoch", 0, 5_582, 17, ""),
         hardened_two_masters: ("hardened-two-masters", 0, 46_948, 42, ""),
@@ -152,11 +158,11 @@ ledger! {
         hardened_lost_vote: ("hardened-lost-vote", 0, 93, 11, ""),
         failover_replaced_reporter: ("failover-replaced-reporter", 0, 92_284, 20, "S5 3"),
         failover_forgotten_voter: ("failover-forgotten-voter", 0, 17_932, 21, "S3 4"),
-        hardened_forgotten_voter: ("hardened-forgotten-voter", 0, 5_486, 22, ""),
+        hardened_forgotten_voter: ("hardened-forgotten-voter", 0, 5_436, 22, ""),
         failover_demoted_voter: ("failover-demoted-voter", 0, 1_876, 16, "S3 3"),
         hardened_demoted_voter: ("hardened-demoted-voter", 0, 724, 20, ""),
         failover_or_replica_migration: ("failover-or-replica-migration", 0, 135_821, 46, ""),
-        hardened_manual_deaths: ("hardened-manual-deaths", 0, 135_714, 32, ""),
+        hardened_manual_deaths: ("hardened-manual-deaths", 0, 135_838, 32, ""),
         failover_two_replicas: ("failover-two-replicas", 0, 41_593, 35, ""),
         failover_replica_migration: ("failover-replica-migration", 0, 1_016, 21, ""),
         failover_source: ("failover-source", 0, 99_606, 27, "S3 6, S6m 20"),
@@ -187,10 +193,10 @@ ledger! {
         failover_unheard_owner: ("failover-unheard-owner", 0, 201_508, 25, "S12 10, S6m 12"),
         failover_target_owns: ("failover-target-owns", 0, 150_470, 32, "L2 19"),
         hardened_unheard_owner: ("hardened-unheard-owner", 0, 75_264, 24, ""),
-        failover_late_slot: ("failover-late-slot", 0, 29_762, 25, "S9 10"),
-        hardened_late_slot: ("hardened-late-slot", 0, 13_305, 26, ""),
-        failover_source_leaves: ("failover-source-leaves", 0, 3_885, 21, ""),
-        hardened_source_leaves: ("hardened-source-leaves", 0, 6_161, 22, ""),
+        failover_late_slot: ("failover-late-slot", 0, 29_690, 25, "S9 10"),
+        hardened_late_slot: ("hardened-late-slot", 0, 13_241, 26, ""),
+        failover_source_leaves: ("failover-source-leaves", 0, 3_881, 21, ""),
+        hardened_source_leaves: ("hardened-source-leaves", 0, 6_069, 22, ""),
         failover_taken_address_data: ("failover-taken-address-data", 0, 380, 14, "S6 13"),
         hardened_taken_address_data: ("hardened-taken-address-data", 0, 259, 10, ""),
         hardened_taken_address_lost_fail: ("hardened-taken-address-lost-fail", 0, 13_856, 22, ""),
@@ -238,8 +244,8 @@ ledger! {
         liar_says_fail_hardened: ("liar-says-fail-hardened", 0, 162_440, 26, "S5 3, S6 18"),
         liar_old_data: ("liar-old-data", 0, 2_560, 14, "S6 13"),
         liar_old_data_hardened: ("liar-old-data-hardened", 0, 4_096, 14, ""),
-        liar_old_data_away_hardened: ("liar-old-data-away-hardened", 0, 22_528, 16, ""),
-        liar_old_backup: ("liar-old-backup", 0, 124, 9, "L1 8, S11 8, S6 8"),
+        liar_old_data_away_hardened: ("liar-old-data-away-hardened", 0, 29_696, 17, ""),
+        liar_old_backup: ("liar-old-backup", 0, 232, 10, "L1 9, S11 9, S6 9"),
         liar_old_slots: ("liar-old-slots", 0, 150, 11, "L1 7, L2 7, S6 7"),
         liar_old_slots_hardened: ("liar-old-slots-hardened", 0, 2, 2, "L1 1, S6 1"),
     }
@@ -273,11 +279,11 @@ ledger! {
         hardened_taken_address: ("hardened-taken-address", 0, 942_352, 31, ""),
         failover_unsaved_vote: ("failover-unsaved-vote", 0, 440_692, 28, "S2 6"),
         failover_reset_voter: ("failover-reset-voter", 0, 347_789, 30, ""),
-        failover_there_and_back_restart: ("failover-there-and-back-restart", 0, 399_946, 52, "S3 25, S9 25"),
+        failover_there_and_back_restart: ("failover-there-and-back-restart", 0, 423_431, 52, "S3 25, S9 25"),
         hardened_without_data: ("hardened-without-data", 0, 494_158, 27, ""),
-        liar_old_backup_hardened: ("liar-old-backup-hardened", 0, 587_470, 28, ""),
-        failover_manual_restart: ("failover-manual-restart", 0, 117_474, 28, "S6m 23"),
-        hardened_manual_restart: ("hardened-manual-restart", 0, 191_086, 26, ""),
+        liar_old_backup_hardened: ("liar-old-backup-hardened", 0, 628_456, 28, ""),
+        failover_manual_restart: ("failover-manual-restart", 0, 123_634, 28, "S6m 23"),
+        hardened_manual_restart: ("hardened-manual-restart", 0, 224_630, 26, ""),
         hardened_ring: ("hardened-ring", 0, 475_385, 31, "S6 18"),
         hardened_to_and_fro: ("hardened-to-and-fro", 0, 1_057_256, 54, ""),
         two_operators_fight: ("two-operators-fight", 0, 1_261_823, 37, ""),
@@ -306,7 +312,7 @@ ledger! {
         migration_power_2_slots_client: ("migration-power-2-slots-client", 0, 36_383_714, 42, "L1 19, L2 19, S10 10, S6 12, S7 9, S8 11, S9 8"),
         failover_second_promotion: ("failover-second-promotion", 0, 4_313_211, 38, "L2 16, S11 16"),
         hardened_second_promotion: ("hardened-second-promotion", 0, 9_572_738, 39, ""),
-        failover_there_and_back_deaths: ("failover-there-and-back-deaths", 0, 5_133_072, 51, "L2 26, S3 22, S9 22"),
+        failover_there_and_back_deaths: ("failover-there-and-back-deaths", 0, 5_132_826, 51, "L2 26, S3 22, S9 22"),
         hardened_there_and_back_deaths: ("hardened-there-and-back-deaths", 0, 9_986_203, 52, ""),
     }
 }
@@ -487,6 +493,7 @@ const LEFT: &[(&str, &str)] = &[
     ("failover-source", "S3 6"),
     ("failover-empty-target", "S6m 5"),
     ("failover-replaced-reporter", "S5 3"),
+    ("failover-replica-restarts", "L4 9"),
     ("liar-votes-twice", "S2 4"),
     ("liar-says-fail", "S5 3, S6 18"),
     ("liar-old-backup", "L1 2, S6 2"),
@@ -502,7 +509,37 @@ const LEFT: &[(&str, &str)] = &[
     ("gossip-3-restart", "L2 11"),
 ];
 
-/// Without `SLOTPROOF_LONG`, the largest worlds are left out.
+/// Returns the names in a list of violated properties.
+fn names(violated: &str) -> impl Iterator<Item = &str> {
+    violated.split(", ").filter_map(|entry| Some(entry.split_once(' ')?.0))
+}
+
+/// The next test shows that `LEFT` has all that the hardened rules violate, and the ledger has all that
+/// the rules of Redis violate.
+#[test]
+fn properties_that_hold_under_redis_hold_under_hardened_rules() {
+    for (world, left) in LEFT {
+        let row = LEDGER.iter().chain(FURTHER).find(|row| row.0 == *world).expect("a world of the ledger");
+        let added: Vec<&str> = names(left).filter(|name| !names(row.4).any(|it| it == *name)).collect();
+        assert_eq!(added, [""; 0], "{world}: violated only under the hardened rules");
+    }
+}
+
+/// Returns what a search under the hardened rules has found beside violated properties, although the
+/// ledger shows that the rules of Redis do not have it.
+fn added_by_hardened_rules(e: &Explored) -> Vec<String> {
+    let denied = e.world.questions().iter().filter(|question| question.expected == Some(false));
+    let mut all: Vec<String> =
+        denied.map(|q| q.name.clone()).filter(|name| e.steps(name).is_some()).collect();
+    all.extend(e.report.bounds.iter().map(|bound| format!("cut off by {bound}")));
+    let bottoms = &e.report.bottoms;
+    let is_endless = !bottoms.larger.is_empty() && !ENDLESS.contains(&e.world.scenario().name.as_str());
+    all.extend((is_endless || bottoms.stuck > 0).then(|| "a run that never comes to rest".into()));
+    all
+}
+
+/// Also checks that no question gets a worse answer than under the rules of Redis. Without
+/// `SLOTPROOF_LONG`, the largest worlds are left out.
 #[test]
 #[ignore = "takes minutes"]
 fn hardened_rules_leave_only_the_known_violations() {
@@ -512,11 +549,37 @@ fn hardened_rules_leave_only_the_known_violations() {
     for row in rows.filter(|row| is_long || worlds::is_hardened_soon(row)) {
         let mut scenario = built_in(row.0);
         (scenario.stale_headers, scenario.rules) = (row.1, "hardened".into());
-        let found = violated(&explore(scenario));
+        let e = explore(scenario);
+        wrong.extend(added_by_hardened_rules(&e).into_iter().map(|added| (row.0, added)));
+        let found = violated(&e);
         let known = LEFT.iter().find(|(name, _)| *name == row.0).map_or("", |(_, violated)| *violated);
         wrong.extend((found != known).then_some((row.0, found)));
     }
     assert!(wrong.is_empty(), "these worlds violate something else than `LEFT` says: {wrong:?}");
+}
+
+/// Some worlds have the hardened rules in their files. What they violate, the rules of Redis violate
+/// too. Each search ends as soon as it has shown that.
+#[test]
+#[ignore = "takes long"]
+fn hardened_worlds_violate_nothing_that_holds_under_redis() {
+    for row in LEDGER.iter().chain(FURTHER).filter(|row| !row.4.is_empty()) {
+        let mut scenario = built_in(row.0);
+        if scenario.rules_in_words() != "hardened" {
+            continue;
+        }
+        scenario.rules = "redis_7_0".into();
+        let world = World::new(scenario).expect("a world");
+        for name in names(row.4) {
+            let property = world.all_properties().into_iter().filter(|property| property.name() == name);
+            let report = World::explored(Explorer::new(&world).properties(property).stop_at_violation(), 1);
+            assert!(
+                report.counterexample(name).is_some(),
+                "{}: {name} holds under the rules of Redis",
+                row.0
+            );
+        }
+    }
 }
 
 #[test]

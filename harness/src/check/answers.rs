@@ -33,9 +33,9 @@ pub struct Answer {
 /// The answer if a search has not explored everything.
 const OPEN: &str = "open";
 
-pub(super) fn answers(world: &World, report: &Report<World>) -> Vec<Answer> {
+pub(super) fn answers(world: &World, report: &Report<World>, excused_writes: bool) -> Vec<Answer> {
     let answer = |question: &Question| {
-        let found = report.counterexample(&question.name);
+        let found = world.telling_counterexample(report, &question.name);
         let answer = match (question.asks, found.is_some()) {
             (_, false) if !report.complete() => OPEN,
             (Asks::Reach, true) => "yes",
@@ -44,7 +44,7 @@ pub(super) fn answers(world: &World, report: &Report<World>) -> Vec<Answer> {
             (Asks::Never, false) => "holds",
         };
         let of_property = |name: &&String| {
-            let other = report.counterexample(name);
+            let other = world.telling_counterexample(report, name);
             other.is_some_and(|other| found.is_some_and(|found| found.is_same_run(other)))
         };
         let same_run_as = world.scenario().expect.keys().find(of_property).cloned();
@@ -55,7 +55,7 @@ pub(super) fn answers(world: &World, report: &Report<World>) -> Vec<Answer> {
             answer: answer.into(),
             expected: expected || answer == OPEN,
             steps: found.map(|c| c.path.steps.len()),
-            leaves_out_excused: world.excused_writes() && question.state.reads_writes(),
+            leaves_out_excused: excused_writes && question.state.reads_writes(),
             story: found.map(|c| world.story(&question.name, c)),
             same_run_as,
         };

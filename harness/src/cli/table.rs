@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 use slotproof::check::limits::Limits;
 use slotproof::check::{Checked, check};
+use slotproof_model::Rules;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 
 use super::check::{Check, NOT_FINISHED, progress, text_of};
@@ -177,6 +178,13 @@ fn text(name: &str, columns: &[Column]) -> String {
     let is_common = |what: &&String| columns.iter().all(|c| c.checked.beyond_bounds.contains(what));
     for what in first.checked.beyond_bounds.iter().filter(is_common) {
         text.push_str(&format!("\nNOT TRIED: {what}"));
+    }
+    for of_rules in Rules::NAMES.map(|rules| columns.iter().filter(move |c| c.checked.rules == rules)) {
+        let Some(first) = of_rules.clone().next() else { continue };
+        let is_in_all = |what: &&String| of_rules.clone().all(|c| c.checked.beyond_bounds.contains(what));
+        for what in first.checked.beyond_bounds.iter().filter(|what| is_in_all(what) && !is_common(what)) {
+            text.push_str(&format!("\nNOT TRIED ({}): {what}", first.checked.rules));
+        }
     }
     text
 }

@@ -9,7 +9,7 @@ use slotproof_model::{Message, NodeId, Saved, Slot, Timer};
 use super::bus::{kind_name, names_only};
 use super::courier::Courier;
 use super::reading::{comparable, parse};
-use super::stage::{LONG_PATIENCE, PATIENCE, Stage};
+use super::stage::{LONG_PATIENCE, LONG_VALIDITY, PATIENCE, Stage, VALIDITY_FACTOR};
 use super::{Trouble, time};
 use crate::resp::Value;
 
@@ -68,6 +68,7 @@ impl<'a> Player<'a> {
         self.cut_streams(n)?;
         let deed = self.deeds[n].clone();
         let hurried = time::forgives(self, n)?;
+        time::allow_prompt_election(self, n)?;
         let ends = |node: usize| self.stage.has_ended(self.states[n + 1], node);
         let is_fatal = matches!(&deed, Deed::Hears { to, .. } if ends(*to));
         match self.act(n, &deed) {
@@ -142,6 +143,32 @@ impl<'a> Player<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Prepares a node that is about to crash, if it starts as a replica whose data is outdated. The
+    /// real node then judges the age of its data. If its master fails before the replica has reached it,
+    /// the real replica must not reach it either.
+    fn prepare_restart(&mut self, n: usize, node: usize) -> Result<(), Trouble> {
+        let starts = |deed: &Deed| matches!(deed, Deed::Starts { node: at, .. } if *at == node);
+        let Some(start) = (n..self.deeds.len()).find(|&at| starts(&self.deeds[at])) else { return Ok(()) };
+        if !self.is_outdated(start + 1, node) {
+            return Ok(());
+        }
+        self.stage.cluster.nodes[node].set(VALIDITY_FACTOR, LONG_VALIDITY)?;
+        let end = self.deeds.len();
+        let stays_alone = (start + 1..=end).all(|at| self.is_outdated(at, node))
+            && !self.deeds[start..].contains(&Deed::Copies { node })
+            && self.master_of(end, node).is_some_and(|it| self.stage.world.is_down(self.states[end], it));
+        if stays_alone {
+            self.stage.cluster.nodes[node].set("masterauth", "none")?;
+        }
+        Ok(())
+    }
+
+    /// Whether a node is a replica whose data is too old for an election, in a state of the story.
+    pub(super) fn is_outdated(&self, at: usize, node: usize) -> bool {
+        let state = &self.stage.world.node_states(self.states[at])[node].0;
+        state.is_outdated() && state.myself().is_replica()
     }
 
     /// Whether a master gets, changes or deletes a key in this step, or gets a slot, and the replica
@@ -324,6 +351,7 @@ impl<'a> Player<'a> {
             Deed::Changes { at, key, writes, asking } => self.change(n, *at, *key, *writes, *asking)?,
             Deed::SentOn { at, key, asking, to: Some(to) } => self.sent_on(*at, *key, *asking, *to)?,
             Deed::Crashes { node, power, .. } => {
+                self.prepare_restart(n, *node)?;
                 self.stage.cluster.nodes[*node].kill();
                 self.stage.bus.ended(*node);
                 self.couriers.retain_mut(|courier| courier.survives(*node));

@@ -8,10 +8,10 @@ use slotproof_model::check::properties::{Cluster, KeyView, NodeView};
 use slotproof_model::check::world::judge_nodes;
 use slotproof_model::{Config, Effects, Input, NoKeys, NodeState, RouteTable, Saved, Slot, Timer};
 
-use super::Trouble;
 use super::player::Player;
 use super::reading::{self, worth};
 use super::stage::PATIENCE;
+use super::{Trouble, time};
 
 /// How long nodes get to agree. Meanwhile each node hears all others several times.
 const FREE: Duration = Duration::from_millis(1_500);
@@ -48,7 +48,9 @@ impl Player<'_> {
         // would otherwise suspect each other and close their connections.
         if let Some((timeout, time)) = free_time(property).filter(|_| !self.has_no_election_left()) {
             for &node in &running {
-                self.stage.set(node, "cluster-replica-no-failover", "no")?;
+                if !self.stage.world.scenario().nodes[node].no_failover {
+                    time::allow_failover(self, node)?;
+                }
                 self.stage.set(node, "cluster-node-timeout", timeout)?;
             }
             std::thread::sleep(time);
@@ -67,8 +69,15 @@ impl Player<'_> {
 
     /// Delivers all messages, and checks that the nodes still show the last state of the story.
     pub(super) fn stays(&self) -> Result<(), Trouble> {
+        let end = self.states.len() - 1;
+        // Only the age of its data may keep such a replica from an election.
+        for node in (0..self.stage.ids.len()).filter(|&node| self.is_outdated(end, node)) {
+            if self.stage.world.is_up(self.states[end], node) {
+                time::allow_failover(self, node)?;
+            }
+        }
         self.let_messages_flow();
-        self.stage.look(&self.states[self.states.len() - 1..], PATIENCE)
+        self.stage.look(&self.states[end..], PATIENCE)
     }
 
     fn let_messages_flow(&self) {

@@ -21,6 +21,11 @@ use crate::resp::Value;
 const CALM: &str = "3600000";
 /// The same for Valkey. It waits for a part of this time before it opens a lost connection again.
 const CALM_OF_VALKEY: &str = "40000";
+/// The directive that says how old the data of a candidate may be. It is 0 for most nodes: a world
+/// assumes that a replica has had a master which is down from the start, and the real replica has not.
+pub(super) const VALIDITY_FACTOR: &str = "cluster-replica-validity-factor";
+/// A validity factor with which only a replica is outdated that has never reached its master.
+pub(super) const LONG_VALIDITY: &str = "1000";
 /// How long a node may take to reach the state of the model.
 pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 /// Like [`PATIENCE`], for nodes that must wait for a timer, or for the data of their master.
@@ -126,6 +131,9 @@ impl<'a> Stage<'a> {
         let survives_full_disks = setup.server.is_none();
         let mut stage = Self { world, cluster, calm, bus, ids, survives_full_disks, keys, latest };
         running.iter().try_for_each(|&node| stage.connects(start, node))?;
+        for &node in running.iter().filter(|&&node| scenario.nodes[node].outdated) {
+            stage.set(node, VALIDITY_FACTOR, LONG_VALIDITY)?;
+        }
         let states = world.node_states(start);
         let serves = |node: &usize| states[*node].0.state_ok();
         running.iter().copied().filter(serves).try_for_each(|node| stage.is_ok(node))?;

@@ -4,8 +4,8 @@
 use std::io;
 use std::time::Duration;
 
-use slotproof_model::Timer;
 use slotproof_model::check::world::Deed;
+use slotproof_model::{ManualFailover, Timer};
 
 use super::Trouble;
 use super::bus::kind_name;
@@ -81,6 +81,19 @@ pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -
 /// Allows a replica to replace its failed master.
 pub(super) fn allow_failover(player: &Player<'_>, node: usize) -> io::Result<()> {
     player.stage.set(node, NO_FAILOVER, "no")
+}
+
+/// Allows a replica to replace its failed master, if it asks for votes in this step without a delay.
+/// Under the rules of Redis it does so while a manual failover still waits for the master.
+pub(super) fn allow_prompt_election(player: &Player<'_>, n: usize) -> io::Result<()> {
+    let [before, after] = [n, n + 1].map(|at| player.stage.world.node_states(player.states[at]));
+    for (node, ((before, _), (after, _))) in before.iter().zip(&after).enumerate() {
+        let asks = after.election().epoch > before.election().epoch;
+        if asks && matches!(after.manual_failover(), ManualFailover::Asked | ManualFailover::CatchingUp(_)) {
+            allow_failover(player, node)?;
+        }
+    }
+    Ok(())
 }
 
 /// Waits until a replica has planned its next election. The story decides when it goes on.

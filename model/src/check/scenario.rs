@@ -56,7 +56,8 @@ pub struct Scenario {
     /// How many slots the cluster has.
     pub slots: u16,
     /// How many outdated heartbeats may be on their way at once, in the whole world. 0 gives the
-    /// smallest world. Values above 2 find nothing new.
+    /// smallest world. In the few worlds that were compared, values above 2 found nothing new. That
+    /// is not proven for other worlds.
     pub stale_headers: u8,
     /// Greater values of `stale_headers` at which `slotproof check --all` explores the world too.
     /// They take too long for everyday tests.
@@ -264,7 +265,8 @@ pub struct Options {
     /// The greatest number of MIGRATE requests that their sources have given up, and that may still
     /// arrive. A search that needs more is reported as cut off.
     pub stray_capacity: u8,
-    /// The greatest epoch. A search that reaches it is reported as cut off.
+    /// The greatest epoch. A search that reaches it is reported as cut off. Without the budget
+    /// `more_elections`, so is a search in which elections without a winner have taken 8 epochs.
     pub epoch_capacity: u64,
     /// Heartbeats carry gossip about healthy nodes too, about one of them at a time. They always
     /// carry gossip about suspected nodes. A world in which a node is forgotten needs this gossip,
@@ -354,6 +356,10 @@ pub struct Options {
     pub allow_replica_migration: bool,
     /// The directive `cluster-require-full-coverage`.
     pub require_full_coverage: bool,
+    /// The directive `cluster-replica-validity-factor`. A world has no clock, so it matters only
+    /// whether this is 0. With any other value, a replica that restarts is no candidate until it has
+    /// the data of a running master.
+    pub replica_validity_factor: u64,
 }
 
 impl Default for Options {
@@ -389,6 +395,7 @@ impl Default for Options {
             votes_split_again: false,
             allow_replica_migration: true,
             require_full_coverage: true,
+            replica_validity_factor: 10,
         }
     }
 }

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{FaultKind, NodeSpec, Scenario, ScenarioError};
+use super::{FaultKind, NodeSpec, Scenario, ScenarioError, ScriptStep};
+use crate::input::Input;
+use crate::protocol::command::{Command, Failover};
 
 /// The greatest time that a message takes in an election, in milliseconds. Only worlds with the
 /// option `votes_split_again` rely on it.
@@ -35,6 +37,20 @@ impl Scenario {
         ))
     }
 
+    /// Returns whether a replica may wait for its master or for votes in a manual failover.
+    fn has_manual_failover(&self) -> bool {
+        let scripts =
+            self.operators.iter().flat_map(|o| [&o.script].into_iter().chain(&o.resume).chain(&o.recover));
+        let begins = |step: ScriptStep| {
+            let ScriptStep::Command { input: Input::Command { command, .. }, .. } = step else {
+                return false;
+            };
+            matches!(command, Command::Failover(how) if how != Failover::Takeover)
+        };
+        self.nodes.iter().any(|node| node.manual_failover.is_some())
+            || scripts.filter_map(|script| self.script(script).ok()).flatten().any(begins)
+    }
+
     /// Returns what no run of this world tries because of a bound. Each entry also says how to try
     /// it. `untried` is what [`World::untried`](crate::check::world::World::untried) returned.
     pub fn beyond_bounds(&self, untried: &BTreeMap<String, String>) -> Vec<String> {
@@ -62,6 +78,13 @@ impl Scenario {
         ];
         let left_out = reductions.into_iter().filter(|(is_set, ..)| *is_set);
         all.extend(left_out.map(|(_, what, key)| format!("{what}; remove `{key}` to try them")));
+        if self.has_manual_failover() && self.faults.election_timeouts.is_empty() {
+            all.push(
+                "a manual failover that runs out of time because a running node is slow; add `--sweep \
+                 election_timeouts=0..1` to try it"
+                    .into(),
+            );
+        }
         // If no run repeats an election, a greater number of them changes nothing.
         let elections = self.faults.more_elections.0.as_slice();
         if let [first, others @ ..] = elections

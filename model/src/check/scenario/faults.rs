@@ -45,12 +45,13 @@ pub struct Faults {
     /// PING until it opens the connection again. With the link `A -> B`, it is a PING of A. This
     /// needs `stale_headers = 0`, because a stale header does not say which PING it was.
     pub lost_pings: Budgets,
-    /// Elections whose time for votes ends before all votes have arrived.
+    /// Elections whose time for votes ends before all votes have arrived, and manual failovers whose
+    /// time ends although they could go on.
     pub election_timeouts: Budgets,
     /// Elections that a replica may begin after one without a majority. Without this budget their
-    /// number has no limit. The epochs of a replica that never wins then grow until the search is
-    /// cut off. With 0 there is one election. When the budget is spent, L4 can be violated because
-    /// no replica asks for votes again.
+    /// number has no limit. A replica that never wins then cuts the search off by `epoch`. With 0
+    /// there is one election. When the budget is spent, a property can be violated because no replica
+    /// asks for votes again. The verdict says so.
     pub more_elections: Budgets,
     /// Disks that become full. The node cannot save its `nodes.conf` until there is room again. It
     /// goes on and refuses commands whose result it cannot save. That is what Slotproof does, also

@@ -14,6 +14,7 @@ use crate::effect::{Effect, Effects, Reply, To};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
 use crate::protocol::command::Command;
+use crate::protocol::election::Validity;
 use crate::protocol::manual_failover::ManualFailover;
 use crate::protocol::own_slots::OwnSlots;
 use crate::route::RouteTable;
@@ -221,6 +222,8 @@ pub(super) struct Outcome {
     pub(super) wrong: u8,
     /// What the step did in an election.
     pub(super) ballot: Option<Ballot>,
+    /// The node was a master, and is a replica.
+    pub(super) demotes: bool,
 }
 
 /// A step of a node with all details, which the properties of steps read.
@@ -300,6 +303,8 @@ pub(super) struct Contents {
     /// The input of each command in the scripts.
     pub(super) commands: Vec<Input>,
     epoch_capacity: u64,
+    /// Whether a replica that has not reached its master since its start is no candidate.
+    starts_outdated: bool,
     gossip: bool,
     gossip_sets: bool,
     memoize: bool,
@@ -329,6 +334,13 @@ impl Contents {
             key_slots: scenario.keys.iter().map(|k| k.slot).collect(),
             commands: Vec::new(),
             epoch_capacity: scenario.options.epoch_capacity,
+            // The age of its data has no bound, so the durations do not matter.
+            starts_outdated: Validity {
+                factor: scenario.options.replica_validity_factor,
+                node_timeout_ms: 0,
+                ping_period_ms: 0,
+            }
+            .is_outdated(u64::MAX),
             gossip: scenario.options.gossip,
             gossip_sets: scenario.options.gossip_sets,
             memoize: scenario.options.memoize,
@@ -551,7 +563,11 @@ impl Contents {
         let keys = Mask { slots: &self.key_slots, mask: mask & !FULL_DISK };
         let before = Arc::clone(&self.facts(state).state);
         let mut after = match key {
-            In::Restart(saved) => NodeState::from_saved(self.saved.get(saved), config),
+            In::Restart(saved) => {
+                let mut started = NodeState::from_saved(self.saved.get(saved), config);
+                started.outdated = self.starts_outdated && started.myself().is_replica();
+                started
+            }
             _ => NodeState::clone(&before),
         };
         let input = self.input(actor, key);
@@ -591,6 +607,7 @@ impl Contents {
                 .zip(&violated)
                 .fold(to_judge, |w, ((_, bit), v)| if v.is_some() { w | bit } else { w }),
             ballot: ballot(&taken),
+            demotes: taken.before.is_master() && !taken.after.is_master(),
         };
         for effect in &taken.effects.0 {
             match effect {

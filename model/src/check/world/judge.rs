@@ -11,7 +11,7 @@ use super::messages::What;
 use super::state::{Actor, Label, Life, Rest, WorldState};
 use super::{Move, Step, World};
 use crate::check::questions::Asks;
-use crate::check::scenario::{FaultKind, ScriptStep};
+use crate::check::scenario::ScriptStep;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
@@ -134,15 +134,7 @@ impl World {
     /// Judges a state by a property.
     fn judge(&self, s: &Rest, name: &str, property: OfCluster) -> Violation {
         let found = self.with_cluster(s, |all| of_each(all, name, property));
-        found.map(
-            |text| if name == "L4" && self.is_out_of_elections(s) { text + OUT_OF_ELECTIONS } else { text },
-        )
-    }
-
-    /// Whether a budget for further elections is spent.
-    fn is_out_of_elections(&self, s: &Rest) -> bool {
-        let mut budgets = self.accounts.iter().zip(&s.budgets);
-        budgets.any(|(account, left)| account.kind == FaultKind::MoreElections && *left == 0)
+        found.map(|text| if name == "L4" && self.lacks_election(s) { text + OUT_OF_ELECTIONS } else { text })
     }
 
     /// Says what is wrong with a step by a property of steps.

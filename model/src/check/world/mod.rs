@@ -14,6 +14,7 @@
 //! MIGRATE decides with [`crate::migrate::Transfer`].
 
 mod absence;
+mod advice;
 mod ballots;
 mod clients;
 mod contents;
@@ -37,6 +38,7 @@ mod pings;
 mod print;
 mod renaming;
 mod replication;
+mod retries;
 mod state;
 mod story;
 mod symmetry;
@@ -392,6 +394,13 @@ impl World {
                 }
                 for (kind, next) in self.timer_kinds(s, node, timer) {
                     let doing = (Move::Timer { node: at, timer: n }, kind);
+                    if timer == Timer::ElectionRetry && self.wants_election(s, node) {
+                        self.tried.retries(node);
+                        if self.has_lost_too_often(s, node) {
+                            steps.cut(doing.0, kind, Bound::Epoch, &next);
+                            continue;
+                        }
+                    }
                     self.take_step(next, node, In::Timer(n), doing, steps);
                 }
             }
@@ -478,8 +487,11 @@ impl World {
             return steps.cut(doing.0, doing.1, Bound::Epoch, &next);
         }
         steps.wrong = outcome.wrong;
+        if outcome.demotes {
+            self.tried.demoted(node);
+        }
         if let Some(ballot) = outcome.ballot {
-            self.tried.ballot(ballot);
+            self.tried.ballot(node, ballot, self.contents.facts(steps.from.nodes[node].state).manual);
             if self.shape.ballots {
                 steps.wrong |= self.count_ballot(steps.from, &mut next, node, ballot);
             }

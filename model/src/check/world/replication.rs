@@ -31,7 +31,7 @@ impl World {
     }
 
     /// Returns the running node from which a replica accepts data now.
-    fn source_of_data(&self, s: &Rest, node: usize) -> Option<u8> {
+    pub(super) fn source_of_data(&self, s: &Rest, node: usize) -> Option<u8> {
         let facts = self.contents.facts(s.nodes[node].state);
         let master = facts.replica_of.filter(|master| facts.without_address >> master & 1 == 0)?;
         let Some(&(_, there)) = facts.wrong_addresses.iter().find(|(peer, _)| *peer == master) else {

@@ -192,6 +192,17 @@ impl World {
     /// After [`MAX_SEARCHED`] states the answer is yes. States that cannot reach such an end are
     /// added to `hopeless`.
     fn may_end_well(&self, property: &str, from: &WorldState, hopeless: &mut HashSet<WorldState>) -> bool {
+        self.can_rest_where(|s| self.complaint(property, s).is_none(), from, hopeless).unwrap_or(true)
+    }
+
+    /// Returns whether fair steps lead from a state to a state at rest that `is_well` accepts, or `None`
+    /// if that is still open after [`MAX_SEARCHED`] states.
+    pub(super) fn can_rest_where(
+        &self,
+        is_well: impl Fn(&WorldState) -> bool,
+        from: &WorldState,
+        hopeless: &mut HashSet<WorldState>,
+    ) -> Option<bool> {
         let mut seen = HashSet::new();
         let mut open = vec![from.clone()];
         while let Some(state) = open.pop() {
@@ -199,7 +210,7 @@ impl World {
                 continue;
             }
             if seen.len() + hopeless.len() > MAX_SEARCHED {
-                return true;
+                return None;
             }
             let mut moves = false;
             self.for_each_step(&state, &mut |_, Taken { to, kind, .. }| {
@@ -208,12 +219,12 @@ impl World {
                     open.push(to.clone());
                 }
             });
-            if self.is_quiescent(&state, moves) && self.complaint(property, &state).is_none() {
-                return true;
+            if self.is_quiescent(&state, moves) && is_well(&state) {
+                return Some(true);
             }
         }
         hopeless.extend(seen);
-        false
+        Some(false)
     }
 }
 

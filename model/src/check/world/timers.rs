@@ -1,7 +1,7 @@
 //! Decides when a timer of a node may fire: at any moment that the durations in the protocol allow.
 
 use super::super::explore::StepKind;
-use super::contents::{In, Outcome, Sent, position_of};
+use super::contents::{In, Outcome, Sent, node_id, position_of};
 use super::edit::{Next, Only};
 use super::events::Events;
 use super::state::{Life, Rest};
@@ -115,6 +115,24 @@ impl World {
         all().any(|node| all().any(|peer| knows(node, peer) && has_news(node, peer)))
     }
 
+    /// Returns whether a replica's manual failover takes its next step without a message that is under
+    /// way. Such a step takes milliseconds, and the failover has five seconds.
+    fn manual_failover_goes_on(&self, s: &Rest, node: usize) -> bool {
+        let facts = |n: usize| self.contents.facts(s.nodes[n].state);
+        let Some(master) = facts(node).replica_of.map(usize::from) else { return false };
+        match facts(node).manual {
+            // A master that has stopped all writes pings its replica at each cron.
+            ManualFailover::Asked => {
+                facts(master).manual == ManualFailover::Stopped(node_id(node))
+                    && facts(master).knows >> node & 1 == 1
+                    && self.has_news_for(s, master, node, false)
+            }
+            ManualFailover::CatchingUp(_) => self.source_of_data(s, node) == Some(master as u8),
+            ManualFailover::Ready => self.repeated_request(s, node).is_some(),
+            ManualFailover::None | ManualFailover::Stopped(_) => false,
+        }
+    }
+
     /// Returns the world in which the delay before a replica's request for votes is over, or `None`
     /// if other replicas come first. A first request may be made at any moment, because failures may
     /// be noticed at any moment.
@@ -161,7 +179,7 @@ impl World {
                 vec![(StepKind::Fair, next)]
             }
             // The replica began its manual failover before the master stopped all writes. So its
-            // time is over first.
+            // time is over first. While the failover can go on, only a budget lets it end.
             Timer::ManualFailoverEnds => {
                 let part = |n: usize| self.contents.facts(s.nodes[n].state).manual;
                 let waits = |id: &crate::NodeId| {
@@ -174,16 +192,19 @@ impl World {
                 }
                 let mut next = s.next();
                 next.only(Only::Silence);
+                let in_vain = (!self.manual_failover_goes_on(s, node)).then_some((StepKind::Fair, next));
                 let early = self.spend_on_node(s, FaultKind::ElectionTimeout, node);
-                early.map(|next| (StepKind::Fault, next)).chain([(StepKind::Fair, next)]).collect()
+                early.map(|next| (StepKind::Fault, next)).chain(in_vain).collect()
             }
             Timer::ElectionDelay => {
                 self.asks_next(s, node).map(|next| (StepKind::Fair, next)).into_iter().collect()
             }
             // All votes have arrived by then, unless a budget allows an earlier end. Requests are
-            // repeated many times before.
+            // repeated many times before, and a manual failover gets ready to use the votes.
             Timer::ElectionTimeout
-                if !self.failure_is_known(s, node) || self.repeated_request(s, node).is_some() =>
+                if !self.failure_is_known(s, node)
+                    || self.repeated_request(s, node).is_some()
+                    || self.manual_failover_goes_on(s, node) =>
             {
                 self.spend_on_node(s, FaultKind::ElectionTimeout, node)
                     .map(|next| (StepKind::Fault, next))
@@ -208,7 +229,7 @@ impl World {
                 if !may {
                     return Vec::new();
                 }
-                let is_limited = self.accounts.iter().any(|a| a.kind == FaultKind::MoreElections);
+                let is_limited = self.limits_elections();
                 let paid = self.spend_on_node(s, FaultKind::MoreElections, node).take(1);
                 let mut next: Vec<Next> = if is_limited { paid.collect() } else { vec![s.next()] };
                 if self.scenario.options.late_retries {

@@ -9,7 +9,8 @@ use super::ballots::Ballot;
 use super::state::{Life, Rest};
 use super::{World, WorldState};
 use crate::check::explore::{Explorer, Report};
-use crate::check::scenario::{MAX_BUDGETS, MAX_CLIENTS, MAX_OPERATORS, ScriptStep};
+use crate::check::scenario::{MAX_BUDGETS, MAX_CLIENTS, MAX_NODES, MAX_OPERATORS, ScriptStep};
+use crate::protocol::manual_failover::ManualFailover;
 
 /// Properties that hold for no good reason if an event never happens, each with a sentence that
 /// says so.
@@ -36,6 +37,12 @@ pub(super) struct Tried {
     asked: AtomicBool,
     /// Whether a replica has won an election.
     elected: AtomicBool,
+    /// Replicas that have begun an election after one that they have lost.
+    retried: [AtomicBool; MAX_NODES],
+    /// Masters that have become replicas.
+    demoted: [AtomicBool; MAX_NODES],
+    /// Replicas that have won an election without a manual failover.
+    elected_alone: [AtomicBool; MAX_NODES],
     /// For each of [`PREMISES`], whether the property was put to the test, or is not asked for.
     tested: [AtomicBool; PREMISES.len()],
     /// Steps of scripts that have moved a key, or waited until their condition was true. They are
@@ -73,13 +80,36 @@ impl Tried {
         set(&self.excused);
     }
 
-    /// Notes what a node did in an election.
-    pub(super) fn ballot(&self, ballot: Ballot) {
+    /// Notes what a node did in an election. `manual` was its part in a manual failover.
+    pub(super) fn ballot(&self, node: usize, ballot: Ballot, manual: ManualFailover) {
         match ballot {
             Ballot::Asked => set(&self.asked),
             Ballot::Voted(..) => {}
-            Ballot::Won(_) => set(&self.elected),
+            Ballot::Won(_) => {
+                set(&self.elected);
+                if manual != ManualFailover::Ready {
+                    set(&self.elected_alone[node]);
+                }
+            }
         }
+    }
+
+    pub(super) fn retries(&self, node: usize) {
+        set(&self.retried[node]);
+    }
+
+    pub(super) fn demoted(&self, node: usize) {
+        set(&self.demoted[node]);
+    }
+
+    /// Returns the replicas that have begun an election after one that they have lost, as bits.
+    pub(super) fn retried(&self) -> u8 {
+        bits(&self.retried)
+    }
+
+    /// Returns the nodes that have become replicas, and have been elected without an operator, as bits.
+    pub(super) fn former_masters_elected(&self) -> u8 {
+        bits(&self.demoted) & bits(&self.elected_alone)
     }
 
     /// Notes that a property was put to the test.
@@ -112,6 +142,10 @@ fn set(flag: &AtomicBool) {
 
 fn is(flag: &AtomicBool) -> bool {
     flag.load(Ordering::Relaxed)
+}
+
+fn bits(flags: &[AtomicBool; MAX_NODES]) -> u8 {
+    (0..).zip(flags).fold(0, |bits, (n, flag)| bits | u8::from(is(flag)) << n)
 }
 
 impl World {
