@@ -313,7 +313,7 @@ ledger! {
         failover_second_promotion: ("failover-second-promotion", 0, 4_313_211, 38, "L2 16, S11 16"),
         hardened_second_promotion: ("hardened-second-promotion", 0, 9_572_738, 39, ""),
         failover_there_and_back_deaths: ("failover-there-and-back-deaths", 0, 5_132_826, 51, "L2 26, S3 22, S9 22"),
-        hardened_there_and_back_deaths: ("hardened-there-and-back-deaths", 0, 9_986_203, 52, ""),
+        hardened_there_and_back_deaths: ("hardened-there-and-back-deaths", 0, 10_021_889, 52, ""),
     }
 }
 
