@@ -324,11 +324,11 @@ fn a_move_survives_the_end_of_both_of_its_masters() {
 }
 
 /// A target that has no running replica confirms keys alone. A target and its replica that both die lose
-/// keys without any reshard.
+/// keys without any reshard. If the replica returns, it has the keys but is not promoted (H57).
 #[test]
 fn a_loss_by_two_crashes_is_laid_to_the_change_only_if_it_needs_the_change() {
     let snapshot = cluster(&masters(3), &[1], "hardened");
-    for (end, without_change) in [(End::Return, Harm::None), (End::Death, Harm::KeyLost)] {
+    for (end, without_change) in [(End::Return, Harm::Unreachable), (End::Death, Harm::KeyLost)] {
         let world = worlds_with(&snapshot, &[("target", End::Death), ("target's", end)]).remove(0);
         let unchanged = Trial { text: world.without_change.clone().expect("a comparison"), ..world.clone() };
         let results = explored(&[world, unchanged]);
