@@ -24,6 +24,11 @@ const HIDES_SINCE: Version = [8, 3, 0];
 const BATCH: usize = 256;
 /// How often keys are counted without a transaction, until their number stays the same meanwhile.
 const ATTEMPTS: usize = 5;
+/// Counts the keys of all slots in one step. Its arguments are the request for the total. It returns
+/// what [`difference`] takes, with the sum in place of the counts.
+const COUNT_SCRIPT: &str = "local shown, total = 0, redis.call(unpack(ARGV)) \
+    for slot = 0, 16383 do shown = shown + redis.call('CLUSTER', 'COUNTKEYSINSLOT', slot) end \
+    return {redis.call('CLUSTER', 'INFO'), total, shown, total}";
 
 impl Peer {
     /// Returns the number of keys that the node holds and does not show. Nothing is changed.
@@ -48,28 +53,39 @@ impl Peer {
         }
         let address = self.address();
         let unknown = |why: &str| failed(format!("it is not known whether {address} hides keys: {why}"));
+        if let Value::Array(replies) = self.call(&[&["EVAL_RO", COUNT_SCRIPT, "0"], total].concat())?
+            && let Some(hidden) = difference(&replies).map_err(|why| unknown(&why))?
+        {
+            return Ok(hidden);
+        }
+        // A transaction of all requests takes about 5 MB, for which a full node would evict keys.
+        let never_evicts = info.is_some_and(|info| info.field("maxmemory") == Some("0"));
         let mut requests = vec![owned(&["CLUSTER", "INFO"]), owned(total)];
         requests.extend((0..SLOTS).map(|slot| owned(&["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()])));
         requests.push(owned(total));
         for _ in 0..ATTEMPTS {
-            let replies = self.call_at_once(&requests)?;
+            let replies = self.call_at_once(&requests, never_evicts)?;
             if let Some(hidden) = difference(&replies).map_err(|why| unknown(&why))? {
                 return Ok(hidden);
             }
         }
-        Err(unknown("it refuses MULTI, and clients change its keys while they are counted"))
+        Err(unknown("it refuses EVAL_RO, and clients change its keys while they are counted"))
     }
 
-    /// Sends requests in a transaction. A node without free memory refuses that, and so may an ACL.
-    /// Then they are sent in a pipeline.
-    fn call_at_once(&mut self, requests: &[Vec<String>]) -> io::Result<Vec<Value>> {
-        if matches!(self.call(&["MULTI"])?, Value::Status(_)) {
+    /// Sends requests in a transaction, if the node has room for it and allows it. Otherwise they are
+    /// sent in short pipelines.
+    fn call_at_once(&mut self, requests: &[Vec<String>], has_room: bool) -> io::Result<Vec<Value>> {
+        if has_room && matches!(self.call(&["MULTI"])?, Value::Status(_)) {
             self.call_all(requests)?;
             if let Value::Array(replies) = self.call(&["EXEC"])? {
                 return Ok(replies);
             }
         }
-        self.call_all(requests)
+        let mut replies = Vec::with_capacity(requests.len());
+        for batch in requests.chunks(BATCH) {
+            replies.extend(self.call_all(batch)?);
+        }
+        Ok(replies)
     }
 
     /// Returns the slots of the keys that a master hides, with the number of keys. Each slot that is

@@ -421,3 +421,20 @@ fn a_replica_that_lacks_a_write_of_valkey_is_named() -> io::Result<()> {
     done(&["del-node", &from, &replica.id()?])?;
     reshard(&from, &to).map(drop)
 }
+
+/// The requests of a check take memory too. With two megabytes free, they must not make a node evict.
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn the_checks_evict_no_key_of_a_nearly_full_target() -> io::Result<()> {
+    let (cluster, from, to) = with_a_key_at(&redis_8(), &redis_8())?;
+    let target = &cluster.nodes[1];
+    target.ask(&format!("SET {} value", key_of(6000, 0)))?;
+    target.ask("CONFIG SET maxmemory-policy allkeys-lru")?;
+    target.ask(&format!("CONFIG SET maxmemory {}", used_memory(target)? + 2_000_000))?;
+    for scripts in ["+eval_ro", "-eval_ro"] {
+        target.ask(&format!("ACL SETUSER default {scripts}"))?;
+        quick_plan(&from, &to)?.success()?;
+        assert_eq!(target.ask("DBSIZE")?, Value::Int(1), "{scripts}");
+    }
+    Ok(())
+}
