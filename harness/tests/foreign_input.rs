@@ -22,6 +22,9 @@ use slotproof_model::check::scenario::Scenario;
 
 use crate::support::{LIMIT, tool};
 
+/// Makes an input of a given size.
+type OfSize<'a> = &'a dyn Fn(usize) -> String;
+
 /// Runs the tool, and returns its exit status and all that it has printed.
 pub(crate) fn run(args: &[&str]) -> (i32, String) {
     let output = Command::new(tool()).args(args).stdin(Stdio::null()).output().unwrap();
@@ -58,7 +61,7 @@ fn a_world_beyond_a_limit_is_refused() {
     let slots = |n: usize| format!("{like}also_with = [{}]", "1,".repeat(n));
     let about = |n: usize| format!("{like}about = '{}'", "x".repeat(n));
     let comment = |n: usize| format!("{like}{}", "#".repeat(n - like.len()));
-    let worlds: [(&dyn Fn(usize) -> String, usize); 3] =
+    let worlds: [(OfSize<'_>, usize); 3] =
         [(&slots, MAX_LIST_ENTRIES), (&about, MAX_TEXT_BYTES), (&comment, MAX_WORLD_BYTES)];
     for (world, limit) in worlds {
         assert!(Scenario::parse(&world(limit)).is_ok(), "{limit}");
@@ -75,7 +78,7 @@ fn a_counterexample_beyond_a_limit_is_refused() {
     let steps = |n: usize| (1..=n).fold("0  start\n".to_string(), |text, n| text + &format!("{n}  step\n"));
     let starts = |n: usize| "0  start\n\n".repeat(n);
     let line = |n: usize| "x".repeat(n);
-    let texts: [(&dyn Fn(usize) -> String, usize); 3] =
+    let texts: [(OfSize<'_>, usize); 3] =
         [(&steps, MAX_STEPS), (&starts, MAX_COUNTEREXAMPLES), (&line, MAX_LINE_BYTES)];
     for (text, limit) in texts {
         assert!(retrace::read(&text(limit)).is_ok(), "{limit}");
@@ -94,14 +97,16 @@ fn a_file_without_an_end_is_refused() {
 }
 
 #[test]
-fn files_are_read_as_windows_saves_them() {
+fn a_byte_order_mark_and_the_ends_of_lines_change_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let saved = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let saved = |text: &str| format!("\u{feff}{}", text.replace('\n', " \r\n"));
     let world = Scenario::built_in_text("abort-during-ask").unwrap();
     let (status, found) = run(&["check", &written(dir.path(), "w.toml", saved(world))]);
     assert_eq!(status, 0, "{found}");
-    let (status, text) = run(&["replay", &written(dir.path(), "c.txt", saved(&found))]);
-    assert_eq!(status, 0, "{text}");
+    for found in [&found, include_str!("../../docs/counterexamples/abort-during-ask/S6.txt")] {
+        let (status, text) = run(&["replay", &written(dir.path(), "c.txt", saved(found))]);
+        assert_eq!(status, 0, "{text}");
+    }
     let utf_16: Vec<u8> = saved(world).encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert!(run(&["check", &written(dir.path(), "w.toml", utf_16)]).1.contains("line 1 is not in UTF-8"));
 }

@@ -116,7 +116,7 @@ pub fn read(text: &str) -> Result<Vec<Told>, TextError> {
         } else if let Some(question) = question(line) {
             next.question = Some(question.to_string());
         } else if let Some(rules) = line.strip_prefix("rules: ") {
-            next.rules = Some(rules.to_string());
+            next.rules = Some(rules.trim_end().to_string());
         } else if let Some(world) = world(line) {
             next = Told { world: Some(world.to_string()), ..Told::default() };
         }
