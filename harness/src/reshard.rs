@@ -448,3 +448,7 @@ pub fn ranges(text: &str) -> Option<Vec<u16>> {
     }
     Some(slots)
 }
+
+/// The former name of [`MoveStep`].
+#[deprecated = "use `MoveStep`"]
+pub type Step = MoveStep;
