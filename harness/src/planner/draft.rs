@@ -4,6 +4,7 @@
 use std::fmt::Write;
 
 use slotproof_model::NodeId;
+use slotproof_model::check::language;
 
 use super::cast::{Cast, Opened};
 use super::server::RulesUsed;
@@ -146,6 +147,7 @@ impl<'a> Draft<'a> {
     /// Returns the text of the scenario file.
     pub(super) fn toml(&self) -> String {
         let mut text = String::new();
+        let _ = writeln!(text, "version = {}", language::VERSION);
         let _ = writeln!(text, "name = \"plan\"\nfamily = \"slot-migration\"\nabout = {:?}", self.about);
         let slots = self.cast.classes.len().max(1);
         let _ = writeln!(text, "slots = {slots}\nstale_headers = {}\nclients = {}", self.d, self.clients);
