@@ -1,7 +1,7 @@
 //! The shell around the protocol core: it turns packets and timers into inputs of the core, and
 //! executes the core's effects in order.
 //!
-//! No decision of the protocol is taken here. Clocks, random numbers, connections and time stamps
+//! No decision of the bus is taken here. Clocks, random numbers, connections and time stamps
 //! are here. nodes.conf is written within the step that asks for it. So the new state is in the
 //! file before the messages of the step are sent, and durable if the step asks for that.
 
