@@ -348,6 +348,18 @@ fn a_source_that_speaks_tls_is_given_the_port_for_it() -> io::Result<()> {
     cluster.nodes[0].ask(&format!("SET {} value", key(0)))?;
     reshard(&cluster.nodes[0].address(), &cluster.nodes[1].address())?;
     assert_eq!(cluster.nodes[1].ask("DBSIZE")?, Value::Int(1));
+    // A repair has to move a key of this open slot, in one direction or the other.
+    let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
+    source.ask(&format!("SET {} stays", key_of(42, 0)))?;
+    target.ask(&format!("CLUSTER SETSLOT 42 IMPORTING {}", source.id()?))?;
+    source.ask(&format!("CLUSTER SETSLOT 42 MIGRATING {}", target.id()?))?;
+    let mut client = target.connect()?;
+    client.ask(&["ASKING"])?;
+    client.ask(&["SET", &key_of(42, 1), "moved"])?;
+    let printed = plan(&[&source.address(), "fix"])?.stdout;
+    let is_named = |port: u16| printed.contains(&format!(" migrate 127.0.0.1 {port} "));
+    assert!(reserved.iter().any(|port| is_named(port.number)), "{printed}");
+    assert!(!cluster.nodes.iter().any(|node| is_named(node.port)), "{printed}");
     Ok(())
 }
 

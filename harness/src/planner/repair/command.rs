@@ -1,6 +1,7 @@
 //! A command of a repair. It can be written as a line of a scenario or of a shell script, or sent
 //! to a node.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use slotproof_model::NodeId;
@@ -9,7 +10,10 @@ use super::super::cast::Cast;
 use super::super::snapshot::Snapshot;
 use crate::manager::Survey;
 use crate::manager::shell::{quote, quote_twice};
-use crate::reshard::{Access, Move, Operator};
+use crate::reshard::{Access, Move, Operator, Route};
+
+/// The host and the port that MIGRATE names, for each source and target.
+pub(super) type Routes = BTreeMap<(NodeId, NodeId), Route>;
 
 /// The password as an argument of `redis-cli --quoted-input`. Each of its bytes is written as `\xNN`.
 const PASSWORD: &str =
@@ -85,6 +89,7 @@ impl Command {
         &self,
         snapshot: &Snapshot,
         access: &Access,
+        routes: &Routes,
         slot: &str,
         as_ranges: bool,
     ) -> Vec<String> {
@@ -102,7 +107,8 @@ impl Command {
                 };
                 return vec![format!("{at} cluster {words} || exit")];
             };
-            let target = for_nodes(snapshot, to);
+            let (host, port) = routes.get(&(*id, *to)).cloned().unwrap_or_default();
+            let target = format!("{} {port}", quote_twice(&host));
             // The names of keys pass the shell in quotes, so they may contain any bytes.
             vec![
                 format!(r#"until [ "$({at} cluster countkeysinslot {slot})" = 0 ]; do"#),
@@ -137,12 +143,18 @@ impl Command {
     }
 }
 
-/// Returns the host and the port at which other nodes reach a node, as two arguments of MIGRATE.
-fn for_nodes(snapshot: &Snapshot, id: &NodeId) -> String {
-    let own = snapshot.node(id).and_then(|node| node.view.iter().find(|seen| seen.id == *id));
-    let (host, port) = match own.map(|own| &own.address).filter(|own| !own.ip.is_empty() && own.port != 0) {
-        Some(own) => (&*own.ip, own.port),
-        None => crate::resp::split_address(snapshot.address(id)).unwrap_or_default(),
-    };
-    format!("{} {port}", quote_twice(host))
+/// Returns the route of each MIGRATE of these commands, as the tool itself would choose it.
+///
+/// # Errors
+/// When a node does not answer, or a target has no port that its source can use.
+pub(super) fn routes(survey: &mut Survey, commands: &[Command]) -> io::Result<Routes> {
+    let mut routes = Routes::new();
+    for command in commands {
+        let Verb::Move(to) = command.verb else { continue };
+        for from in &command.at {
+            let with_tls = survey.peer(from)?.migrates_with_tls()?;
+            routes.insert((*from, to), survey.peer(&to)?.route(with_tls)?);
+        }
+    }
+    Ok(routes)
 }

@@ -20,7 +20,7 @@ use crate::manager::masterless::{self, Promotion};
 use crate::manager::shell::quote;
 use crate::manager::{self, Console, Health, Survey, accepted, counted};
 use crate::reshard::Access;
-use command::{Command, Verb, redis_cli};
+use command::{Command, Routes, Verb, redis_cli};
 use search::Patient;
 
 /// The greatest number of rounds in which a cluster is examined and repaired.
@@ -211,10 +211,11 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
         let found = Patient::new(&snapshot, &trouble, &slots, &broken).repair(&mut laboratory, keep)?;
         let (steps, states, may_stop) =
             found.map_or((Vec::new(), 0, false), |found| (found.commands, found.states, found.may_stop));
+        let routes = command::routes(&mut survey, &steps)?;
         repair.treatments.push(Treatment {
             slots: shown(&slots),
             trouble: trouble.sentence(&snapshot),
-            commands: in_subshell(lines(&snapshot, access, &steps, &slots)),
+            commands: in_subshell(lines(&snapshot, access, &routes, &steps, &slots)),
             may_revive: trouble.has_hidden_keys(),
             states,
             may_stop,
@@ -269,15 +270,21 @@ fn in_subshell(lines: Vec<String>) -> Vec<String> {
 }
 
 /// Returns the shell commands for all slots with one kind of trouble.
-fn lines(snapshot: &Snapshot, access: &Access, steps: &[Command], slots: &SlotSet) -> Vec<String> {
+fn lines(
+    snapshot: &Snapshot,
+    access: &Access,
+    routes: &Routes,
+    steps: &[Command],
+    slots: &SlotSet,
+) -> Vec<String> {
     let ranges = || slots.ranges().map(|(a, b)| (u16::from(a), u16::from(b)));
     if steps.iter().all(|s| matches!(s.verb, Verb::Add | Verb::Bump)) {
         let bounds: Vec<String> = ranges().map(|(a, b)| format!("{a} {b}")).collect();
-        let whole = |step: &Command| step.shell(snapshot, access, &bounds.join(" "), true);
+        let whole = |step: &Command| step.shell(snapshot, access, routes, &bounds.join(" "), true);
         return steps.iter().flat_map(whole).collect();
     }
     let commands =
-        |slot: String| steps.iter().flat_map(move |step| step.shell(snapshot, access, &slot, false));
+        |slot: String| steps.iter().flat_map(move |step| step.shell(snapshot, access, routes, &slot, false));
     if let (1, Some(slot)) = (slots.len(), slots.iter().next()) {
         return commands(slot.to_string()).collect();
     }
