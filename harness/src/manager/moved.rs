@@ -53,9 +53,13 @@ pub(super) fn introduce(console: &mut dyn Console, survey: &mut Survey, given: &
             }
         }
     }
-    let mut problem = None;
+    let (mut problem, mut answered) = (None, BTreeSet::new());
     within(JOINING, || {
-        problem = unfinished(&survey.again()?, &addresses);
+        let mut now = survey.again()?;
+        problem = match unfinished(&now, &addresses) {
+            None => unanswered(&mut now, &addresses, &mut answered)?,
+            problem => problem,
+        };
         Ok(problem.is_none())
     })?;
     match problem {
@@ -133,6 +137,30 @@ fn unfinished(survey: &Survey, addresses: &BTreeMap<NodeId, Address>) -> Option<
         }
     }
     None
+}
+
+/// Describes a node that was not named, and whose PONG a named node still waits for. Until the node
+/// timeout, nothing else shows that all peers have an old address for it. `answered` collects the pairs
+/// without an open PING, because some PING is nearly always under way in a large cluster.
+fn unanswered(
+    survey: &mut Survey,
+    addresses: &BTreeMap<NodeId, Address>,
+    answered: &mut BTreeSet<(NodeId, NodeId)>,
+) -> io::Result<Option<String>> {
+    let unnamed: Vec<NodeId> =
+        survey.members.iter().map(|m| m.id).filter(|id| !addresses.contains_key(id)).collect();
+    let mut problem = None;
+    for viewer in survey.members.iter_mut().filter(|m| addresses.contains_key(&m.id)) {
+        let links = viewer.peer.view()?.beside;
+        for (id, link) in unnamed.iter().filter_map(|id| Some((id, links.get(id)?))) {
+            if link.connected && link.ping_sent_ms == 0 {
+                answered.insert((viewer.id, *id));
+            } else if !answered.contains(&(viewer.id, *id)) {
+                problem = Some(format!("{} gets no answer from {id} on the bus", viewer.address()));
+            }
+        }
+    }
+    Ok(problem)
 }
 
 /// A node without `cluster-announce-ip` learns its own address from a MEET, and gives it to clients.
