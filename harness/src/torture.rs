@@ -10,6 +10,7 @@ mod evidence;
 mod fault;
 mod operator;
 mod repair;
+mod revived;
 mod strain;
 
 use std::collections::BTreeMap;
@@ -110,6 +111,9 @@ pub struct Outcome {
     pub report: Report,
     /// The number of finished rounds for each fault.
     pub rounds: BTreeMap<AnyFault, u64>,
+    /// The number of deleted keys that came back after the source of a move had died while its replica
+    /// stood still.
+    pub revived: usize,
     /// The nodes, which have ended. Their traces and logs are there until this is dropped.
     pub cluster: Cluster,
 }
@@ -137,7 +141,7 @@ pub fn run_among(
     mut told: impl FnMut(&str),
 ) -> io::Result<Outcome> {
     let among = if among.is_empty() { AnyFault::value_variants() } else { among };
-    let mut rounds = BTreeMap::new();
+    let (mut rounds, mut revived) = (BTreeMap::new(), 0);
     let mut cluster = start(tool, plan)?;
     let gates = gates_before(&mut cluster)?;
     let mut report = Report::default();
@@ -149,8 +153,13 @@ pub fn run_among(
         let fault = among[random.below(among.len() as u64) as usize];
         let moves = random.below(3) == 0 || fault == AnyFault::Strain(Strain::ReplicaStalled);
         let name = format!("round {round} ({fault:?}{})", if moves { ", slots move" } else { "" });
-        let mut this =
-            Round { tool, gates: &gates, random: &mut random, node_timeout_ms: plan.node_timeout_ms };
+        let mut this = Round {
+            tool,
+            revived: &mut revived,
+            gates: &gates,
+            random: &mut random,
+            node_timeout_ms: plan.node_timeout_ms,
+        };
         let verdict = this.run(&mut cluster, &mut report, fault, moves);
         report.add(verdict.map_err(|e| with_views(&cluster, round, &e))?, &name);
         *rounds.entry(fault).or_default() += 1;
@@ -167,7 +176,7 @@ pub fn run_among(
     }
     cluster.nodes.iter_mut().try_for_each(|node| node.terminate().map(drop))?;
     report.traces = cluster.traces()?;
-    Ok(Outcome { report, rounds, cluster })
+    Ok(Outcome { report, rounds, revived, cluster })
 }
 
 /// Starts a cluster in which each master has a replica.
@@ -209,6 +218,7 @@ fn with_role(cluster: &Cluster, masters: bool) -> io::Result<Vec<usize>> {
 /// The parameters of a round.
 struct Round<'a> {
     tool: &'a Path,
+    revived: &'a mut usize,
     gates: &'a [Gate],
     random: &'a mut Random,
     node_timeout_ms: u64,
@@ -227,11 +237,12 @@ impl Round<'_> {
         healed(cluster)?;
         let nodes: Vec<String> = cluster.nodes.iter().map(Node::address).collect();
         let way = if moves { self.way(cluster)? } else { None };
+        let hot = way.as_ref().map_or(Vec::new(), |way| way.keys.clone());
         let plan = LoadPlan {
             keys: KEYS,
             clients: CLIENTS,
             value_bytes: 16,
-            hot: way.as_ref().map_or(Vec::new(), |way| way.keys.clone()),
+            hot: hot.clone(),
             confirm_one_of: CONFIRM_ONE_OF,
             seed: self.random.bits(),
         };
@@ -250,7 +261,8 @@ impl Round<'_> {
             node_timeout_ms: self.node_timeout_ms,
             moving: &moving,
         };
-        let Struck { takeover, handed_over, emptied, written, mut violations } = striker.strike(fault)?;
+        let Struck { takeover, handed_over, emptied, has_stale_source, written, mut violations } =
+            striker.strike(fault)?;
         let seen = running.finish()?;
         record.operations.extend(seen.operations);
         drop(operator);
@@ -274,6 +286,9 @@ impl Round<'_> {
         let late = |took: Duration| took.as_millis() as i64 - self.node_timeout_ms as i64;
         report.takeovers_ms.extend(takeover.map(|it| late(it.took)));
         report.gaps_elsewhere.extend(takeover.map(|it| it.gap_elsewhere));
+        if has_stale_source {
+            *self.revived += revived::excuse(&mut record.operations, &hot, &failovers);
+        }
         Ok(check_with(record.operations, &failovers))
     }
 

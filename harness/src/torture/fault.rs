@@ -96,6 +96,8 @@ pub(super) struct Struck {
     /// A master that has lost its data files, and a time at which it was down. It goes on with the data
     /// of its replica, so it may lose what a failover may lose.
     pub(super) emptied: Option<(usize, Instant)>,
+    /// Whether the source of the move was killed while its replica stood still.
+    pub(super) has_stale_source: bool,
     /// A key that was written with success, and its value.
     pub(super) written: Option<(String, String)>,
     /// What went wrong beside the history of the clients, one sentence each.
@@ -109,7 +111,7 @@ pub(super) struct Striker<'a> {
     pub(super) gates: &'a [Gate],
     pub(super) random: &'a mut Random,
     pub(super) node_timeout_ms: u64,
-    /// The positions of the masters between which slots move.
+    /// The positions of the source and of the target, if slots move.
     pub(super) moving: &'a [usize],
 }
 

@@ -50,7 +50,7 @@ impl Striker<'_> {
     /// Injects a strain, and undoes it.
     pub(super) fn strain(&mut self, strain: Strain, struck: &mut Struck) -> io::Result<()> {
         match strain {
-            Strain::ReplicaStalled => self.stall_replica(),
+            Strain::ReplicaStalled => self.stall_replica(struck),
             Strain::Terminated => self.terminate(struck),
             Strain::LongScript => self.run_long_script(struck),
             Strain::Crowd => self.crowd(struck),
@@ -67,7 +67,7 @@ impl Striker<'_> {
         Ok(shards.get(at).map(|(master, of)| (*master, of[0])))
     }
 
-    fn stall_replica(&mut self) -> io::Result<()> {
+    fn stall_replica(&mut self, struck: &mut Struck) -> io::Result<()> {
         let Some((master, replica)) = self.shard(self.moving)? else { return Ok(()) };
         let name = self.cluster.nodes[replica].id()?;
         self.cluster.nodes[replica].pause()?;
@@ -81,6 +81,7 @@ impl Striker<'_> {
         let view = self.cluster.nodes[master].view()?;
         let kills = kills && view.iter().any(|seen| seen.id == name && !seen.flags.contains("fail"));
         if kills {
+            struck.has_stale_source = self.moving.first() == Some(&master);
             self.cluster.nodes[master].kill();
         }
         self.cluster.nodes[replica].resume()?;
