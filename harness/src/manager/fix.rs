@@ -274,6 +274,13 @@ fn open_slots(
         };
         console.say(format_args!("Set as migrating in: {}", called(&open.migrating)));
         console.say(format_args!("Set as importing in: {}", called(&open.importing)));
+        if let Some(source) = open.stale_source() {
+            // Its keys are misplaced keys then, about which a later step asks.
+            console
+                .say(format_args!("Closing slot {slot} at {}: it has a new owner.", survey.called(&source)));
+            stable(survey, &source, slot)?;
+            continue;
+        }
         match open.way() {
             Way::Finish(it) => halfway.repair(console, survey, &it, (done, all))?,
             // No key can be fetched, so the slot is closed at its source, the only node that has it

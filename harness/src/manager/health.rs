@@ -72,7 +72,7 @@ impl OpenSlot {
             (&[(from, to)], &[], owners)
                 if from != to && owners.contains(&to) && owners.iter().all(|&o| o == to || o == from) =>
             {
-                if strays(&[from, to]) {
+                if strays(&[from, to]) || self.stale_source().is_some() {
                     Way::Gather
                 } else {
                     Way::Finish(it(from, to))
@@ -86,6 +86,17 @@ impl OpenSlot {
             }
             _ => Way::Gather,
         }
+    }
+
+    /// Returns the source of a finished move if it still marks the slot, and has keys of it. A replica
+    /// is left like this if it has missed the end of the move, and has then replaced the source. Its
+    /// keys are old copies, and it refuses to migrate them.
+    pub(super) fn stale_source(&self) -> Option<NodeId> {
+        let (&[(from, to)], [], &[owner]) = (&self.migrating[..], &self.importing[..], &self.owners[..])
+        else {
+            return None;
+        };
+        (owner == to && from != to && self.keys.iter().any(|(id, _)| *id == from)).then_some(from)
     }
 
     /// Describes what has happened to the slot, as far as it can be seen.

@@ -172,3 +172,21 @@ fn a_replica_comes_before_an_old_configuration() -> io::Result<()> {
     refused(&["fix", &replica, "--yes"], &format!("slotproof cluster failover {replica} --takeover"));
     Ok(())
 }
+
+/// The state of a replica that has missed the end of a move, and has then replaced the source.
+#[test]
+fn a_source_that_has_lost_its_open_slot_and_kept_its_keys_is_repaired() -> io::Result<()> {
+    let cluster = formed(&vec![slotproof(); 3], &[])?;
+    let (source, target, key) = (&cluster.nodes[0], &cluster.nodes[1], key_of(42, 0));
+    source.ask(&format!("SET {key} old"))?;
+    source.ask(&format!("CLUSTER SETSLOT 42 MIGRATING {}", target.id()?))?;
+    source.ask("CLUSTER DELSLOTS 42")?;
+    target.ask(&format!("CLUSTER SETSLOT 42 IMPORTING {}", source.id()?))?;
+    target.ask(&format!("CLUSTER SETSLOT 42 NODE {}", target.id()?))?;
+    cluster.wait_settled()?;
+    let out = done(&["fix", &source.address(), "--yes"])?;
+    has(&out, "Closing slot 42 at");
+    has(&out, "Clients will find these keys again");
+    assert_eq!(get(target, &key)?.as_deref(), Some("old"));
+    checked(&cluster, 1)
+}
