@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::contents::{ALL_DATA, Contents, In};
+use super::reduce::symmetry::Symmetry;
 use super::state::{Cell, Disk, Label, Life, OperatorCell, Rest, Shape, WorldState};
-use super::symmetry::Symmetry;
-use super::tried::Tried;
+use super::store::contents::{ALL_DATA, Contents, In};
+use super::verdict::tried::Tried;
 use super::{World, node_id};
 use crate::check::scenario::{
     FailoverPart, FaultKind, Initially, MAX_BUDGETS, NodeSpec, Scenario, ScenarioError, ScriptStep,

@@ -13,38 +13,13 @@
 //! No rule of the protocol is written here: clients route with [`crate::RouteTable::route`], and
 //! MIGRATE decides with [`crate::migrate::Transfer`].
 
-mod absence;
-mod advice;
-mod ballots;
-mod clients;
-mod contents;
-mod deeds;
-mod direct;
-mod edit;
 mod events;
-mod facts;
-mod fails;
-mod faults;
-mod few;
 mod init;
-mod judge;
-mod links;
-mod memo;
-mod messages;
-mod moment;
-mod operators;
-mod outdated;
-mod pings;
-mod print;
-mod renaming;
-mod replication;
-mod retries;
+mod reduce;
 mod state;
+mod store;
 mod story;
-mod symmetry;
-mod timers;
-mod tried;
-mod unread;
+mod verdict;
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -57,16 +32,16 @@ use super::questions::Question;
 use super::scenario::{Account, Client, FaultKind, MAX_NODES, Scenario, ScenarioError, ScriptStep};
 use crate::input::Timer;
 
-pub(crate) use contents::node_id;
-use contents::{Contents, In, Outcome, Pick, Sent};
-pub use deeds::{Deed, Letter};
-use edit::{Bound, Next, Only, Removal};
-use events::{Events, Hop, Memory};
-pub use facts::{Change, Fact, Scene, Topic};
-pub use judge::judge_nodes;
 pub use state::WorldState;
 use state::{Life, OperatorPhase, Rest, Shape};
+pub(crate) use store::contents::node_id;
+use store::contents::{Contents, In, Outcome, Pick, Sent};
+use store::edit::{Bound, Next, Only, Removal};
+use store::successors::{Events, Hop, Memory};
+pub use story::deeds::{Deed, Letter};
+pub use story::facts::{Change, Fact, Scene, Topic};
 pub use story::{Arrow, Event, LEGEND, Story};
+pub use verdict::judge::judge_nodes;
 
 /// A scenario, ready to be explored.
 pub struct World {
@@ -84,7 +59,7 @@ pub struct World {
     /// Whether some node looks for a peer at the address of another.
     recycled: bool,
     /// The ways in which exchangeable nodes may change places.
-    symmetry: Option<symmetry::Symmetry>,
+    symmetry: Option<reduce::symmetry::Symmetry>,
     /// Where each fault budget may be spent.
     accounts: Vec<Account>,
     clients: Vec<Client>,
@@ -94,7 +69,7 @@ pub struct World {
     excuses: bool,
     questions: Vec<Question>,
     initial: Vec<WorldState>,
-    tried: tried::Tried,
+    tried: verdict::tried::Tried,
     /// Steps whose description contains one of these texts are not taken.
     left_out: Vec<String>,
     /// The number of this world. [`LAST`] uses it to tell worlds apart.
@@ -116,7 +91,7 @@ pub struct Step {
 
 /// What happens in a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Move {
+pub(crate) enum Move {
     Heartbeat {
         from: u8,
         to: u8,
@@ -602,7 +577,7 @@ impl World {
         for peer in (0..self.shape.nodes).filter(|p| outcome.closed >> p & 1 == 1) {
             next.set_ping_lost(node, peer, false);
             for link in self.connection(node, peer).into_iter().chain(self.connection(peer, node)) {
-                if links::target(link) == node {
+                if events::links::target(link) == node {
                     next.remove(Removal::Behind(link, 0));
                 }
             }

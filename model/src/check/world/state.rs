@@ -1,76 +1,76 @@
 //! The state of a world, which consists of small numbers. The states of nodes and the messages are
-//! stored once, and named by their numbers ([`super::contents`]).
+//! stored once, and named by their numbers ([`super::store::contents`]).
 
 use core::ops::{Deref, DerefMut};
 
 use super::super::scenario::{MAX_BUDGETS, MAX_CLIENTS, MAX_KEYS, MAX_NODES, MAX_OPERATORS, link_bit};
-use super::ballots::Ballots;
-use super::edit::{Edit, Next};
-use super::few::Few;
-use super::messages::{Bytes, Messages, number};
+use super::store::edit::{Edit, Next};
+use super::store::few::Few;
+use super::store::messages::{Bytes, Messages, number};
+use super::verdict::ballots::Ballots;
 
 /// A world at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorldState {
-    pub(super) rest: Rest,
-    pub(super) messages: Messages,
+    pub(crate) rest: Rest,
+    pub(crate) messages: Messages,
 }
 
 /// A state of the world without the messages under way. The arrays have the greatest length that a
 /// world may need. Places beyond its own nodes, keys, clients and operators are zero.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rest {
-    pub(super) nodes: [Cell; MAX_NODES],
-    pub(super) keys: [KeyCell; MAX_KEYS],
+    pub(crate) nodes: [Cell; MAX_NODES],
+    pub(crate) keys: [KeyCell; MAX_KEYS],
     /// For each client, the redirection that it has not yet followed.
-    pub(super) redirects: [Option<PendingRedirect>; MAX_CLIENTS],
-    pub(super) transfers: Few<TransferCell, 2>,
-    pub(super) operators: [OperatorCell; MAX_OPERATORS],
+    pub(crate) redirects: [Option<PendingRedirect>; MAX_CLIENTS],
+    pub(crate) transfers: Few<TransferCell, 2>,
+    pub(crate) operators: [OperatorCell; MAX_OPERATORS],
     /// What is left of each fault budget.
-    pub(super) budgets: [u8; MAX_BUDGETS],
+    pub(crate) budgets: [u8; MAX_BUDGETS],
     /// The nodes whose outgoing (`cut_out`) or incoming (`cut_in`) messages are all held up, as
     /// bits.
-    pub(super) cut_out: u8,
-    pub(super) cut_in: u8,
+    pub(crate) cut_out: u8,
+    pub(crate) cut_in: u8,
     /// Connections whose last PING or PONG is lost, as bits of [`link_bit`].
-    pub(super) lost_pings: u64,
+    pub(crate) lost_pings: u64,
     /// Ordered pairs of nodes between which messages are held up, as bits of [`link_bit`].
-    pub(super) cut_links: u64,
+    pub(crate) cut_links: u64,
     /// What S2 and S3 need to know of elections. It does not depend on what the nodes remember.
-    pub(super) ballots: [Ballots; MAX_NODES],
+    pub(crate) ballots: [Ballots; MAX_NODES],
 }
 
 /// A node in a world.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Cell {
+pub(crate) struct Cell {
     /// The number of the node's state.
-    pub(super) state: u32,
+    pub(crate) state: u32,
     /// The numbers of what is written to its `nodes.conf`, and of the part that is durable. Both
     /// are 0 in a world without restarts.
-    pub(super) saved: u32,
-    pub(super) synced: u32,
-    pub(super) life: Life,
+    pub(crate) saved: u32,
+    pub(crate) synced: u32,
+    pub(crate) life: Life,
     /// Peers that this node may suspect without cause after its own pause, until it hears from
     /// them.
-    pub(super) suspectable_after_pause: u8,
-    pub(super) disk: Disk,
+    pub(crate) suspectable_after_pause: u8,
+    pub(crate) disk: Disk,
 }
 
 /// A node that takes a step. The step depends only on these values and on its input.
 #[derive(Clone, Copy)]
-pub(super) struct Actor {
+pub(crate) struct Actor {
     /// The position of the node.
-    pub(super) at: usize,
+    pub(crate) at: usize,
     /// The number of its state.
-    pub(super) state: u32,
+    pub(crate) state: u32,
     /// Its keys, as [`Rest::key_mask`] returns them.
-    pub(super) mask: u8,
+    pub(crate) mask: u8,
 }
 
 /// Whether the disk of a node has room for its `nodes.conf`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
-pub(super) enum Disk {
+pub(crate) enum Disk {
     #[default]
     Free,
     Full,
@@ -82,7 +82,7 @@ pub(super) enum Disk {
 /// Whether a node runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
-pub(super) enum Life {
+pub(crate) enum Life {
     #[default]
     Up,
     /// The node will resume.
@@ -97,26 +97,26 @@ pub(super) enum Life {
 
 impl Life {
     /// Whether the process of the node has ended.
-    pub(super) fn has_ended(self) -> bool {
+    pub(crate) fn has_ended(self) -> bool {
         !matches!(self, Self::Up | Self::Paused)
     }
 }
 
 /// A key: whether it exists for clients, and its copies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct KeyCell {
-    pub(super) written: bool,
+pub(crate) struct KeyCell {
+    pub(crate) written: bool,
     /// Whether a replica has confirmed the last write. It may not be lost then, even if the key
     /// has moved on and its new owner dies. Only S6m needs this.
-    pub(super) confirmed: bool,
-    pub(super) memory: [Label; MAX_NODES],
-    pub(super) disk: [Label; MAX_NODES],
+    pub(crate) confirmed: bool,
+    pub(crate) memory: [Label; MAX_NODES],
+    pub(crate) disk: [Label; MAX_NODES],
 }
 
 /// How current a copy of a key is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
-pub(super) enum Label {
+pub(crate) enum Label {
     #[default]
     None,
     Latest,
@@ -127,47 +127,47 @@ pub(super) enum Label {
 /// A client that was redirected, and has not yet followed. Whether it writes or deletes is decided
 /// only when the request is served, because nothing depends on it before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct PendingRedirect {
-    pub(super) to: u8,
-    pub(super) key: u8,
+pub(crate) struct PendingRedirect {
+    pub(crate) to: u8,
+    pub(crate) key: u8,
     /// The node that redirected the client was legitimate for the slot. Only for ASK.
-    pub(super) legitimate: bool,
+    pub(crate) legitimate: bool,
     /// The client was redirected by MOVED, so it does not send ASKING.
-    pub(super) moved: bool,
+    pub(crate) moved: bool,
 }
 
 /// An operation of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Op {
+pub(crate) enum Op {
     Write,
     Delete,
 }
 
 impl Op {
-    pub(super) const ALL: [Self; 2] = [Self::Write, Self::Delete];
+    pub(crate) const ALL: [Self; 2] = [Self::Write, Self::Delete];
 }
 
 /// A MIGRATE of one key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct TransferCell {
-    pub(super) from: u8,
-    pub(super) to: u8,
-    pub(super) key: u8,
-    pub(super) label: Label,
-    pub(super) replace: bool,
+pub(crate) struct TransferCell {
+    pub(crate) from: u8,
+    pub(crate) to: u8,
+    pub(crate) key: u8,
+    pub(crate) label: Label,
+    pub(crate) replace: bool,
     /// The operator that waits for the answer, or `None` if no operator waits any more.
-    pub(super) operator: Option<u8>,
+    pub(crate) operator: Option<u8>,
     /// It is the second attempt, on a new connection.
-    pub(super) retried: bool,
+    pub(crate) retried: bool,
     /// The target has the key, and waits for a replica before it answers.
-    pub(super) unconfirmed: bool,
-    pub(super) stage: Stage,
+    pub(crate) unconfirmed: bool,
+    pub(crate) stage: Stage,
 }
 
 /// How far a MIGRATE has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     /// The request is under way, and the source is blocked.
     #[default]
     Sent,
@@ -181,17 +181,17 @@ pub(super) enum Stage {
 
 /// How far an operator has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct OperatorCell {
+pub(crate) struct OperatorCell {
     /// The position of the next step in the operator's scripts; 0 for an operator that has ended.
-    pub(super) at: u8,
-    pub(super) phase: OperatorPhase,
-    pub(super) deaths: u8,
+    pub(crate) at: u8,
+    pub(crate) phase: OperatorPhase,
+    pub(crate) deaths: u8,
 }
 
 /// What an operator does next.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
-pub(super) enum OperatorPhase {
+pub(crate) enum OperatorPhase {
     #[default]
     Works,
     /// The operator waits for the answer of a MIGRATE.
@@ -208,7 +208,7 @@ pub(super) enum OperatorPhase {
 
 impl OperatorPhase {
     /// Returns whether the operator may still do something.
-    pub(super) fn is_busy(self) -> bool {
+    pub(crate) fn is_busy(self) -> bool {
         matches!(self, Self::Works | Self::Waits | Self::Dead)
     }
 }
@@ -216,36 +216,36 @@ impl OperatorPhase {
 impl OperatorCell {
     /// Ends the operator. Its position and its remaining deaths are cleared, because they no longer
     /// matter.
-    pub(super) fn ends(&mut self, phase: OperatorPhase) {
+    pub(crate) fn ends(&mut self, phase: OperatorPhase) {
         *self = Self { at: 0, phase, deaths: 0 };
     }
 }
 
 /// The sizes and features of a world on which the encoding of its states depends.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Shape {
-    pub(super) nodes: usize,
-    pub(super) keys: usize,
-    pub(super) clients: usize,
+pub(crate) struct Shape {
+    pub(crate) nodes: usize,
+    pub(crate) keys: usize,
+    pub(crate) clients: usize,
     /// The clients that are equal to the one before them, as bits.
-    pub(super) equal_clients: u8,
-    pub(super) operators: usize,
-    pub(super) disks: bool,
+    pub(crate) equal_clients: u8,
+    pub(crate) operators: usize,
+    pub(crate) disks: bool,
     /// Whether disks may become full.
-    pub(super) full_disks: bool,
-    pub(super) faults: bool,
+    pub(crate) full_disks: bool,
+    pub(crate) faults: bool,
     /// Whether FAILs on their way are kept as bits (option `fail_bits`).
-    pub(super) fails: bool,
+    pub(crate) fails: bool,
     /// Whether PINGs may be lost.
-    pub(super) pings: bool,
+    pub(crate) pings: bool,
     /// The number of fault budgets.
-    pub(super) budgets: usize,
+    pub(crate) budgets: usize,
     /// The budgets for lost replies, as bits.
-    pub(super) lost_replies: u16,
+    pub(crate) lost_replies: u16,
     /// Whether single links may be cut.
-    pub(super) link_cuts: bool,
+    pub(crate) link_cuts: bool,
     /// Whether votes are counted, for the properties of elections.
-    pub(super) ballots: bool,
+    pub(crate) ballots: bool,
 }
 
 impl Deref for WorldState {
@@ -264,7 +264,7 @@ impl DerefMut for WorldState {
 
 impl WorldState {
     /// Returns the bytes of the state in a form that does not depend on the world.
-    pub(super) fn bytes(&self) -> Vec<u8> {
+    pub(crate) fn bytes(&self) -> Vec<u8> {
         let shape = Shape {
             nodes: MAX_NODES,
             keys: MAX_KEYS,
@@ -290,7 +290,7 @@ impl WorldState {
 
 impl Rest {
     /// Appends the bytes of this part. Equal parts have equal bytes.
-    pub(super) fn encode(&self, shape: Shape, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, shape: Shape, out: &mut Vec<u8>) {
         let mut lives = 0u32;
         for cell in &self.nodes[..shape.nodes] {
             number(cell.state, out);
@@ -353,7 +353,7 @@ impl Rest {
     }
 
     /// Reads what [`Self::encode`] has written.
-    pub(super) fn decode(bytes: &[u8], shape: Shape) -> Self {
+    pub(crate) fn decode(bytes: &[u8], shape: Shape) -> Self {
         let mut state = Self::default();
         let mut r = Bytes(bytes);
         for cell in &mut state.nodes[..shape.nodes] {
@@ -449,13 +449,13 @@ impl Rest {
     }
 
     /// Returns a copy for a step to change.
-    pub(super) fn next(&self) -> Next {
+    pub(crate) fn next(&self) -> Next {
         Next { rest: self.clone(), edit: Edit::default(), spent: None }
     }
 
     /// Brings states that no later step can distinguish to the same form. The redirections of equal
     /// clients are sorted, and a fault budget that can no longer be spent is emptied.
-    pub(super) fn tidy(&mut self, shape: Shape) {
+    pub(crate) fn tidy(&mut self, shape: Shape) {
         let mut first = 0;
         for next in 1..=shape.clients {
             if next == shape.clients || shape.equal_clients >> next & 1 == 0 {
@@ -471,17 +471,17 @@ impl Rest {
     }
 
     /// Returns whether the last PING from one node to another is lost, or its PONG.
-    pub(super) fn ping_lost(&self, from: usize, to: usize) -> bool {
+    pub(crate) fn ping_lost(&self, from: usize, to: usize) -> bool {
         self.lost_pings & link_bit(from, to) != 0
     }
 
-    pub(super) fn set_ping_lost(&mut self, from: usize, to: usize, lost: bool) {
+    pub(crate) fn set_ping_lost(&mut self, from: usize, to: usize, lost: bool) {
         let bit = link_bit(from, to);
         self.lost_pings = if lost { self.lost_pings | bit } else { self.lost_pings & !bit };
     }
 
     /// Forgets the lost PINGs of a node's connections, because these connections are closed.
-    pub(super) fn forget_pings(&mut self, node: usize) {
+    pub(crate) fn forget_pings(&mut self, node: usize) {
         for other in 0..MAX_NODES {
             self.set_ping_lost(node, other, false);
             self.set_ping_lost(other, node, false);
@@ -489,27 +489,27 @@ impl Rest {
     }
 
     /// Returns whether a node waits for the answer of a MIGRATE.
-    pub(super) fn blocked(&self, node: usize) -> bool {
+    pub(crate) fn blocked(&self, node: usize) -> bool {
         self.transfers.iter().any(|t| usize::from(t.from) == node && t.stage != Stage::Orphaned)
     }
 
     /// Returns the number of MIGRATE requests that their sources have given up.
-    pub(super) fn stray_requests(&self) -> usize {
+    pub(crate) fn stray_requests(&self) -> usize {
         self.transfers.iter().filter(|t| t.stage == Stage::Orphaned).count()
     }
 
     /// Returns whether a node can take steps.
-    pub(super) fn runs(&self, node: usize) -> bool {
+    pub(crate) fn runs(&self, node: usize) -> bool {
         self.nodes[node].life == Life::Up && !self.blocked(node)
     }
 
     /// Returns what a step of this node depends on.
-    pub(super) fn actor(&self, node: usize) -> Actor {
+    pub(crate) fn actor(&self, node: usize) -> Actor {
         Actor { at: node, state: self.nodes[node].state, mask: self.key_mask(node) }
     }
 
     /// Returns the keys in a node's memory as bits, with [`FULL_DISK`] if its disk is full.
-    pub(super) fn key_mask(&self, node: usize) -> u8 {
+    pub(crate) fn key_mask(&self, node: usize) -> u8 {
         let full = if self.nodes[node].disk == Disk::Free { 0 } else { FULL_DISK };
         let here = |key: &KeyCell| u8::from(key.memory[node] != Label::None);
         self.keys.iter().enumerate().fold(full, |m, (k, key)| m | here(key) << k)
@@ -517,7 +517,7 @@ impl Rest {
 }
 
 /// The bit above those of the keys. It says that the node's disk is full.
-pub(super) const FULL_DISK: u8 = 1 << 7;
+pub(crate) const FULL_DISK: u8 = 1 << 7;
 const _: () = assert!(MAX_KEYS < 8, "a mask has room for the keys and for FULL_DISK");
 
 /// Stands for no operator in the three bits that an encoded MIGRATE has for it.

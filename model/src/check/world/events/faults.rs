@@ -1,0 +1,287 @@
+//! The steps in which something goes wrong: crashes, pauses, cuts and lost connections. Budgets
+//! limit them.
+
+use crate::check::explore::StepKind;
+use crate::check::scenario::{Account, FaultKind, link_bit};
+use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Rest, Stage};
+use crate::check::world::store::contents::In;
+use crate::check::world::store::edit::{Bound, Next, Only, Removal};
+use crate::check::world::store::successors::Events;
+use crate::check::world::{Move, World};
+use crate::protocol::returning::{Admission, Busy, Return, Witness};
+use crate::types::files::{FileReport, Progress};
+
+impl World {
+    pub(crate) fn fault_moves(&self, s: &Rest, steps: &mut Events<'_>) {
+        if !self.shape.faults {
+            return;
+        }
+        for node in 0..self.shape.nodes {
+            let at = node as u8;
+            match s.nodes[node].life {
+                Life::Up => {
+                    for kind in [FaultKind::Crash, FaultKind::Power, FaultKind::Absence, FaultKind::Death] {
+                        let is_long = matches!(kind, FaultKind::Absence | FaultKind::Death);
+                        let paid = self.spend_on_node(s, kind, node);
+                        for base in paid.filter(|_| !is_long || self.may_stay_away(s, node)) {
+                            self.crash(base, node, kind, steps);
+                        }
+                    }
+                    let room = s.nodes[node].disk == Disk::Free;
+                    for mut next in self.spend_on_node(s, FaultKind::FullDisk, node).filter(|_| room) {
+                        next.nodes[node].disk = Disk::Full;
+                        steps.add(Move::DiskFills { node: at }, StepKind::Fault, &mut next);
+                    }
+                    for mut next in self.spend_on_node(s, FaultKind::Pause, node) {
+                        next.nodes[node].life = Life::Paused;
+                        let doing = (Move::Pause { node: at }, StepKind::Fault);
+                        self.finish_step(next, &[node], &[], doing, steps);
+                    }
+                }
+                Life::Paused => {
+                    let mut next = s.next();
+                    next.nodes[node].life = Life::Up;
+                    next.nodes[node].suspectable_after_pause = self.others(node) & self.suspectable;
+                    steps.add(Move::Resume { node: at }, StepKind::Fair, &mut next);
+                }
+                Life::Down | Life::Absent => self.restart(s, node, steps),
+                Life::Dead => {}
+            }
+            self.room_again(s, node, steps);
+            self.cuts(s, node, steps);
+        }
+        self.link_cuts(s, steps);
+        self.resets(s, steps);
+    }
+
+    /// Returns the world with a fault at a node paid for, once for each budget that can pay.
+    pub(crate) fn spend_on_node(&self, s: &Rest, kind: FaultKind, node: usize) -> impl Iterator<Item = Next> {
+        self.spend(s, move |a| a.kind == kind && a.nodes >> node & 1 == 1)
+    }
+
+    /// Returns the world with a fault on a link paid for, once for each budget that can pay.
+    pub(crate) fn spend_on_link(
+        &self,
+        s: &Rest,
+        kind: FaultKind,
+        from: usize,
+        to: usize,
+    ) -> impl Iterator<Item = Next> {
+        self.spend(s, move |a| a.kind == kind && a.links & link_bit(from, to) != 0)
+    }
+
+    fn spend(&self, s: &Rest, pays: impl Fn(&Account) -> bool) -> impl Iterator<Item = Next> {
+        let left = self.accounts.iter().zip(&s.budgets).enumerate();
+        left.filter(move |(_, (account, left))| **left > 0 && pays(account)).map(move |(n, _)| {
+            let mut next = s.next();
+            next.spent = Some(n as u8);
+            next.budgets[n] -= 1;
+            next
+        })
+    }
+
+    fn others(&self, node: usize) -> u8 {
+        ((1u16 << self.shape.nodes) - 1) as u8 & !(1 << node)
+    }
+
+    /// Ends the process of a node. All links to it are emptied. On each link from it, any number of
+    /// the first messages may still arrive.
+    fn crash(&self, mut base: Next, node: usize, kind: FaultKind, steps: &mut Events<'_>) {
+        let for_good = kind == FaultKind::Death;
+        let cell = &mut base.nodes[node];
+        cell.life = match kind {
+            FaultKind::Death => Life::Dead,
+            FaultKind::Absence => Life::Absent,
+            _ => Life::Down,
+        };
+        cell.suspectable_after_pause = 0;
+        if for_good && !self.scenario.options.keep_views_of_dead {
+            cell.state = self.contents.without_view(node, cell.state);
+        }
+        // What could not be saved is lost. Nothing reads the disk of a node that never starts
+        // again.
+        cell.disk = if for_good || cell.disk == Disk::Free { Disk::Free } else { Disk::Full };
+        base.forget_pings(node);
+        let cell = &mut base.nodes[node];
+        if kind == FaultKind::Power {
+            cell.saved = cell.synced;
+        } else {
+            // Durable data matters only if a power failure can still strike the node.
+            let strikes = |a: &Account| a.kind == FaultKind::Power && a.nodes >> node & 1 == 1;
+            let mut budgets = self.accounts.iter().zip(steps.from.budgets);
+            let fears_power = budgets.any(|(a, left)| left > 0 && strikes(a));
+            cell.synced = if fears_power { cell.synced } else { cell.saved };
+        }
+        base.remove(Removal::Crash(node as u8));
+        let rest = &mut base.rest;
+        rest.transfers.retain(|t| {
+            if usize::from(t.from) == node {
+                if let Some(who) = t.operator.take() {
+                    rest.operators[usize::from(who)].phase = OperatorPhase::Works;
+                }
+                let is_under_way = matches!(t.stage, Stage::Sent | Stage::Orphaned);
+                t.stage = Stage::Orphaned;
+                return is_under_way;
+            }
+            let is_open = t.unconfirmed || matches!(t.stage, Stage::Sent | Stage::Orphaned);
+            let lost = usize::from(t.to) == node && is_open;
+            if lost && let Some(who) = t.operator {
+                rest.operators[usize::from(who)].phase = OperatorPhase::Works;
+            }
+            !lost
+        });
+        let what = Move::Crash { node: node as u8, kind };
+        if base.stray_requests() > self.scenario.options.stray_capacity.into() {
+            return steps.cut(what, StepKind::Fault, Bound::AbandonedRequests, &base);
+        }
+        self.finish_step(base, &[node], &[], (what, StepKind::Fault), steps);
+    }
+
+    /// Starts a node again from its `nodes.conf`, with the data on its disk.
+    fn restart(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+        let Some(mut next) = self.time_to_restart(s, node) else { return };
+        match self.admission(s, node) {
+            Admission::Join => {}
+            // If the copy is not finished, the node is as it was. So the copy is part of this step.
+            Admission::Copy(replica) => {
+                let is_it = |&peer: &usize| self.contents.facts(s.nodes[peer].state).state.me() == replica;
+                let Some(replica) = (0..self.shape.nodes).find(is_it) else { return };
+                next.keys[..self.shape.keys].iter_mut().for_each(|key| key.disk[node] = key.memory[replica]);
+            }
+            Admission::Wait(_) => return,
+        }
+        for key in &mut next.keys[..self.shape.keys] {
+            key.memory[node] = key.disk[node];
+        }
+        next.nodes[node].life = Life::Up;
+        let outcome = self.contents.step(next.actor(node), In::Restart(s.nodes[node].saved));
+        if outcome.unsaved {
+            // The node refuses to start, because it cannot save its state.
+            return;
+        }
+        // The node leaves no old header behind, because it was down before the step.
+        self.apply(next, node, outcome, (Move::Restart { node: node as u8 }, StepKind::Fair), steps);
+    }
+
+    /// Returns whether a node is down because it refuses to join. If nothing else happens, only an
+    /// operator can change that.
+    pub(crate) fn stays_out(&self, s: &Rest, node: usize) -> bool {
+        s.nodes[node].life == Life::Down && matches!(self.admission(s, node), Admission::Wait(_))
+    }
+
+    /// Returns what a node that is down would do at a start, because of what its peers tell it. It
+    /// asks all nodes that it can reach, and its patience outlasts any pause.
+    fn admission(&self, s: &Rest, node: usize) -> Admission {
+        let rules = &self.contents.configs[node].rules;
+        if !rules.start_asks_peers {
+            return Admission::Join;
+        }
+        // All other writes are on disk before a replica has them.
+        let name = &self.scenario.nodes[node].name;
+        let unsaved =
+            || s.keys.iter().zip(&self.scenario.keys).filter(|(_, it)| it.unsaved_at.contains(name));
+        let missing = || unsaved().map(|(key, _)| key).filter(|key| key.disk[node] != Label::Latest);
+        // Data goes as far as it has keys that the disk of the node lacks.
+        let progress = |keys: usize| Progress { history: 1, offset: keys as u64 };
+        let lacking = |peer: usize| missing().filter(|key| key.memory[peer] == Label::Latest).count();
+        let is_backup = self.scenario.nodes[node].old_backup;
+        let durable = progress(if is_backup { missing().count() } else { 0 });
+        let report = FileReport { written: durable, durable, boot: 0 };
+        let keeps_reports = |peer: usize| self.contents.configs[peer].rules.start_asks_peers;
+        let facts = |peer: usize| self.contents.facts(s.nodes[peer].state);
+        let witness = |peer: usize| Witness {
+            view: self.contents.saved.get(self.contents.saved_of(facts(peer))),
+            is_taking_over: facts(peer).state.is_taking_over(),
+            newer_data: Some(lacking(peer)).filter(|keys| *keys > 0).map(progress),
+            report: if keeps_reports(peer) { report } else { FileReport::default() },
+        };
+        let reached = || (0..self.shape.nodes).filter(|&peer| self.open_both(s, node, peer));
+        let heard: Vec<Witness<'_>> = reached().filter(|&peer| s.runs(peer)).map(witness).collect();
+        let paused = reached().filter(|&peer| s.nodes[peer].life == Life::Paused);
+        let busy: Vec<Busy> =
+            paused.map(|peer| Busy::Silent(facts(peer).state.myself().address.clone())).collect();
+        // Real masters that start answer each other, so they never all wait for a first witness. Here a
+        // node that is down does not answer, and only one with a backup waits.
+        let start = Return { loaded: Some(progress(0)), has_company: !is_backup, ..Return::default() };
+        self.contents.saved.get(s.nodes[node].saved).admission(rules, start, &heard, &busy)
+    }
+
+    /// Gives a full disk room again. A running node that has failed to save its state saves it now.
+    fn room_again(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+        let old = s.nodes[node];
+        if old.disk == Disk::Free || !s.runs(node) && !matches!(old.life, Life::Down | Life::Absent) {
+            return;
+        }
+        let mut next = s.next();
+        let cell = &mut next.nodes[node];
+        cell.disk = Disk::Free;
+        if old.disk == Disk::Behind && self.shape.disks {
+            cell.saved = self.contents.saved_of(self.contents.facts(old.state));
+            cell.synced = cell.saved;
+        }
+        steps.add(Move::DiskHasRoom { node: node as u8 }, StepKind::Fair, &mut next);
+    }
+
+    fn cuts(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+        let bit = 1 << node;
+        for out in [true, false] {
+            let cut = if out { s.cut_out } else { s.cut_in } & bit != 0;
+            let kind = if out { FaultKind::CutOut } else { FaultKind::CutIn };
+            if cut {
+                let mut next = s.next();
+                *field(&mut next, out) ^= bit;
+                steps.add(Move::Heal { node: node as u8, out }, StepKind::Fair, &mut next);
+                continue;
+            }
+            for mut next in self.spend_on_node(s, kind, node) {
+                *field(&mut next, out) ^= bit;
+                let actors: Vec<usize> = (0..self.shape.nodes).collect();
+                let doing = (Move::Cut { node: node as u8, out }, StepKind::Fault);
+                self.finish_step(next, &actors, &[], doing, steps);
+            }
+        }
+    }
+
+    /// Cuts single links, and heals them again.
+    fn link_cuts(&self, s: &Rest, steps: &mut Events<'_>) {
+        if !self.shape.link_cuts {
+            return;
+        }
+        for from in 0..self.shape.nodes {
+            for to in (0..self.shape.nodes).filter(|&to| to != from) {
+                let (bit, ends) = (link_bit(from, to), (from as u8, to as u8));
+                if s.cut_links & bit != 0 {
+                    let mut next = s.next();
+                    next.cut_links ^= bit;
+                    steps.add(Move::HealLink { from: ends.0, to: ends.1 }, StepKind::Fair, &mut next);
+                    continue;
+                }
+                for mut next in self.spend_on_link(s, FaultKind::LinkCut, from, to) {
+                    next.cut_links |= bit;
+                    let doing = (Move::CutLink { from: ends.0, to: ends.1 }, StepKind::Fault);
+                    self.finish_step(next, &[from, to], &[], doing, steps);
+                }
+            }
+        }
+    }
+
+    /// Breaks connections. The messages on them are lost, in both directions.
+    fn resets(&self, s: &Rest, steps: &mut Events<'_>) {
+        for from in 0..self.shape.nodes {
+            for to in (0..self.shape.nodes).filter(|&to| to != from) {
+                let both = self.connection(from, to);
+                for mut next in self.spend_on_link(s, FaultKind::Reset, from, to) {
+                    next.only(Only::EitherBusy(both));
+                    both.into_iter().for_each(|l| next.remove(Removal::Behind(l, 0)));
+                    next.set_ping_lost(from, to, false);
+                    let what = Move::Reset { from: from as u8, to: to as u8 };
+                    steps.add(what, StepKind::Fault, &mut next);
+                }
+            }
+        }
+    }
+}
+
+fn field(s: &mut Rest, out: bool) -> &mut u8 {
+    if out { &mut s.cut_out } else { &mut s.cut_in }
+}

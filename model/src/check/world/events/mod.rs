@@ -1,0 +1,12 @@
+//! What can happen in a world: the steps of clients, operators, links, timers and faults. These
+//! files decide which behaviours a verdict covers.
+
+pub(super) mod absence;
+pub(super) mod clients;
+pub(super) mod faults;
+pub(super) mod links;
+pub(super) mod operators;
+pub(super) mod pings;
+pub(super) mod replication;
+pub(super) mod retries;
+pub(super) mod timers;

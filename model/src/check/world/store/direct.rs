@@ -1,0 +1,106 @@
+//! Finds the steps of one state without remembering them. This is faster for worlds whose states
+//! have little in common. The order is the same as that of the remembered steps (`events.rs`).
+
+use super::edit::{Bound, Next};
+use super::successors::{Events, HeartbeatLink, Hop, Sink};
+use crate::check::explore::{StepKind, Taken};
+use crate::check::world::state::WorldState;
+use crate::check::world::{LEFT_OUT, Move, World};
+
+/// A state whose steps are passed on as they are found.
+pub(crate) struct Direct<'a> {
+    from: &'a WorldState,
+    visit: &'a mut dyn FnMut(Hop<&WorldState>),
+}
+
+/// What happens, what it is worth for liveness, and the properties that it violates.
+type Event = (Move, StepKind, u8);
+
+impl World {
+    /// Finds all steps of a state, and remembers nothing.
+    pub(crate) fn hops_directly(&self, from: &WorldState, visit: &mut dyn FnMut(Hop<&WorldState>)) {
+        let sink = Sink::State(Direct { from, visit });
+        let (link, bytes) = (HeartbeatLink::NONE, Vec::new());
+        let mut events = Events { world: self, from, sink, wrong: 0, needs_silence: false, link, bytes };
+        let queues = self.scenario.options.queues.is_some();
+        let mut links = self.links_in_use(from).peekable();
+        for item in from.messages.firsts() {
+            while let Some(link) = links.next_if(|&link| link <= item.link) {
+                if link < item.link || queues {
+                    self.heartbeats(from, link, &mut events);
+                }
+            }
+            self.arrives(from, *item, &mut events);
+        }
+        links.for_each(|link| self.heartbeats(from, link, &mut events));
+        for item in from.messages.firsts().filter(|_| self.shape.faults) {
+            let count = from.messages.on_link(item.link).count() as u8;
+            self.losses(from, item.link, count, &mut events);
+        }
+        for (to, subject) in from.messages.fail_bits() {
+            self.fail_arrives(from, to, subject, &mut events);
+        }
+        self.own_moves(from, &mut events);
+    }
+}
+
+impl Direct<'_> {
+    /// Takes a step, once for each result that the messages under way may have.
+    pub(crate) fn take(&mut self, world: &World, event: Event, next: &mut Next) {
+        let spent = next.spent;
+        if next.edit.is_nothing() {
+            let (rest, messages) = (std::mem::take(&mut next.rest), self.from.messages.clone());
+            return self.arrive(world, event, spent, WorldState { rest, messages });
+        }
+        for after in next.edit.apply(&self.from.messages, world.room()) {
+            match after {
+                Ok(messages) => {
+                    let to = WorldState { rest: next.rest.clone(), messages };
+                    self.arrive(world, event, spent, to);
+                }
+                Err(bound) => self.hand_over(world, event, spent, Err(bound)),
+            }
+        }
+    }
+
+    /// Reports a step that a bound of the world forbids, if the messages allow the step at all.
+    pub(crate) fn cut(&mut self, world: &World, event: Event, bound: Bound, next: &Next) {
+        if !next.edit.apply(&self.from.messages, world.room()).is_empty() {
+            self.hand_over(world, event, next.spent, Err(bound));
+        }
+    }
+
+    fn arrive(&mut self, world: &World, event: Event, spent: Option<u8>, mut to: WorldState) {
+        loop {
+            let known = to.messages.firsts().find(|item| world.tells_nothing(&to, **item)).copied();
+            let Some(pong) = known else { break };
+            to.messages.pop(pong.link);
+        }
+        world.leave_out_unread(&mut to);
+        if to == *self.from {
+            return;
+        }
+        if let Some(symmetry) = &world.symmetry {
+            symmetry.put_in_order(&world.contents, &mut to);
+        }
+        self.hand_over(world, event, spent, Ok(&to));
+    }
+
+    fn hand_over(
+        &mut self,
+        world: &World,
+        (what, kind, wrong): Event,
+        spent: Option<u8>,
+        to: Result<&WorldState, Bound>,
+    ) {
+        if let Some(budget) = spent {
+            world.tried.budget_spent(budget.into());
+        }
+        let taken = match to {
+            Ok(_) if world.is_left_out(self.from, what) => Taken::cut_off(kind, LEFT_OUT),
+            Ok(to) => Taken::to(kind, to),
+            Err(bound) => Taken::cut_off(kind, bound.name()),
+        };
+        (self.visit)(Hop { what, wrong, times: 1, taken });
+    }
+}

@@ -1,0 +1,245 @@
+//! Describes what a step does to the messages under way, without knowing them.
+//!
+//! A step of a world changes two things that depend little on each other: the messages, and
+//! everything else. So the change of the messages is described by itself, as an [`Edit`]. It is
+//! computed once for all states that differ only in their messages, and then applied to the
+//! messages of each.
+
+use core::ops::{Deref, DerefMut};
+
+use super::messages::{Item, Messages, What};
+use crate::check::scenario::MAX_NODES;
+use crate::check::world::events::links::{FORMER_LIFE, source, target};
+use crate::check::world::state::Rest;
+
+/// A world after a step without its messages, and the edit of the messages.
+#[derive(Clone, Debug)]
+pub(crate) struct Next {
+    pub(crate) rest: Rest,
+    pub(crate) edit: Edit,
+    /// The fault budget that pays for the step.
+    pub(crate) spent: Option<u8>,
+}
+
+impl Deref for Next {
+    type Target = Rest;
+
+    fn deref(&self) -> &Rest {
+        &self.rest
+    }
+}
+
+impl DerefMut for Next {
+    fn deref_mut(&mut self) -> &mut Rest {
+        &mut self.rest
+    }
+}
+
+impl Next {
+    /// Makes the step possible only if the messages meet this condition.
+    pub(crate) fn only(&mut self, condition: Only) {
+        self.edit.only.push(condition);
+    }
+
+    /// Removes messages before anything is sent.
+    pub(crate) fn remove(&mut self, what: Removal) {
+        self.edit.removals.push(what);
+    }
+}
+
+/// The change that a step makes to the messages.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Edit {
+    pub(crate) only: Vec<Only>,
+    pub(crate) removals: Vec<Removal>,
+    /// Headers that have become stale. Any set of them may be left behind, as far as the bound
+    /// `stale_headers` of the scenario allows.
+    pub(crate) stale: Vec<Item>,
+    /// The messages that were sent. The flag says whether a message is merged with an equal last
+    /// one on its link.
+    pub(crate) sent: Vec<(Item, bool)>,
+    /// The FAILs that were sent, as in [`Messages::fails`].
+    pub(crate) fails: [u8; MAX_NODES],
+}
+
+/// A condition on the messages before the step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Only {
+    /// No message is on this link.
+    Free(u8),
+    /// A message is on this link.
+    Busy(u8),
+    /// A message is on one of these links.
+    EitherBusy([u8; 2]),
+    /// The link (first number) has fewer messages than the second number.
+    Shorter(u8, u8),
+    /// No message is under way anywhere.
+    Silence,
+    /// Neither of these links has a message of the handshake with this placeholder.
+    NoHandshake([u8; 2], u8),
+}
+
+impl Only {
+    fn holds(self, messages: &Messages) -> bool {
+        let free = |link: u8| messages.first(link).is_none();
+        match self {
+            Self::Free(link) => free(link),
+            Self::Busy(link) => !free(link),
+            Self::EitherBusy([a, b]) => !free(a) || !free(b),
+            Self::Shorter(link, most) => messages.on_link(link).count() < usize::from(most),
+            Self::Silence => messages.is_empty(),
+            Self::NoHandshake(links, placeholder) => !messages.iter().any(|m| {
+                let of =
+                    matches!(m.what, What::HandshakeRequest(_, p) | What::Answer(_, p) if p == placeholder);
+                of && links.contains(&m.link)
+            }),
+        }
+    }
+}
+
+/// Messages that are removed in a step, before anything is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Removal {
+    /// The first message of a link, because it has arrived.
+    First(u8),
+    /// Nothing is removed: the first message of a link arrives, and an equal one is still queued.
+    /// That can happen only once.
+    StaysOnce(u8),
+    /// All messages of a link (first number) except for the first ones, whose number is second.
+    Behind(u8, u8),
+    /// The FAIL to a node (first number) about another (second number), if FAILs are kept as bits.
+    Fail(u8, u8),
+    /// Messages that a crash of this node removes. All links to the node are emptied. On each link
+    /// from the node, any number of the first messages may still arrive.
+    Crash(u8),
+}
+
+impl Removal {
+    fn apply(self, all: &mut Vec<Messages>) {
+        match self {
+            Self::First(link) => all.iter_mut().for_each(|m| m.pop(link)),
+            Self::StaysOnce(link) => all.iter_mut().for_each(|m| m.stay_once(link)),
+            Self::Behind(link, keep) => all.iter_mut().for_each(|m| m.truncate(link, keep.into())),
+            Self::Fail(to, subject) => {
+                all.iter_mut().for_each(|m| m.fails[usize::from(to)] &= !(1 << subject));
+            }
+            Self::Crash(node) => *all = all.iter().flat_map(|m| after_crash(m, node.into())).collect(),
+        }
+    }
+}
+
+fn after_crash(messages: &Messages, node: usize) -> Vec<Messages> {
+    let mut left = messages.clone();
+    left.fails[node] = 0;
+    left.retain(|m| {
+        if let (true, What::HandshakeRequest(_, of)) = (source(m.link) == node, &mut m.what) {
+            *of = FORMER_LIFE;
+        }
+        target(m.link) != node
+    });
+    let mut links: Vec<u8> = left.iter().map(|m| m.link).filter(|&link| source(link) == node).collect();
+    links.dedup();
+    let mut all = vec![left];
+    for link in links {
+        let shortened = |messages: Messages| {
+            (0..=messages.on_link(link).count()).map(move |keep| {
+                let mut shorter = messages.clone();
+                shorter.truncate(link, keep);
+                shorter
+            })
+        };
+        all = all.into_iter().flat_map(shortened).collect();
+    }
+    all
+}
+
+/// The greatest numbers of messages that may be under way.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room {
+    /// Stale headers in the whole world.
+    pub(crate) parked: usize,
+    /// Messages on each link.
+    pub(crate) link: usize,
+}
+
+/// A bound of the world that a step has reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum Bound {
+    /// The greatest epoch.
+    Epoch,
+    /// The messages on one link.
+    Link,
+    /// Requests of MIGRATE for whose answer the source no longer waits.
+    AbandonedRequests,
+    /// An UPDATE that is handled in the step that causes it would be answered. That is not
+    /// supported.
+    AnsweredUpdate,
+}
+
+impl Bound {
+    /// Returns the name under which the bound is reported.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Epoch => "epoch",
+            Self::Link => "link capacity",
+            Self::AbandonedRequests => "requests astray",
+            Self::AnsweredUpdate => "an answer to an UPDATE that is settled at once",
+        }
+    }
+}
+
+/// The messages after a step, or the bound that forbids the step.
+pub(crate) type After = Result<Messages, Bound>;
+
+impl Edit {
+    /// Returns whether the edit changes nothing and has no conditions.
+    pub(crate) fn is_nothing(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns all results that the edit of these messages may have. The list is empty if the step
+    /// is not possible.
+    pub(crate) fn apply(&self, messages: &Messages, room: Room) -> Vec<After> {
+        if !self.only.iter().all(|condition| condition.holds(messages)) {
+            return Vec::new();
+        }
+        let mut left = vec![messages.clone()];
+        self.removals.iter().for_each(|removal| removal.apply(&mut left));
+        for messages in &mut left {
+            messages.fails.iter_mut().zip(self.fails).for_each(|(fails, sent)| *fails |= sent);
+        }
+        left.iter().flat_map(|messages| self.leave_behind(messages, room)).collect()
+    }
+
+    /// Queues the messages that were sent. Ahead of them, stale headers may be left behind on any
+    /// set of links.
+    fn leave_behind(&self, messages: &Messages, room: Room) -> Vec<After> {
+        if !self.has_room(messages, room) {
+            return vec![Err(Bound::Link)];
+        }
+        let again = |item: &Item| messages.on_link(item.link).last().is_some_and(|m| m.what == item.what);
+        let space = room.parked.saturating_sub(messages.parked());
+        let stale: Vec<Item> = self.stale.iter().filter(|item| space > 0 && !again(item)).copied().collect();
+        let sets = (0u32..1 << stale.len()).filter(|set| set.count_ones() as usize <= space);
+        let after = sets.map(|set| {
+            let mut to = messages.clone();
+            (0..).zip(&stale).filter(|(n, _)| set >> n & 1 == 1).for_each(|(_, item)| to.push(*item));
+            self.sent.iter().for_each(|(item, melts)| to.coalesce(*item, *melts));
+            Ok(to)
+        });
+        after.collect()
+    }
+
+    fn has_room(&self, messages: &Messages, room: Room) -> bool {
+        self.sent.iter().enumerate().all(|(n, (item, _))| {
+            // With the option `queues` a header is sent like any message. [`Only::Shorter`] has
+            // checked its room.
+            if matches!(item.what, What::Parked(_)) {
+                return true;
+            }
+            let ahead = self.sent[..n].iter().filter(|(other, _)| other.link == item.link).count();
+            messages.on_link(item.link).count() + ahead < room.link
+        })
+    }
+}

@@ -1,0 +1,10 @@
+//! Storage and speed: interned nodes and messages, and memoised steps. Nothing here changes which
+//! states a world has.
+
+pub(super) mod contents;
+pub(super) mod direct;
+pub(super) mod edit;
+pub(super) mod few;
+pub(super) mod memo;
+pub(super) mod messages;
+pub(super) mod successors;

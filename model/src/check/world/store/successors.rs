@@ -1,0 +1,658 @@
+//! Finds the steps of a state. Many states share what is found.
+//!
+//! A state is a pair of numbers: one stands for the messages under way, and one for everything
+//! else, which is called the *rest*. Steps are computed for a rest alone, or for a rest and one
+//! message that arrives. They are remembered as a list of events. Each event says what the rest
+//! becomes, and how the messages change. Thousands of states share each list. If some nodes are
+//! exchangeable, they are put in order after the step.
+
+use std::collections::HashMap;
+use std::hash::BuildHasherDefault;
+use std::ops::Range;
+
+use super::direct::Direct;
+use super::edit::{Bound, Edit, Next, Only, Room};
+use super::memo::{Answers, Column};
+use super::messages::{Item, Messages};
+use crate::check::explore::{Mix, Pair, Parts, StepKind, Taken};
+use crate::check::world::reduce::symmetry::Symmetry;
+use crate::check::world::state::{Label, Rest, TransferCell, WorldState};
+use crate::check::world::{LEFT_OUT, Move, World};
+
+/// The parts of a state, as [`Parts`] numbers them.
+const REST: usize = 0;
+const MESSAGES: usize = 1;
+
+/// A step that is possible in all states with the same rest, or with the same rest and the same
+/// arriving message.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct Event {
+    what: Move,
+    kind: StepKind,
+    /// The properties that the step violates: see [`crate::check::world::Step`].
+    wrong: u8,
+    /// The fault budget that pays for the step.
+    spent: Option<u8>,
+    /// The rest after the step, or the bound that forbids the step.
+    to: Result<u32, Bound>,
+    /// The number of a rest with the same [`World::audience`] as the rest after the step. The
+    /// audience decides which broadcast PONGs arrive in the same step.
+    hearing: u32,
+    /// The change of the messages: a number of [`super::contents::Contents::edits`].
+    edit: u32,
+    /// The number of equal events. Only the first of them is listed.
+    times: u8,
+    link: HeartbeatLink,
+}
+
+/// The link on which a heartbeat arrives. The heartbeat arrives only if no message is ahead of it.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub(crate) struct HeartbeatLink(u8);
+
+impl HeartbeatLink {
+    /// The link of an event that is not the arrival of a heartbeat. It is greater than all links.
+    /// An `Option` could make each event larger.
+    pub(crate) const NONE: Self = Self(u8::MAX);
+
+    pub(crate) fn new(link: u8) -> Self {
+        Self(link)
+    }
+
+    fn is_none(self) -> bool {
+        self == Self::NONE
+    }
+}
+
+/// Receives the possible steps as they are found.
+pub(crate) struct Events<'a> {
+    pub(crate) world: &'a World,
+    /// The state whose steps are found.
+    pub(crate) from: &'a Rest,
+    pub(crate) sink: Sink<'a>,
+    /// The properties that the next events violate.
+    pub(crate) wrong: u8,
+    /// Whether the next events can happen only if no message is under way.
+    pub(crate) needs_silence: bool,
+    /// The link of the next events, if they are heartbeats.
+    pub(crate) link: HeartbeatLink,
+    /// A buffer for encodings.
+    pub(crate) bytes: Vec<u8>,
+}
+
+impl Events<'_> {
+    /// Adds a step.
+    pub(crate) fn add(&mut self, what: Move, kind: StepKind, next: &mut Next) {
+        next.tidy(self.world.shape);
+        if self.needs_silence {
+            next.only(Only::Silence);
+        }
+        let (world, wrong) = (self.world, self.wrong);
+        let parts = match &mut self.sink {
+            Sink::State(state) => return state.take(world, (what, kind, wrong), next),
+            Sink::List(parts, _) => *parts,
+        };
+        let nodes = next.nodes;
+        world.leave_out_unread(next);
+        let to = world.number_of_rest(parts, next, &mut self.bytes);
+        let hearing = if next.nodes == nodes {
+            to
+        } else {
+            // The audience may depend on the reports that were left out.
+            let heard = world.audience(&Rest { nodes, ..next.rest.clone() });
+            world.number_of_rest(parts, &heard, &mut self.bytes)
+        };
+        self.push(what, kind, Ok(to), hearing, next);
+    }
+
+    /// Adds a step that a bound of the world forbids.
+    pub(crate) fn cut(&mut self, what: Move, kind: StepKind, bound: Bound, next: &Next) {
+        let edit = Edit { only: next.edit.only.clone(), ..Edit::default() };
+        let mut next = Next { edit, ..next.clone() };
+        if self.needs_silence {
+            next.only(Only::Silence);
+        }
+        match &mut self.sink {
+            Sink::State(state) => state.cut(self.world, (what, kind, self.wrong), bound, &next),
+            Sink::List(..) => self.push(what, kind, Err(bound), 0, &next),
+        }
+    }
+
+    fn push(&mut self, what: Move, kind: StepKind, to: Result<u32, Bound>, hearing: u32, next: &Next) {
+        let (wrong, link) = (self.wrong, self.link);
+        let Sink::List(_, all) = &mut self.sink else { return };
+        let (edits, edit) = (&self.world.contents.edits, &next.edit);
+        let edit = if edit.is_nothing() {
+            NOTHING
+        } else {
+            edits.known(edit).unwrap_or_else(|| edits.id(edit.clone()))
+        };
+        all.push(Event { what, kind, wrong, spent: next.spent, to, hearing, edit, times: 1, link });
+    }
+}
+
+/// The receiver of the events.
+pub(crate) enum Sink<'a> {
+    /// The events are listed for all states with the same rest.
+    List(&'a Parts, &'a mut Vec<Event>),
+    /// The events are the steps of one state.
+    State(Direct<'a>),
+}
+
+/// Stands for the edit that changes nothing.
+const NOTHING: u32 = u32::MAX;
+
+/// What a thread remembers of earlier states. It forgets everything when it is full, so its size
+/// has a bound.
+#[derive(Default)]
+pub struct Memory {
+    events: Vec<Event>,
+    /// The events of each rest, by the number of the rest.
+    of_rest: Column<(u32, u32)>,
+    /// The number of each rest's [`World::audience`], by the number of the rest. It is found only
+    /// when a message is next that may tell its receiver nothing.
+    audiences: Column<u32>,
+    /// The events of a rest with an arriving message, and those of a rest with losses on a link.
+    of_message: Answers<u64, (u32, u32)>,
+    of_loss: HashMap<(u32, u64), Range<u32>, Quick>,
+    /// The events of a rest with a FAIL that is kept as a bit, by its receiver and its subject.
+    of_fail: HashMap<(u32, (u8, u8)), Range<u32>, Quick>,
+    firsts: Vec<First>,
+    /// The first message of each link, by the number of the messages under way.
+    of_messages: Column<(u32, u32)>,
+    after: Vec<After>,
+    /// The results of applying an edit to messages, by both numbers.
+    edited: Answers<u32, (u32, u32)>,
+    /// The messages that are left when each PONG has arrived that tells its receiver nothing, by
+    /// the numbers of the audience and of the messages.
+    heard: Answers<u32, u32>,
+    /// The messages without the first one of a link.
+    popped: HashMap<(u32, u32), u32, Quick>,
+    /// Each rest with exchangeable nodes in order, and the ways that lead to this order.
+    ordered: Column<(u32, u32)>,
+    /// The messages after these ways, by the numbers of the messages and of the ways.
+    renamed: Answers<u32, u32>,
+    /// Whether a message tells its receiver nothing new, by the audience and the message.
+    known_messages: HashMap<(u32, u64), bool, Quick>,
+    /// The numbers of states whose rest was remembered (`shared`) and was new (`alone`).
+    shared: u32,
+    alone: u32,
+}
+
+type Quick = BuildHasherDefault<Mix>;
+
+/// The message that is next on its link.
+#[derive(Clone, Copy)]
+struct First {
+    item: Item,
+    /// The number of messages on the link.
+    count: u8,
+}
+
+/// The messages after a step.
+#[derive(Clone, Copy)]
+struct After {
+    /// The number of the messages, or the bound that forbids the step.
+    messages: Result<u32, Bound>,
+    /// The next message of some link may tell its receiver nothing.
+    may_shrink: bool,
+}
+
+impl Memory {
+    /// The greatest number of entries in a table.
+    const MOST: usize = 1 << 23;
+
+    /// When this number of rests was new, more states must have had a remembered one. Otherwise
+    /// remembering takes longer than it saves.
+    const ENOUGH: u32 = 1 << 16;
+
+    fn is_no_help(&self) -> bool {
+        self.alone > Self::ENOUGH && self.alone > self.shared
+    }
+
+    fn make_room(&mut self) {
+        let lists = self.events.len().max(self.after.len()).max(self.firsts.len());
+        let answers = self.heard.len().max(self.renamed.len());
+        if lists.max(self.known_messages.len()).max(answers) > Self::MOST {
+            *self = Self { shared: self.shared, alone: self.alone, ..Self::default() };
+        }
+    }
+}
+
+/// A step of a state.
+pub(crate) struct Hop<S> {
+    pub(crate) what: Move,
+    pub(crate) wrong: u8,
+    /// The number of equal steps: they have the same kind, violate the same properties and lead to
+    /// the same state.
+    pub(crate) times: u8,
+    pub(crate) taken: Taken<S>,
+}
+
+impl<S> Hop<S> {
+    /// Changes the form of the state that the step leads to.
+    pub(crate) fn map<T>(self, f: impl FnOnce(S) -> T) -> Hop<T> {
+        let Taken { to, kind, cut_off } = self.taken;
+        Hop {
+            what: self.what,
+            wrong: self.wrong,
+            times: self.times,
+            taken: Taken { to: to.map(f), kind, cut_off },
+        }
+    }
+}
+
+impl World {
+    /// Returns the pair of numbers that stands for a state.
+    pub(crate) fn pair_of(&self, parts: &Parts, state: &WorldState) -> Pair {
+        Pair::new(
+            self.number_of_rest(parts, &state.rest, &mut Vec::new()),
+            number_of_messages(parts, &state.messages),
+        )
+    }
+
+    /// Returns the state with this pair of numbers.
+    pub(crate) fn state_of(&self, parts: &Parts, pair: Pair) -> WorldState {
+        let [rest, messages] = pair.halves();
+        WorldState { rest: self.rest(parts, rest), messages: messages_of(parts, messages) }
+    }
+
+    /// Returns the greatest numbers of messages that may be under way.
+    pub(crate) fn room(&self) -> Room {
+        Room { parked: self.scenario.stale_headers.into(), link: self.scenario.options.link_capacity.into() }
+    }
+
+    /// Returns the parts of a rest that [`World::tells_nothing`] reads. Many rests have an equal
+    /// audience.
+    fn audience(&self, rest: &Rest) -> Rest {
+        let mut heard = Rest {
+            nodes: rest.nodes,
+            cut_out: rest.cut_out,
+            cut_in: rest.cut_in,
+            cut_links: rest.cut_links,
+            ..Rest::default()
+        };
+        for node in &mut heard.nodes {
+            (node.saved, node.synced) = (0, 0);
+        }
+        // A node that waits for the answer of a MIGRATE reads nothing.
+        let waits = |node: usize| rest.blocked(node);
+        for from in (0..self.shape.nodes).filter(|&node| waits(node)) {
+            heard.transfers.push(TransferCell { from: from as u8, ..TransferCell::default() });
+        }
+        // It matters only whether a node has a key.
+        for (heard, key) in heard.keys.iter_mut().zip(&rest.keys) {
+            for (here, label) in heard.memory.iter_mut().zip(&key.memory) {
+                *here = if *label == Label::None { Label::None } else { Label::Latest };
+            }
+        }
+        heard
+    }
+
+    /// Returns whether a step is one of those that are left out ([`World::without`]).
+    pub(crate) fn is_left_out(&self, from: &WorldState, what: Move) -> bool {
+        !self.left_out.is_empty() && {
+            let told = self.tell(from, what);
+            self.left_out.iter().any(|text| told.contains(text))
+        }
+    }
+
+    fn rest(&self, parts: &Parts, number: u32) -> Rest {
+        Rest::decode(parts.get(REST, number), self.shape)
+    }
+
+    /// Returns the number of a rest. A new encoding is decoded as a test, because an encoding that
+    /// loses something would merge different states.
+    fn number_of_rest(&self, parts: &Parts, rest: &Rest, bytes: &mut Vec<u8>) -> u32 {
+        bytes.clear();
+        rest.encode(self.shape, bytes);
+        parts.known(REST, bytes).unwrap_or_else(|| {
+            let read = Rest::decode(bytes, self.shape);
+            assert!(read == *rest, "encoding lost something: {rest:?} came back as {read:?}");
+            parts.number(REST, bytes)
+        })
+    }
+
+    /// Finds all steps of a state. Their order depends on the state alone.
+    pub(crate) fn hops(
+        &self,
+        parts: &Parts,
+        memory: &mut Memory,
+        from: Pair,
+        visit: &mut impl FnMut(Hop<Pair>),
+    ) {
+        if memory.is_no_help() {
+            let (state, [_, messages]) = (self.state_of(parts, from), from.halves());
+            let mut bytes = Vec::with_capacity(64);
+            return self.hops_directly(&state, &mut |hop| {
+                visit(hop.map(|to| {
+                    let same = to.messages == state.messages;
+                    let messages = if same { messages } else { number_of_messages(parts, &to.messages) };
+                    Pair::new(self.number_of_rest(parts, &to.rest, &mut bytes), messages)
+                }));
+            });
+        }
+        memory.make_room();
+        let [rest, messages] = from.halves();
+        let mut way = Way { world: self, parts, memory, from, may_shrink: false, visit };
+        let firsts = way.firsts(messages);
+        way.may_shrink =
+            way.memory.firsts[places(&firsts)].iter().any(|first| self.may_be_left_out(first.item));
+        let own = way.events_of_rest(rest);
+        let mut at = own.start;
+        for first in firsts.clone() {
+            let item = way.memory.firsts[first as usize].item;
+            at = way.follow_heartbeats(at..own.end, HeartbeatLink::new(item.link));
+            let arrival = way.events_of_message(rest, item);
+            way.follow_all(arrival);
+        }
+        at = way.follow_heartbeats(at..own.end, HeartbeatLink::NONE);
+        for first in firsts.filter(|_| self.shape.faults) {
+            let losses = way.events_of_loss(rest, way.memory.firsts[first as usize]);
+            way.follow_all(losses);
+        }
+        if self.shape.fails {
+            for fail in messages_of(parts, messages).fail_bits() {
+                let arrival = way.events_of_fail(rest, fail);
+                way.follow_all(arrival);
+            }
+        }
+        way.follow_all(at..own.end);
+    }
+}
+
+/// Merges equal events into one. Events that may violate a property are not merged.
+fn merge_equal(events: &mut Vec<Event>, start: usize) {
+    let mut end = start;
+    for at in start..events.len() {
+        let event = events[at];
+        let does_the_same = |other: &&mut Event| {
+            // Most events already differ in the rest, which is compared quickly.
+            other.to == event.to
+                && other.wrong == 0
+                && other.times < u8::MAX
+                && Event { what: event.what, times: 1, ..**other } == event
+        };
+        if let Some(first) = events[start..end].iter_mut().find(does_the_same) {
+            first.times += 1;
+        } else {
+            events[end] = event;
+            end += 1;
+        }
+    }
+    events.truncate(end);
+}
+
+fn places(range: &Range<u32>) -> Range<usize> {
+    range.start as usize..range.end as usize
+}
+
+fn number_of_messages(parts: &Parts, messages: &Messages) -> u32 {
+    let mut bytes = Vec::with_capacity(64);
+    messages.encode(&mut bytes);
+    parts.known(MESSAGES, &bytes).unwrap_or_else(|| {
+        let read = Messages::decode(&bytes);
+        assert!(read == *messages, "encoding lost something: {messages:?} came back as {read:?}");
+        parts.number(MESSAGES, &bytes)
+    })
+}
+
+fn messages_of(parts: &Parts, number: u32) -> Messages {
+    Messages::decode(parts.get(MESSAGES, number))
+}
+
+/// The state whose steps are found at the moment.
+struct Way<'a, V> {
+    world: &'a World,
+    parts: &'a Parts,
+    memory: &'a mut Memory,
+    from: Pair,
+    /// The next message of some link may tell its receiver nothing.
+    may_shrink: bool,
+    visit: &'a mut V,
+}
+
+impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
+    /// Follows the heartbeats on links ahead of the link `busy`, and returns where the next events
+    /// begin. On `busy` itself a message waits, so no heartbeat can arrive there, unless headers
+    /// are queued like other messages.
+    fn follow_heartbeats(&mut self, events: Range<u32>, busy: HeartbeatLink) -> u32 {
+        let queues = self.world.scenario.options.queues.is_some();
+        for at in events.clone() {
+            let event = self.memory.events[at as usize];
+            if event.link.is_none() || event.link > busy {
+                return at;
+            }
+            if event.link < busy || queues {
+                self.follow(event);
+            }
+        }
+        events.end
+    }
+
+    fn follow_all(&mut self, events: Range<u32>) {
+        for at in events {
+            self.follow(self.memory.events[at as usize]);
+        }
+    }
+
+    fn follow(&mut self, event: Event) {
+        let [_, messages] = self.from.halves();
+        if event.edit == NOTHING {
+            return self.take(event, After { messages: Ok(messages), may_shrink: self.may_shrink });
+        }
+        for at in self.edited(messages, event.edit) {
+            self.take(event, self.memory.after[at as usize]);
+        }
+    }
+
+    fn take(&mut self, event: Event, after: After) {
+        let to = match (event.to, after.messages) {
+            (Ok(rest), Ok(messages)) => {
+                let messages = if after.may_shrink { self.hear(event, messages) } else { messages };
+                Ok(Pair::new(rest, messages))
+            }
+            (Err(bound), _) | (_, Err(bound)) => Err(bound),
+        };
+        if to == Ok(self.from) {
+            return;
+        }
+        if let Some(budget) = event.spent {
+            self.world.tried.budget_spent(budget.into());
+        }
+        let taken = match to {
+            Ok(_) if self.is_left_out(event.what) => Taken::cut_off(event.kind, LEFT_OUT),
+            Ok(to) => Taken::to(event.kind, self.in_order(to)),
+            Err(bound) => Taken::cut_off(event.kind, bound.name()),
+        };
+        (self.visit)(Hop { what: event.what, wrong: event.wrong, times: event.times, taken });
+    }
+
+    /// Puts the exchangeable nodes of a state in order.
+    fn in_order(&mut self, state: Pair) -> Pair {
+        let (world, parts) = (self.world, self.parts);
+        let Some(symmetry) = &world.symmetry else { return state };
+        let [rest, messages] = state.halves();
+        let (rest, ways) = self.memory.ordered.get(rest).unwrap_or_else(|| {
+            let (ordered, ways) = symmetry.rest_in_order(&world.contents, &world.rest(parts, rest));
+            let found = (world.number_of_rest(parts, &ordered, &mut Vec::with_capacity(64)), ways);
+            self.memory.ordered.set(rest, found);
+            found
+        });
+        if ways == Symmetry::NO_CHANGE {
+            return Pair::new(rest, messages);
+        }
+        let messages = self.memory.renamed.get((messages, ways)).unwrap_or_else(|| {
+            let before = messages_of(parts, messages);
+            let found =
+                number_of_messages(parts, &symmetry.messages_in_order(&world.contents, &before, ways));
+            self.memory.renamed.insert((messages, ways), found);
+            found
+        });
+        Pair::new(rest, messages)
+    }
+
+    fn is_left_out(&self, what: Move) -> bool {
+        let is_asked = !self.world.left_out.is_empty();
+        is_asked && self.world.is_left_out(&self.world.state_of(self.parts, self.from), what)
+    }
+
+    fn events_of_rest(&mut self, number: u32) -> Range<u32> {
+        if let Some((start, end)) = self.memory.of_rest.get(number) {
+            self.memory.shared += 1;
+            return start..end;
+        }
+        self.memory.alone += 1;
+        let found = self.find(number, |world, rest, events| {
+            world.links_in_use(rest).for_each(|link| world.heartbeats(rest, link, events));
+            world.own_moves(rest, events);
+        });
+        self.memory.of_rest.set(number, (found.start, found.end));
+        found
+    }
+
+    fn events_of_message(&mut self, number: u32, item: Item) -> Range<u32> {
+        let key = (number, item.packed());
+        if let Some((start, end)) = self.memory.of_message.get(key) {
+            return start..end;
+        }
+        let found = self.find(number, |world, rest, events| world.arrives(rest, item, events));
+        self.memory.of_message.insert(key, (found.start, found.end));
+        found
+    }
+
+    fn events_of_loss(&mut self, number: u32, first: First) -> Range<u32> {
+        let First { item: Item { link, .. }, count } = first;
+        let key = (number, u64::from(link) << 8 | u64::from(count));
+        if let Some(known) = self.memory.of_loss.get(&key) {
+            return known.clone();
+        }
+        let found = self.find(number, |world, rest, events| world.losses(rest, link, count, events));
+        self.memory.of_loss.insert(key, found.clone());
+        found
+    }
+
+    fn events_of_fail(&mut self, number: u32, fail: (u8, u8)) -> Range<u32> {
+        if let Some(known) = self.memory.of_fail.get(&(number, fail)) {
+            return known.clone();
+        }
+        let found = self.find(number, |world, rest, events| world.fail_arrives(rest, fail.0, fail.1, events));
+        self.memory.of_fail.insert((number, fail), found.clone());
+        found
+    }
+
+    fn find(&mut self, number: u32, moves: impl FnOnce(&World, &Rest, &mut Events<'_>)) -> Range<u32> {
+        let (world, parts) = (self.world, self.parts);
+        let start = self.memory.events.len() as u32;
+        let rest = world.rest(parts, number);
+        let sink = Sink::List(parts, &mut self.memory.events);
+        let (link, bytes) = (HeartbeatLink::NONE, Vec::with_capacity(64));
+        moves(
+            world,
+            &rest,
+            &mut Events { world, from: &rest, sink, wrong: 0, needs_silence: false, link, bytes },
+        );
+        if world.left_out.is_empty() {
+            merge_equal(&mut self.memory.events, start as usize);
+        }
+        start..self.memory.events.len() as u32
+    }
+
+    /// Returns the results of applying an edit to messages.
+    fn edited(&mut self, messages: u32, edit: u32) -> Range<u32> {
+        if let Some((start, end)) = self.memory.edited.get((messages, edit)) {
+            return start..end;
+        }
+        let room = self.world.room();
+        let start = self.memory.after.len() as u32;
+        for after in self.world.contents.edits.get(edit).apply(&messages_of(self.parts, messages), room) {
+            let messages = after.map(|messages| number_of_messages(self.parts, &messages));
+            let firsts = messages.map_or(0..0, |number| self.firsts(number));
+            let world = self.world;
+            let may_shrink =
+                self.memory.firsts[places(&firsts)].iter().any(|first| world.may_be_left_out(first.item));
+            self.memory.after.push(After { messages, may_shrink });
+        }
+        let found = start..self.memory.after.len() as u32;
+        self.memory.edited.insert((messages, edit), (found.start, found.end));
+        found
+    }
+
+    /// Returns the first message of each link.
+    fn firsts(&mut self, number: u32) -> Range<u32> {
+        if let Some((start, end)) = self.memory.of_messages.get(number) {
+            return start..end;
+        }
+        let messages = messages_of(self.parts, number);
+        let start = self.memory.firsts.len() as u32;
+        self.memory.firsts.extend(
+            messages.firsts().map(|&item| First { item, count: messages.on_link(item.link).count() as u8 }),
+        );
+        let found = start..self.memory.firsts.len() as u32;
+        self.memory.of_messages.set(number, (found.start, found.end));
+        found
+    }
+
+    /// Removes the broadcast PONGs that are next on their link and tell their receiver nothing.
+    /// Each of them arrives at once.
+    ///
+    /// So such a PONG can no longer arrive later, when it might tell something again. No behaviour
+    /// is lost: a heartbeat with this header can still arrive while the sender's header stays the
+    /// same. After that a stale header can, up to the bound `stale_headers`.
+    fn hear(&mut self, event: Event, messages: u32) -> u32 {
+        let audience = self.audience_of(event.hearing);
+        let [own, _] = self.from.halves();
+        // If the messages and the audience stay the same, no further PONG has to be delivered.
+        if event.edit == NOTHING && audience == self.audience_of(own) {
+            return messages;
+        }
+        if let Some(known) = self.memory.heard.get((audience, messages)) {
+            return known;
+        }
+        let left = self.without_known(audience, messages);
+        self.memory.heard.insert((audience, messages), left);
+        left
+    }
+
+    /// Returns the number of a rest's [`World::audience`].
+    #[inline]
+    fn audience_of(&mut self, rest: u32) -> u32 {
+        self.memory.audiences.get(rest).unwrap_or_else(|| self.find_audience(rest))
+    }
+
+    #[cold]
+    fn find_audience(&mut self, rest: u32) -> u32 {
+        let audience = self.world.audience(&self.world.rest(self.parts, rest));
+        let number = self.world.number_of_rest(self.parts, &audience, &mut Vec::with_capacity(64));
+        self.memory.audiences.set(rest, number);
+        number
+    }
+
+    fn without_known(&mut self, rest: u32, mut messages: u32) -> u32 {
+        'again: loop {
+            for at in self.firsts(messages) {
+                let item = self.memory.firsts[at as usize].item;
+                if self.world.may_be_left_out(item) && self.knows(rest, item) {
+                    messages = self.without_first(messages, item.link);
+                    continue 'again;
+                }
+            }
+            return messages;
+        }
+    }
+
+    fn without_first(&mut self, messages: u32, link: u8) -> u32 {
+        *self.memory.popped.entry((messages, link.into())).or_insert_with(|| {
+            let mut left = messages_of(self.parts, messages);
+            left.pop(link);
+            number_of_messages(self.parts, &left)
+        })
+    }
+
+    fn knows(&mut self, rest: u32, item: Item) -> bool {
+        *self
+            .memory
+            .known_messages
+            .entry((rest, item.packed()))
+            .or_insert_with(|| self.world.tells_nothing(&self.world.rest(self.parts, rest), item))
+    }
+}

@@ -1,0 +1,8 @@
+//! What a search judges and reports: the properties, the history that they need, and what was not
+//! tried.
+
+pub(super) mod advice;
+pub(super) mod ballots;
+pub(super) mod judge;
+pub(super) mod moment;
+pub(super) mod tried;
