@@ -125,6 +125,14 @@ fn has_files(world: &World) -> bool {
     world.row.1 == world.scenario.stale_headers
 }
 
+/// Returns the folder of `model/scenarios` that holds the file of a world.
+fn folder_of(name: &str) -> String {
+    let scenarios = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../model/scenarios");
+    let mut folders = scenarios.read_dir().expect("the folder of scenarios").flatten();
+    let folder = folders.find(|folder| folder.path().join(format!("{name}.toml")).exists());
+    folder.expect("a built-in world has a file").file_name().to_string_lossy().into_owned()
+}
+
 fn line(world: &World) -> [String; 9] {
     let (name, stale, states, depth, violated) = world.row;
     let violated =
@@ -138,7 +146,10 @@ fn line(world: &World) -> [String; 9] {
     };
     [
         // The anchor is the target of links in docs/rules.md.
-        format!("`{name}` <a id=\"{name}\"></a> ([file](../model/scenarios/{name}.toml))"),
+        format!(
+            "`{name}` <a id=\"{name}\"></a> ([file](../model/scenarios/{}/{name}.toml))",
+            folder_of(name)
+        ),
         about,
         s.nodes.len().to_string(),
         moves(s),
