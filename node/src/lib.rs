@@ -18,6 +18,7 @@ pub mod memory;
 pub mod observe;
 pub mod persistence;
 pub mod rdb;
+mod released;
 pub mod replication;
 pub mod resp;
 mod run;

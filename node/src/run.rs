@@ -15,11 +15,10 @@ use crate::clients::{attend, listen, listen_unix};
 use crate::cluster::Inquiry;
 use crate::commands;
 use crate::config::{Config, Invocation, StartError, key, parse_invocation};
-use crate::engine::{
-    Commands, Engine, REDIS_VERSION, Shared, finish_shutdown, load_at_start, sweep, write_gathered,
-};
+use crate::engine::{Commands, Engine, REDIS_VERSION, Shared, finish_shutdown, sweep};
 use crate::io_threads::IoThreads;
 use crate::observe::{Level, Log};
+use crate::persistence::{load_at_start, write_gathered};
 
 /// The environment variable that marks the background process of `daemonize yes`.
 const DAEMON_MARK: &str = "SLOTPROOF_DAEMON";

@@ -8,8 +8,9 @@ use slotproof_model::{Command, Input, NodeId, OwnSlots, Slot, migrate, wire};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
 
+use super::bus::{during_script, tasks as bus};
 use super::settings::core_config;
-use super::{bus, cannot_save, during_script, show};
+use super::{cannot_save, show};
 use crate::config::key;
 use crate::engine::{Call, ClusterHook, Server};
 use crate::resp::Args;

@@ -5,20 +5,11 @@
 //! are here. nodes.conf is written within the step that asks for it. So the new state is in the
 //! file before the messages of the step are sent, and durable if the step asks for that.
 
+mod admission;
 mod bus;
-mod channel;
-mod clocks;
-mod copied;
-mod cron;
-mod durable;
-mod during_script;
+mod files;
 mod hook;
-mod inquiry;
-mod links;
-mod pace;
-mod persist;
 mod recorded;
-mod reports;
 mod settings;
 mod show;
 mod timers;
@@ -40,14 +31,14 @@ use crate::disk::is_full;
 use crate::engine::{Control, Server, Shared};
 use crate::observe::unix_micros;
 use crate::trace::{Event, TraceWriter, frame_hash};
-use clocks::{Clocks, Millis, Shown};
-use cron::Pacing;
+pub(crate) use admission::inquiry::Inquiry;
+use bus::clocks::{Clocks, Millis, Shown};
+use bus::cron::Pacing;
+use bus::links::Links;
+use files::persist::NodesConf;
+use files::reports::Reports;
 use hook::Hook;
-pub(crate) use inquiry::Inquiry;
-use links::Links;
-use persist::NodesConf;
 use recorded::Recorded;
-use reports::Reports;
 use settings::{Adjust, announces_saved_address, bus_port, core_config};
 use timers::Timers;
 
@@ -136,11 +127,12 @@ impl Cluster {
         })?;
         if let Some(loaded) = &loaded {
             if let Some(durable) = file.overruled.take() {
-                copied::refuse_old_backup(&loaded.saved, &durable, &path).map_err(StartError)?;
+                admission::copied::refuse_old_backup(&loaded.saved, &durable, &path).map_err(StartError)?;
             }
             if !announces_saved_address(server.control, &loaded.saved, &config) {
                 let asks_peers = server.control.config.yes(key::CLUSTER_START_ASKS_PEERS);
-                copied::refuse_second_node(&loaded.saved, &path, asks_peers).map_err(StartError)?;
+                admission::copied::refuse_second_node(&loaded.saved, &path, asks_peers)
+                    .map_err(StartError)?;
             }
             file.keep(&bytes).map_err(busy)?;
         }
@@ -297,7 +289,7 @@ impl Cluster {
                 let late = if spread > 0 { roll() as u64 % spread } else { 0 };
                 let wait = delay.millis(self.node_timeout) + late;
                 self.timers.arm(timer, self.now().saturating_add(wait), delay);
-                if Duration::from_millis(wait) < bus::CRON {
+                if Duration::from_millis(wait) < bus::tasks::CRON {
                     self.armed_soon.notify_one();
                 }
             }

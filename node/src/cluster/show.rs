@@ -6,7 +6,7 @@ use slotproof_model::view::{Endpoint, View};
 use slotproof_model::{Command, CommandError, Failover, Input, NodeId, Reply as Answer};
 
 use super::Cluster;
-use super::clocks::Shown;
+use super::bus::clocks::Shown;
 use crate::engine::Call;
 use crate::resp::Reply;
 

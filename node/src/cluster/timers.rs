@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use slotproof_model::{Delay, Timer};
 
-use super::clocks::Millis;
+use super::bus::clocks::Millis;
 
 /// Armed timers, each with its end and the delay that it was armed with.
 #[derive(Debug, Default)]

@@ -1,7 +1,8 @@
 //! BGREWRITEAOF (aof.c `bgrewriteaofCommand`).
 
 use super::Spec;
-use crate::engine::{Call, RewriteOutcome};
+use crate::engine::Call;
+use crate::persistence::RewriteOutcome;
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] =

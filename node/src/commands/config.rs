@@ -2,8 +2,9 @@
 
 use super::{Spec, help};
 use crate::config::{Directive, find, key};
-use crate::engine::{Call, LOADING};
+use crate::engine::Call;
 use crate::observe::{Level, Stats};
+use crate::persistence::LOADING;
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] = &[Spec::new("config", -2, "", "slow", config_help)

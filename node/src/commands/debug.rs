@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::{Spec, digest, wrong_subcommand};
 use crate::config::key;
 use crate::data::{Expiry, StrRef, ValueRef};
-use crate::engine::{Blocked, Call, ReloadRules, Waiting};
+use crate::engine::{Blocked, Call, Waiting};
+use crate::persistence::ReloadRules;
 use crate::rdb;
 use crate::resp::{Protocol, Reply, parse_f64, parse_i64};
 

@@ -5,8 +5,9 @@ use std::fmt::Write;
 use super::{Spec, introspect, replication};
 use crate::config::key;
 use crate::data::Keyspace;
-use crate::engine::{Call, Loading, REDIS_VERSION};
+use crate::engine::{Call, REDIS_VERSION};
 use crate::observe::unix_micros;
+use crate::persistence::Loading;
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] = &[Spec::new("info", -1, "loading stale", "slow dangerous", info)

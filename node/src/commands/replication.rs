@@ -5,8 +5,9 @@ use std::fmt::Write;
 
 use super::{Spec, text};
 use crate::config::key;
-use crate::engine::{Call, DumpContents, Link, Replication, ReplyMode, backlog_size};
+use crate::engine::{Call, DumpContents, ReplyMode};
 use crate::replication::Backlog;
+use crate::replication::{Link, Replication, backlog_size};
 use crate::resp::parse_i64;
 
 /// The commands of this family.

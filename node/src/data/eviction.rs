@@ -3,7 +3,7 @@
 
 use slotproof_model::Slot;
 
-use super::record::{NEVER, Record};
+use super::containers::record::{NEVER, Record};
 use super::{Keyspace, random_below};
 
 /// The rule that chooses among the drawn keys.

@@ -10,10 +10,10 @@ use std::sync::atomic::{
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::rest::leave_to_snapshots;
+use super::containers::slot_map::SlotMap;
 use super::set_aside::{SetAside, Unevictable};
-use super::slot_map::SlotMap;
-use super::value::Value;
+use super::snapshot::rest::leave_to_snapshots;
+use super::types::value::Value;
 use crate::memory;
 
 /// A value with more allocations than this is large.

@@ -15,33 +15,18 @@
 
 mod awaited;
 mod census;
-mod chunk;
-mod dict;
+pub(crate) mod containers;
 mod events;
 mod eviction;
 mod garbage;
 mod glob;
-mod hash;
 mod hashed_key;
-mod index;
-mod ints;
-mod large;
-mod list;
-pub(crate) mod listpack;
 mod random;
-mod rank_list;
-mod record;
-mod rest;
-mod row;
-mod set;
 mod set_aside;
-mod slot_map;
 mod snapshot;
-mod stream;
+mod types;
 mod usage;
-mod value;
 mod watch;
-mod zset;
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -53,29 +38,29 @@ pub use events::{EventKind, Notices};
 pub use eviction::{Candidates, Draw, Pick};
 pub use garbage::{Garbage, Lazy};
 pub use glob::glob_match;
-pub use hash::Hash;
 pub use hashed_key::HashedKey;
-pub use large::{Outline, ValuePart};
-pub use list::{End, List};
 pub use random::{next_random, random, random_below};
-pub use set::Set;
 pub(crate) use set_aside::SetAside;
+pub use snapshot::large::{Outline, ValuePart};
 pub use snapshot::{Progress, SnapshotSink};
-pub use stream::{
+pub use types::hash::Hash;
+pub use types::list::{End, List};
+pub use types::set::Set;
+pub use types::stream::{
     Consumer, Entries, Group, Keep, Pending, Stream, StreamBuilder, StreamEntry, StreamId, StreamPart,
     StreamParts, unpack,
 };
+pub use types::value::{EncodingLimits, Str, StrRef, Typed, Value, ValueRef, WrongType, typed};
+pub use types::zset::Zset;
 pub use usage::{Usage, UseNote};
-pub use value::{EncodingLimits, Str, StrRef, Typed, Value, ValueRef, WrongType, typed};
-pub use zset::Zset;
 
 use crate::memory;
 use crate::resp::parse_i64;
 use awaited::Awaited;
 use census::Census;
+use containers::record::{Content, NEVER, Record};
+use containers::slot_map::SlotMap;
 use events::Events;
-use record::{Content, NEVER, Record};
-use slot_map::SlotMap;
 use snapshot::{DeletedSlots, Snapshot};
 use watch::Watched;
 

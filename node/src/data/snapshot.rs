@@ -14,18 +14,21 @@
 //! - **Lists and streams**: the snapshot has a copy that shares its memory with the value.
 //! - **Strings**: before a string changes, the rest of it is handed over at once.
 
+pub(super) mod large;
+pub(super) mod rest;
+
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
 use ahash::RandomState;
 use slotproof_model::{Slot, SlotSet, key_slot};
 
-use super::large::{LARGE, LargeValue, Outline, ValuePart};
-use super::record::Record;
-use super::rest::lock;
+use super::containers::record::Record;
+use super::containers::slot_map::SlotMap;
 use super::set_aside::{SetAside, Unevictable};
-use super::slot_map::SlotMap;
 use super::{Keyspace, Str, StrRef, Usage, UseNote, Value, ValueRef};
+use large::{LARGE, LargeValue, Outline, ValuePart};
+use rest::lock;
 
 /// The receiver of the keys of a snapshot.
 pub trait SnapshotSink: std::fmt::Debug + Send {

@@ -367,7 +367,7 @@ impl Server<'_> {
 
     /// Ends the wait of a client for the disk or for the end of the server. The client gets the
     /// reply OK or this error.
-    pub(super) fn answer_waiting(&mut self, id: u64, result: Result<(), &str>) {
+    pub(crate) fn answer_waiting(&mut self, id: u64, result: Result<(), &str>) {
         let Some(client) = self.control.clients.find(id) else { return };
         let session = &mut self.control.clients[client];
         let ignores_errors = match &session.blocked {

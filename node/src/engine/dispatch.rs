@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::{RequestKind, Route, RouteTable, key_slot};
 
-use super::replication::SetSlotStep;
 use super::transaction::enqueue;
 use super::{
     Blocked, Call, Command, Data, Flag, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
 };
+use crate::replication::SetSlotStep;
 use crate::resp::{Args, Reply};
 
 /// Runs a request of a client (server.c `processCommand`). Every check before the command itself is

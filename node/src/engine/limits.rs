@@ -1,7 +1,8 @@
 //! The limits of clients: the output that one may leave unread (`client-output-buffer-limit`), and
 //! the memory of all (`maxmemory-clients`). CLIENT PAUSE is here too.
 
-use super::{Close, Control, Place, Server, Session, backlog_size};
+use super::{Close, Control, Place, Server, Session};
+use crate::replication::backlog_size;
 use crate::resp::parse_i64;
 
 /// The output limits of a class of clients. 0 means that there is no limit.
@@ -77,7 +78,7 @@ impl Control {
     }
 
     /// How many bytes may wait for a replica.
-    pub(super) fn most_for_replicas(&self) -> usize {
+    pub(crate) fn most_for_replicas(&self) -> usize {
         match self.limits.output[2].hard {
             0 => usize::MAX,
             hard => hard.max(backlog_size(&self.config)),

@@ -4,27 +4,20 @@
 //! it. Tasks share the engine and never keep it borrowed across an await. A command gets a
 //! [`Call`].
 
-mod aof;
 mod blocked;
 mod call;
 mod clients;
 mod command;
 mod databases;
 mod dispatch;
-mod dump;
 mod evict;
 mod limits;
-mod load;
-mod loading;
 mod monitor;
 mod names;
 mod outbox;
 mod propagate;
 mod pubsub;
-mod reload;
 mod repeat;
-mod replication;
-mod saving;
 mod scripts;
 mod session;
 mod shutdown;
@@ -50,27 +43,19 @@ use crate::io_threads::IoThreads;
 use crate::observe::{Latency, Level, Log, Rates, SlowLog, Stats, random_hex, unix_micros};
 use crate::resp::Args;
 
-pub use aof::Aof;
-pub(crate) use aof::{RewriteOutcome, load_aof, write_gathered};
+#[doc(hidden)]
+pub use crate::released::engine::*;
 pub use blocked::{Awaited, Blocked, KeyWait, Queues, Serve, Unblocked, Waiting};
 pub use call::Call;
 pub use clients::{Clients, Place};
 pub use command::{Command, Flag, Handler, Spec};
 pub use databases::Data;
 pub use dispatch::dispatch;
-pub use dump::{Dump, DumpStep};
 pub use limits::Pause;
-pub use load::{LoadRules, LoadStep, Loaded, RdbLoad, StreamPosition};
-pub(crate) use loading::{LOADING, load_at_start};
-pub use loading::{Loading, load_rdb};
 pub use names::{Commands, Table};
 pub use outbox::Outbox;
 pub use propagate::{PropagatedWrites, Propagation};
 pub use pubsub::{PubSub, Topic};
-pub(crate) use reload::ReloadRules;
-pub use replication::{Link, Master, Repeater, Replica, Replication, Stage};
-pub(crate) use replication::{backlog_size, copy_from_replica, let_replicas_catch_up};
-pub use saving::{SaveReport, Saves};
 pub use scripts::{Function, Libraries, Library, RestorePolicy, RunningFunction, Script, Scripts};
 pub use session::{Close, DumpContents, Handshake, ReplyMode, Session, Subscriptions, Watch};
 pub use shutdown::ShutdownRules;

@@ -23,7 +23,7 @@ pub struct Outbox {
     lent: Option<(usize, usize)>,
     /// Parts of the output that may not be sent yet. Each entry has the position at which the part
     /// begins, counted from the first byte that was ever sent. It also has the group of writes that
-    /// the part waits for (see [`super::Aof`]).
+    /// the part waits for (see [`crate::persistence::Aof`]).
     held: VecDeque<(u64, u64)>,
     /// Parts of the output that wait for a replica, in their order.
     awaits_replica: VecDeque<ReplicaWait>,

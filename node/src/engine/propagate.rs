@@ -96,7 +96,7 @@ pub struct Propagation {
 
 /// A position between two recorded requests.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Mark {
+pub(crate) struct Mark {
     at: usize,
     requests: u64,
     taken: u64,
@@ -109,12 +109,12 @@ impl Propagation {
     }
 
     /// Whether replicas read the writes.
-    pub(super) fn is_read_by_replicas(&self) -> bool {
+    pub(crate) fn is_read_by_replicas(&self) -> bool {
         self.for_replicas
     }
 
     /// Returns the database that is selected after the requests so far.
-    pub(super) fn selected(&self) -> Option<usize> {
+    pub(crate) fn selected(&self) -> Option<usize> {
         self.selected
     }
 
@@ -148,7 +148,7 @@ impl Propagation {
     }
 
     /// Returns whether there are requests that have not been taken yet.
-    pub(super) fn has_writes(&self) -> bool {
+    pub(crate) fn has_writes(&self) -> bool {
         !self.writes.is_empty()
     }
 
@@ -281,7 +281,7 @@ impl Server<'_> {
     }
 
     /// Records writes for the append-only file from now on, if it needs them.
-    pub(super) fn refresh_propagation(&mut self) {
+    pub(crate) fn refresh_propagation(&mut self) {
         let is_needed = self.control.aof.gathers();
         if is_needed != self.control.propagation.for_file {
             self.propagate_to_file(is_needed);
@@ -327,7 +327,7 @@ impl Server<'_> {
     }
 
     /// Propagates a DEL for a key that was evicted, or that had expired before it was loaded.
-    pub(super) fn propagate_dropped_key(&mut self, db: usize, key: &[u8]) {
+    pub(crate) fn propagate_dropped_key(&mut self, db: usize, key: &[u8]) {
         if self.control.propagation.is_read() {
             self.control.propagation.add(db, OwnedArgs::new([b"DEL", key]).args());
         }

@@ -4,8 +4,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::{Blocked, Outbox, Replica, Transaction};
+use super::{Blocked, Outbox, Transaction};
 use crate::io_threads::Stream;
+use crate::replication::Replica;
 use crate::resp::Protocol;
 
 /// The memory that a client may take for names, in bytes: those of its subscriptions, and of the

@@ -7,9 +7,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::saving::run_save;
-use super::{Blocked, Control, Server, Shared, Waiting, let_replicas_catch_up};
+use super::{Blocked, Control, Server, Shared, Waiting};
 use crate::config::Key;
+use crate::persistence::saving::run_save;
+use crate::replication::let_replicas_catch_up;
 
 /// How the server is to end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,14 +1,32 @@
 //! Reads, writes and replaces the files that hold the data set. Threads do this, so that clients
-//! never wait for a disk. Nothing here needs the engine.
+//! never wait for a disk.
+//!
+//! `aof`, `reading`, `writing` and `locks` handle the files. The other modules connect them with
+//! the engine: `saving` and `dump` write snapshots, `appending` appends the writes, and `loading`,
+//! `rdb_load` and `reload` load the data set.
 
 pub mod aof;
+mod appending;
+pub(crate) mod dump;
+mod loading;
 mod locks;
+pub(crate) mod rdb_load;
 mod reading;
+mod reload;
+pub(crate) mod saving;
 pub(crate) mod version;
 mod writing;
 
+pub use appending::Aof;
+pub(crate) use appending::{RewriteOutcome, load_aof, write_gathered};
+pub use dump::{Dump, DumpStep};
+pub(crate) use loading::{LOADING, load_at_start};
+pub use loading::{Loading, load_rdb};
 pub(crate) use locks::{InUse, NameLocks};
+pub use rdb_load::{LoadRules, LoadStep, Loaded, RdbLoad, StreamPosition};
 pub use reading::FileReader;
+pub(crate) use reload::ReloadRules;
+pub use saving::{SaveReport, Saves};
 pub use writing::{FileWriter, Replacement, WriteError};
 
 use crate::data::Garbage;

@@ -186,7 +186,8 @@ const UNFOLDED_LEAST: usize = 1 << 30;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::data::{End, Group, Hash, List, Set, Stream, StreamId, Typed, Zset, listpack};
+    use crate::data::containers::listpack;
+    use crate::data::{End, Group, Hash, List, Set, Stream, StreamId, Typed, Zset};
     use crate::resp::OwnedArgs;
 
     fn restore(payload: &[u8]) -> Result<Value, BadPayload> {

@@ -11,7 +11,8 @@ use std::cell::Cell;
 use super::cursor::Cursor;
 use super::stream::StreamReader;
 use super::{kind, lzf, opcode, ziplist};
-use crate::data::{EncodingLimits, End, Hash, List, Set, Stream, Typed, Value, ValueRef, Zset, listpack};
+use crate::data::containers::listpack;
+use crate::data::{EncodingLimits, End, Hash, List, Set, Stream, Typed, Value, ValueRef, Zset};
 use crate::resp::parse_f64;
 
 /// The longest string in bytes. A greater length is an error.

@@ -2,7 +2,7 @@
 
 use super::read::{ELEMENT, LIST_ELEMENT};
 use super::{UNFOLDED, kind, lzf, opcode, ziplist};
-use crate::data::listpack::Writer;
+use crate::data::containers::listpack::Writer;
 use crate::data::{
     EncodingLimits, Hash, List, Outline, Set, StrRef, Stream, StreamId, StreamPart, ValuePart, ValueRef, Zset,
 };

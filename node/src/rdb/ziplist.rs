@@ -2,7 +2,7 @@
 //! (intset.c). Only the sets are still written.
 
 use super::cursor::Cursor;
-use crate::data::listpack::{MAX_ELEMENTS, text};
+use crate::data::containers::listpack::{MAX_ELEMENTS, text};
 
 /// Reads the elements of a ziplist. Returns `None` if anything is malformed.
 ///

@@ -1,10 +1,439 @@
-//! The parts of replication that do not need the engine: the backlog, and the ids of a history.
+//! Replication: the stream of writes that replicas read, and the stream of a master that this
+//! server repeats.
+//!
+//! There is one stream and one backlog of it. Each replica has a position in it, and its connection
+//! sends the bytes directly from the backlog. A server that follows a master passes on the master's
+//! bytes unchanged, so the offsets are the same on all servers.
 
 mod backlog;
+mod copy_from_replica;
+mod dumps;
+mod failover;
+mod files;
+mod follow;
+mod full_sync;
+mod held_replies;
 mod history;
+mod link;
 mod origin;
 pub(crate) mod probe;
+mod repeater;
+mod replicas;
+mod shutdown;
+mod unapplied;
+
+use std::collections::VecDeque;
+
+use slotproof_model::Progress;
+
+use crate::config::{Config, key};
+use crate::engine::{Close, Control, Pause, Place, Server, Shared};
+use crate::persistence::StreamPosition;
+use crate::resp::OwnedArgs;
 
 pub use backlog::Backlog;
+pub(crate) use copy_from_replica::copy_from_replica;
+pub use follow::{Link, Master};
+pub(crate) use held_replies::SetSlotStep;
 pub use history::{History, Mismatch};
 pub use origin::{Origin, ReplicaData, Start, info_field, progress};
+pub use repeater::Repeater;
+pub(crate) use replicas::MASTERDOWN;
+pub use replicas::{Replica, Stage};
+pub(crate) use shutdown::let_replicas_catch_up;
+
+use copy_from_replica::{Lender, StaysOut};
+use dumps::SharedDump;
+use failover::Failover;
+use full_sync::Loads;
+use held_replies::Answers;
+use unapplied::Unapplied;
+
+/// A backlog is not smaller than this, in bytes (server.h `CONFIG_REPL_BACKLOG_MIN_SIZE`).
+const LEAST_BACKLOG: i64 = 16 * 1024;
+
+/// What a server knows of its replicas and of its master.
+#[derive(Debug, Default)]
+pub struct Replication {
+    /// The database that the stream had selected when the loaded file was saved. It is present until
+    /// this master gets a replica or becomes one.
+    loaded_db: Option<usize>,
+    /// Where the data comes from that was loaded at the start.
+    pub(crate) origin: Origin,
+    /// With which data this master has joined the cluster. Absent once it has been a replica.
+    start: Option<Start>,
+    /// The replica whose data this master wants to copy, before it joins the cluster.
+    lender: Option<Lender>,
+    history: History,
+    /// The offset after the last write of a master that this server has repeated or loaded.
+    last_write: u64,
+    /// The last result of [`Server::progress`], or the place of a later write of this master.
+    progress: Progress,
+    /// The last part of the stream. Absent until a replica or a loaded file needs it.
+    backlog: Option<Backlog>,
+    /// The length of the stream while there is no backlog, in bytes.
+    position: u64,
+    /// The clients that are replicas, in the order in which they came.
+    replicas: Vec<Place>,
+    /// The dump that is on its way to replicas.
+    dump: Option<SharedDump>,
+    /// The master that this server follows.
+    master: Option<Master>,
+    failover: Option<Failover>,
+    /// Whether all writes wait, because a replica takes over by CLUSTER FAILOVER.
+    holds_writes: bool,
+    /// The CLIENT PAUSE that was in force before all writes had to wait.
+    pause_before: Option<Pause>,
+    /// Keys with an expiry that clients have written to this server although it is a replica. The
+    /// master does not know of them.
+    own_expiring: VecDeque<(usize, Box<[u8]>)>,
+    /// Clients that have called WAIT. For some of them the wait may have ended.
+    waiting: Vec<Place>,
+    answers: Answers,
+    unapplied: Unapplied,
+    /// Present while this node does not join its cluster.
+    stays_out: Option<StaysOut>,
+    /// How the last dump of a master is loaded.
+    loads: Loads,
+    /// Whether the append-only file may still be that from before the last dump of a master.
+    rewrites_aof: bool,
+    /// Whether the replicas have to be asked for their offsets.
+    asks: bool,
+    /// Whether the cluster node has to report its slots again: a replica has begun to read the
+    /// stream, or a client has gone whose request was to give slots to this node.
+    joined: bool,
+    /// Since when there has been no replica, as Unix time in milliseconds.
+    alone_since_ms: i64,
+    /// When the work that is due each second was last done, as Unix time in milliseconds.
+    worked_ms: i64,
+    /// How often the work that is due each second was done.
+    rounds: i64,
+}
+
+impl Replication {
+    /// Whether a client is the one that repeats the stream of the master.
+    pub(crate) fn is_master_client(&self, client: Place) -> bool {
+        self.master.as_ref().is_some_and(|master| master.client == Some(client))
+    }
+
+    /// Whether the cluster node has to report its slots again, since this was last asked.
+    pub(crate) fn take_joined(&mut self) -> bool {
+        std::mem::take(&mut self.joined)
+    }
+
+    /// Notes that this server had replicas before its start. One of them may have replaced it.
+    pub(crate) fn had_replicas(&mut self, now_ms: i64) {
+        self.alone_since_ms = now_ms;
+    }
+
+    /// Notes that the data of this server belongs to another shard than its new master.
+    pub(crate) fn note_other_shard(&mut self) {
+        if let Some(master) = self.master.as_mut().filter(|master| master.link != Link::Connected) {
+            (master.is_of_other_shard, master.down_since_ms) = (true, None);
+        }
+    }
+
+    /// Whether this server has joined a shard, and has not got its data yet.
+    pub(crate) fn has_data_of_other_shard(&self) -> bool {
+        self.master.as_ref().is_some_and(|master| master.is_of_other_shard)
+    }
+
+    /// The ids under which the stream can be continued.
+    pub fn history(&self) -> &History {
+        &self.history
+    }
+
+    /// Returns how many bytes the stream has had. This is the offset of its last byte.
+    pub fn position(&self) -> u64 {
+        self.backlog.as_ref().map_or(self.position, Backlog::end)
+    }
+
+    /// The offset after the last write of a master that this server has. Later bytes of the stream have
+    /// changed no data.
+    pub fn last_write(&self) -> u64 {
+        // The writes of a transaction count when it is complete.
+        self.last_write.min(self.position())
+    }
+
+    /// Returns the history to which the data belongs, and the offset up to which it has the writes.
+    /// `None` means that this is not known, or that the data is not that of this shard.
+    pub(crate) fn place(&self) -> Option<(&str, u64)> {
+        match (&self.master, &self.origin) {
+            (Some(master), _) if !master.resumes || master.is_of_other_shard => None,
+            (_, Origin::At { id, offset }) if self.history.is_first() => Some((id, *offset)),
+            (None, _) if self.history.is_first() => None,
+            (None, _) => Some((self.history.id(), self.position())),
+            (Some(_), _) => Some((self.history.id(), self.last_write())),
+        }
+    }
+
+    /// Sets the name of this cluster node, which becomes part of its replication ids.
+    pub(crate) fn sign_as(&mut self, name: String) {
+        self.history.sign_as(name);
+    }
+
+    /// The part of the stream that is kept.
+    pub fn backlog(&self) -> Option<&Backlog> {
+        self.backlog.as_ref()
+    }
+
+    /// The master that this server follows.
+    pub fn master(&self) -> Option<&Master> {
+        self.master.as_ref()
+    }
+
+    /// Whether replicas take a dump.
+    pub fn is_dumping(&self) -> bool {
+        self.dump.is_some()
+    }
+
+    /// How many keys with an expiry clients have written to this server although it is a replica.
+    pub fn own_expiring(&self) -> usize {
+        self.own_expiring.len()
+    }
+
+    /// The clients that are replicas.
+    pub fn replicas(&self) -> &[Place] {
+        &self.replicas
+    }
+
+    /// Returns by how many bytes the backlog exceeds its configured size. Slow replicas need that
+    /// memory, and no key is evicted for it.
+    pub(crate) fn excess(&self, config: &Config) -> usize {
+        let memory = self.backlog.as_ref().map_or(0, Backlog::memory);
+        memory.saturating_sub(backlog_size(config))
+    }
+
+    /// Gives the history another id, so that no replica can continue the stream (DEBUG
+    /// CHANGE-REPL-ID).
+    pub(crate) fn rename(&mut self) {
+        self.history.renew();
+    }
+
+    /// Notes that the master has asked for the offset of this server.
+    pub(crate) fn note_ack_request(&mut self) {
+        if let Some(master) = &mut self.master {
+            master.ack_requested = true;
+        }
+    }
+
+    fn begin_backlog(&mut self) {
+        self.backlog.get_or_insert_with(|| Backlog::new(self.position));
+    }
+
+    fn end_backlog(&mut self) {
+        self.position = self.position();
+        self.backlog = None;
+    }
+}
+
+/// Borrows the server for a task, and updates its clock.
+fn with_server<T>(shared: &Shared, f: impl FnOnce(&mut Server<'_>) -> T) -> T {
+    let mut engine = shared.borrow_mut();
+    let mut server = engine.server();
+    server.tick();
+    f(&mut server)
+}
+
+/// The size of the backlog, in bytes.
+pub(crate) fn backlog_size(config: &Config) -> usize {
+    usize::try_from(config.int(key::REPL_BACKLOG_SIZE).max(LEAST_BACKLOG)).unwrap_or(usize::MAX)
+}
+
+impl Control {
+    /// The offset of the last byte of the stream that this server has written, or has repeated as a
+    /// replica.
+    pub fn replication_offset(&self) -> i64 {
+        i64::try_from(self.replication.position()).unwrap_or(i64::MAX)
+    }
+
+    /// Returns the offset that this node reports to the cluster. It is 0 if the server has only a
+    /// part of the data or of the writes, or data of another history than its master. Then peers do not send clients
+    /// here (`replicationGetSlaveOffset` of Redis). A replica that has only fallen behind keeps its
+    /// offset until it drops its data for the dump.
+    pub fn cluster_offset(&self) -> u64 {
+        let is_incomplete = |master: &Master| {
+            let differs = master.link == Link::Transfer && !master.is_same_history;
+            let lacks_write = self.replication.unapplied_write().is_some();
+            differs || lacks_write || !master.resumes || master.is_of_other_shard
+        };
+        match self.replication.master.as_ref().is_some_and(is_incomplete) {
+            true => 0,
+            false => self.replication.position(),
+        }
+    }
+}
+
+impl Server<'_> {
+    fn has_keys(&self) -> bool {
+        self.data.dbs.iter().any(|db| !db.is_empty())
+    }
+
+    /// Returns where the data comes from, as long as this node has not joined the cluster.
+    pub(crate) fn origin(&self) -> Origin {
+        match &self.control.replication.origin {
+            // An earlier start without files has left an empty append-only file.
+            Origin::Unknown if !self.has_keys() => Origin::Empty,
+            origin => origin.clone(),
+        }
+    }
+
+    /// Notes that this node joins the cluster. As a master it begins a history after that of its files.
+    pub(crate) fn begin_history(&mut self) {
+        let origin = self.origin();
+        let replication = &mut self.control.replication;
+        replication.progress = origin.progress().unwrap_or_default();
+        if replication.master.is_none() {
+            replication.history.begin_after(origin.id());
+            replication.start = Some(Start { id: replication.history.id().to_owned(), origin });
+        }
+    }
+
+    /// Adds writes of this server to the stream, unless it follows a master.
+    pub(crate) fn feed_replicas(&mut self, writes: &[u8]) {
+        if self.control.replication.master.is_none() {
+            self.extend_stream(writes);
+        }
+    }
+
+    /// Adds bytes to the stream, and wakes the connections of the replicas.
+    fn extend_stream(&mut self, bytes: &[u8]) {
+        let Some(backlog) = &mut self.control.replication.backlog else { return };
+        let before = backlog.memory();
+        backlog.push(bytes);
+        let has_grown = backlog.memory() != before;
+        for i in 0..self.control.replication.replicas.len() {
+            let client = self.control.replication.replicas[i];
+            if has_grown {
+                self.check_output(client);
+            }
+            self.control.clients[client].outbox.wake.notify_one();
+        }
+        if has_grown {
+            self.trim_backlog();
+        }
+    }
+
+    /// Drops the oldest bytes if the backlog is larger than configured and no replica needs them.
+    fn trim_backlog(&mut self) {
+        let control = &mut *self.control;
+        let (clients, replication) = (&control.clients, &mut control.replication);
+        let open = replication.replicas.iter().map(|&place| &clients[place]);
+        let open = open.filter(|session| session.close != Close::Now);
+        let needed = open.filter_map(|session| session.replica.as_ref()?.needs()).min();
+        if let Some(backlog) = &mut replication.backlog {
+            backlog.trim(backlog_size(&control.config), needed.unwrap_or(u64::MAX));
+        }
+    }
+
+    /// Asks the replicas for their offsets, if something waits for them. While a replica takes over
+    /// by CLUSTER FAILOVER, the request waits, because it would be part of the stream.
+    pub(crate) fn ask_replicas(&mut self) {
+        let replication = &mut self.control.replication;
+        if !replication.holds_writes && std::mem::take(&mut replication.asks) {
+            self.control.propagation.add_for_replicas(OwnedArgs::new(["REPLCONF", "GETACK", "*"]).args());
+        }
+    }
+
+    /// Begins to keep the stream. Earlier writes were not kept, so the stream gets a new id.
+    fn begin_stream(&mut self) {
+        if self.control.replication.backlog.is_some() {
+            return;
+        }
+        self.control.replication.history.renew();
+        self.control.replication.begin_backlog();
+        self.propagate_to_replicas(true);
+        let history = &self.control.replication.history;
+        self.control.log.notice(&format!(
+            "Replication backlog created, my new replication IDs are '{}' and '{}'",
+            history.id(),
+            history.second_id()
+        ));
+    }
+
+    /// Continues the stream at the position that a loaded file names. A replica asks its master to
+    /// continue there, and a master lets its replicas do so.
+    pub(crate) fn resume_stream(&mut self, position: &StreamPosition) {
+        let Ok(offset) = u64::try_from(position.offset) else { return };
+        let replication = &mut self.control.replication;
+        if replication.backlog.is_some() {
+            return;
+        }
+        replication.position = offset;
+        replication.origin = Origin::At { id: position.id.clone(), offset };
+        if let Some(master) = &mut replication.master {
+            (master.db, master.resumes) = (position.db.min(self.data.dbs.len() - 1), true);
+            replication.history.adopt(&position.id);
+            replication.last_write = offset;
+        } else {
+            self.resume_as_master(&position.id, offset, position.db);
+        }
+    }
+
+    /// Lets replicas continue the history `id` at `offset`, where the database `db` is selected.
+    fn resume_as_master(&mut self, id: &str, offset: u64, db: usize) {
+        let replication = &mut self.control.replication;
+        replication.history.remember(id, offset);
+        replication.loaded_db = Some(db.min(self.data.dbs.len() - 1));
+        replication.begin_backlog();
+        replication.alone_since_ms = self.data.now_ms;
+        self.propagate_to_replicas(true);
+    }
+
+    /// Does the work that is due each second (replication.c `replicationCron`), and more often
+    /// during a failover.
+    pub(crate) fn replication_cron(&mut self) {
+        self.start_due_dump();
+        self.expire_own_keys();
+        self.forget_newcomers();
+        self.send_answers();
+        self.fail_late_answers();
+        self.control.replication.rewrites_aof = self.control.aof_lacks_dump();
+        let (now, replication) = (self.data.now_ms, &mut self.control.replication);
+        let period = if replication.failover.is_some() { 100 } else { 1000 };
+        if (0..period).contains(&(now - replication.worked_ms)) {
+            return;
+        }
+        replication.worked_ms = now;
+        replication.rounds += 1;
+        let rounds = replication.rounds;
+        self.go_on_with_failover();
+        // The first failure is in the log, and the next round tries again.
+        let _ = self.update_unapplied_record();
+        let replication = &self.control.replication;
+        let period = self.control.config.int(key::REPL_PING_REPLICA_PERIOD).max(1);
+        if rounds % period == 0
+            && !replication.replicas.is_empty()
+            && replication.master.is_none()
+            && !replication.fails_over()
+            && self.control.shutdown.is_none()
+        {
+            self.control.propagation.add_for_replicas(OwnedArgs::new(["PING"]).args());
+            // Otherwise a redis-server would seem to have newer data, because its offset counts PINGs.
+            self.control.aof.renew_mark();
+        }
+        self.check_replicas();
+        self.hand_over();
+        self.trim_backlog();
+        self.drop_idle_backlog();
+    }
+
+    /// Frees the backlog if there has been no replica for `repl-backlog-ttl`. The stream gets a new
+    /// id, because later writes are not counted.
+    fn drop_idle_backlog(&mut self) {
+        let (now, replication) = (self.data.now_ms, &mut self.control.replication);
+        let limit = self.control.config.int(key::REPL_BACKLOG_TTL);
+        let is_idle = replication.replicas.is_empty()
+            && replication.master.is_none()
+            && (now - replication.alone_since_ms) / 1000 > limit;
+        if limit == 0 || !is_idle || replication.backlog.is_none() {
+            return;
+        }
+        replication.history.renew();
+        replication.end_backlog();
+        self.propagate_to_replicas(false);
+        self.control
+            .log
+            .notice(&format!("Replication backlog freed after {limit} seconds without connected replicas."));
+    }
+}

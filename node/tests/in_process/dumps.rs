@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use slotproof_node::data::{EncodingLimits, Expiry, Hash, Typed};
-use slotproof_node::engine::DumpStep;
+use slotproof_node::persistence::DumpStep;
 
 use super::Node;
 

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use slotproof_node::config::key;
 use slotproof_node::data::{EncodingLimits, Expiry, Hash, Typed, Value};
-use slotproof_node::engine::{DumpStep, Place, Server};
+use slotproof_node::engine::{Place, Server};
+use slotproof_node::persistence::DumpStep;
 
 use super::{Node, request};
 

@@ -2,7 +2,7 @@
 
 use slotproof_node::config::key;
 use slotproof_node::data::{Expiry, Value};
-use slotproof_node::engine::Repeater;
+use slotproof_node::replication::Repeater;
 
 use super::{Node, request};
 

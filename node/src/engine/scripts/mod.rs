@@ -32,9 +32,9 @@ pub struct Scripts {
     /// The libraries of functions.
     pub libraries: Libraries,
     /// The script that runs.
-    pub(super) run: Option<Run>,
+    pub(crate) run: Option<Run>,
     /// Where the writes of the running transaction begin. Absent if a shutdown has ended it.
-    pub(super) transaction: Option<Mark>,
+    pub(crate) transaction: Option<Mark>,
     /// Whether memory was short when the running command began.
     pub(super) is_short_of_memory: bool,
     /// Whether scripts may run all commands (DEBUG SET-DISABLE-DENY-SCRIPTS).

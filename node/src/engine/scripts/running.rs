@@ -12,16 +12,16 @@ use super::{Compiled, Script};
 use crate::config::key;
 use crate::engine::dispatch::{MISCONF, OOM, note_refusal, route, run};
 use crate::engine::propagate::Mark;
-use crate::engine::replication::MASTERDOWN;
 use crate::engine::{Call, Command, Flag, Place, Server, ShutdownRules};
 use crate::lua::Flags;
+use crate::replication::MASTERDOWN;
 use crate::resp::{Args, OwnedArgs, Reply};
 
 /// The time between two turns of the cluster bus during a script, at least.
 const BETWEEN_BUS_TURNS: Duration = Duration::from_millis(20);
 
 /// The script that runs.
-pub(in crate::engine) struct Run {
+pub(crate) struct Run {
     client: Place,
     is_function: bool,
     /// Whether write commands are refused.

@@ -1,0 +1,117 @@
+//! What a cluster node does because time has passed: heartbeats, overdue pongs, and timers.
+
+use std::time::Duration;
+
+use slotproof_model::{Input, NodeId, Timer};
+
+use super::pace::{self, LinkAge};
+use crate::cluster::{Cluster, roll};
+use crate::engine::Server;
+use crate::trace::{Event, TraceWriter};
+
+/// The occasion on which peers are watched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pacing {
+    Cron,
+    /// A script runs. A stuck connection stays open, because no other one can be opened.
+    DuringScript,
+}
+
+impl Cluster {
+    /// Runs ten times a second: fires timers, sends heartbeats that are due, and notices overdue
+    /// pongs.
+    pub(crate) fn cron(&mut self, server: &mut Server<'_>) {
+        let now = self.now();
+        self.crons += 1;
+        self.links.close_due(now);
+        self.report_replication(server);
+        self.report_joined(server);
+        // The master may have moved to another address.
+        server.follow(self.master_address());
+        self.fire_timers(server);
+        let me = self.core.me();
+        let pinged = |p: &&slotproof_model::Peer| p.id != me && !p.in_handshake() && !p.no_address();
+        if self.crons.is_multiple_of(10) {
+            let table = self.core.peers();
+            let draws = (0..pace::DRAWN).filter_map(|_| table.get((roll() % table.len() as u128) as usize));
+            let drawn: Vec<_> = draws
+                .filter(pinged)
+                .map(|p| (p.id, self.clocks.of(&p.id), self.links.outbound(&p.id).is_some()))
+                .collect();
+            if let Some(to) = pace::oldest(drawn) {
+                self.ping(server, to);
+            }
+        }
+        self.watch_peers(server, Pacing::Cron);
+        self.report_files(server);
+        if self.file.is_behind() && self.unsaved.is_none() {
+            self.written = None;
+            self.file.catch_up();
+            // If this fails, the durable copy still has the state, and the next cron tries again.
+            let _ = self.write_file(false);
+        }
+        if self.crons.is_multiple_of(10) {
+            if self.unsaved.is_some() {
+                self.save_again();
+                if self.unsaved.is_none() {
+                    self.traced(|t| t.write(Event::SavedLate));
+                }
+            }
+            self.traced(TraceWriter::flush);
+        }
+    }
+
+    /// Sends the heartbeats that are due, and notices overdue pongs.
+    pub(crate) fn watch_peers(&mut self, server: &mut Server<'_>, pacing: Pacing) {
+        let now = self.now();
+        let watched = self.core.peers().iter().filter(|p| p.owes_answers(&self.config.rules));
+        let peers: Vec<(NodeId, bool)> = watched.map(|p| (p.id, p.no_address())).collect();
+        let partner = self.core.failover_partner(&self.config.rules).filter(|_| pacing == Pacing::Cron);
+        for (id, has_no_address) in peers {
+            // During a script a missing connection is not opened, so no attempt can fail.
+            let is_linked = || {
+                self.links.outbound(&id).and_then(|n| self.links.get(n)).is_some_and(|l| l.channel.is_open())
+            };
+            if has_no_address || pacing == Pacing::DuringScript && !is_linked() {
+                self.clocks.at(id).await_pong(now);
+            }
+            let link = self
+                .links
+                .outbound(&id)
+                .and_then(|n| self.links.get(n))
+                .map(|l| LinkAge { opened: l.opened });
+            let due = pace::due(self.clocks.of(&id), link, now, self.node_timeout, &self.config.rules);
+            if due.drop_link
+                && pacing == Pacing::Cron
+                && let Some(number) = self.links.outbound(&id)
+            {
+                self.links.close(number);
+            }
+            if due.ping || partner == Some(id) {
+                self.ping(server, id);
+            }
+            let suspected = self.core.peer(&id).is_none_or(|p| p.is_pfail() || p.is_fail());
+            if due.overdue && !suspected {
+                self.input(server, Input::Timer(Timer::PongOverdue(id)), None);
+                let receivers: Vec<NodeId> = self.core.told_of_suspicion(&self.config.rules).collect();
+                receivers.into_iter().for_each(|id| self.ping(server, id));
+            }
+        }
+    }
+
+    /// Fires the timers whose time has come.
+    pub(crate) fn fire_timers(&mut self, server: &mut Server<'_>) {
+        let now = self.now();
+        for timer in self.timers.due(now) {
+            // An earlier timer may have cancelled this one, or armed it again.
+            if self.timers.take(timer, now) {
+                self.input(server, Input::Timer(timer), None);
+            }
+        }
+    }
+
+    /// Returns how long it takes until the next timer ends.
+    pub(crate) fn next_timer(&self) -> Option<Duration> {
+        self.timers.first_end().map(|end| Duration::from_millis(end.saturating_sub(self.now())))
+    }
+}

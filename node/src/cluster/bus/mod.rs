@@ -1,0 +1,9 @@
+//! The cluster bus: its connections, its tasks, and the pace of its heartbeats.
+
+pub(super) mod channel;
+pub(super) mod clocks;
+pub(super) mod cron;
+pub(super) mod during_script;
+pub(super) mod links;
+pub(super) mod pace;
+pub(super) mod tasks;

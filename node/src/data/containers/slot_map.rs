@@ -1,0 +1,304 @@
+//! The map of one slot. It finds records by the hashes of their keys, and keeps the order in which
+//! they were added.
+//!
+//! Most slots have few keys, even in a database of millions. Their records stand in the order in
+//! which they were added, and the map itself holds one byte of each hash. A look-up reads those
+//! bytes, then the pointer, then the record. A slot with more than [`FEW`] keys has an index, and
+//! links that keep the order.
+//!
+//! Scans go by the hashes of the keys. The place of a key may change, its hash does not. So a scan
+//! misses no key that exists all the time, even if its value is replaced meanwhile.
+
+use std::collections::BTreeSet;
+
+use super::index::Index;
+use super::record::{Content, NEVER, Record};
+use ahash::RandomState;
+
+const NONE: u32 = u32::MAX;
+
+/// A slot with at most this number of keys has no index. With this number the map takes two cache
+/// lines.
+const FEW: usize = 88;
+
+/// The keys and values of one slot.
+#[derive(Debug)]
+#[repr(C, align(64))]
+pub(crate) struct SlotMap {
+    records: Vec<Record>,
+    many: Option<Box<Many>>,
+    expiring: Option<Box<Expiring>>,
+    /// One byte of the hash of each key, while there is no index.
+    tags: [u8; FEW],
+}
+
+/// The index and the links of a slot with many keys. They stay until the slot is empty.
+#[derive(Debug)]
+struct Many {
+    index: Index,
+    links: Vec<Link>,
+    newest: u32,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Link {
+    newer: u32,
+    older: u32,
+}
+
+/// The keys that expire.
+#[derive(Debug, Default)]
+struct Expiring {
+    /// The expiry and the hash of each key, the next one to expire first. If two keys ever have
+    /// both in common, one of them expires only when it is looked up.
+    next: BTreeSet<(i64, u64)>,
+    /// The sum of the expiries.
+    times: i128,
+}
+
+impl Default for SlotMap {
+    fn default() -> Self {
+        Self { records: Vec::new(), many: None, expiring: None, tags: [0; FEW] }
+    }
+}
+
+fn tag(hash: u64) -> u8 {
+    (hash >> 56) as u8
+}
+
+/// Returns the part of a hash that the index stores: its upper half, which begins with the tag.
+fn upper(hash: u64) -> u32 {
+    (hash >> 32) as u32
+}
+
+impl SlotMap {
+    pub(crate) fn len(&self) -> usize {
+        self.records.len()
+    }
+
+    /// Returns the number of keys that have an expiry.
+    pub(crate) fn volatile_len(&self) -> usize {
+        self.expiring.as_ref().map_or(0, |e| e.next.len())
+    }
+
+    /// Returns the sum of the expiries.
+    pub(crate) fn times(&self) -> i128 {
+        self.expiring.as_ref().map_or(0, |e| e.times)
+    }
+
+    pub(crate) fn find(&self, hash: u64, key: &[u8]) -> Option<u32> {
+        self.find_by(hash, |record| record.key() == key)
+    }
+
+    /// Returns the record that most likely has this hash. It may be wrong, because it reads no
+    /// record.
+    pub(crate) fn guess(&self, hash: u64) -> Option<&Record> {
+        self.record(self.find_by(hash, |_| true)?)
+    }
+
+    /// Returns the place of a record with this hash for which `is_it` holds.
+    fn find_by(&self, hash: u64, is_it: impl Fn(&Record) -> bool) -> Option<u32> {
+        match &self.many {
+            Some(many) => many.index.find(upper(hash), |at| is_it(&self.records[at as usize])),
+            None => memchr::memchr_iter(tag(hash), &self.tags[..self.len()])
+                .find(|&at| is_it(&self.records[at]))
+                .map(|at| at as u32),
+        }
+    }
+
+    /// Returns the record at a place below [`SlotMap::len`].
+    pub(crate) fn record(&self, at: u32) -> Option<&Record> {
+        self.records.get(at as usize)
+    }
+
+    pub(crate) fn record_mut(&mut self, at: u32) -> Option<&mut Record> {
+        self.records.get_mut(at as usize)
+    }
+
+    /// Visits `count` keys in the order of their hashes, and a few more if hashes are alike. `from`
+    /// is the upper half of the first hash. Returns the value of `from` for the next call, or
+    /// `None` at the end.
+    pub(crate) fn scan(&self, from: u32, count: usize, mut visit: impl FnMut(&Record)) -> Option<u32> {
+        let mut visit = |at: u32| visit(&self.records[at as usize]);
+        if let Some(many) = &self.many {
+            return many.index.scan(from, count, visit);
+        }
+        let tags = self.tags[..self.len()].iter().zip(0..);
+        let mut ahead: Vec<(u8, u32)> =
+            tags.filter(|(tag, _)| **tag >= (from >> 24) as u8).map(|(tag, at)| (*tag, at)).collect();
+        ahead.sort_unstable();
+        let mut last = None;
+        for (visited, (tag, at)) in ahead.into_iter().enumerate() {
+            if visited >= count.max(1) && last != Some(tag) {
+                return Some(u32::from(tag) << 24);
+            }
+            visit(at);
+            last = Some(tag);
+        }
+        None
+    }
+
+    /// Adds a key that the slot does not contain.
+    pub(crate) fn insert(&mut self, hash: u64, record: Record, hasher: &RandomState) {
+        let at = self.len();
+        assert!(at < NONE as usize, "a slot holds less than 2^32 keys");
+        if at == FEW && self.many.is_none() {
+            self.many = Some(Box::new(Many::new(&self.records, hasher)));
+        }
+        if at == self.records.capacity() {
+            // There are many slots: spare room in each of them could take more memory than the
+            // keys.
+            self.records.reserve_exact(at / 8 + 3);
+        }
+        self.note_expiry(hash, NEVER, record.expiry());
+        self.records.push(record);
+        match &mut self.many {
+            Some(many) => many.add(hash, &self.records),
+            None => self.tags[at] = tag(hash),
+        }
+    }
+
+    /// Removes the record at a place below [`SlotMap::len`].
+    pub(crate) fn remove(&mut self, hash: u64, at: u32, hasher: &RandomState) -> Record {
+        let place = at as usize;
+        let record = match &mut self.many {
+            Some(many) => {
+                many.remove(hash, at, &self.records, hasher);
+                self.records.swap_remove(place)
+            }
+            None => {
+                self.tags.copy_within(place + 1..self.records.len(), place);
+                self.records.remove(place)
+            }
+        };
+        self.note_expiry(hash, record.expiry(), NEVER);
+        if self.records.is_empty() {
+            // An empty slot has no key that a running scan could miss.
+            *self = Self::default();
+        } else if self.records.capacity() > self.len() + self.len() / 8 + 3 {
+            // Unused memory is freed early. Otherwise keys would be evicted to free memory.
+            self.records.shrink_to(self.len() + self.len() / 8);
+            if let Some(many) = &mut self.many {
+                many.links.shrink_to(self.records.capacity());
+            }
+        }
+        record
+    }
+
+    /// Changes the value and the expiry of the key at a place.
+    pub(crate) fn replace(
+        &mut self,
+        hash: u64,
+        at: u32,
+        content: Content<'_>,
+        expiry: i64,
+    ) -> Option<crate::data::Value> {
+        let record = &mut self.records[at as usize];
+        let before = record.expiry();
+        let old = record.replace(content, expiry);
+        self.note_expiry(hash, before, expiry);
+        old
+    }
+
+    pub(crate) fn set_expiry(&mut self, hash: u64, at: u32, expiry: i64) {
+        let record = &mut self.records[at as usize];
+        let before = record.expiry();
+        if before != expiry {
+            record.set_expiry(expiry);
+            self.note_expiry(hash, before, expiry);
+        }
+    }
+
+    fn note_expiry(&mut self, hash: u64, before: i64, after: i64) {
+        if before == after {
+            return;
+        }
+        let expiring = self.expiring.get_or_insert_default();
+        if before != NEVER && expiring.next.remove(&(before, hash)) {
+            expiring.times -= i128::from(before);
+        }
+        if after != NEVER && expiring.next.insert((after, hash)) {
+            expiring.times += i128::from(after);
+        }
+        if expiring.next.is_empty() {
+            self.expiring = None;
+        }
+    }
+
+    /// Returns the earliest expiry of a key, or `NEVER`.
+    pub(crate) fn next_time(&self) -> i64 {
+        self.expiring.as_ref().and_then(|e| e.next.first()).map_or(NEVER, |&(when, _)| when)
+    }
+
+    /// Returns the hash and the place of a key that has expired.
+    pub(crate) fn due(&self, now: i64) -> Option<(u64, u32)> {
+        self.next_to_expire().filter(|&(_, at)| self.records[at as usize].is_due(now))
+    }
+
+    /// Returns the hash and the place of the key that expires next.
+    pub(crate) fn next_to_expire(&self) -> Option<(u64, u32)> {
+        let &(when, hash) = self.expiring.as_ref()?.next.first()?;
+        Some((hash, self.find_by(hash, |record| record.expiry() == when)?))
+    }
+
+    pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Record> {
+        let newest = self.many.as_ref().map_or(self.len().wrapping_sub(1) as u32, |many| many.newest);
+        let older = |at: u32| match &self.many {
+            Some(many) => many.links[at as usize].older,
+            None => at.wrapping_sub(1),
+        };
+        let place = |at: u32| self.record(at).map(|record| (at, record));
+        std::iter::successors(place(newest), move |&(at, _)| place(older(at))).map(|(_, record)| record)
+    }
+}
+
+impl Many {
+    /// Builds the index for records that stand in the order in which they were added.
+    fn new(records: &[Record], hasher: &RandomState) -> Self {
+        let mut many = Self { index: Index::default(), links: Vec::new(), newest: NONE };
+        for len in 1..=records.len() {
+            many.add(hasher.hash_one(records[len - 1].key()), &records[..len]);
+        }
+        many
+    }
+
+    /// Adds the last one of `records`.
+    fn add(&mut self, hash: u64, records: &[Record]) {
+        let at = records.len() as u32 - 1;
+        if let Some(link) = self.links.get_mut(self.newest as usize) {
+            link.newer = at;
+        }
+        if self.links.len() == self.links.capacity() {
+            self.links.reserve_exact(records.len() / 8 + 3);
+        }
+        self.links.push(Link { newer: NONE, older: self.newest });
+        self.newest = at;
+        self.index.insert(upper(hash), at);
+    }
+
+    /// Removes the record at a place. The caller then moves the last record to this place.
+    fn remove(&mut self, hash: u64, at: u32, records: &[Record], hasher: &RandomState) {
+        self.index.remove(upper(hash), at);
+        let Link { newer, older } = self.links[at as usize];
+        self.join(newer, older);
+        let last = records.len() as u32 - 1;
+        if at != last {
+            self.index.relocate(upper(hasher.hash_one(records[last as usize].key())), last, at);
+            let Link { newer, older } = self.links[last as usize];
+            self.join(newer, at);
+            self.join(at, older);
+        }
+        self.links.pop();
+    }
+
+    /// Makes two places neighbours in the order. Either may be `NONE`.
+    fn join(&mut self, newer: u32, older: u32) {
+        match self.links.get_mut(newer as usize) {
+            Some(link) => link.older = older,
+            None => self.newest = older,
+        }
+        if let Some(link) = self.links.get_mut(older as usize) {
+            link.newer = newer;
+        }
+    }
+}

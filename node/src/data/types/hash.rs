@@ -1,0 +1,296 @@
+//! Hashes (t_hash.c): fields with values.
+
+use super::value::EncodingLimits;
+use crate::data::containers::dict::{Dict, Entry};
+use crate::data::containers::row::{Pairs, Row, place};
+use crate::data::snapshot::rest::Rests;
+
+/// A hash. OBJECT ENCODING calls it `listpack` until it exceeds the limits, then `hashtable`.
+#[derive(Clone, Debug)]
+pub struct Hash(Form);
+
+#[derive(Clone, Debug)]
+enum Form {
+    /// Each field, followed by its value.
+    Packed(Row),
+    /// Any number of fields.
+    Table(Box<Dict<Field>>),
+}
+
+/// A field with its value, as one row of bytes: the length of the field, the field, and the value. A
+/// length below 255 takes one byte. Others take nine: 255 itself and a number of 8 bytes.
+#[derive(Clone, Debug)]
+enum Field {
+    /// The number of bytes, and the bytes. They need no allocation, which would take more memory than
+    /// they do.
+    Short(u8, [u8; SHORT]),
+    Allocated(Box<[u8]>),
+}
+
+/// The number of bytes that fit into a [`Field`] of three words.
+const SHORT: usize = 22;
+
+impl Field {
+    const LONG: u8 = 255;
+
+    fn new(field: &[u8], value: &[u8]) -> Self {
+        let len = field.len().to_le_bytes();
+        let head = match field.len() < usize::from(Self::LONG) {
+            true => &len[..1],
+            false => &[&[Self::LONG], &len[..]].concat(),
+        };
+        let parts = [head, field, value];
+        if parts.iter().map(|part| part.len()).sum::<usize>() > SHORT {
+            return Self::Allocated(parts.concat().into());
+        }
+        let (mut bytes, mut end) = ([0; SHORT], 0);
+        for part in parts {
+            bytes[end..end + part.len()].copy_from_slice(part);
+            end += part.len();
+        }
+        Self::Short(end as u8, bytes)
+    }
+
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Short(len, bytes) => &bytes[..usize::from(*len)],
+            Self::Allocated(bytes) => bytes,
+        }
+    }
+
+    /// Returns the field and its value.
+    fn split(&self) -> (&[u8], &[u8]) {
+        match self.bytes() {
+            [Self::LONG, rest @ ..] => {
+                let (len, rest) = rest.split_first_chunk().unwrap_or((&[0; 8], rest));
+                rest.split_at(usize::from_le_bytes(*len))
+            }
+            [len, rest @ ..] => rest.split_at(usize::from(*len)),
+            [] => (&[], &[]),
+        }
+    }
+
+    fn set(&mut self, value: &[u8]) {
+        let (field, old) = self.split();
+        if old.len() != value.len() || matches!(self, Self::Short(..)) {
+            *self = Self::new(field, value);
+        } else if let Self::Allocated(bytes) = self {
+            let start = bytes.len() - value.len();
+            bytes[start..].copy_from_slice(value);
+        }
+    }
+}
+
+impl Entry for Field {
+    fn member(&self) -> &[u8] {
+        self.split().0
+    }
+
+    fn value(&self) -> &[u8] {
+        self.split().1
+    }
+}
+
+impl Default for Hash {
+    fn default() -> Self {
+        Self(Form::Packed(Row::default()))
+    }
+}
+
+impl Hash {
+    /// Returns the number of fields.
+    pub fn len(&self) -> usize {
+        match &self.0 {
+            Form::Packed(row) => row.len() / 2,
+            Form::Table(dict) => dict.len(),
+        }
+    }
+
+    /// Returns whether the hash is empty.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns whether the hash has its compact form.
+    pub fn is_packed(&self) -> bool {
+        matches!(self.0, Form::Packed(_))
+    }
+
+    /// Returns what snapshots have not handed over yet. The compact form is handed over as a whole.
+    pub(crate) fn rests(&mut self) -> Option<&mut Rests> {
+        match &mut self.0 {
+            Form::Packed(_) => None,
+            Form::Table(dict) => Some(&mut dict.rests),
+        }
+    }
+
+    /// Returns the value of a field.
+    pub fn get(&self, field: &[u8]) -> Option<&[u8]> {
+        match &self.0 {
+            Form::Packed(row) => Pairs(row.iter()).find(|(f, _)| f.bytes == field).map(|(_, v)| v.bytes),
+            Form::Table(dict) => dict.get(field).map(|f| f.split().1),
+        }
+    }
+
+    /// Returns the field at a place, with its value. Places have no order.
+    pub fn at(&self, place: usize) -> Option<(&[u8], &[u8])> {
+        match &self.0 {
+            Form::Packed(row) => Pairs(row.iter()).nth(place).map(|(f, v)| (f.bytes, v.bytes)),
+            Form::Table(dict) => dict.at(place).map(Field::split),
+        }
+    }
+
+    /// Returns the fields at these places, with their values.
+    pub fn pick(&self, places: &[usize]) -> Vec<(&[u8], &[u8])> {
+        match &self.0 {
+            Form::Packed(_) => {
+                let all: Vec<_> = self.iter().collect();
+                places.iter().filter_map(|&place| all.get(place).copied()).collect()
+            }
+            Form::Table(_) => places.iter().filter_map(|&place| self.at(place)).collect(),
+        }
+    }
+
+    /// Returns all fields with their values.
+    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        let (packed, table) = match &self.0 {
+            Form::Packed(row) => (Some(Pairs(row.iter())), None),
+            Form::Table(dict) => (None, Some(dict.iter())),
+        };
+        let packed = packed.into_iter().flatten().map(|(f, v)| (f.bytes, v.bytes));
+        packed.chain(table.into_iter().flatten().map(Field::split))
+    }
+
+    /// Converts the compact form to a table.
+    pub fn convert_to_hashtable(&mut self) {
+        if let Form::Packed(row) = &self.0 {
+            let mut dict = Dict::default();
+            for (field, value) in Pairs(row.iter()) {
+                dict.entry(field.bytes, || Field::new(field.bytes, value.bytes));
+            }
+            self.0 = Form::Table(Box::new(dict));
+        }
+    }
+
+    /// Converts the hash to a table with room for this number of fields.
+    pub fn reserve(&mut self, fields: usize) {
+        self.convert_to_hashtable();
+        if let Form::Table(dict) = &mut self.0 {
+            dict.reserve(fields);
+        }
+    }
+
+    /// Converts the compact form to a table if any of these words is too long for it (t_hash.c
+    /// `hashTypeTryConversion`).
+    pub fn make_room<'a>(&mut self, mut words: impl Iterator<Item = &'a [u8]>, limits: &EncodingLimits) {
+        if self.is_packed() && words.any(|w| w.len() > limits.hash_value) {
+            self.convert_to_hashtable();
+        }
+    }
+
+    /// Sets a field. Returns whether it is new.
+    pub fn set(&mut self, field: &[u8], value: &[u8], limits: &EncodingLimits) -> bool {
+        self.make_room([field, value].into_iter(), limits);
+        match &mut self.0 {
+            Form::Packed(row) => {
+                if let Some((_, old)) = Pairs(row.iter()).find(|(f, _)| f.bytes == field) {
+                    let old = place(old, old);
+                    row.replace(old, value);
+                    return false;
+                }
+                row.insert(row.end(), &[field, value]);
+                if self.len() > limits.hash_entries {
+                    self.convert_to_hashtable();
+                }
+                true
+            }
+            Form::Table(dict) => match dict.entry(field, || Field::new(field, value)) {
+                Some(old) => {
+                    old.set(value);
+                    false
+                }
+                None => true,
+            },
+        }
+    }
+
+    /// Removes a field. Returns whether the hash contained it.
+    pub fn remove(&mut self, field: &[u8]) -> bool {
+        match &mut self.0 {
+            Form::Packed(row) => {
+                let Some((first, last)) = Pairs(row.iter()).find(|(f, _)| f.bytes == field) else {
+                    return false;
+                };
+                let both = place(first, last);
+                row.remove(both, 2);
+                true
+            }
+            Form::Table(dict) => dict.remove(field).is_some(),
+        }
+    }
+
+    /// See `Dict::scan`. The compact form is visited in one step.
+    pub fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8], &[u8])) -> u64 {
+        match &self.0 {
+            Form::Packed(_) => {
+                self.iter().for_each(|(f, v)| visit(f, v));
+                0
+            }
+            Form::Table(dict) => dict.scan(cursor, count, |entry| {
+                let (field, value) = entry.split();
+                visit(field, value);
+            }),
+        }
+    }
+}
+
+/// Hashes are equal if they have equal fields with equal values, in any order.
+impl PartialEq for Hash {
+    fn eq(&self, other: &Self) -> bool {
+        self.len() == other.len() && self.iter().all(|(f, v)| other.get(f) == Some(v))
+    }
+}
+
+impl Eq for Hash {}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn short_and_long_values_replace_each_other() {
+        let mut entry = Field::new(b"field", b"");
+        for (n, len) in [0, 16, 16, 17, 17, 16, 1].into_iter().enumerate() {
+            let value = vec![n as u8; len];
+            entry.set(&value);
+            assert_eq!(entry.split(), (&b"field"[..], &*value));
+            assert_eq!(matches!(entry, Field::Short(..)), len <= 16);
+        }
+    }
+
+    crate::seeded::quickcheck! {
+        fn a_field_keeps_its_value(field: Vec<u8>, times: u16, first: Vec<u8>, second: Vec<u8>) -> bool {
+            let field = field.repeat(usize::from(times % 300));
+            let mut entry = Field::new(&field, &first);
+            assert_eq!(entry.split(), (&*field, &*first));
+            entry.set(&second);
+            entry.split() == (&*field, &*second)
+        }
+
+        fn a_hash_behaves_like_a_map(steps: Vec<(bool, u8, u16)>) -> bool {
+            let limits = EncodingLimits { hash_entries: 10, ..EncodingLimits::default() };
+            let (mut hash, mut map) = (Hash::default(), BTreeMap::new());
+            for (add, field, len) in steps {
+                let (field, value) = (vec![b'f', field % 20], vec![b'v'; usize::from(len % 70)]);
+                let same = match add {
+                    true => hash.set(&field, &value, &limits) == map.insert(field, value).is_none(),
+                    false => hash.remove(&field) == map.remove(&field).is_some(),
+                };
+                assert!(same && hash.len() == map.len());
+            }
+            map.iter().all(|(f, v)| hash.get(f) == Some(v)) && hash.iter().all(|(f, v)| map.get(f).is_some_and(|w| w == v))
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! Sets (t_set.c, intset.c). A set of integers is stored as sorted numbers, until another member is
+//! added.
+
+use std::borrow::Cow;
+
+use super::value::EncodingLimits;
+use crate::data::containers::dict::Dict;
+use crate::data::containers::ints::Ints;
+use crate::data::containers::row::{Row, place};
+use crate::data::snapshot::rest::Rests;
+use crate::resp::parse_i64;
+
+/// A set of members.
+#[derive(Clone, Debug)]
+pub struct Set(Form);
+
+#[derive(Clone, Debug)]
+enum Form {
+    /// Integers, ascending. OBJECT ENCODING calls this `intset`.
+    Ints(Ints),
+    /// A few short members. OBJECT ENCODING calls this `hashtable`, because Redis 7.0 has no such
+    /// form.
+    Packed(Row),
+    /// Any number of members of any kind. OBJECT ENCODING calls this `hashtable`.
+    Table(Box<Dict<Box<[u8]>>>),
+}
+
+/// The largest number of members in a row, and the largest length of each. Later versions of Redis
+/// have these limits.
+const PACKED_MEMBERS: usize = 128;
+const PACKED_LEN: usize = 64;
+
+impl Default for Set {
+    fn default() -> Self {
+        Self(Form::Ints(Ints::default()))
+    }
+}
+
+impl Set {
+    /// Creates a set of integers, which must be ascending. `width` is the number of bytes that
+    /// Redis takes for each.
+    pub fn of_ints(ints: &[i64], width: u8) -> Self {
+        Self(Form::Ints(Ints::new(ints, width)))
+    }
+
+    /// Returns the integers, ascending, and the number of bytes that Redis takes for each. Returns
+    /// `None` if the set is not an `intset`.
+    pub fn ints(&self) -> Option<(Vec<i64>, u8)> {
+        match &self.0 {
+            Form::Ints(ints) => Some((ints.iter().collect(), ints.width())),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the set is an `intset`.
+    pub fn is_ints(&self) -> bool {
+        matches!(self.0, Form::Ints(_))
+    }
+
+    /// Returns whether the members are allocated one by one.
+    pub(crate) fn is_table(&self) -> bool {
+        matches!(self.0, Form::Table(_))
+    }
+
+    /// See [`crate::data::Hash::rests`].
+    pub(crate) fn rests(&mut self) -> Option<&mut Rests> {
+        match &mut self.0 {
+            Form::Ints(_) | Form::Packed(_) => None,
+            Form::Table(dict) => Some(&mut dict.rests),
+        }
+    }
+
+    /// Returns the number of members.
+    pub fn len(&self) -> usize {
+        match &self.0 {
+            Form::Ints(ints) => ints.len(),
+            Form::Packed(row) => row.len(),
+            Form::Table(dict) => dict.len(),
+        }
+    }
+
+    /// Returns whether the set is empty.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns whether the set contains a member.
+    pub fn contains(&self, member: &[u8]) -> bool {
+        match &self.0 {
+            Form::Ints(ints) => parse_i64(member).is_some_and(|n| ints.find(n).is_ok()),
+            Form::Packed(row) => row.iter().any(|item| item.bytes == member),
+            Form::Table(dict) => dict.get(member).is_some(),
+        }
+    }
+
+    /// Returns the member at a place. Places have no order.
+    pub fn at(&self, place: usize) -> Option<Cow<'_, [u8]>> {
+        match &self.0 {
+            Form::Ints(ints) => ints.get(place).map(text),
+            Form::Packed(row) => row.iter().nth(place).map(|item| Cow::Borrowed(item.bytes)),
+            Form::Table(dict) => dict.at(place).map(|member| Cow::Borrowed(&**member)),
+        }
+    }
+
+    /// Returns all members. Those of an `intset` are in order.
+    pub fn iter(&self) -> Box<dyn Iterator<Item = Cow<'_, [u8]>> + '_> {
+        match &self.0 {
+            Form::Ints(ints) => Box::new(ints.iter().map(text)),
+            Form::Packed(row) => Box::new(row.iter().map(|item| Cow::Borrowed(item.bytes))),
+            Form::Table(dict) => Box::new(dict.iter().map(|member| Cow::Borrowed(&**member))),
+        }
+    }
+
+    /// Adds a member. Returns whether it is new.
+    pub fn add(&mut self, member: &[u8], limits: &EncodingLimits) -> bool {
+        if let Form::Ints(ints) = &mut self.0 {
+            if let Some(n) = parse_i64(member) {
+                let Err(at) = ints.find(n) else { return false };
+                ints.insert(at, n);
+                if ints.len() > limits.set_ints {
+                    self.convert_to_hashtable();
+                }
+                return true;
+            }
+            self.convert_to_hashtable();
+        }
+        if let Form::Packed(row) = &mut self.0 {
+            if row.iter().any(|item| item.bytes == member) {
+                return false;
+            }
+            if row.len() < PACKED_MEMBERS && member.len() <= PACKED_LEN {
+                row.insert(row.end(), &[member]);
+                return true;
+            }
+            self.make_table();
+        }
+        match &mut self.0 {
+            Form::Table(dict) => dict.entry(member, || member.into()).is_none(),
+            Form::Ints(_) | Form::Packed(_) => false,
+        }
+    }
+
+    /// Converts an `intset` to a form for any members.
+    pub fn convert_to_hashtable(&mut self) {
+        let Form::Ints(ints) = &self.0 else { return };
+        if ints.len() > PACKED_MEMBERS {
+            return self.make_table();
+        }
+        let mut row = Row::default();
+        let all: Vec<_> = ints.iter().map(text).collect();
+        row.insert(row.end(), &all.iter().map(|m| &**m).collect::<Vec<_>>());
+        self.0 = Form::Packed(row);
+    }
+
+    /// Converts the set to a table with room for this number of members.
+    pub fn reserve(&mut self, members: usize) {
+        self.make_table();
+        if let Form::Table(dict) = &mut self.0 {
+            dict.reserve(members);
+        }
+    }
+
+    fn make_table(&mut self) {
+        let mut dict = Dict::default();
+        for member in self.iter() {
+            dict.entry(&member, || member.clone().into_owned().into());
+        }
+        self.0 = Form::Table(Box::new(dict));
+    }
+
+    /// Removes a member. Returns whether the set contained it.
+    pub fn remove(&mut self, member: &[u8]) -> bool {
+        match &mut self.0 {
+            Form::Ints(ints) => match parse_i64(member).map(|n| ints.find(n)) {
+                Some(Ok(at)) => {
+                    ints.remove(at);
+                    true
+                }
+                _ => false,
+            },
+            Form::Packed(row) => {
+                let found = row.iter().find(|item| item.bytes == member).map(|item| place(item, item));
+                found.map(|item| row.remove(item, 1)).is_some()
+            }
+            Form::Table(dict) => dict.remove(member).is_some(),
+        }
+    }
+
+    /// Removes the member at a place and returns it.
+    ///
+    /// # Panics
+    /// If there is no member at this place.
+    pub fn remove_at(&mut self, at: usize) -> Vec<u8> {
+        match &mut self.0 {
+            Form::Table(dict) => dict.remove_at(at).into_vec(),
+            Form::Ints(_) | Form::Packed(_) => {
+                let Some(member) = self.at(at).map(Cow::into_owned) else { panic!("no member at {at}") };
+                self.remove(&member);
+                member
+            }
+        }
+    }
+
+    /// See `Dict::scan`. A set that is not a table is visited in one step.
+    pub fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8])) -> u64 {
+        match &self.0 {
+            Form::Table(dict) => dict.scan(cursor, count, |member| visit(member)),
+            Form::Ints(_) | Form::Packed(_) => {
+                self.iter().for_each(|m| visit(&m));
+                0
+            }
+        }
+    }
+}
+
+fn text<'a>(n: i64) -> Cow<'a, [u8]> {
+    Cow::Owned(itoa::Buffer::new().format(n).as_bytes().to_vec())
+}
+
+impl PartialEq for Set {
+    fn eq(&self, other: &Self) -> bool {
+        self.len() == other.len() && self.iter().all(|m| other.contains(&m))
+    }
+}
+
+impl Eq for Set {}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    crate::seeded::quickcheck! {
+        fn a_set_behaves_like_a_model(steps: Vec<(bool, i16, bool)>, word_after: usize, many: bool) -> bool {
+            let limits = EncodingLimits { set_ints: 8, ..EncodingLimits::default() };
+            let (mut set, mut model) = (Set::default(), BTreeSet::new());
+            let steps = (0..if many { 200 } else { 0 }).map(|i| (true, i + 100, false)).chain(steps);
+            for (i, (add, n, long)) in steps.enumerate() {
+                let word = if long { "w".repeat(65) } else { "word".into() };
+                let member = if i == word_after % 30 { word } else { (n % 320).to_string() };
+                let same = if add {
+                    set.add(member.as_bytes(), &limits) == model.insert(member)
+                } else {
+                    set.remove(member.as_bytes()) == model.remove(&member)
+                };
+                if !same || set.len() != model.len() {
+                    return false;
+                }
+            }
+            let members: BTreeSet<_> =
+                set.iter().map(|m| String::from_utf8_lossy(&m).into_owned()).collect();
+            members == model
+        }
+    }
+}

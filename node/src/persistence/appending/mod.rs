@@ -1,0 +1,411 @@
+//! The append-only file, as the server sees it (aof.c).
+//!
+//! [`Server::hand_over`] gathers the writes here before any reply is sent. The first reply that
+//! acknowledges a write, and all output after it, is held back until that write is as safe as
+//! `appendfsync` asks for. So all clients that are ready share one write to the file, and one
+//! fsync:
+//!
+//! - `everysec` and `no`: the main thread writes to the file after all ready clients have been
+//!   served. A reply is sent when the system has the write, so that the end of the process loses
+//!   nothing. Another thread calls fsync each second.
+//! - `always`: another thread writes and calls fsync. New writes gather until it is done. If that
+//!   takes long, a few threads do this at the same time.
+//!
+//! While the disk is slow or fails, the main thread leaves all writing to the other thread.
+
+mod groups;
+mod load;
+mod requests;
+mod rewrite;
+mod write;
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use slotproof_model::Progress;
+use tokio::sync::Notify;
+
+use crate::config::{Config, key};
+use crate::engine::{Command, Control, Flag, Place, PropagatedWrites, Server};
+use crate::persistence::aof::{Directory, Manifest};
+use crate::persistence::{NameLocks, version};
+use crate::replication::Origin;
+
+use groups::{Done, Flight, Handoff, Target};
+pub(crate) use load::load_aof;
+pub(crate) use requests::Requests;
+use rewrite::Rewrite;
+pub(crate) use rewrite::RewriteOutcome;
+pub(crate) use write::write_gathered;
+
+/// No more writes run while this number of bytes waits to be written.
+const MOST_GATHERED: usize = 64 * 1024 * 1024;
+
+/// When the file is made durable (`appendfsync`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Fsync {
+    /// The file is made durable before a write is acknowledged.
+    Always,
+    /// The file is made durable each second.
+    #[default]
+    EverySecond,
+    /// The system decides when it writes to the disk.
+    Never,
+}
+
+/// Whether there is an append-only file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum State {
+    #[default]
+    Off,
+    /// It is switched on, but no rewrite has succeeded yet.
+    Beginning,
+    On,
+    /// It is switched off, but the gathered writes still have to be written.
+    Ending,
+}
+
+/// Why the file cannot be written.
+#[derive(Debug)]
+struct Failure {
+    why: String,
+    /// When the next attempt is made.
+    retry: Instant,
+}
+
+/// How far the data goes at each stage on its way to the disk.
+#[derive(Clone, Copy, Debug, Default)]
+struct Reached {
+    /// At the last mark that was gathered.
+    gathered: Progress,
+    written: Progress,
+    /// What the running fsync beside the writes makes durable.
+    syncing: Progress,
+    durable: Progress,
+}
+
+/// Writes on their way to the file, and all that is known of the file.
+#[derive(Debug)]
+pub struct Aof {
+    state: State,
+    /// Where the files are; absent until they are needed.
+    directory: Option<Directory>,
+    /// Keeps other servers out of the directory, from its first use to the end of the process.
+    locks: NameLocks,
+    manifest: Manifest,
+    fsync: Fsync,
+    /// Whether the files are being loaded. Their writes must not be written to them again.
+    is_loading: bool,
+    /// The file that writes go to.
+    target: Option<Target>,
+    /// Writes that no thread has taken yet.
+    gathered: Vec<u8>,
+    /// An empty buffer for the next writes.
+    spare: Vec<u8>,
+    /// Present if a new file begins within `gathered`: the position of its first byte, and the
+    /// number of the group before it.
+    cut: Option<(usize, u64)>,
+    /// The time that it takes to write a group: an average that prefers recent ones.
+    fsync_time: Duration,
+    /// How many clients were waiting when replies were last released, and when that was.
+    released: Option<(usize, Instant)>,
+    /// The number of the group of writes that gathers now.
+    group: u64,
+    /// The group to which the last writes belong.
+    last_group: u64,
+    /// Groups up to this are as safe as `appendfsync` asks for.
+    kept: u64,
+    /// Clients whose output is held back, each with the group that it waits for.
+    waiting: VecDeque<(u64, Place)>,
+    /// Groups that threads are writing, in order.
+    flights: VecDeque<Flight>,
+    /// Where a writing thread finds its next group.
+    handoff: Arc<Handoff>,
+    /// Whether a thread opens or closes a file.
+    is_changing: bool,
+    /// Whether a thread is calling fsync beside the writes, and since when.
+    syncing: Option<Instant>,
+    /// When the last fsync beside the writes began.
+    synced: Option<Instant>,
+    /// The disk is slow, so other threads write to it until this time.
+    slow_until: Option<Instant>,
+    done: (Sender<Done>, Receiver<Done>),
+    /// Notified when there is something to write, or when a thread is done.
+    ring: Arc<Notify>,
+    /// How long each write to the file is delayed, for tests (DEBUG AOF-FLUSH-SLEEP).
+    pub(crate) delay: Duration,
+    failure: Option<Failure>,
+    /// When a failure was last logged.
+    failure_logged: Option<Instant>,
+    /// Present if only a rewrite lets writes go on: the reason. An fsync has failed, so the file may
+    /// lack writes, or the start could not create an incremental file.
+    fsync_failure: Option<String>,
+    rewrite: Option<Rewrite>,
+    /// How many rewrites have begun, to tell them apart.
+    rewrites: u64,
+    /// Whether a rewrite has to begin as soon as possible.
+    scheduled: bool,
+    /// The last time stamp in the file, as Unix time in seconds.
+    stamped: i64,
+    /// Whether the file needs a new mark of its place in the history ([`Origin`]).
+    needs_mark: bool,
+    /// Whether this process has named the version of its marks in the current file.
+    has_version: bool,
+    reached: Reached,
+    /// The size of all files, and what it was after the last rewrite, in bytes.
+    size: u64,
+    base_size: u64,
+    limit: rewrite::Limit,
+    /// Makes rewrites take turns, because they share a temporary file.
+    turn: Arc<Mutex<()>>,
+    /// Counters for INFO.
+    pub(crate) stats: AofStats,
+}
+
+/// Counters for INFO.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct AofStats {
+    pub(crate) rewrites: u64,
+    pub(crate) consecutive_failures: u64,
+    /// How long the last rewrite took, in seconds.
+    pub(crate) last_rewrite_seconds: Option<u64>,
+    pub(crate) last_rewrite_failed: bool,
+    pub(crate) last_copied: usize,
+    pub(crate) delayed_fsyncs: u64,
+}
+
+impl Default for Aof {
+    fn default() -> Self {
+        Self {
+            state: State::Off,
+            directory: None,
+            locks: NameLocks::default(),
+            manifest: Manifest::default(),
+            fsync: Fsync::default(),
+            is_loading: false,
+            target: None,
+            gathered: Vec::new(),
+            spare: Vec::new(),
+            cut: None,
+            group: 1,
+            last_group: 0,
+            kept: 0,
+            waiting: VecDeque::new(),
+            fsync_time: Duration::ZERO,
+            released: None,
+            flights: VecDeque::new(),
+            handoff: Arc::default(),
+            is_changing: false,
+            syncing: None,
+            synced: None,
+            slow_until: None,
+            done: channel(),
+            ring: Arc::default(),
+            delay: Duration::ZERO,
+            failure: None,
+            failure_logged: None,
+            fsync_failure: None,
+            rewrite: None,
+            rewrites: 0,
+            scheduled: false,
+            stamped: 0,
+            needs_mark: false,
+            has_version: false,
+            reached: Reached::default(),
+            size: 0,
+            base_size: 0,
+            limit: rewrite::Limit::default(),
+            turn: Arc::default(),
+            stats: AofStats::default(),
+        }
+    }
+}
+
+impl Aof {
+    /// Reads the directives that are needed often.
+    pub(crate) fn configure(&mut self, config: &Config) {
+        self.fsync = match config.bytes(key::APPENDFSYNC) {
+            b"always" => Fsync::Always,
+            b"no" => Fsync::Never,
+            _ => Fsync::EverySecond,
+        };
+    }
+
+    /// Whether it is switched on.
+    pub(crate) fn is_on(&self) -> bool {
+        matches!(self.state, State::On | State::Beginning)
+    }
+
+    /// Whether writes are gathered. Before the first rewrite has begun no file needs them.
+    pub(crate) fn gathers(&self) -> bool {
+        match self.state {
+            _ if self.is_loading => false,
+            State::On => true,
+            State::Beginning => self.target.is_some() || self.cut.is_some(),
+            State::Off | State::Ending => false,
+        }
+    }
+
+    /// Adds writes to the current group. `now` is Unix time in seconds if time stamps are wanted.
+    pub(crate) fn gather(&mut self, writes: &PropagatedWrites, now: Option<i64>) {
+        if !self.gathers() {
+            return;
+        }
+        let before = self.gathered.len();
+        for piece in writes.for_file() {
+            if let Some(now) = now.filter(|&now| now > self.stamped) {
+                self.stamped = now;
+                self.gathered.extend_from_slice(format!("#TS:{now}\r\n").as_bytes());
+            }
+            self.gathered.extend_from_slice(piece);
+        }
+        if self.gathered.len() > before {
+            self.last_group = self.group;
+            self.renew_mark();
+        }
+    }
+
+    /// Has the file end with its current place in the history, if this server marks that.
+    pub(crate) fn renew_mark(&mut self) {
+        self.needs_mark = true;
+        self.ring.notify_one();
+    }
+
+    /// Returns how far the data goes that is written, and the data that is durable. Before the first
+    /// rewrite has succeeded, a start would load none of it. After a failed fsync the file may lack any.
+    pub(crate) fn progress(&self) -> (Progress, Progress) {
+        let is_whole = self.state == State::On && self.fsync_failure.is_none();
+        let reached = if is_whole { self.reached } else { Reached::default() };
+        (reached.written, reached.durable)
+    }
+
+    /// Whether the files are more than the empty ones that a start without files leaves.
+    pub(crate) fn has_had_writes(&self) -> bool {
+        self.size > self.base_size || self.manifest.base.as_ref().is_some_and(|base| base.seq > 1)
+    }
+
+    /// Notes how far the loaded files go. The process before may have ended without an fsync.
+    pub(crate) fn note_loaded(&mut self, loaded: Progress) {
+        self.reached = Reached { gathered: loaded, written: loaded, ..Reached::default() };
+        self.target.iter_mut().for_each(|target| target.synced = 0);
+    }
+
+    /// Whether so many writes wait for the disk that a replica should not repeat more of them.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.gathered.len() + self.flying() > MOST_GATHERED
+    }
+
+    /// Whether clients have to wait before they write more. After a failure they get errors instead.
+    pub(crate) fn is_full(&self) -> bool {
+        self.is_behind() && self.failure.is_none()
+            || self.rewrite.as_ref().is_some_and(|rewrite| rewrite.dump.ready() > MOST_GATHERED)
+    }
+
+    /// Returns the last group of writes that may be acknowledged.
+    pub(crate) fn kept(&self) -> u64 {
+        self.kept
+    }
+
+    /// Returns how many bytes no thread has taken yet.
+    pub(crate) fn unwritten(&self) -> usize {
+        self.gathered.len()
+    }
+
+    /// The size of all files, and what it was after the last rewrite, in bytes.
+    pub(crate) fn sizes(&self) -> (u64, u64) {
+        (self.size, self.base_size)
+    }
+
+    /// Whether an fsync is under way beside the writes.
+    pub(crate) fn is_syncing(&self) -> bool {
+        self.syncing.is_some()
+    }
+
+    /// How long the running rewrite has taken, in seconds.
+    pub(crate) fn rewrite_seconds(&self) -> Option<u64> {
+        self.rewrite.as_ref().map(|rewrite| rewrite.began.elapsed().as_secs())
+    }
+
+    /// Whether a rewrite waits until it can begin.
+    pub(crate) fn is_rewrite_scheduled(&self) -> bool {
+        self.scheduled
+    }
+
+    /// Returns why the file cannot be written, if it cannot.
+    pub(crate) fn failure(&self) -> Option<&str> {
+        let failure = self.failure.as_ref().map(|failure| &failure.why).or(self.fsync_failure.as_ref());
+        failure.filter(|_| self.is_on()).map(String::as_str)
+    }
+
+    fn directory(&mut self, config: &Config) -> Directory {
+        let new = || Directory::new(config.bytes(key::APPENDDIRNAME), config.bytes(key::APPENDFILENAME));
+        self.directory.get_or_insert_with(new).clone()
+    }
+
+    /// The temporary file of a rewrite.
+    fn temporary_base(&self) -> PathBuf {
+        let name = format!("temp-rewriteaof-bg-{}.aof", std::process::id());
+        self.directory.as_ref().map_or_else(PathBuf::new, |directory| directory.beside(name.as_bytes()))
+    }
+}
+
+impl Control {
+    /// The error for a command that may not run because the append-only file cannot be written
+    /// (server.c `writeCommandsDeniedByDiskError`).
+    pub(crate) fn refused_by_aof(&self, client: Place, command: &Command) -> Option<String> {
+        let why = self.aof.failure()?;
+        let queued = || self.clients[client].multi.as_ref().is_some_and(|multi| multi.writes);
+        let writes = command.has(Flag::Write) || command.has(Flag::IsExec) && queued();
+        (writes || command.full_name == "ping")
+            .then(|| format!("-MISCONF Errors writing to the AOF file: {why}"))
+    }
+}
+
+impl Server<'_> {
+    /// Holds back a client's output from byte `from` of its unsent output on, until its writes are
+    /// safe. `before` is how many requests had been propagated before its command ran.
+    pub(crate) fn hold_output(&mut self, client: Place, from: usize, before: u64) {
+        let aof = &mut self.control.aof;
+        if aof.gathers() && self.control.propagation.requests() != before {
+            // Writes that are not gathered yet will join the current group. Otherwise they are in
+            // the group of the last writes.
+            let group = if self.control.propagation.has_writes() { aof.group } else { aof.last_group };
+            if group > aof.kept && self.control.clients[client].outbox.hold(from, group) {
+                aof.waiting.push_back((group, client));
+            }
+        }
+    }
+
+    /// Ends the gathered writes with their place in the history, if this is a cluster node. After a
+    /// restart the marks show whether a master or its replica has the newer data.
+    fn gather_mark(&mut self) {
+        let is_cluster = self.control.cluster_enabled();
+        if is_cluster && self.control.aof.gathers() && std::mem::take(&mut self.control.aof.needs_mark) {
+            let mark = self.place_for_files().map(|(id, offset)| Origin::mark(id, offset));
+            if let Some(mark) = mark {
+                let aof = &mut self.control.aof;
+                if !std::mem::replace(&mut aof.has_version, true) {
+                    aof.gathered.extend(format!("{}\r\n", version::line()).bytes());
+                }
+                aof.gathered.extend(mark);
+            }
+            self.control.aof.reached.gathered = self.progress();
+        }
+    }
+
+    /// Does the periodic work for the file, a few times a second.
+    pub(crate) fn aof_cron(&mut self) {
+        self.aof_file_cron();
+        self.aof_rewrite_cron();
+    }
+
+    /// Has a client woken when there may be room for more writes.
+    pub(crate) fn wait_for_aof(&mut self, client: Place) {
+        let aof = &mut self.control.aof;
+        // If this group is already written, the client waits for the dump of a rewrite.
+        aof.waiting.push_back((aof.last_group, client));
+    }
+}

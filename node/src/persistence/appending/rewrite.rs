@@ -1,0 +1,567 @@
+//! Rewrites the append-only file: a new base holds the data set of one moment, and replaces all
+//! older files (aof.c `rewriteAppendOnlyFileBackground`, `backgroundRewriteDoneHandler`).
+//!
+//! No process is forked. At the moment of the snapshot the next incremental file begins. Then the
+//! base is written piece by piece while clients are served. The manifest names it as soon as it is
+//! durable. Before that, the old files and the new incremental file together hold all data.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+use tokio::task::spawn_local;
+
+use super::groups::Target;
+use super::{Aof, Server, State};
+use crate::config::key;
+use crate::engine::{Call, Shared};
+use crate::persistence::aof::{AppendedFile, Directory, Manifest};
+use crate::persistence::dump::{Dump, DumpStep};
+use crate::persistence::rdb_load::delay;
+use crate::persistence::{FileWriter, Replacement};
+
+/// The dump waits while this number of its bytes is not written yet.
+const MOST_UNWRITTEN: usize = 1024 * 1024;
+
+/// A rewrite that is under way.
+#[derive(Debug)]
+pub(super) struct Rewrite {
+    id: u64,
+    pub(super) dump: Dump,
+    /// The break that `rdb-key-save-delay` asks for after each key.
+    delay: Duration,
+    writer: FileWriter,
+    pub(super) began: Instant,
+    /// Whether the new base is an RDB file.
+    as_rdb: bool,
+    /// Notified when the next incremental file is in use.
+    opened: Arc<Notify>,
+    /// Whether the next incremental file begins at the snapshot. Otherwise all files are older than
+    /// the new base, also one that is still being closed.
+    begins_file: bool,
+    /// Whether the manifest is being replaced. The rewrite cannot be stopped any more then.
+    is_final: bool,
+}
+
+/// The result of a step of a rewrite.
+struct Step {
+    writer: FileWriter,
+    /// The size of the piece that was written, or `None` if the dump is lost.
+    size: Option<usize>,
+    is_last: bool,
+    /// The break that has to follow.
+    pause: Duration,
+}
+
+/// Puts off automatic rewrites that fail again and again (aof.c `aofRewriteLimited`).
+#[derive(Debug, Default)]
+pub(super) struct Limit {
+    minutes: u64,
+    until: Option<Instant>,
+}
+
+impl Limit {
+    /// Returns whether a rewrite has to wait. If the wait begins now, it also returns its length in
+    /// minutes.
+    fn holds(&mut self, failures: u64, now: Instant) -> (bool, Option<u64>) {
+        const FAILURES: u64 = 3;
+        const MOST_MINUTES: u64 = 60;
+        if failures < FAILURES {
+            *self = Self::default();
+            return (false, None);
+        }
+        if let Some(until) = self.until {
+            if now < until {
+                return (true, None);
+            }
+            self.until = None;
+            return (false, None);
+        }
+        self.minutes = (self.minutes * 2).clamp(1, MOST_MINUTES);
+        self.until = Some(now + Duration::from_secs(60 * self.minutes));
+        (true, Some(self.minutes))
+    }
+}
+
+/// The result of BGREWRITEAOF.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RewriteOutcome {
+    Started,
+    Scheduled,
+    InProgress,
+    Failed,
+}
+
+impl Call<'_> {
+    /// Rewrites the append-only file now, or as soon as that is possible.
+    pub(crate) fn rewrite_aof(&mut self) -> RewriteOutcome {
+        let in_exec = self.session().in_exec;
+        if self.control.aof.rewrite.is_some() {
+            return RewriteOutcome::InProgress;
+        }
+        if in_exec || self.control.is_saving() {
+            self.control.aof.scheduled = true;
+            self.control.aof.stats.consecutive_failures = 0;
+            return RewriteOutcome::Scheduled;
+        }
+        match self.server().start_rewrite() {
+            true => RewriteOutcome::Started,
+            false => RewriteOutcome::Failed,
+        }
+    }
+
+    /// Switches the append-only file on or off, as `appendonly` says. Returns false if that fails;
+    /// the log says why.
+    pub(crate) fn switch_aof(&mut self) -> bool {
+        let (wanted, is_on) = (self.control.config.yes(key::APPENDONLY), self.control.aof.is_on());
+        match (wanted, is_on) {
+            (true, false) => {
+                let in_exec = self.session().in_exec;
+                self.server().begin_aof(in_exec)
+            }
+            (false, true) => {
+                let in_exec = self.session().in_exec;
+                self.server().stop_aof(in_exec);
+                true
+            }
+            _ => true,
+        }
+    }
+}
+
+impl Server<'_> {
+    fn begin_aof(&mut self, in_exec: bool) -> bool {
+        if !in_exec {
+            // Writes that are left from the last time are written first.
+            self.finish_writing();
+            let aof = &mut self.control.aof;
+            if aof.state == State::Ending {
+                // The disk may be full. The old files stay, and a new base gets these writes.
+                if let Some(target) = &aof.target {
+                    let _ = target.file.sync(target.len);
+                }
+                aof.forget_writes();
+            }
+        } else if self.control.aof.state == State::Ending {
+            self.control
+                .log
+                .warning("The AOF is still being closed: it can't be enabled in this transaction.");
+            return false;
+        }
+        let is_saving = self.control.is_saving();
+        let (aof, log) = (&mut self.control.aof, &self.control.log);
+        aof.fsync_failure = None;
+        aof.state = State::Beginning;
+        if aof.rewrite.is_some() {
+            aof.scheduled = true;
+            log.warning(
+                "AOF was enabled but there is already an AOF rewriting in background. Another one starts behind it.",
+            );
+        } else if is_saving {
+            aof.scheduled = true;
+            log.warning(
+                "AOF was enabled but there is already another background operation. An AOF background was scheduled to \
+                 start when possible.",
+            );
+        } else if in_exec {
+            aof.scheduled = true;
+            log.warning(
+                "AOF was enabled during a transaction. An AOF background was scheduled to start when possible.",
+            );
+        } else if !self.start_rewrite() {
+            self.control.aof.state = State::Off;
+            self.control.log.warning(
+                "The server needs to enable the AOF but can't trigger a background AOF rewrite operation. Check the above \
+                 logs for more info about the error.",
+            );
+            return false;
+        }
+        true
+    }
+
+    fn stop_aof(&mut self, in_exec: bool) {
+        if !in_exec {
+            // A transaction is handed over as a whole, or not at all.
+            self.hand_over();
+        }
+        self.end_rewrite();
+        let aof = &mut self.control.aof;
+        aof.scheduled = false;
+        // If there is still a rewrite, it cannot be stopped, and the manifest will name the file.
+        if aof.state == State::On || aof.rewrite.is_some() && aof.target.is_some() {
+            aof.state = State::Ending;
+            aof.cut = None;
+            aof.ring.notify_one();
+        } else {
+            aof.state = State::Off;
+            self.forget_beginning();
+        }
+        self.refresh_propagation();
+    }
+
+    /// Begins the append-only file again if it is on, because the whole data set has been replaced
+    /// without any write. The old files stay until the first rewrite is done.
+    pub(crate) fn restart_aof(&mut self) {
+        if self.control.aof.is_on() {
+            self.stop_aof(false);
+            self.begin_aof(false);
+        }
+    }
+
+    /// Ends a rewrite before it is done, if that is still possible.
+    pub(super) fn end_rewrite(&mut self) {
+        let Some(rewrite) = self.control.aof.rewrite.take_if(|rewrite| !rewrite.is_final) else { return };
+        self.control.log.notice(&format!("Killing running AOF rewrite child: {}", std::process::id()));
+        self.end_dump(&rewrite.dump);
+        rewrite.writer.cancel();
+        rewrite.opened.notify_one();
+        self.control.aof.stats.last_rewrite_seconds = Some(rewrite.began.elapsed().as_secs());
+    }
+
+    /// Drops the writes since the first rewrite began, because it has not succeeded.
+    fn forget_beginning(&mut self) {
+        let aof = &mut self.control.aof;
+        if aof.target.is_some()
+            && let (Some(directory), Some(part)) = (aof.directory.clone(), aof.manifest.drop_incremental())
+        {
+            let name = part.text();
+            self.control.log.notice(&format!("Removing the temp incr aof file {name} in the background"));
+            let _ = std::fs::remove_file(directory.path_of(&part.name));
+        }
+        aof.forget_writes();
+    }
+
+    /// Begins a rewrite. Returns false if that fails; the log says why.
+    pub(crate) fn start_rewrite(&mut self) -> bool {
+        // The writes until now belong to the old file.
+        self.hand_over();
+        let Some(shared) = self.control.this.upgrade() else { return false };
+        let control = &mut *self.control;
+        if let Err(why) = control.find_old_files() {
+            control.log.warning(&why);
+            control.aof.stats.last_rewrite_failed = true;
+            return false;
+        }
+        let directory = control.aof.directory(&control.config);
+        let as_rdb = control.config.yes(key::AOF_USE_RDB_PREAMBLE);
+        let name = control.aof.manifest.clone().replace_base(&directory.file, as_rdb, 0).name.clone();
+        let replacement = Replacement {
+            temporary: control.aof.temporary_base(),
+            path: directory.path_of(&name),
+            incremental_fsync: control.config.yes(key::AOF_REWRITE_INCREMENTAL_FSYNC),
+            turn: Arc::clone(&control.aof.turn),
+        };
+        let started = FileWriter::start(replacement, &control.garbage)
+            .map_err(|e| format!("Can't rewrite append only file in background: {e}"));
+        let writer = match started {
+            Ok(writer) => writer,
+            Err(why) => {
+                control.log.warning(&why);
+                control.aof.stats.last_rewrite_failed = true;
+                return false;
+            }
+        };
+        control.aof.rewrites += 1;
+        control.aof.stats.rewrites += 1;
+        control.aof.scheduled = false;
+        let pid = std::process::id();
+        control.log.notice(&format!("Background append only file rewriting started by pid {pid}"));
+        let (id, opened, began) = (control.aof.rewrites, Arc::<Notify>::default(), Instant::now());
+        let dump = match as_rdb {
+            true => self.start_dump(&[("aof-base", b"1")], Arc::default()),
+            false => self.start_dump_as_requests(),
+        };
+        self.control.stats.snapshot_micros = began.elapsed().as_micros();
+        self.control.stats.snapshots += 1;
+        self.spike("fork", began);
+        let delay = delay(self.control.config.int(key::RDB_KEY_SAVE_DELAY));
+        dump.expect_breaks(delay);
+        let aof = &mut self.control.aof;
+        let begins_file = aof.is_on();
+        aof.rewrite = Some(Rewrite {
+            id,
+            dump,
+            delay,
+            writer,
+            began,
+            as_rdb,
+            opened: Arc::clone(&opened),
+            begins_file,
+            is_final: false,
+        });
+        if begins_file {
+            aof.cut = Some((aof.gathered.len(), aof.group));
+            aof.group += 1;
+            aof.has_version = false;
+            aof.renew_mark();
+        } else {
+            opened.notify_one();
+        }
+        self.refresh_propagation();
+        self.control.propagation.select_again();
+        spawn_local(run(shared, id));
+        true
+    }
+
+    /// Switches to the next incremental file. If it could not be opened, the rewrite fails.
+    pub(super) fn aof_opened(&mut self, manifest: Manifest, result: Result<AppendedFile, String>) {
+        let aof = &mut self.control.aof;
+        if aof.cut.take().is_none() {
+            // The file is not needed any more.
+            return;
+        }
+        match result {
+            Ok(file) => {
+                let name = manifest.incremental.last().map(|part| part.text()).unwrap_or_default();
+                self.control.log.notice(&format!("Creating AOF incr file {name} on background rewrite"));
+                aof.manifest = manifest;
+                aof.target = Some(Target { file: Arc::new(file), len: 0, synced: 0 });
+                if let Some(rewrite) = &aof.rewrite {
+                    rewrite.opened.notify_one();
+                }
+            }
+            Err(why) => {
+                self.control.log.warning(&why);
+                self.end_rewrite();
+                self.rewrite_failed();
+            }
+        }
+    }
+
+    /// Writes the next piece of the base. Returns `None` if the rewrite has been stopped.
+    fn go_on_with_rewrite(&mut self, id: u64) -> Option<Step> {
+        let mut rewrite = self.control.aof.rewrite.take_if(|rewrite| rewrite.id == id)?;
+        let before = rewrite.dump.keys().0;
+        let step = self.go_on_with_dump(&mut rewrite.dump);
+        let keys = u32::try_from(rewrite.dump.keys().0 - before).unwrap_or(u32::MAX);
+        let (writer, pause) = (rewrite.writer.clone(), rewrite.delay.saturating_mul(keys));
+        self.control.aof.rewrite = Some(rewrite);
+        // A client may be waiting because too much of the dump was in memory.
+        self.control.aof.ring.notify_one();
+        let (piece, is_last) = match step {
+            DumpStep::More(piece) => (piece, false),
+            DumpStep::Done(piece) => (piece, true),
+            DumpStep::Lost => return Some(Step { writer, size: None, is_last: true, pause }),
+        };
+        let size = Some(piece.len());
+        writer.write(piece);
+        Some(Step { writer, size, is_last, pause })
+    }
+
+    /// Prepares a manifest that names the new base. Returns what a thread needs to save it, and
+    /// whether replaced files are deleted.
+    fn finish_rewrite(&mut self, id: u64) -> Option<(Directory, Manifest, bool)> {
+        let gc = !self.control.config.yes(key::AOF_DISABLE_AUTO_GC);
+        let aof = &mut self.control.aof;
+        let rewrite = aof.rewrite.as_mut().filter(|rewrite| rewrite.id == id)?;
+        let kept = usize::from(rewrite.begins_file && aof.target.is_some());
+        rewrite.is_final = true;
+        let (directory, mut manifest) = (aof.directory.clone()?, aof.manifest.clone());
+        manifest.replace_base(&directory.file, rewrite.as_rdb, kept);
+        Some((directory, manifest, gc))
+    }
+
+    fn rewrite_succeeded(&mut self, manifest: Manifest, removed: &[String], size: u64) {
+        let (aof, log) = (&mut self.control.aof, &self.control.log);
+        removed
+            .iter()
+            .for_each(|name| log.notice(&format!("Removing the history file {name} in the background")));
+        aof.manifest = manifest;
+        // The file that this rewrite has begun may lack writes too. Then another rewrite follows.
+        let lacks_writes = aof.target.as_ref().is_some_and(|target| target.file.lacks_writes());
+        if !lacks_writes && aof.fsync_failure.take().is_some() {
+            log.warning("AOF write error looks solved, the server can write again.");
+        }
+        aof.size = size + aof.target.as_ref().map_or(0, |target| target.len);
+        aof.base_size = aof.size;
+        aof.stats.consecutive_failures = 0;
+        aof.stats.last_rewrite_failed = false;
+        if let Some(rewrite) = aof.rewrite.take() {
+            aof.stats.last_rewrite_seconds = Some(rewrite.began.elapsed().as_secs());
+            aof.stats.last_copied = rewrite.dump.copied();
+        }
+        log.notice("Background AOF rewrite finished successfully");
+        if aof.state == State::Beginning && aof.target.is_some() {
+            aof.state = State::On;
+        }
+    }
+
+    fn rewrite_failed(&mut self) {
+        if let Some(rewrite) = self.control.aof.rewrite.take() {
+            self.end_dump(&rewrite.dump);
+            self.control.aof.stats.last_rewrite_seconds = Some(rewrite.began.elapsed().as_secs());
+        }
+        let aof = &mut self.control.aof;
+        aof.stats.last_rewrite_failed = true;
+        aof.stats.consecutive_failures += 1;
+        self.control.log.warning("Background AOF rewrite terminated with error");
+        // Until a rewrite succeeds, writes are refused.
+        aof.scheduled |= aof.fsync_failure.is_some();
+        if aof.state == State::Beginning {
+            aof.scheduled = true;
+            self.forget_beginning();
+            self.refresh_propagation();
+        }
+        self.control.aof.ring.notify_one();
+    }
+
+    /// Begins rewrites that are scheduled, or that the growth of the file asks for.
+    pub(super) fn aof_rewrite_cron(&mut self) {
+        if self.control.aof.rewrite.is_some() || self.control.is_saving() || self.control.loading.is_some() {
+            return;
+        }
+        let (percentage, least) = (
+            self.control.config.int(key::AUTO_AOF_REWRITE_PERCENTAGE),
+            self.control.config.int(key::AUTO_AOF_REWRITE_MIN_SIZE).unsigned_abs(),
+        );
+        let aof = &mut self.control.aof;
+        let growth = (u128::from(aof.size) * 100 / u128::from(aof.base_size.max(1))).saturating_sub(100);
+        let has_grown = aof.state == State::On
+            && percentage > 0
+            && aof.size > least
+            && growth >= u128::from(percentage.unsigned_abs());
+        if !aof.scheduled && !has_grown {
+            return;
+        }
+        let (waits, minutes) = aof.limit.holds(aof.stats.consecutive_failures, Instant::now());
+        if let Some(minutes) = minutes {
+            self.control.log.warning(&format!(
+                "Background AOF rewrite has repeatedly failed and triggered the limit, will retry in {minutes} minutes"
+            ));
+        }
+        if !waits {
+            if has_grown {
+                let line = format!("Starting automatic rewriting of AOF on {growth}% growth");
+                self.control.log.notice(&line);
+            }
+            if !self.start_rewrite() {
+                self.control.aof.stats.consecutive_failures += 1;
+            }
+        }
+    }
+
+    /// Deletes files that a rewrite has replaced, after `aof-disable-auto-gc` was switched off.
+    pub(crate) fn remove_history(&mut self) {
+        let aof = &mut self.control.aof;
+        let is_busy = aof.rewrite.is_some() || aof.is_changing;
+        if let Some(directory) = aof.directory.clone().filter(|_| !is_busy) {
+            for name in remove_history(&directory, &mut aof.manifest) {
+                self.control.log.notice(&format!("Removing the history file {name} in the background"));
+            }
+        }
+    }
+}
+
+/// Deletes the files that a rewrite has replaced, and removes them from the manifest. Returns their
+/// names.
+pub(super) fn remove_history(directory: &Directory, manifest: &mut Manifest) -> Vec<String> {
+    let history = std::mem::take(&mut manifest.history);
+    for part in &history {
+        let _ = std::fs::remove_file(directory.path_of(&part.name));
+    }
+    // If this fails, the next start tries it again.
+    if !history.is_empty() && directory.save(manifest).is_err() {
+        manifest.history = history;
+        return Vec::new();
+    }
+    history.iter().map(|part| part.text()).collect()
+}
+
+/// Writes the base, and then the manifest that names it.
+async fn run(shared: Shared, id: u64) {
+    match write(&shared, id).await {
+        None => {}
+        Some(Ok((manifest, removed, size))) => {
+            shared.borrow_mut().server().rewrite_succeeded(manifest, &removed, size);
+        }
+        Some(Err(why)) => {
+            let mut engine = shared.borrow_mut();
+            if engine.control.aof.rewrite.as_ref().is_some_and(|rewrite| rewrite.id == id) {
+                engine.control.log.warning(&why);
+                engine.server().rewrite_failed();
+            }
+        }
+    }
+}
+
+/// Writes the base and the manifest. Returns the new manifest, the files that were deleted, and the
+/// size of the base. Returns `None` if the rewrite has been stopped.
+async fn write(shared: &Shared, id: u64) -> Option<Result<(Manifest, Vec<String>, u64), String>> {
+    let (writer, mut size) = loop_over_dump(shared, id).await?;
+    let Some(size) = size.take() else {
+        return Some(Err("Too much was changed at once while the AOF was rewritten".to_owned()));
+    };
+    if let Err(e) = writer.finish().await {
+        return Some(Err(format!("Write error writing append only file on disk: {e}")));
+    }
+    let opened = {
+        let engine = shared.borrow();
+        let rewrite = engine.control.aof.rewrite.as_ref().filter(|rewrite| rewrite.id == id)?;
+        engine.control.log.notice("Background AOF rewrite terminated with success");
+        Arc::clone(&rewrite.opened)
+    };
+    opened.notified().await;
+    let (directory, mut manifest, gc) = shared.borrow_mut().server().finish_rewrite(id)?;
+    let saved = tokio::task::spawn_blocking(move || {
+        if let Err(why) = directory.save(&manifest) {
+            if let Some(base) = &manifest.base {
+                let _ = std::fs::remove_file(directory.path_of(&base.name));
+            }
+            return Err(why);
+        }
+        let removed = if gc { remove_history(&directory, &mut manifest) } else { Vec::new() };
+        Ok((manifest, removed, size))
+    });
+    Some(
+        saved
+            .await
+            .unwrap_or_else(|e| Err(format!("The thread that saves the AOF manifest has failed: {e}"))),
+    )
+}
+
+/// Writes the whole dump. Returns its size, or `None` instead of the size if the dump was lost.
+async fn loop_over_dump(shared: &Shared, id: u64) -> Option<(FileWriter, Option<u64>)> {
+    let mut total = 0;
+    loop {
+        let Step { writer, size, is_last, pause } = shared.borrow_mut().server().go_on_with_rewrite(id)?;
+        let Some(size) = size else { return Some((writer, None)) };
+        total += size as u64;
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+        if is_last || writer.has_ended() {
+            return Some((writer, Some(total)));
+        }
+        tokio::task::yield_now().await;
+        while writer.unwritten() > MOST_UNWRITTEN && !writer.has_ended() {
+            writer.progress().await;
+        }
+    }
+}
+
+impl Aof {
+    /// Whether a rewrite is under way.
+    pub(crate) fn is_rewriting(&self) -> bool {
+        self.rewrite.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_failures_put_rewrites_off_for_longer_and_longer() {
+        let (mut limit, mut now) = (Limit::default(), Instant::now());
+        assert_eq!(limit.holds(2, now), (false, None));
+        for minutes in [1, 2, 4, 8, 16, 32, 60, 60] {
+            assert_eq!(limit.holds(3, now), (true, Some(minutes)));
+            now += Duration::from_secs(60 * minutes - 1);
+            assert_eq!(limit.holds(3, now), (true, None));
+            now += Duration::from_secs(1);
+            assert_eq!(limit.holds(3, now), (false, None), "one may try");
+        }
+        assert_eq!(limit.holds(0, now), (false, None));
+        assert_eq!(limit.holds(3, now), (true, Some(1)), "from the start");
+    }
+}

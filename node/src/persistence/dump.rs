@@ -1,0 +1,446 @@
+//! A dump of the whole data set as an RDB file, written while clients are served.
+//!
+//! The file shows the databases at one moment (see [`crate::data::SnapshotSink`]). Only two things
+//! wait in memory: the next piece, and data that had to be copied early because it was about to
+//! change. If they take more than `most` bytes, the dump ends.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+
+use super::appending::Requests;
+use crate::config::key;
+use crate::data::{Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef};
+use crate::engine::{REDIS_VERSION, Server};
+use crate::observe::unix_micros;
+use crate::persistence::version;
+use crate::rdb::RdbFile;
+
+/// A piece has about this number of bytes at most.
+pub(crate) const PIECE: usize = 64 * 1024;
+/// The shortest and the longest time for a piece. Within these limits it takes half of the time
+/// that has passed since the last piece. So a client that sends one request after the other hardly
+/// waits, and a busy server still spends up to a third of its time on the dump.
+const SHORTEST_TURN: Duration = Duration::from_micros(100);
+const LONGEST_TURN: Duration = Duration::from_millis(1);
+
+/// If the snapshot keeps more bytes than this of large collections, these come before other keys.
+const MOST_KEPT: usize = 16 * 1024 * 1024;
+
+/// A dump that is being written.
+#[derive(Debug)]
+pub struct Dump {
+    /// The number of its snapshot.
+    id: u64,
+    output: Arc<Mutex<Output>>,
+    /// The databases that are not written yet, the next one last.
+    left: Vec<usize>,
+    /// How many keys there were when it began.
+    total: u64,
+}
+
+/// The result of one step of a dump.
+#[derive(Debug, PartialEq, Eq)]
+pub enum DumpStep {
+    /// The next piece; more follows.
+    More(Vec<u8>),
+    /// The last piece.
+    Done(Vec<u8>),
+    /// The rest of the dump is lost: too many keys changed at once, or the dump was ended.
+    Lost,
+}
+
+impl Dump {
+    /// Returns how many bytes wait in memory: those that are ready and not taken yet, and those that
+    /// were copied early.
+    pub fn ready(&self) -> usize {
+        lock(&self.output).held()
+    }
+
+    /// Whether more bytes were ready than may wait. The rest of the dump is lost then.
+    pub fn is_cut(&self) -> bool {
+        lock(&self.output).cut
+    }
+
+    /// Returns how many keys are written, and how many the whole dump has.
+    pub fn keys(&self) -> (u64, u64) {
+        (lock(&self.output).keys, self.total)
+    }
+
+    /// Returns how many keys are in the pieces that were taken. Keys that were written early count
+    /// for the next piece, so they do not shorten the breaks of `rdb-key-save-delay`.
+    pub fn taken_keys(&self) -> u64 {
+        lock(&self.output).taken_keys
+    }
+
+    /// Returns how many bytes were copied early because clients were about to change them. The
+    /// copy-on-write of a forked process would have copied this data.
+    pub fn copied(&self) -> usize {
+        lock(&self.output).copied
+    }
+
+    /// Limits a piece to this number of keys. Keys that have to be written early do not count.
+    pub fn limit_keys(&self, keys: u64) {
+        lock(&self.output).piece_keys = keys.max(1);
+    }
+
+    /// Makes the pieces short if a break of this length has to follow each key. So INFO shows steady
+    /// progress.
+    pub fn expect_breaks(&self, delay: Duration) {
+        const BREAK: Duration = Duration::from_millis(10);
+        if !delay.is_zero() {
+            self.limit_keys(u64::try_from(BREAK.as_nanos() / delay.as_nanos()).unwrap_or(u64::MAX));
+        }
+    }
+
+    /// Notes that `untaken` bytes of earlier pieces are still in memory. Together with the ready
+    /// bytes there may be `most` bytes.
+    pub fn bound(&self, untaken: usize, most: usize) {
+        let mut output = lock(&self.output);
+        (output.untaken, output.most) = (untaken, most);
+    }
+
+    /// Notes how many bytes of earlier pieces are still in memory.
+    pub fn taken(&self, untaken: usize) {
+        lock(&self.output).untaken = untaken;
+    }
+}
+
+/// The form in which the keys are written.
+#[derive(Debug)]
+enum Form {
+    Rdb(RdbFile),
+    /// Requests that create the keys.
+    Requests(Requests),
+}
+
+impl Form {
+    fn library(&mut self, text: &[u8]) {
+        match self {
+            Self::Rdb(file) => file.library(text),
+            Self::Requests(file) => file.library(text),
+        }
+    }
+
+    fn sizes(&mut self, db: usize, keys: usize, expires: usize) {
+        if let Self::Rdb(file) = self {
+            file.sizes(db, keys, expires);
+        }
+    }
+
+    fn key(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        value: ValueRef<'_>,
+        expiry: Option<i64>,
+        used: Option<UseNote>,
+    ) {
+        match self {
+            Self::Rdb(file) => file.key(db, key, value, expiry, used),
+            Self::Requests(file) => file.key(db, key, value, expiry),
+        }
+    }
+
+    fn start_value(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        outline: Outline,
+        expiry: Option<i64>,
+        used: Option<UseNote>,
+    ) {
+        match self {
+            Self::Rdb(file) => file.start_value(db, key, outline, expiry, used),
+            Self::Requests(file) => file.start_value(db, key, outline, expiry),
+        }
+    }
+
+    fn add_part(&mut self, part: ValuePart<'_>) {
+        match self {
+            Self::Rdb(file) => file.add_part(part),
+            Self::Requests(file) => file.add_part(part),
+        }
+    }
+
+    fn end_value(&mut self) {
+        match self {
+            Self::Rdb(file) => file.end_value(),
+            Self::Requests(file) => file.end_value(),
+        }
+    }
+
+    fn is_within_value(&self) -> bool {
+        match self {
+            Self::Rdb(file) => file.is_within_value(),
+            Self::Requests(file) => file.is_within_value(),
+        }
+    }
+
+    fn finish(&mut self) {
+        if let Self::Rdb(file) = self {
+            file.finish();
+        }
+    }
+
+    /// Returns how many bytes are in memory, whether they are ready or not.
+    fn held(&self) -> usize {
+        match self {
+            Self::Rdb(file) => file.held(),
+            Self::Requests(file) => file.ready(),
+        }
+    }
+
+    fn memory(&self) -> usize {
+        match self {
+            Self::Rdb(file) => file.memory(),
+            Self::Requests(file) => file.memory(),
+        }
+    }
+
+    fn ready(&self) -> usize {
+        match self {
+            Self::Rdb(file) => file.ready(),
+            Self::Requests(file) => file.ready(),
+        }
+    }
+
+    fn take(&mut self) -> Vec<u8> {
+        match self {
+            Self::Rdb(file) => file.take(),
+            Self::Requests(file) => file.take(),
+        }
+    }
+}
+
+/// The bytes that are ready, and their limits.
+#[derive(Debug)]
+struct Output {
+    file: Form,
+    /// Bytes of earlier pieces that are still in memory.
+    untaken: usize,
+    /// The limit for `untaken` and the ready bytes together.
+    most: usize,
+    cut: bool,
+    /// The number of keys that are written.
+    keys: u64,
+    /// The value of `keys` when the last piece was taken, and how many more keys the next one may
+    /// have.
+    taken_keys: u64,
+    piece_keys: u64,
+    /// When the last piece was taken, and when the next one has to end.
+    taken: Instant,
+    until: Instant,
+    /// Whether the next piece is being written. Otherwise a key is written because it is about to
+    /// change.
+    asked: bool,
+    /// How many bytes were copied because they were about to change.
+    copied: usize,
+    /// How many bytes the snapshot has copied and not handed over yet.
+    kept: usize,
+    /// The memory of the buffers and of the copies.
+    aside: SetAside,
+    /// Notified when the dump is cut.
+    wake: Arc<Notify>,
+}
+
+impl Output {
+    /// Returns how many bytes wait in memory, without earlier pieces.
+    fn held(&self) -> usize {
+        self.file.held() + self.kept
+    }
+
+    /// Lets `f` write to the file, unless the dump is lost.
+    fn write(&mut self, f: impl FnOnce(&mut Form)) {
+        if self.cut {
+            return;
+        }
+        let before = self.file.held();
+        f(&mut self.file);
+        if !self.asked {
+            self.copied += self.file.held() - before;
+        }
+        self.check();
+    }
+
+    /// Ends the dump if too much waits in memory.
+    fn check(&mut self) {
+        if !self.cut && self.untaken + self.held() > self.most {
+            self.cut = true;
+            // The dump is lost, so its bytes are not needed.
+            self.file = Form::Requests(Requests::default());
+            self.wake.notify_one();
+        }
+        self.weigh();
+    }
+
+    fn weigh(&mut self) {
+        self.aside.resize(self.file.memory() + self.kept);
+    }
+
+    fn take(&mut self) -> Vec<u8> {
+        (self.asked, self.taken) = (false, Instant::now());
+        self.taken_keys = self.keys;
+        let piece = self.file.take();
+        self.weigh();
+        piece
+    }
+}
+
+/// Only one thread at a time uses the output, so this lock never waits.
+fn lock(output: &Mutex<Output>) -> MutexGuard<'_, Output> {
+    output.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Writes the keys of a database.
+#[derive(Debug)]
+struct Database {
+    number: usize,
+    output: Arc<Mutex<Output>>,
+}
+
+impl SnapshotSink for Database {
+    fn add_key(&mut self, key: &[u8], value: ValueRef<'_>, expiry: Option<i64>, used: Option<UseNote>) {
+        let mut output = lock(&self.output);
+        output.keys += 1;
+        output.write(|file| file.key(self.number, key, value, expiry, used));
+    }
+
+    fn start_value(&mut self, key: &[u8], outline: Outline, expiry: Option<i64>, used: Option<UseNote>) {
+        let mut output = lock(&self.output);
+        output.keys += 1;
+        output.write(|file| file.start_value(self.number, key, outline, expiry, used));
+    }
+
+    fn add_part(&mut self, part: ValuePart<'_>) {
+        lock(&self.output).write(|file| file.add_part(part));
+    }
+
+    fn end_value(&mut self) {
+        lock(&self.output).write(Form::end_value);
+    }
+
+    fn note_kept(&mut self, more: isize) {
+        let mut output = lock(&self.output);
+        output.kept = output.kept.saturating_add_signed(more);
+        output.copied = output.copied.saturating_add_signed(more.max(0));
+        output.check();
+    }
+
+    fn wants_kept(&self) -> bool {
+        lock(&self.output).kept > MOST_KEPT
+    }
+
+    fn is_full(&self) -> bool {
+        let output = lock(&self.output);
+        output.file.ready() >= PIECE
+            || output.keys - output.taken_keys >= output.piece_keys
+            || Instant::now() >= output.until
+    }
+
+    fn is_cut(&self) -> bool {
+        lock(&self.output).cut
+    }
+}
+
+impl Server<'_> {
+    /// Begins a dump of the current data. `fields` are added to the usual fields of an RDB file.
+    /// `wake` is notified if the dump is cut.
+    pub fn start_dump(&mut self, fields: &[(&str, &[u8])], wake: Arc<Notify>) -> Dump {
+        let position = self.stream_fields();
+        let control = &*self.control;
+        let yes = |key| control.config.yes(key);
+        let mut file =
+            RdbFile::new(yes(key::RDBCOMPRESSION), yes(key::RDBCHECKSUM), self.data.encoding_limits);
+        file.field("redis-ver", REDIS_VERSION.as_bytes());
+        file.field("redis-bits", usize::BITS.to_string().as_bytes());
+        file.field("ctime", (unix_micros() / 1_000_000).to_string().as_bytes());
+        file.field("used-mem", control.used_memory().to_string().as_bytes());
+        let mut names = position.iter().map(|(name, _)| *name).chain(fields.iter().map(|(name, _)| *name));
+        if names.any(version::covers_field) {
+            file.field(version::FIELD, version::VERSION.to_string().as_bytes());
+        }
+        position.iter().for_each(|(name, value)| file.field(name, value));
+        fields.iter().for_each(|(name, value)| file.field(name, value));
+        self.start_snapshots(Form::Rdb(file), wake)
+    }
+
+    /// Begins a dump that consists of requests, as in an append-only file.
+    pub fn start_dump_as_requests(&mut self) -> Dump {
+        let stamps = self.control.config.yes(key::AOF_TIMESTAMP_ENABLED);
+        let file = Requests::new(stamps.then_some(self.data.now_ms / 1000));
+        self.start_snapshots(Form::Requests(file), Arc::default())
+    }
+
+    fn start_snapshots(&mut self, mut file: Form, wake: Arc<Notify>) -> Dump {
+        let (now, control) = (self.data.now_ms, &mut *self.control);
+        control.scripts.libraries.iter().for_each(|library| file.library(&library.text));
+        let output = Output {
+            file,
+            untaken: 0,
+            most: usize::MAX,
+            cut: false,
+            keys: 0,
+            taken_keys: 0,
+            piece_keys: u64::MAX,
+            taken: Instant::now(),
+            until: Instant::now(),
+            asked: false,
+            copied: 0,
+            kept: 0,
+            aside: control.garbage.unevictable.set_aside(0),
+            wake,
+        };
+        let output = Arc::new(Mutex::new(output));
+        // As in Redis, the file says how keys were used if the eviction policy needs that.
+        let policy = control.config.bytes(key::MAXMEMORY_POLICY);
+        let began = (policy.ends_with(b"lru") || policy.ends_with(b"lfu")).then_some(now);
+        control.dumps += 1;
+        let (id, mut left, mut total) = (control.dumps, Vec::new(), 0);
+        for (number, db) in self.data.dbs.iter_mut().enumerate().filter(|(_, db)| !db.is_empty()) {
+            left.insert(0, number);
+            total += db.len() as u64;
+            lock(&output).file.sizes(number, db.len(), db.expires());
+            let to = Database { number, output: Arc::clone(&output) };
+            db.start_snapshot(id, Arc::new(Mutex::new(to)), began);
+        }
+        Dump { id, output, left, total }
+    }
+
+    /// Writes the next piece of a dump.
+    pub fn go_on_with_dump(&mut self, dump: &mut Dump) -> DumpStep {
+        {
+            let mut output = lock(&dump.output);
+            let now = Instant::now();
+            let turn = (now - output.taken) / 2;
+            (output.asked, output.until) = (true, now + turn.clamp(SHORTEST_TURN, LONGEST_TURN));
+        }
+        while let Some(&number) = dump.left.last() {
+            // SWAPDB may have given the keys to another database. A value that was begun comes first.
+            let within_value = lock(&dump.output).file.is_within_value();
+            let has = |number: &usize| self.data.dbs[*number].has_snapshot(dump.id, within_value);
+            let number = Some(number).filter(has).or_else(|| (0..self.data.dbs.len()).find(has));
+            let progress = number.map(|number| self.data.dbs[number].go_on_with_snapshot(dump.id));
+            match progress.unwrap_or(Progress::Lost) {
+                Progress::More => return DumpStep::More(lock(&dump.output).take()),
+                Progress::Done => drop(dump.left.pop()),
+                Progress::Lost => {
+                    self.end_dump(dump);
+                    return DumpStep::Lost;
+                }
+            }
+        }
+        let mut output = lock(&dump.output);
+        if output.file.ready() > PIECE {
+            return DumpStep::More(output.take());
+        }
+        output.file.finish();
+        DumpStep::Done(output.take())
+    }
+
+    /// Ends a dump before it is done.
+    pub fn end_dump(&mut self, dump: &Dump) {
+        self.data.dbs.iter_mut().for_each(|db| db.end_snapshot(dump.id));
+    }
+}

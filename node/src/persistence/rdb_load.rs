@@ -1,0 +1,300 @@
+//! Loads an RDB file into the databases, slice by slice, while it arrives.
+//!
+//! [`RdbLoad`] takes the file in pieces, which can come from a disk or from the connection to a
+//! master. [`super::load_rdb`] feeds it from a disk.
+
+use std::time::{Duration, Instant};
+
+use crate::config::key;
+use crate::data::{Expiry, Overdue, UseNote};
+use crate::engine::Server;
+use crate::observe::{Level, unix_micros};
+use crate::persistence::version;
+use crate::rdb::{BadFile, Item, RdbReader};
+use crate::replication::{Origin, Start};
+
+/// What was loaded so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Loaded {
+    /// Keys that are in the databases now.
+    pub keys: u64,
+    /// Keys that were left out because they had expired.
+    pub expired: u64,
+}
+
+/// How a file is loaded.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LoadRules {
+    /// Expired keys are loaded too, because a later DEL removes them. That applies to the base of
+    /// an append-only file and to the dump of a master.
+    pub keeps_overdue: bool,
+    /// A key replaces one that is there already. Without this, such a key is an error.
+    pub replaces: bool,
+    /// The server continues the replication stream at the position that the file names.
+    pub resumes_stream: bool,
+    /// The file is read and checked, and nothing is put into the databases.
+    pub only_checks: bool,
+}
+
+/// The position in a replication stream to which the data of a file belongs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StreamPosition {
+    /// The replication id (`repl-id`).
+    pub id: String,
+    /// The offset (`repl-offset`).
+    pub offset: i64,
+    /// The database that is selected in the stream (`repl-stream-db`).
+    pub db: usize,
+}
+
+/// The result of one slice of loading.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoadStep {
+    /// There is more to do at once.
+    More,
+    /// The next entry is not complete: more of the file is needed.
+    NeedsInput,
+    /// `key-load-delay` asks for a break of this length.
+    Delayed(Duration),
+    /// The file is whole, and all of it is loaded.
+    Done,
+}
+
+/// An RDB file that is being loaded.
+#[derive(Debug)]
+pub struct RdbLoad {
+    reader: RdbReader,
+    rules: LoadRules,
+    loaded: Loaded,
+    /// Keys that were left out because their values have no elements.
+    empty: u64,
+    id: Option<String>,
+    offset: Option<i64>,
+    db: Option<usize>,
+    /// With which data the master has started, if this is its dump.
+    pub(crate) start: Option<Start>,
+}
+
+impl RdbLoad {
+    /// Begins a file.
+    pub fn new(server: &Server<'_>, rules: LoadRules) -> Self {
+        let checksum = server.control.config.yes(key::RDBCHECKSUM);
+        let reader = RdbReader::new(server.data.encoding_limits, checksum);
+        Self {
+            reader,
+            rules,
+            loaded: Loaded::default(),
+            empty: 0,
+            id: None,
+            offset: None,
+            db: None,
+            start: None,
+        }
+    }
+
+    /// Takes more of the file.
+    pub fn feed(&mut self, bytes: &[u8]) {
+        self.reader.feed(bytes);
+    }
+
+    /// Loads the entries that have arrived, for about a millisecond. The error says why the file
+    /// cannot be loaded, and where.
+    pub fn go_on(&mut self, server: &mut Server<'_>) -> Result<LoadStep, BadFile> {
+        if !self.rules.keeps_overdue {
+            return self.work(server);
+        }
+        server.while_repeating(|server| self.work(server))
+    }
+
+    fn work(&mut self, server: &mut Server<'_>) -> Result<LoadStep, BadFile> {
+        /// The clock is read after this number of bytes.
+        const BETWEEN_LOOKS: u64 = 4096;
+        const TURN: Duration = Duration::from_millis(1);
+        let begun = Instant::now();
+        let (first, mut looked) = (self.reader.offset(), self.reader.offset());
+        // A check loads no keys, so it has no delay.
+        let delay = match self.rules.only_checks {
+            true => Duration::ZERO,
+            false => delay(server.control.config.int(key::KEY_LOAD_DELAY)),
+        };
+        let mut owed = Duration::ZERO;
+        let step = loop {
+            let offset = self.reader.offset();
+            let Some(item) = self.reader.read_item()? else { break LoadStep::NeedsInput };
+            match item {
+                Item::Field { name, value } if *name == *version::FIELD.as_bytes() => {
+                    version::check(&value).map_err(|later| BadFile { offset, why: later.to_string() })?;
+                }
+                Item::Field { name, value } => self.field(server, &name, &value),
+                Item::End => break LoadStep::Done,
+                Item::Empty { key } => self.skip(server, &key),
+                Item::Slice => {}
+                item => {
+                    let bad = |why| BadFile { offset, why };
+                    server.load_item(item, &mut self.loaded, self.rules).map_err(bad)?;
+                    owed += delay;
+                }
+            }
+            if owed >= TURN {
+                break LoadStep::Delayed(owed);
+            }
+            if self.reader.offset() - looked >= BETWEEN_LOOKS {
+                looked = self.reader.offset();
+                if begun.elapsed() >= TURN {
+                    break LoadStep::More;
+                }
+            }
+        };
+        if self.rules.resumes_stream {
+            server.hand_over();
+        }
+        // Loaded keys cause no keyspace events.
+        server.data.dbs.iter_mut().for_each(|db| drop(db.take_events()));
+        if let Some(loading) = &mut server.control.loading {
+            loading.loaded_bytes += self.reader.offset() - first;
+        }
+        server.control.last_load = self.loaded;
+        Ok(step)
+    }
+
+    fn skip(&mut self, server: &Server<'_>, key: &[u8]) {
+        /// The log names this number of empty keys. Further ones are only counted.
+        const LOGGED: u64 = 10;
+        self.empty += 1;
+        if self.empty <= LOGGED {
+            let key = key.escape_ascii();
+            server.control.log.warning(&format!("rdbLoadObject skipping empty key: {key}"));
+        }
+    }
+
+    fn field(&mut self, server: &mut Server<'_>, name: &[u8], value: &[u8]) {
+        let (log, text) = (&server.control.log, value.escape_ascii().to_string());
+        let number = text.parse::<i64>().ok();
+        match name.to_ascii_lowercase().as_slice() {
+            b"redis-ver" => log.notice(&format!("Loading RDB produced by version {text}")),
+            b"ctime" => {
+                let age = unix_micros() / 1_000_000 - number.unwrap_or(0);
+                log.notice(&format!("RDB age {} seconds", age.max(0)));
+            }
+            b"used-mem" => {
+                let bytes = number.unwrap_or(0);
+                log.notice(&format!("RDB memory usage when created {:.2} Mb", bytes as f64 / 1_048_576.0));
+                if let Some(loading) = &mut server.control.loading {
+                    loading.used_memory = bytes.unsigned_abs();
+                }
+            }
+            b"aof-preamble" if number.is_some_and(|n| n != 0) => log.notice("RDB has an AOF tail"),
+            b"aof-base" if number.is_some_and(|n| n != 0) => log.notice("RDB is base AOF"),
+            b"repl-id" if text.len() == 40 => self.id = Some(text),
+            b"repl-offset" => {
+                self.offset = number;
+                if self.rules.resumes_stream
+                    && let Some(position) = self.position()
+                {
+                    server.resume_stream(&position);
+                }
+            }
+            b"repl-stream-db" => self.db = number.and_then(|db| usize::try_from(db).ok()),
+            _ if name == Origin::FIELD.as_bytes() && self.rules.resumes_stream => {
+                server.control.replication.origin = Origin::parse(value).unwrap_or_default();
+            }
+            _ if name == Start::FIELD.as_bytes() => self.start = Start::parse(value),
+            b"redis-bits" | b"aof-preamble" | b"aof-base" | b"repl-id" | b"lua" => {}
+            [b'%', ..] => log.notice(&format!("RDB '{}': {text}", name.escape_ascii())),
+            _ => {
+                let name = name.escape_ascii();
+                log.line(Level::Debug, &format!("Unrecognized RDB AUX field: '{name}'"));
+            }
+        }
+    }
+
+    /// What the log says when the file is loaded.
+    pub fn summary(&self) -> String {
+        let Loaded { keys, expired } = self.loaded;
+        let empty = match self.empty {
+            0 => String::new(),
+            empty => format!(", empty keys skipped: {empty}"),
+        };
+        format!("Done loading RDB, keys loaded: {keys}, keys expired: {expired}{empty}.")
+    }
+
+    /// What was loaded so far.
+    pub fn loaded(&self) -> Loaded {
+        self.loaded
+    }
+
+    /// The position in a stream of replication that the file names, if it does.
+    pub fn position(&self) -> Option<StreamPosition> {
+        Some(StreamPosition { id: self.id.clone()?, offset: self.offset?, db: self.db? })
+    }
+
+    /// How many bytes of the file have been loaded.
+    pub fn offset(&self) -> u64 {
+        self.reader.offset()
+    }
+
+    /// Returns the bytes after the end of the RDB file. An old append-only file may begin with an
+    /// RDB file, and requests follow it.
+    pub fn rest(&self) -> &[u8] {
+        self.reader.rest()
+    }
+}
+
+/// The time that `key-load-delay` and `rdb-key-save-delay` ask for. A negative number -n stands for
+/// the shortest sleep at every n-th key (debug.c `debugDelay`).
+pub(crate) fn delay(micros: i64) -> Duration {
+    const SHORTEST_SLEEP_NS: u64 = 50_000;
+    match micros {
+        0.. => Duration::from_micros(micros.unsigned_abs()),
+        _ => Duration::from_nanos(SHORTEST_SLEEP_NS / micros.unsigned_abs()),
+    }
+}
+
+impl Server<'_> {
+    /// Adds an item of an RDB file to the data set. Expired keys are left out, unless the
+    /// databases keep them: a master or an append-only file then says when they are deleted. The
+    /// error says why the file does not fit this server.
+    pub fn load(&mut self, item: Item, loaded: &mut Loaded) -> Result<(), String> {
+        self.load_item(item, loaded, LoadRules::default())
+    }
+
+    fn load_item(&mut self, item: Item, loaded: &mut Loaded, rules: LoadRules) -> Result<(), String> {
+        if let Item::Library { text } = &item
+            && !rules.only_checks
+        {
+            let loaded = self.load_library(text, rules.replaces, true);
+            return loaded.map(drop).map_err(|e| format!("Failed creating the library: {e}"));
+        }
+        let Item::Key { db: number, key, value, expiry, used } = item else { return Ok(()) };
+        let (now, databases) = (self.data.now_ms, self.data.dbs.len());
+        let Some(db) = self.data.dbs.get_mut(number) else {
+            return Err(format!("The file has keys of database {number}, and there are only {databases}"));
+        };
+        if rules.only_checks {
+            self.control.garbage.throw(value, true);
+            return Ok(());
+        }
+        if expiry.is_some_and(|when| when < now) && db.overdue() == Overdue::Dropped {
+            if rules.resumes_stream {
+                // Replicas that continue with the stream may have this key, so they need a DEL.
+                self.propagate_dropped_key(number, &key);
+            }
+            self.control.garbage.throw(value, true);
+            loaded.expired += 1;
+            return Ok(());
+        }
+        if !rules.replaces && db.get_even_expired(&key).is_some() {
+            return Err(format!("The key '{}' stands twice in the file", key.escape_ascii()));
+        }
+        db.set(&key, value, expiry.map_or(Expiry::Never, Expiry::At), now);
+        match used {
+            Some(UseNote::IdleSeconds(seconds)) => {
+                db.set_used(&key, Some(i64::try_from(seconds).unwrap_or(i64::MAX)), None, now);
+            }
+            Some(UseNote::Frequency(count)) => db.set_used(&key, None, Some(count), now),
+            None => {}
+        }
+        loaded.keys += 1;
+        Ok(())
+    }
+}

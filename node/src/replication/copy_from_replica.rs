@@ -1,0 +1,188 @@
+//! A master that starts with old files copies the data of its replica, before it joins the cluster.
+//!
+//! It asks for a dump, as a replica does. But a replica gives its data only while it is connected with
+//! its master. So the master first lets it connect: it answers CONTINUE, and sends no write. That
+//! changes no data of the replica, and works with redis-server and Valkey too.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use slotproof_model::{Address, NodeId};
+use tokio::time::{Instant, sleep};
+
+use super::full_sync::receive_dump;
+use super::link::{Answer, Wire, begin_sync};
+use super::{Replication, with_server};
+use crate::config::key;
+use crate::engine::{Command, Control, Server, Shared};
+use crate::persistence::LOADING;
+use crate::replication::{Origin, ReplicaData, info_field};
+use crate::resp::Args;
+
+/// How long one attempt waits for the replica to connect. A replica tries that once a second.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// At most this number of replicas may connect during one attempt.
+const MOST_LENDERS: usize = 64;
+/// How often a wait checks whether it is over.
+const LOOK: Duration = Duration::from_millis(20);
+
+/// The answer to PING while the replica is expected. To a client it says that this server is not ready.
+/// A replica takes its first words for a demand of a password, and goes on with its handshake.
+const NOT_READY: &str = "-ERR operation not permitted while I wait for the data of my replica";
+
+/// The replica whose data is to be copied.
+#[derive(Debug)]
+pub(super) struct Lender {
+    /// Its replication id, and the offset that it asks for. It is recognised by these.
+    request: [String; 2],
+    /// The ids of the clients that have asked for that. Other replicas with the same data do so too.
+    clients: Vec<u64>,
+}
+
+impl Lender {
+    /// Describes the replica that has answered INFO with this text.
+    fn new(info: &str) -> Self {
+        let id = info_field(info, "master_replid").unwrap_or_default().to_owned();
+        let offset = info_field(info, "slave_repl_offset").and_then(|offset| offset.parse::<u64>().ok());
+        Self { request: [id, offset.unwrap_or(0).saturating_add(1).to_string()], clients: Vec::new() }
+    }
+}
+
+/// Why a node does not join its cluster.
+#[derive(Debug)]
+pub(super) struct StaysOut {
+    /// A name of the cause, for programs.
+    kind: &'static str,
+    /// The cause and the way out, in one line.
+    reason: String,
+}
+
+impl Control {
+    /// Returns why this node does not join its cluster: the kind of cause, and a line for an operator.
+    pub(crate) fn stays_out(&self) -> Option<(&str, &str)> {
+        // A command of an operator ends the wait before the inquiry notices that.
+        let stays_out = self.replication.stays_out.as_ref().filter(|_| self.loading.is_some());
+        stays_out.map(|it| (it.kind, &it.reason[..]))
+    }
+}
+
+impl Replication {
+    /// Notes why this node does not join its cluster, or that it joins.
+    pub(crate) fn set_stays_out(&mut self, why: Option<(&'static str, &str)>) {
+        let line = |text: &str| text.replace(char::is_control, "?");
+        self.stays_out = why.map(|(kind, reason)| StaysOut { kind, reason: line(reason) });
+    }
+
+    /// Returns the error for a command that may not run while data is loaded. `None` means that this
+    /// is CLUSTER MYID, or the PSYNC of the replica whose data is wanted. A replica with less data must
+    /// not connect, because its data would then count as fresh in an election.
+    pub(crate) fn error_while_loading(&self, command: &Command, args: Args<'_>) -> Option<Cow<'static, str>> {
+        match (self.lender.as_ref().filter(|lender| lender.clients.len() < MOST_LENDERS), command.full_name) {
+            (Some(_), "ping") => Some(NOT_READY.into()),
+            (Some(_), "cluster|myid") => None,
+            (Some(Lender { request: [id, offset], .. }), "psync") if args.is(1, id) && args.is(2, offset) => {
+                None
+            }
+            _ => Some(
+                self.stays_out.as_ref().map_or(LOADING.into(), |it| format!("-LOADING {}", it.reason).into()),
+            ),
+        }
+    }
+}
+
+impl Server<'_> {
+    /// Notes that the client with this id is a replica with the data that is wanted.
+    pub(crate) fn welcome_lender(&mut self, client: u64) {
+        if let Some(lender) = &mut self.control.replication.lender {
+            lender.clients.push(client);
+        }
+    }
+
+    /// Ends the connections of these replicas. They connect again, and get the real stream later.
+    fn dismiss_lenders(&mut self) {
+        for id in self.control.replication.lender.take().into_iter().flat_map(|lender| lender.clients) {
+            if let Some(client) = self.control.clients.find(id) {
+                self.control.clients[client].kill();
+            }
+        }
+    }
+}
+
+/// Replaces the data of this master by that of the replica with a name and an address, which has
+/// answered INFO with the text `info`. Clients get an error meanwhile.
+///
+/// Returns whether it has succeeded; the log says why not. An error means that the old keys are gone
+/// from memory and the new ones could not be loaded. The files are as they were then.
+pub(crate) async fn copy_from_replica(
+    shared: &Shared,
+    name: NodeId,
+    address: &Address,
+    info: &str,
+) -> Result<bool, String> {
+    let had_keys = with_server(shared, |server| {
+        server.control.begin_loading(0);
+        server.control.replication.lender = Some(Lender::new(info));
+        server.has_keys()
+    });
+    let asked = tokio::select! {
+        asked = ask_for_dump(shared, name, address) => asked,
+        () = overruled(shared) => None,
+    };
+    // The replica goes on with a dump that it has begun, also without its master.
+    with_server(shared, |server| server.dismiss_lenders());
+    let copied = match asked {
+        Some((mut wire, Answer::Dump { id, position })) => {
+            receive_dump(shared, &mut wire, &id, position).await.ok().map(|db| (id, position, db))
+        }
+        _ => None,
+    };
+    let is_copied = copied.is_some();
+    let has_keys = with_server(shared, |server| {
+        server.control.begin_loading(0);
+        if let Some((id, offset, db)) = copied {
+            // From here on the server is as if it had started from a file of the replica.
+            server.control.replication.history.start_again();
+            let place =
+                ReplicaData::from_info(info).map(|it| Origin::At { id: it.id.to_owned(), offset: it.offset });
+            server.control.replication.origin = place.unwrap_or_default();
+            server.resume_as_master(&id, offset, db);
+            server.refresh_overdue();
+        }
+        server.has_keys()
+    });
+    // A write that is accepted before the new files are whole would not survive a crash.
+    while shared.borrow().control.aof.is_rewriting() {
+        sleep(LOOK).await;
+    }
+    shared.borrow_mut().control.end_loading();
+    match had_keys && !has_keys && !is_copied {
+        true => {
+            Err("The data of my replica could not be loaded. My files are unchanged: start me again.".into())
+        }
+        false => Ok(is_copied),
+    }
+}
+
+/// Returns when an operator has told this node to join with the data that it has.
+async fn overruled(shared: &Shared) {
+    while shared.borrow().control.config.yes(key::CLUSTER_START_ASKS_PEERS) {
+        sleep(LOOK).await;
+    }
+}
+
+/// Asks the replica for a dump, whenever a replica has connected that may be this one.
+async fn ask_for_dump(shared: &Shared, name: NodeId, address: &Address) -> Option<(Wire, Answer)> {
+    let (until, mut tried) = (Instant::now() + PATIENCE, 0);
+    while Instant::now() < until {
+        let connected = shared.borrow().control.replication.lender.as_ref()?.clients.len();
+        if connected > std::mem::replace(&mut tried, connected)
+            && let Ok(asked) =
+                begin_sync(shared, &address.ip, address.port, Some((name, address.cport))).await
+        {
+            return Some(asked);
+        }
+        sleep(LOOK).await;
+    }
+    shared.borrow().control.log.warning("My replica has not given me its data. I try again");
+    None
+}

@@ -1,0 +1,549 @@
+//! The connection with the master: the handshake, and the stream that is repeated (replication.c
+//! `syncWithMaster`).
+//!
+//! The task lives as long as this server follows the master. When the connection ends, it opens
+//! another one. It continues the stream where it was, if the master allows that.
+
+use std::convert::Infallible;
+use std::fmt::Display;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use slotproof_model::NodeId;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpSocket, TcpStream, lookup_host};
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::full_sync::receive_dump;
+use super::{Link, Master, Repeater, with_server};
+use crate::config::key;
+use crate::engine::{Close, Shared};
+use crate::observe::{Log, unix_micros};
+use crate::replication::probe;
+use crate::resp::{parse_i64, write_request};
+
+/// How long the next attempt waits after a failure.
+const PAUSE: Duration = Duration::from_secs(1);
+/// How often the task checks whether the data is loaded.
+const LOOK: Duration = Duration::from_millis(20);
+/// This number of attempts may follow each other without a pause.
+const AT_ONCE: u32 = 5;
+/// A line of the handshake has at most this number of bytes.
+const MAX_LINE: usize = 1024;
+/// The free space for each read, in bytes.
+const ROOM: usize = 64 * 1024;
+/// At most this number of bytes is read while the stream may not be repeated.
+const MOST_AHEAD: usize = 64 * 1024 * 1024;
+
+/// Why a connection with the master has ended.
+#[derive(Debug)]
+pub(super) enum Ended {
+    /// The next attempt waits a moment. The reason is in the log.
+    Later,
+    /// The next attempt follows at once. The reason is in the log.
+    AtOnce,
+}
+
+/// What the master answers to PSYNC.
+pub(super) enum Answer {
+    /// The stream continues where it was.
+    Continue,
+    /// A dump follows. After it, the stream continues at this position, in the history with this
+    /// id.
+    Dump { id: String, position: u64 },
+}
+
+/// Connects to a master, and connects again whenever the connection has ended.
+pub(super) async fn keep_link(shared: Shared, host: String, port: u16) {
+    let mut hasty = 0;
+    loop {
+        while shared.borrow().control.loading.is_some() || shared.borrow().control.is_ending() {
+            // At the start the saved data is loaded first.
+            sleep(LOOK).await;
+        }
+        let Err(ended) = connect(&shared, &host, port).await;
+        with_server(&shared, |server| {
+            let before = server.control.link();
+            server.link_down();
+            if before == Some(Link::Transfer) {
+                server.control.end_loading();
+            }
+            if let Some(master) = &mut server.control.replication.master {
+                master.link = Link::Connect;
+            }
+            if before == Some(Link::Connected) {
+                server.with_cluster(|cluster, server| cluster.link_changed(server));
+            }
+        });
+        let text = match ended {
+            Ended::AtOnce if hasty < AT_ONCE => {
+                hasty += 1;
+                "Reconnecting to MASTER"
+            }
+            Ended::AtOnce | Ended::Later => {
+                hasty = 0;
+                sleep(PAUSE).await;
+                "Connecting to MASTER"
+            }
+        };
+        shared.borrow().control.log.notice(&format!("{text} {host}:{port}"));
+    }
+}
+
+/// Runs `f` on the state of the master. Returns the default value if there is no master.
+pub(super) fn with_master<T: Default>(shared: &Shared, f: impl FnOnce(&mut Master) -> T) -> T {
+    shared.borrow_mut().control.replication.master.as_mut().map(f).unwrap_or_default()
+}
+
+fn log(shared: &Shared) -> Rc<Log> {
+    Rc::clone(&shared.borrow().control.log)
+}
+
+/// How long a master may be silent.
+fn repl_timeout(shared: &Shared) -> Duration {
+    Duration::from_secs(shared.borrow().control.config.int(key::REPL_TIMEOUT).max(1).unsigned_abs())
+}
+
+/// Follows the master until the connection ends.
+async fn connect(shared: &Shared, host: &str, port: u16) -> Result<Infallible, Ended> {
+    let log = log(shared);
+    let name = shared
+        .borrow()
+        .control
+        .cluster
+        .as_ref()
+        .and_then(|it| Some((it.required_name_of_master()?, it.bus_port_of_master())));
+    let (mut wire, answer) = begin_sync(shared, host, port, name).await?;
+    let db = match answer {
+        Answer::Continue => {
+            log.notice("MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.");
+            with_master(shared, |master| master.db)
+        }
+        Answer::Dump { id, position } => {
+            let is_same_history = shared.borrow().control.replication.history.id() == id;
+            with_master(shared, |master| {
+                (master.link, master.dump_size, master.dump_read) = (Link::Transfer, 0, 0);
+                master.is_same_history = is_same_history;
+            });
+            receive_dump(shared, &mut wire, &id, position).await?
+        }
+    };
+    let repeater = with_server(shared, |server| {
+        let repeater = Repeater::begin(server, db);
+        server.with_cluster(|cluster, server| cluster.link_changed(server));
+        repeater
+    });
+    repeat_stream(shared, &mut wire, repeater.ok_or(Ended::Later)?).await
+}
+
+/// Connects to a server, and asks for its stream. If a `name` is given, the server must be that node,
+/// whose port of the bus follows the name.
+pub(super) async fn begin_sync(
+    shared: &Shared,
+    host: &str,
+    port: u16,
+    name: Option<(NodeId, u16)>,
+) -> Result<(Wire, Answer), Ended> {
+    let log = log(shared);
+    with_master(shared, |master| master.link = Link::Connecting);
+    log.notice("MASTER <-> REPLICA sync started");
+    let failed = |why: &dyn Display| {
+        log.warning(&format!("Error condition on socket for SYNC: {why}"));
+        Ended::Later
+    };
+    let stream = match timeout(repl_timeout(shared), open(shared, host, port)).await {
+        Ok(opened) => opened.map_err(|e| failed(&e))?,
+        Err(_) => {
+            log.warning("Timeout connecting to the MASTER...");
+            return Err(Ended::Later);
+        }
+    };
+    log.notice("Non blocking connect for SYNC fired the event.");
+    with_master(shared, |master| master.link = Link::Handshake);
+    let mut wire = Wire { shared: shared.clone(), stream, input: Vec::new(), start: 0, output: Vec::new() };
+    let answer = shake_hands(shared, &mut wire, host, name).await?;
+    Ok((wire, answer))
+}
+
+async fn open(shared: &Shared, host: &str, port: u16) -> std::io::Result<TcpStream> {
+    let source = shared.borrow().control.config.text(key::BIND_SOURCE_ADDR).into_owned();
+    let mut last = std::io::Error::from(std::io::ErrorKind::AddrNotAvailable);
+    for address in lookup_host((host, port)).await? {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+        if let Ok(source) = source.parse() {
+            socket.bind(std::net::SocketAddr::new(source, 0))?;
+        }
+        match socket.connect(address).await {
+            Ok(stream) => {
+                stream.set_nodelay(true)?;
+                return Ok(stream);
+            }
+            Err(e) => last = e,
+        }
+    }
+    Err(last)
+}
+
+/// A connection, with the bytes that have been read and not used yet.
+pub(super) struct Wire {
+    shared: Shared,
+    stream: TcpStream,
+    /// The bytes that are not used yet begin at `start`.
+    input: Vec<u8>,
+    start: usize,
+    /// The bytes that could not be sent yet.
+    output: Vec<u8>,
+}
+
+impl Wire {
+    /// Reads more. The error says why there is no more.
+    pub(super) async fn read(&mut self) -> Result<usize, String> {
+        if self.start > 0 && (self.start == self.input.len() || self.start >= ROOM) {
+            self.input.drain(..self.start);
+            self.start = 0;
+        }
+        if self.input.is_empty() && self.input.capacity() > 16 * ROOM {
+            // A long request has been handled, so its memory is not needed any more.
+            self.input = Vec::new();
+        }
+        self.input.reserve(ROOM);
+        let read = self.stream.read_buf(&mut self.input).await;
+        match read {
+            Ok(0) => Err("connection lost".to_owned()),
+            Ok(len) => {
+                let mut engine = self.shared.borrow_mut();
+                let control = &mut engine.control;
+                control.stats.input_bytes += len as u64;
+                control.stats.replication_input += len as u64;
+                if let Some(master) = &mut control.replication.master {
+                    master.heard_ms = unix_micros() / 1000;
+                }
+                Ok(len)
+            }
+            Err(e) => Err(e.to_string()),
+        }
+    }
+
+    /// Returns the bytes that have been read and not used yet.
+    pub(super) fn rest(&self) -> &[u8] {
+        &self.input[self.start..]
+    }
+
+    /// Marks the next `len` bytes as used.
+    pub(super) fn consume(&mut self, len: usize) {
+        self.start += len;
+    }
+
+    /// Puts bytes back that were read too far.
+    pub(super) fn put_back(&mut self, bytes: &[u8]) {
+        self.input = [bytes, self.rest()].concat();
+        self.start = 0;
+    }
+
+    /// Returns the next line without its end, once it has come.
+    pub(super) async fn line(&mut self) -> Result<String, String> {
+        let limit = repl_timeout(&self.shared);
+        loop {
+            if let Some(end) = memchr::memchr(b'\n', self.rest()) {
+                let line = &self.rest()[..end];
+                let line = String::from_utf8_lossy(line.strip_suffix(b"\r").unwrap_or(line)).into_owned();
+                self.consume(end + 1);
+                return Ok(line);
+            }
+            if self.rest().len() > MAX_LINE {
+                return Err(format!("the master sends a line of more than {MAX_LINE} bytes"));
+            }
+            match timeout(limit, self.read()).await {
+                Ok(read) => read?,
+                Err(_) => {
+                    self.shared.borrow().control.log.warning("Timeout connecting to the MASTER...");
+                    return Err("timeout".to_owned());
+                }
+            };
+        }
+    }
+
+    /// Sends a request.
+    async fn send(&mut self, request: &[&[u8]]) -> Result<(), String> {
+        let mut bytes = Vec::new();
+        write_request(&mut bytes, request.iter());
+        match timeout(repl_timeout(&self.shared), self.stream.write_all(&bytes)).await {
+            Ok(sent) => sent.map_err(|e| e.to_string()),
+            Err(_) => Err("timeout".to_owned()),
+        }
+    }
+
+    /// Sends as much as the master takes at once. While earlier bytes still wait, `bytes` are
+    /// dropped, so that the buffer has a limit.
+    pub(super) fn offer(&mut self, bytes: &[u8]) {
+        if self.output.is_empty() {
+            self.output.extend_from_slice(bytes);
+        }
+        if let Ok(sent) = self.stream.try_write(&self.output) {
+            self.output.drain(..sent);
+        }
+    }
+}
+
+/// Agrees with the master on where the stream begins.
+async fn shake_hands(
+    shared: &Shared,
+    wire: &mut Wire,
+    host: &str,
+    name: Option<(NodeId, u16)>,
+) -> Result<Answer, Ended> {
+    let log = log(shared);
+    let unsent = |why: String| {
+        log.warning(&format!(
+            "Sending command to master in replication handshake: -Writing to master: {why}"
+        ));
+        Ended::Later
+    };
+    let silent = |why: String| {
+        log.warning(&format!("Failed to read response from the server: {why}"));
+        log.warning("Master did not respond to command during SYNC handshake");
+        Ended::Later
+    };
+    wire.send(&[b"PING"]).await.map_err(unsent)?;
+    let reply = wire.line().await.map_err(silent)?;
+    let needs_password = ["-NOAUTH", "-NOPERM", "-ERR operation not permitted"];
+    if !reply.starts_with('+') && !needs_password.iter().any(|start| reply.starts_with(start)) {
+        log.warning(&format!("Error reply to PING from master: '{reply}'"));
+        return Err(Ended::Later);
+    }
+    log.notice("Master replied to PING, replication can continue...");
+
+    let (password, user, port, ip) = {
+        let control = &shared.borrow().control;
+        let text = |key| control.config.bytes(key).to_vec();
+        let port = match control.config.int(key::REPLICA_ANNOUNCE_PORT) {
+            0 => control.port.into(),
+            port => port,
+        };
+        (text(key::MASTERAUTH), text(key::MASTERUSER), port.to_string(), text(key::REPLICA_ANNOUNCE_IP))
+    };
+    if !password.is_empty() {
+        let with_user: &[&[u8]] = &[b"AUTH", &user, &password];
+        let request = if user.is_empty() { &[&b"AUTH"[..], &password] } else { with_user };
+        wire.send(request).await.map_err(unsent)?;
+        let reply = wire.line().await.map_err(silent)?;
+        if reply.starts_with('-') {
+            log.warning(&format!("Unable to AUTH to MASTER: {reply}"));
+            return Err(Ended::Later);
+        }
+    }
+    if let Some((name, bus_port)) = name {
+        wire.send(&[b"CLUSTER", b"MYID"]).await.map_err(unsent)?;
+        let mut reply = wire.line().await.map_err(silent)?;
+        if reply.starts_with('$') {
+            reply = wire.line().await.map_err(silent)?;
+        }
+        check_name(&log, name, &reply, (host, bus_port)).await?;
+    }
+    let port = [&b"REPLCONF"[..], b"listening-port", port.as_bytes()];
+    let ip = [&b"REPLCONF"[..], b"ip-address", &ip];
+    let abilities = [&b"REPLCONF"[..], b"capa", b"eof", b"capa", b"psync2"];
+    for request in [&port[..], &ip, &abilities] {
+        if request[2].is_empty() {
+            continue;
+        }
+        wire.send(request).await.map_err(unsent)?;
+        let reply = wire.line().await.map_err(silent)?;
+        if reply.starts_with('-') {
+            let name = String::from_utf8_lossy(request[1]);
+            log.notice(&format!("(Non critical) Master does not understand REPLCONF {name}: {reply}"));
+        }
+    }
+    ask_for_stream(shared, wire).await
+}
+
+/// Judges the reply of a server to CLUSTER MYID. A node of Redis may hide its name: an operator can
+/// rename the command, or allow the user of its replicas only the commands for replication. Then the
+/// name has to come from its port of the bus, which is `bus`.
+async fn check_name(log: &Log, name: NodeId, reply: &str, bus: (&str, u16)) -> Result<(), Ended> {
+    let is_hidden = ["-NOPERM", "-ERR unknown command"].iter().any(|start| reply.starts_with(start));
+    if is_hidden && probe::header_at(bus.0, bus.1).await.is_ok_and(|header| header.sender == name) {
+        log.notice(&format!(
+            "The server at the address of {name} does not tell its name, but its cluster bus does. It has \
+             answered CLUSTER MYID with: {reply}"
+        ));
+    } else if reply != name.as_str() {
+        log.warning(&format!(
+            "I keep my data, because the server at the address of {name} has not shown that it is that \
+             node. It has answered CLUSTER MYID with: {reply}"
+        ));
+        return Err(Ended::Later);
+    }
+    Ok(())
+}
+
+/// Sends PSYNC, and reads the answer.
+async fn ask_for_stream(shared: &Shared, wire: &mut Wire) -> Result<Answer, Ended> {
+    let log = log(shared);
+    let (id, offset, is_failover) = {
+        let replication = &shared.borrow().control.replication;
+        let is_failover = replication.failover.as_ref().is_some_and(|failover| failover.is_in_progress());
+        let resumes = replication.master.as_ref().is_some_and(|master| master.resumes);
+        match resumes && !replication.unapplied.wants_dump {
+            true => (replication.history.id().to_owned(), replication.position() as i64 + 1, is_failover),
+            false => ("?".to_owned(), -1, is_failover),
+        }
+    };
+    if offset >= 0 {
+        log.notice(&format!("Trying a partial resynchronization (request {id}:{offset})."));
+    } else {
+        log.notice("Partial resynchronization not possible (no cached master)");
+    }
+    let offset = offset.to_string();
+    let request = [&b"PSYNC"[..], id.as_bytes(), offset.as_bytes(), b"FAILOVER"];
+    let request = if is_failover { &request[..] } else { &request[..3] };
+    if let Err(why) = wire.send(request).await {
+        log.warning(&format!("Unable to send PSYNC to master: {why}"));
+        shared.borrow_mut().server().abort_failover("Write error to failover target");
+        return Err(Ended::Later);
+    }
+    let reply = loop {
+        match wire.line().await {
+            // An empty line says that the master is still there.
+            Ok(line) if line.is_empty() => {}
+            Ok(line) => break line,
+            Err(why) => {
+                log.warning(&format!("Failed to read response from the server: {why}"));
+                log.warning("Master did not reply to PSYNC, will try later");
+                return Err(Ended::Later);
+            }
+        }
+    };
+    let mut words = reply.split(' ');
+    let answer = match (words.next(), words.next(), words.next()) {
+        (Some("+FULLRESYNC"), Some(id), Some(offset)) if is_id(id) => {
+            let position = parse_i64(offset.as_bytes()).and_then(|offset| u64::try_from(offset).ok());
+            // No real stream gets this long. The limit keeps later sums from overflowing.
+            position.filter(|&position| position < 1 << 62).map(|position| {
+                log.notice(&format!("Full resync from master: {id}:{position}"));
+                Answer::Dump { id: id.to_owned(), position }
+            })
+        }
+        (Some("+CONTINUE"), id, None) if with_master(shared, |master| master.resumes) => {
+            log.notice("Successful partial resynchronization with master.");
+            if let Some(id) = id.filter(|id| is_id(id)) {
+                shared.borrow_mut().server().continue_history(id);
+            }
+            Some(Answer::Continue)
+        }
+        _ => None,
+    };
+    let mut engine = shared.borrow_mut();
+    match answer {
+        Some(answer) => {
+            engine.server().end_failover();
+            Ok(answer)
+        }
+        None => {
+            log.warning(&if reply.starts_with("-NOMASTERLINK") || reply.starts_with("-LOADING") {
+                format!("Master is currently unable to PSYNC but should be in the future: {reply}")
+            } else if reply.starts_with("-ERR") {
+                format!("Master does not support PSYNC or is in error state (reply: {reply})")
+            } else {
+                format!("Unexpected reply to PSYNC from master: {reply}")
+            });
+            engine.server().abort_failover("Failover target rejected psync request");
+            Err(Ended::Later)
+        }
+    }
+}
+
+/// Whether this can be a replication id.
+fn is_id(text: &str) -> bool {
+    text.len() == 40 && text.bytes().all(|b| b.is_ascii_alphanumeric())
+}
+
+/// Repeats the master's stream until the connection ends.
+async fn repeat_stream(
+    shared: &Shared,
+    wire: &mut Wire,
+    mut repeater: Repeater,
+) -> Result<Infallible, Ended> {
+    let client = repeater.client();
+    let (log, wake) = {
+        let control = &shared.borrow().control;
+        (Rc::clone(&control.log), Arc::clone(&control.clients[client].outbox.wake))
+    };
+    let mut next_ack = Instant::now();
+    loop {
+        while shared.borrow().control.loading.is_some() {
+            // During DEBUG RELOAD the stream waits until all keys are there again.
+            sleep(LOOK).await;
+        }
+        let (is_held, is_full, repeated, is_open, ack_requested, offset, is_silent) = {
+            let mut engine = shared.borrow_mut();
+            let mut server = engine.server();
+            server.tick();
+            // During CLIENT PAUSE the stream is only read, as in Redis. This also holds while too many
+            // writes wait for the disk, and during a shutdown, whose last save would lack them.
+            let is_held =
+                server.paused().is_some() || server.control.aof.is_behind() || server.control.is_ending();
+            let is_full = is_held && wire.rest().len() >= MOST_AHEAD;
+            let (used, repeated) = match is_held {
+                true => (0, Ok(false)),
+                false => repeater.go_on(&mut server, wire.rest()),
+            };
+            wire.consume(used);
+            server.note_stream_read(wire.rest().len());
+            let is_open = server.control.clients[client].close == Close::Open;
+            let offset = server.control.replication_offset();
+            let limit = server.control.config.int(key::REPL_TIMEOUT).saturating_mul(1000);
+            let now = server.data.now_ms;
+            let mut master = server.control.replication.master.as_mut();
+            if let Some(master) = master.as_mut().filter(|_| is_full) {
+                // Nothing is read, so the master is not silent.
+                master.heard_ms = now;
+            }
+            let is_silent = master.as_ref().is_some_and(|master| now - master.heard_ms > limit);
+            let ack_requested = master.is_some_and(|master| std::mem::take(&mut master.ack_requested));
+            (is_held, is_full, repeated, is_open, ack_requested, offset, is_silent)
+        };
+        let is_cut = match repeated {
+            Ok(is_cut) => is_cut,
+            Err(why) => {
+                log.warning(&format!("Protocol error ({why}) from the master, at offset {offset}"));
+                log.warning("Closing the master connection and discarding the cached master.");
+                with_master(shared, |master| master.resumes = false);
+                return Err(Ended::AtOnce);
+            }
+        };
+        if !is_open || is_silent {
+            if is_silent {
+                log.warning("MASTER timeout: no data nor PING received...");
+            }
+            log.notice("Connection with master lost.");
+            log.notice("Caching the disconnected master state.");
+            return Err(Ended::AtOnce);
+        }
+        if ack_requested || next_ack <= Instant::now() {
+            next_ack = Instant::now() + Duration::from_secs(1);
+            // An acknowledgement of any offset would count for `min-replicas-to-write`.
+            if shared.borrow().control.replication.unapplied_write().is_none() {
+                let mut request = Vec::new();
+                write_request(&mut request, ["REPLCONF", "ACK", &offset.to_string()].iter());
+                wire.offer(&request);
+            }
+        }
+        if is_cut {
+            yield_now().await;
+            continue;
+        }
+        tokio::select! {
+            read = wire.read(), if !is_full => if read.is_err() {
+                log.notice("Connection with master lost.");
+                log.notice("Caching the disconnected master state.");
+                return Err(Ended::AtOnce);
+            },
+            () = wake.notified() => {}
+            () = sleep_until(next_ack) => {}
+            () = sleep(LOOK), if is_held => {}
+        }
+    }
+}

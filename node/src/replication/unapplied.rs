@@ -1,0 +1,163 @@
+//! A write of the master that this replica could not apply, for example a command of a later version.
+//!
+//! The data lacks that write until a dump replaces it. Meanwhile the replica goes on repeating the
+//! stream, but it acknowledges nothing, can't be promoted, and gives its data to no other server.
+//! A file beside the RDB file keeps the reason across a restart. It is removed only when the files from
+//! which the server would start are those of the new data.
+
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use super::Replication;
+use crate::config::key;
+use crate::engine::{Control, Flag, Server};
+use crate::resp::Args;
+
+/// The greatest length of a reason, in bytes.
+const MAX_REASON: usize = 256;
+
+/// Whether the data, or the files, lack a write of a master.
+#[derive(Debug, Default)]
+pub(super) struct Unapplied {
+    /// Present while the data lacks a write: the first such command, and its error.
+    reason: Option<String>,
+    /// Whether the next connection asks for a dump. This is tried after a start and with a new master
+    /// only, because the next such write may follow each dump.
+    pub(super) wants_dump: bool,
+    file: Record,
+    /// The name of that file. It is fixed at the start, as are the files that a start loads.
+    path: PathBuf,
+}
+
+/// The state of the file with the reason.
+#[derive(Debug, Default, PartialEq)]
+enum Record {
+    #[default]
+    Absent,
+    /// It could not be written yet.
+    Due,
+    Written,
+    /// A dump has replaced the data. The RDB file had this identity then.
+    Obsolete(Option<(u64, SystemTime)>),
+}
+
+impl Replication {
+    /// Returns the first write of the master that the data of this replica lacks, with its error.
+    pub(crate) fn unapplied_write(&self) -> Option<&str> {
+        self.unapplied.reason.as_deref()
+    }
+
+    /// Returns the error for a request that would promote this replica or copy its data, if the data
+    /// lacks a write.
+    pub(crate) fn incomplete_error(&self) -> Option<String> {
+        let Unapplied { reason, path, .. } = &self.unapplied;
+        Some(format!(
+            "This replica lacks a write of its master ({}). Restart it to copy the master again. To accept the \
+             loss, remove {} before that start",
+            reason.as_ref()?,
+            path.display()
+        ))
+    }
+}
+
+impl Control {
+    /// Returns what tells one RDB file from the next one, or `None` if there is no such file.
+    fn saved_file(&self) -> Option<(u64, SystemTime)> {
+        let about = std::fs::metadata(self.replication.unapplied.path.with_extension("")).ok()?;
+        Some((about.ino(), about.modified().ok()?))
+    }
+}
+
+impl Server<'_> {
+    /// Reads the file with the reason. It is called at the start, when the role is known.
+    pub(super) fn load_unapplied(&mut self) {
+        let name = format!("{}.unapplied", self.control.config.text(key::DBFILENAME));
+        let path = std::env::current_dir().unwrap_or_default().join(name);
+        let mut text = Vec::new();
+        let read = File::open(&path).and_then(|file| file.take(MAX_REASON as u64).read_to_end(&mut text));
+        self.control.replication.unapplied.path = path;
+        let reason = match read {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => return,
+            Ok(1..) => one_line(&text),
+            _ => "unknown: its record can't be read".to_owned(),
+        };
+        let unapplied = &mut self.control.replication.unapplied;
+        (unapplied.reason, unapplied.wants_dump, unapplied.file) = (Some(reason), true, Record::Written);
+        if self.control.replication.master.is_none() {
+            self.control
+                .log
+                .warning("My files may lack a write of my former master. I start as a master anyway");
+            self.forget_unapplied();
+        }
+        self.control.replication.incomplete_error().inspect(|text| self.control.log.warning(text));
+    }
+
+    /// Notes that a request of the master has failed with the error `why`. A known command that changes
+    /// no data does no harm, such as the CLUSTER SETSLOT of Valkey.
+    pub(crate) fn note_failed_request(&mut self, request: Args<'_>, why: &[u8]) {
+        let is_harmless = self.control.commands.lookup(request).is_some_and(|command| {
+            let runs_writes = command.has(Flag::IsScript) || command.has(Flag::IsExec);
+            !command.has(Flag::Write) && !runs_writes && command.full_name != "select"
+        });
+        let unapplied = &mut self.control.replication.unapplied;
+        if is_harmless || unapplied.reason.is_some() {
+            return;
+        }
+        // The error of an unknown command goes on with keys and values.
+        let end = memchr::memmem::find(why, b", with args").unwrap_or(why.len());
+        let name = request[0][..request[0].len().min(64)].to_ascii_uppercase();
+        unapplied.reason = Some(one_line(&[&name[..], b": ", why[..end].trim_ascii_end()].concat()));
+        unapplied.file = Record::Due;
+        self.control.replication.incomplete_error().inspect(|text| {
+            self.control.log.warning(&format!("{text}. Until then it confirms nothing, and is not promoted"));
+        });
+        self.disconnect_replicas();
+        if let Err(e) = self.update_unapplied_record() {
+            self.control.log.warning(&format!("That file can't be written: {e}. This is tried each second"));
+        }
+    }
+
+    /// Notes that the data counts as complete again.
+    pub(super) fn forget_unapplied(&mut self) {
+        if self.control.replication.unapplied.reason.take().is_some() {
+            let file = Record::Obsolete(self.control.saved_file());
+            let unapplied = &mut self.control.replication.unapplied;
+            (unapplied.file, unapplied.wants_dump) = (file, false);
+        }
+    }
+
+    /// Writes or removes the file with the reason, if that is due.
+    pub(crate) fn update_unapplied_record(&mut self) -> io::Result<()> {
+        let control = &*self.control;
+        let Unapplied { reason, file, path, .. } = &control.replication.unapplied;
+        let are_files_new = |old: &Option<_>| match control.aof.is_on() {
+            true => !control.aof_lacks_dump(),
+            false => old.is_none() || *old != control.saved_file(),
+        };
+        self.control.replication.unapplied.file = match (file, reason) {
+            (Record::Due, Some(reason)) => write_durably(path, reason).map(|()| Record::Written)?,
+            (Record::Obsolete(old), _) if are_files_new(old) => match std::fs::remove_file(path) {
+                Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
+                _ => Record::Absent,
+            },
+            _ => return Ok(()),
+        };
+        Ok(())
+    }
+}
+
+fn write_durably(path: &Path, reason: &str) -> io::Result<()> {
+    let mut file = File::create(path)?;
+    file.write_all(reason.as_bytes())?;
+    file.sync_all()?;
+    crate::disk::sync_directory(path)
+}
+
+/// Returns the start of a foreign text, in printable ASCII.
+fn one_line(text: &[u8]) -> String {
+    let printable = |&byte: &u8| if byte.is_ascii_graphic() || byte == b' ' { char::from(byte) } else { '?' };
+    text.iter().take(MAX_REASON).map(printable).collect()
+}
