@@ -9,8 +9,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
-use slotproof::cluster::{Cluster, Program};
-use slotproof::resp::{Connection, Value};
+use slotproof::admin::resp::{Connection, Value};
+use slotproof::lab::cluster::{Cluster, Program};
 use slotproof_model::{Command, Config, Dice, Effects, Input, NoKeys, NodeState, Slot, nodes_conf};
 
 /// Counts the memory of the nodes, which are processes of this program.

@@ -7,9 +7,9 @@
 use std::process::ExitCode;
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
-use slotproof::cluster::{Cluster, Program};
-use slotproof::random::Random;
-use slotproof::resp::{Connection, Value};
+use slotproof::admin::resp::{Connection, Value};
+use slotproof::lab::cluster::{Cluster, Program};
+use slotproof::lab::random::Random;
 
 const KEYS: u64 = 100_000;
 const SCRIPT: &str = "return redis.call('GET', KEYS[1])";

@@ -48,7 +48,7 @@ enum Command {
     /// Run a node of a live replay, with the rules and the seeded fault that its world gives it.
     #[command(hide = true)]
     VariantNode {
-        variant: slotproof::replay::Variant,
+        variant: slotproof::lab::replay::Variant,
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },

@@ -9,11 +9,11 @@ use serde_json::Value;
 
 use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{Kinds, key_of, ours, refused, started, theirs, tool};
-use slotproof::audit::{Kind, Report, audit};
-use slotproof::cluster::{Cluster, Node};
-use slotproof::ports::ReservedPort;
-use slotproof::reshard::Access;
-use slotproof::tools::{Output, run};
+use slotproof::admin::audit::{Kind, Report, audit};
+use slotproof::admin::reshard::Access;
+use slotproof::lab::cluster::{Cluster, Node};
+use slotproof::lab::ports::ReservedPort;
+use slotproof::lab::tools::{Output, run};
 
 /// A scripted node and its replies.
 #[derive(Clone)]

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use serde_json::Value;
-use slotproof::tools::{Output, run};
+use slotproof::lab::tools::{Output, run};
 
 use crate::support::tool;
 

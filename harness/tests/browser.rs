@@ -7,8 +7,8 @@ use std::os::unix::fs::MetadataExt;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use slotproof::browse::Browser;
-use slotproof::tools::run;
+use slotproof::lab::tools::run;
+use slotproof::report::browse::Browser;
 use slotproof_model::check::scenario::Scenario;
 
 use crate::support::tool;

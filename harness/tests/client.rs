@@ -5,9 +5,9 @@ use std::io;
 use crate::support::slotproof;
 use redis::cluster::{ClusterClient, ClusterConnection};
 use redis::{Commands, RedisError};
-use slotproof::cluster::{Cluster, Node};
-use slotproof::reshard::reshard;
-use slotproof::resp::Value;
+use slotproof::admin::reshard::reshard;
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node};
 use slotproof_model::key_slot;
 
 fn other(e: RedisError) -> io::Error {

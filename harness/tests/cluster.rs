@@ -4,11 +4,11 @@
 use std::io;
 
 use crate::support::{slotproof, tool};
-use slotproof::client::Client;
-use slotproof::cluster::{Cluster, Node};
-use slotproof::conform::conform;
-use slotproof::demo::{Plan, run};
-use slotproof::resp::Value;
+use slotproof::admin::resp::Value;
+use slotproof::lab::client::Client;
+use slotproof::lab::cluster::{Cluster, Node};
+use slotproof::lab::conform::conform;
+use slotproof::lab::demo::{Plan, run};
 use slotproof_model::key_slot;
 
 /// Starts three masters that share all slots.
@@ -95,7 +95,7 @@ fn a_paused_master_is_suspected_and_forgiven() -> io::Result<()> {
         let flags = n.view()?.into_iter().find(|s| s.id == id).map(|s| s.flags);
         Ok(flags.is_some_and(|f| f.split(',').any(|f| f == "fail")))
     };
-    let seen = slotproof::cluster::wait_for("it is FAIL for the first", || fail(&cluster.nodes[0]));
+    let seen = slotproof::lab::cluster::wait_for("it is FAIL for the first", || fail(&cluster.nodes[0]));
     cluster.nodes[1].resume()?;
     seen?;
     cluster.wait_settled()?;
@@ -114,7 +114,7 @@ fn a_link_that_is_not_read_is_closed_at_the_configured_limit_and_opened_again() 
     let mut publisher = first.connect()?;
     let message = "x".repeat(200_000);
     // The buffers of the system take a part of the messages.
-    let closed = slotproof::cluster::wait_for("the limit is exceeded", || {
+    let closed = slotproof::lab::cluster::wait_for("the limit is exceeded", || {
         publisher.ask(&["PUBLISH", "channel", &message])?;
         exceeded(first)
     });
@@ -223,14 +223,20 @@ fn a_master_that_gives_away_its_last_slot_follows_the_new_owner() -> io::Result<
         (0..).map(|n| format!("k{n}")).find(|k| u16::from(key_slot(k.as_bytes())) == 5).unwrap_or_default();
     cluster.nodes[0].ask(&format!("SET {key} v"))?;
     let slots: Vec<u16> = (0..100).collect();
-    slotproof::reshard::reshard(
+    slotproof::admin::reshard::reshard(
         &cluster.nodes[0].address(),
         Some(&source),
         &target,
         &slots[..50],
         |_, _| {},
     )?;
-    slotproof::reshard::reshard(&cluster.nodes[0].address(), Some(&source), &target, &slots, |_, _| {})?;
+    slotproof::admin::reshard::reshard(
+        &cluster.nodes[0].address(),
+        Some(&source),
+        &target,
+        &slots,
+        |_, _| {},
+    )?;
     cluster.wait_settled()?;
     let me = cluster.nodes[0].view()?.into_iter().find(|n| n.id == source);
     let me = me.ok_or_else(|| io::Error::other("it does not know itself"))?;

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use slotproof::conform::{Difference, conform};
+use slotproof::lab::conform::{Difference, conform};
 use slotproof_model::{
     Address, Command, Config, Dice, Effect, Effects, Input, Link, NoKeys, NodeId, NodeState, Receipt, Timer,
     nodes_conf, wire,

@@ -8,10 +8,10 @@ mod taken_address;
 use std::io;
 
 use crate::support::{checked, done, operate, refused, slotproof};
-use slotproof::client::Client;
-use slotproof::cluster::{Cluster, Node, Program, Seen, wait_for};
-use slotproof::resp::Value;
-use slotproof::torture::{Plan, run};
+use slotproof::admin::resp::Value;
+use slotproof::lab::client::Client;
+use slotproof::lab::cluster::{Cluster, Node, Program, Seen, wait_for};
+use slotproof::lab::torture::{Plan, run};
 
 /// Starts three masters, followed by a replica of each in this order.
 fn created(kinds: [&Program; 2]) -> io::Result<Cluster> {
@@ -408,7 +408,7 @@ fn a_replay_tells_the_lives_of_a_node_apart() -> io::Result<()> {
     for node in cluster.nodes.iter_mut().skip(1) {
         node.terminate()?;
     }
-    let replayed = slotproof::conform::conform(&cluster.traces()?).map_err(io::Error::other)?;
+    let replayed = slotproof::lab::conform::conform(&cluster.traces()?).map_err(io::Error::other)?;
     assert_eq!(replayed.violations, [""; 0]);
     assert!(replayed.coverage.0.contains_key("failure: FAIL by own count"), "{replayed}");
     Ok(())
@@ -428,7 +428,7 @@ fn fault_rounds_lose_no_confirmed_write() -> io::Result<()> {
     let (report, _cluster) = run(crate::support::tool(), &plan, |_| ())?;
     assert_eq!(report.violations, [""; 0], "seed {SEED}");
     assert!(report.rounds.len() > 1 && report.confirmed > 0, "seed {SEED}: {report:?}");
-    let replayed = slotproof::conform::conform(&report.traces).map_err(io::Error::other)?;
+    let replayed = slotproof::lab::conform::conform(&report.traces).map_err(io::Error::other)?;
     assert_eq!(replayed.violations, [""; 0], "seed {SEED}");
     Ok(())
 }

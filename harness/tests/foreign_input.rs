@@ -8,9 +8,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use slotproof::conform::find;
+use slotproof::admin::resp::{Connection, Value};
 use slotproof::input::MAX_DEPTH;
-use slotproof::resp::{Connection, Value};
+use slotproof::lab::conform::find;
 use slotproof::text::printable;
 use slotproof_model::check::limits::{
     MAX_CONDITION_DEPTH, MAX_COUNTEREXAMPLES, MAX_LINE_BYTES, MAX_LIST_ENTRIES, MAX_STEPS, MAX_TEXT_BYTES,

@@ -5,10 +5,10 @@
 use std::io;
 
 use crate::support::{key_of, slotproof};
-use slotproof::cluster::{Cluster, Node, Program};
-use slotproof::conform::{Report, conform};
-use slotproof::gate::{Passage, gates_before};
-use slotproof::resp::Value;
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, Program};
+use slotproof::lab::conform::{Report, conform};
+use slotproof::lab::gate::{Passage, gates_before};
 
 const SLOT: u16 = 77;
 const OTHER: u16 = 6000;
@@ -153,7 +153,7 @@ fn a_target_that_slept_takes_nothing_back() -> io::Result<()> {
     move_slot(&cluster, &ids, OTHER, (1, 2), 3)?;
     at_home(&cluster, [(SLOT, 0), (OTHER, 2)])?;
     cluster.nodes[2].pause()?;
-    let taken = slotproof::cluster::wait_for("it is FAIL for both", || {
+    let taken = slotproof::lab::cluster::wait_for("it is FAIL for both", || {
         cluster.nodes[..2].iter().try_fold(true, |all, n| {
             let seen = n.view()?.into_iter().find(|s| s.id == ids[2]);
             Ok(all && seen.is_some_and(|s| s.flags.split(',').any(|f| f == "fail")))

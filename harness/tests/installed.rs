@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use crate::support::tool;
-use slotproof::tools::{Output, run};
+use slotproof::lab::tools::{Output, run};
 
 fn says(words: &[&str]) -> io::Result<Output> {
     run(&tool().to_string_lossy(), words, "", Duration::from_secs(60))

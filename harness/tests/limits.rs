@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
-use slotproof::cluster::{Process, signal};
-use slotproof::tools::{Output, run};
+use slotproof::lab::cluster::{Process, signal};
+use slotproof::lab::tools::{Output, run};
 
 use crate::support::tool;
 

@@ -3,11 +3,11 @@
 use std::io;
 
 use crate::support::{key_of, slotproof};
-use slotproof::client::Client;
-use slotproof::cluster::{Cluster, Node, Program, Seen};
-use slotproof::conform::conform;
-use slotproof::reshard::reshard;
-use slotproof::resp::Value;
+use slotproof::admin::reshard::reshard;
+use slotproof::admin::resp::Value;
+use slotproof::lab::client::Client;
+use slotproof::lab::cluster::{Cluster, Node, Program, Seen};
+use slotproof::lab::conform::conform;
 
 /// The position of the node that runs redis-server.
 const REDIS: usize = 2;

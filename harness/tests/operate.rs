@@ -9,8 +9,8 @@ use std::process::{Command, Stdio};
 use crate::support::{
     Kinds, checked, done, key_of, mixed, operate, ours, refused, says, slotproof, started, theirs, tool,
 };
-use slotproof::cluster::{Cluster, Node, Process, signal};
-use slotproof::ports::ReservedPort;
+use slotproof::lab::cluster::{Cluster, Node, Process, signal};
+use slotproof::lab::ports::ReservedPort;
 use slotproof_model::key_slot;
 
 fn addresses(cluster: &Cluster) -> Vec<String> {
@@ -46,7 +46,7 @@ fn fill(node: &Node, slots: impl Iterator<Item = u16>) -> io::Result<Vec<String>
 
 /// Checks that a client finds all these keys.
 fn found(cluster: &Cluster, keys: &[String]) -> io::Result<()> {
-    let mut client = slotproof::client::Client::new(&[cluster.nodes[0].address()])?;
+    let mut client = slotproof::lab::client::Client::new(&[cluster.nodes[0].address()])?;
     for key in keys {
         let value = client.call(key.as_bytes(), &[b"GET", key.as_bytes()]).done()?;
         assert_eq!(value.text(), Some(format!("value-of-{key}")), "{key}");
@@ -230,7 +230,7 @@ fn grow_balance_and_shrink(kinds: &Kinds) -> io::Result<()> {
     let owned = |id: &str| -> io::Result<usize> {
         let view = cluster.nodes[0].view()?;
         let ranges = view.iter().filter(|n| n.id == id).flat_map(|n| n.slots.clone());
-        Ok(ranges.filter_map(|r| slotproof::reshard::ranges(&r)).map(|s| s.len()).sum())
+        Ok(ranges.filter_map(|r| slotproof::admin::reshard::ranges(&r)).map(|s| s.len()).sum())
     };
     assert!((54..=55).contains(&owned(new)?), "{} slots", owned(new)?);
     refused(&["rebalance", entry, "--weight", "nobody=2"], "*** No such master node nobody");
@@ -295,7 +295,7 @@ fn replicas_are_told_whom_to_replicate() -> io::Result<()> {
 #[test]
 #[ignore = "needs redis-server 7.0"]
 fn redis_masters_get_replicas() -> io::Result<()> {
-    let mut cluster = Cluster::start(6, &slotproof::cluster::Program::Redis, &[], false)?;
+    let mut cluster = Cluster::start(6, &slotproof::lab::cluster::Program::Redis, &[], false)?;
     let nodes = addresses(&cluster);
     let words: Vec<&str> =
         ["create", "--replicas", "1", "--yes"].into_iter().chain(nodes.iter().map(String::as_str)).collect();
@@ -303,7 +303,7 @@ fn redis_masters_get_replicas() -> io::Result<()> {
     says(&out, &[">>> Trying to optimize slaves allocation for anti-affinity", "   1 additional replica(s)"]);
     says(&done(&["info", &nodes[4]])?, &["| 1 slaves.", "in 3 masters."]);
     checked(&cluster, 0)?;
-    let seventh = cluster.add(&slotproof::cluster::Program::Redis)?;
+    let seventh = cluster.add(&slotproof::lab::cluster::Program::Redis)?;
     let fresh = cluster.nodes[seventh].address();
     let master = cluster.nodes[1].id()?;
     let out = done(&["add-node", &fresh, &nodes[0], "--slave", "--master-id", &master])?;

@@ -10,9 +10,9 @@ use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{
     LIMIT, PLAN_LIMIT, done, operate, ours, refused, says, slotproof, started, tool, with_rules_of_redis,
 };
-use slotproof::cluster::{Cluster, Node, Program};
-use slotproof::resp::Value;
-use slotproof::tools::{Output, run};
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, Program};
+use slotproof::lab::tools::{Output, run};
 
 /// Runs `slotproof plan WORDS...` with its usual time limit.
 fn plan_in_time(words: &[&str]) -> io::Result<Output> {

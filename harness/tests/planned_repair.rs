@@ -12,11 +12,11 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::thread;
 
 use crate::support::{LIMIT, PLAN_LIMIT, key_of, operate, slotproof, tool, with_rules_of_redis};
-use slotproof::client::Client;
-use slotproof::cluster::{Cluster, Node, Program, wait_for};
-use slotproof::reshard::ranges;
-use slotproof::resp::Connection;
-use slotproof::tools::{Output, redis_cli, run};
+use slotproof::admin::reshard::ranges;
+use slotproof::admin::resp::Connection;
+use slotproof::lab::client::Client;
+use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
+use slotproof::lab::tools::{Output, redis_cli, run};
 
 /// Keys of slot 42, which the first of three masters owns. Clients write the first six before the
 /// change begins.

@@ -4,7 +4,7 @@
 use std::io;
 
 use crate::support::{Kinds, ours, started, theirs};
-use slotproof::cluster::{Cluster, Node, Seen};
+use slotproof::lab::cluster::{Cluster, Node, Seen};
 
 /// Returns how one node sees another.
 fn sees(node: &Node, id: &str) -> io::Result<Seen> {

@@ -5,9 +5,9 @@ use std::io;
 use std::time::Duration;
 
 use crate::support::{self, key_of, slotproof};
-use slotproof::cluster::{Cluster, Node, Program};
-use slotproof::resp::Value;
-use slotproof::tools::{Output, redis_cli, run};
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, Program};
+use slotproof::lab::tools::{Output, redis_cli, run};
 use slotproof_model::key_slot;
 
 /// The time limit for one run of a tool.
@@ -303,7 +303,7 @@ fn rebalance_gives_slots_to_an_empty_master() -> io::Result<()> {
     let mine = cluster.nodes[fourth].id()?;
     let view = cluster.nodes[0].view()?;
     let ranges = view.iter().filter(|n| n.id == mine).flat_map(|n| n.slots.clone());
-    let slots: usize = ranges.filter_map(|r| slotproof::reshard::ranges(&r)).map(|s| s.len()).sum();
+    let slots: usize = ranges.filter_map(|r| slotproof::admin::reshard::ranges(&r)).map(|s| s.len()).sum();
     assert!((108..=109).contains(&slots), "{slots} slots");
     let Value::Int(held) = cluster.nodes[fourth].ask("DBSIZE")? else { panic!("no number") };
     assert_eq!(held, 5, "the lowest slots of the first node are among them");
@@ -376,7 +376,7 @@ fn import_brings_keys_from_a_server_that_is_no_cluster() -> io::Result<()> {
         assert_eq!(plain.nodes[0].ask("DBSIZE")?, Value::Int(50), "a copy leaves them");
         manage(&["import", &entry, "--cluster-from", &source, "--cluster-replace"])?;
         assert_eq!(plain.nodes[0].ask("DBSIZE")?, Value::Int(0));
-        let mut client = slotproof::client::Client::new(std::slice::from_ref(&entry))?;
+        let mut client = slotproof::lab::client::Client::new(std::slice::from_ref(&entry))?;
         for n in 0..50 {
             let key = format!("plain-{n}");
             let found = client.call(key.as_bytes(), &["GET", &key]).done()?;
@@ -394,7 +394,7 @@ fn import_brings_keys_from_a_server_that_is_no_cluster() -> io::Result<()> {
 fn backup_saves_the_keys_of_each_master() -> io::Result<()> {
     let (cluster, _) = created(3)?;
     for slot in [5, 6000, 16000] {
-        let mut client = slotproof::client::Client::new(&[cluster.nodes[0].address()])?;
+        let mut client = slotproof::lab::client::Client::new(&[cluster.nodes[0].address()])?;
         let key = key_of(slot, 0);
         client.call(key.as_bytes(), &["SET", &key, "v"]).done()?;
     }

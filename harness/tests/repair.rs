@@ -10,10 +10,10 @@ use crate::support::{
     Kinds, LIMIT, checked, done, key_of, mixed, operate, ours, refused, says, slotproof, started, theirs,
     tool,
 };
-use slotproof::cluster::{Cluster, Node, Program};
-use slotproof::reshard::{Access, Move, MoveStep, Operator};
-use slotproof::resp::Value;
-use slotproof::tools::run;
+use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, Program};
+use slotproof::lab::tools::run;
 use slotproof_model::NodeId;
 
 /// A slot that the first of three nodes owns.
@@ -173,7 +173,8 @@ fn uncovered_slots(kinds: &Kinds) -> io::Result<()> {
     let gone = |slots: &[u16]| {
         cluster.wait("nobody owns them", |c| {
             let owned = |n: &Node, s: &u16| {
-                let has = |r: &String| slotproof::reshard::ranges(r).is_some_and(|all| all.contains(s));
+                let has =
+                    |r: &String| slotproof::admin::reshard::ranges(r).is_some_and(|all| all.contains(s));
                 Ok::<_, io::Error>(n.owners()?.iter().any(|(r, _)| has(r)))
             };
             let mut all = true;

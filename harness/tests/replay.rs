@@ -5,9 +5,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use slotproof::cluster::Program;
-use slotproof::replay::{Setup, Verdict, replay_all};
-use slotproof::tools::{Output, run};
+use slotproof::lab::cluster::Program;
+use slotproof::lab::replay::{Setup, Verdict, replay_all};
+use slotproof::lab::tools::{Output, run};
 
 use crate::support::tool;
 
@@ -163,13 +163,13 @@ fn replay_answer(world: &str, server: &str) -> io::Result<()> {
 /// The replica asks for votes without a delay, while its manual failover still waits for the master.
 #[test]
 fn a_pending_manual_failover_is_replayed() -> io::Result<()> {
-    replay_answer(include_str!("../../model/scenarios/failover-pending.toml"), "slotproof")
+    replay_answer(include_str!("../../model/scenarios/failover/failover-pending.toml"), "slotproof")
 }
 
 #[test]
 #[ignore = "needs redis-server 7.0"]
 fn a_pending_manual_failover_is_replayed_with_redis() -> io::Result<()> {
-    replay_answer(include_str!("../../model/scenarios/failover-pending.toml"), "redis-server")
+    replay_answer(include_str!("../../model/scenarios/failover/failover-pending.toml"), "redis-server")
 }
 
 #[test]

@@ -8,9 +8,9 @@ use crate::support::{checked, done, key_of, slotproof};
 use redis::Commands;
 use redis::cluster::{ClusterClientBuilder, ClusterConnection};
 use redis::cluster_read_routing::RandomReplicaStrategy;
-use slotproof::cluster::{Cluster, Node, Program};
-use slotproof::resp::Value;
-use slotproof::tools::redis_cli;
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, Program};
+use slotproof::lab::tools::redis_cli;
 
 const KEYS: usize = 300;
 

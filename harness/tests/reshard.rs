@@ -8,9 +8,9 @@ use std::process::{Command, Stdio};
 
 use crate::hardened::replayed;
 use crate::support::{checked, done, key_of, refused, slotproof, tool};
-use slotproof::cluster::{Cluster, Node, Process, signal};
-use slotproof::reshard::{Access, Move, MoveStep, Operator, ranges, reshard};
-use slotproof::resp::Value;
+use slotproof::admin::reshard::{Access, Move, MoveStep, Operator, ranges, reshard};
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, Process, signal};
 use slotproof_model::NodeId;
 
 const SLOT: u16 = 4242;

@@ -8,11 +8,11 @@ use std::io;
 use std::path::Path;
 
 use crate::support::{LIMIT, PLAN_LIMIT, checked, done, key_of, operate, refused, says, slotproof, tool};
-use slotproof::audit::{Kind, audit};
-use slotproof::client::Client;
-use slotproof::cluster::{Cluster, Node, Program, Seen, wait_for};
-use slotproof::reshard::Access;
-use slotproof::tools::{Output, run};
+use slotproof::admin::audit::{Kind, audit};
+use slotproof::admin::reshard::Access;
+use slotproof::lab::client::Client;
+use slotproof::lab::cluster::{Cluster, Node, Program, Seen, wait_for};
+use slotproof::lab::tools::{Output, run};
 
 /// The number of slots that leave the node after the backup.
 const MOVED: u16 = 50;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{done, key_of, refused, says};
-use slotproof::reshard::{Access, Move, MoveStep, Operator, Peer};
+use slotproof::admin::reshard::{Access, Move, MoveStep, Operator, Peer};
 use slotproof_model::{BEING_REPLACED, NodeId};
 
 const A: &str = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";

@@ -7,9 +7,9 @@ use std::io;
 use crate::support::{
     self, Kinds, checked, done, mixed, operate, ours, refused, says, slotproof, started, theirs,
 };
-use slotproof::cluster::{Cluster, Node};
-use slotproof::manager::{Console, Create, Progress, create};
-use slotproof::reshard::Access;
+use slotproof::admin::manager::{Console, Create, Progress, create};
+use slotproof::admin::reshard::Access;
+use slotproof::lab::cluster::{Cluster, Node};
 
 /// A console that stops the work after `steps` steps, and keeps the output.
 struct Stopping {

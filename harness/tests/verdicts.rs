@@ -1,7 +1,7 @@
 //! Tests that a verdict about elections names the bound or the assumption that it depends on.
 
-use slotproof::check::limits::Limits;
-use slotproof::check::{Checked, check};
+use slotproof::report::check::limits::Limits;
+use slotproof::report::check::{Checked, check};
 use slotproof_model::check::scenario::Scenario;
 
 fn checked(text: &str) -> Checked {

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use slotproof::audit::{audit, kinds};
-use slotproof::check::limits;
+use slotproof::admin::audit::{audit, kinds};
+use slotproof::report::check::limits;
 
 use super::entry::{Entry, Login};
 use super::out;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use slotproof::bench::{Contestant, Plan, Report, chart, compare, number};
+use slotproof::lab::bench::{Contestant, Plan, Report, chart, compare, number};
 
 use super::out;
 

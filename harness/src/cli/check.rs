@@ -6,10 +6,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use clap::Args;
-use slotproof::check::limits::{self, Limits};
-use slotproof::check::{Checked, News, check};
 use slotproof::input::read_text;
-use slotproof::picture::picture;
+use slotproof::report::check::limits::{self, Limits};
+use slotproof::report::check::{Checked, News, check};
+use slotproof::report::picture::picture;
 use slotproof_model::Rules;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
 use slotproof_model::check::scenario::{BUILT_IN, Expect, Scenario, ScenarioError};

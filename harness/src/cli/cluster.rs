@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use slotproof::check::limits;
-use slotproof::manager::{
+use slotproof::admin::manager::{
     self, Add, Create, Fix, FixOptions, MoveOptions, NodeFilter, PlanFirst, Rebalance, Reshard, Way,
 };
+use slotproof::report::check::limits;
 
 use super::console::{INTERRUPTED, Terminal};
 use super::entry::{Entry, Login};

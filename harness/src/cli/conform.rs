@@ -16,7 +16,7 @@ pub(crate) struct Conform {
 }
 
 pub(crate) fn run(args: &Conform) -> ExitCode {
-    let found = match slotproof::conform::find(&args.traces) {
+    let found = match slotproof::lab::conform::find(&args.traces) {
         Ok(found) if !found.is_empty() => found,
         Ok(_) => {
             out::mistake("there is no trace");
@@ -27,7 +27,7 @@ pub(crate) fn run(args: &Conform) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    match slotproof::conform::conform(&found) {
+    match slotproof::lab::conform::conform(&found) {
         Ok(report) => {
             out::line(&report);
             if report.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }

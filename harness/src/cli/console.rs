@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::{self, BufRead, Read};
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use slotproof::manager::{Console, Progress};
+use slotproof::admin::manager::{Console, Progress};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::out;

@@ -5,9 +5,9 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::Args;
-use slotproof::check::limits::Limits;
-use slotproof::check::{News, check};
-use slotproof::demo::{DemoReport, Plan, run as run_cluster};
+use slotproof::lab::demo::{DemoReport, Plan, run as run_cluster};
+use slotproof::report::check::limits::Limits;
+use slotproof::report::check::{News, check};
 use slotproof_model::check::scenario::Scenario;
 
 use super::{check::summary, out};
@@ -90,7 +90,7 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
             std::fs::copy(trace, keep.join(trace.file_name().unwrap_or_default()))?;
         }
     }
-    match slotproof::conform::conform(&found) {
+    match slotproof::lab::conform::conform(&found) {
         Ok(replayed) => {
             good &= replayed.violations.is_empty();
             // `slotproof conform` also lists the rules that the traces exercise.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use slotproof::reshard::Access;
+use slotproof::admin::reshard::Access;
 
 /// The password and the user for all nodes.
 #[derive(Args, Debug)]

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use slotproof::browse::Browser;
+use slotproof::report::browse::Browser;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use tiny_http::{Header, Response, Server};
 

@@ -6,8 +6,8 @@ mod markdown;
 use std::fmt::Write;
 use std::path::Path;
 
-use slotproof::check::{Checked, Property};
-use slotproof::picture::{escaped, picture};
+use slotproof::report::check::{Checked, Property};
+use slotproof::report::picture::{escaped, picture};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::Story;
 
@@ -252,8 +252,8 @@ fn violated(c: &Checked, p: &Property) -> String {
 
 #[cfg(test)]
 mod tests {
-    use slotproof::check::limits::Limits;
-    use slotproof::check::{Checked, check};
+    use slotproof::report::check::limits::Limits;
+    use slotproof::report::check::{Checked, check};
     use slotproof_model::check::scenario::Scenario;
 
     use super::*;

@@ -7,10 +7,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use slotproof::check::limits;
-use slotproof::manager::{Add, Reshard, Way};
-use slotproof::planner::{Answer, By, Change, Faults, Limits, carry_out, plan_repair, report};
-use slotproof::reshard::Access;
+use slotproof::admin::manager::{Add, Reshard, Way};
+use slotproof::admin::planner::{Answer, By, Change, Faults, Limits, carry_out, plan_repair, report};
+use slotproof::admin::reshard::Access;
+use slotproof::report::check::limits;
 
 use super::cluster::Shares;
 use super::console::Terminal;

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use slotproof::cluster::Program;
 use slotproof::input::read_text;
-use slotproof::replay::{Row, Setup, Verdict, files, live, replay_all, scenario, table};
+use slotproof::lab::cluster::Program;
+use slotproof::lab::replay::{Row, Setup, Verdict, files, live, replay_all, scenario, table};
 use slotproof_model::check::explore::Counterexample;
 use slotproof_model::check::limits::{MAX_COUNTEREXAMPLE_BYTES, MAX_WORLD_BYTES};
 use slotproof_model::check::retrace::{Told, follow, read};

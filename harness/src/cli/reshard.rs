@@ -20,11 +20,11 @@ pub(crate) struct Reshard {
 }
 
 pub(crate) fn run(args: &Reshard) -> ExitCode {
-    let Some(slots) = slotproof::reshard::ranges(&args.slots) else {
+    let Some(slots) = slotproof::admin::reshard::ranges(&args.slots) else {
         out::mistake(format_args!("--slots {:?} is not a list of ranges such as 0-99,200", args.slots));
         return ExitCode::from(2);
     };
-    match slotproof::reshard::reshard(&args.entry, None, &args.to, &slots, |slot, keys| {
+    match slotproof::admin::reshard::reshard(&args.entry, None, &args.to, &slots, |slot, keys| {
         out::line(format_args!("slot {slot} keys={keys}"))
     }) {
         Ok(moved) => {

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
 use serde::Serialize;
-use slotproof::check::limits::Limits;
-use slotproof::check::{Checked, check};
+use slotproof::report::check::limits::Limits;
+use slotproof::report::check::{Checked, check};
 use slotproof_model::Rules;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 
@@ -65,7 +65,7 @@ pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<Exi
                 worst = ExitCode::from(NOT_FINISHED);
                 break;
             }
-            let told = |news: slotproof::check::News<'_>| progress(&scenario, &news);
+            let told = |news: slotproof::report::check::News<'_>| progress(&scenario, &news);
             let checked = check(&scenario, &args.without, args.threads.max(1), limits, told)?;
             out::passed();
             if !checked.is_finished() {

@@ -7,9 +7,9 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use slotproof::cluster::Cluster;
-use slotproof::conform::{Coverage, conform};
-use slotproof::torture::{AnyFault, Outcome, Plan, Report, run_among};
+use slotproof::lab::cluster::Cluster;
+use slotproof::lab::conform::{Coverage, conform};
+use slotproof::lab::torture::{AnyFault, Outcome, Plan, Report, run_among};
 
 use super::out;
 

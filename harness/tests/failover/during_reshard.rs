@@ -5,10 +5,10 @@ use std::ops::ControlFlow;
 
 use super::{End, created};
 use crate::support::{checked, done, operate, slotproof, with_rules_of_redis};
-use slotproof::client::Client;
-use slotproof::cluster::{Node, Program, wait_for};
-use slotproof::reshard::{Access, Move, MoveStep, Operator};
-use slotproof::tools::Output;
+use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
+use slotproof::lab::client::Client;
+use slotproof::lab::cluster::{Node, Program, wait_for};
+use slotproof::lab::tools::Output;
 
 /// The number of slots that move while their masters are replaced. One of `EACH` slots has `KEYS`
 /// keys. If each key needs a MIGRATE of its own, all of this takes about a second.

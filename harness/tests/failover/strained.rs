@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use slotproof::torture::{AnyFault, Plan, Strain, run_among};
+use slotproof::lab::torture::{AnyFault, Plan, Strain, run_among};
 
 #[test]
 #[ignore = "takes a minute"]
@@ -17,7 +17,7 @@ fn a_strained_node_confirms_only_what_it_keeps() -> io::Result<()> {
         assert_eq!(outcome.report.violations, [""; 0], "{strain:?}, seed {SEED}");
         assert_eq!(outcome.rounds, [(fault, 1)].into());
         assert!(outcome.report.changes > 0, "{strain:?}, seed {SEED}");
-        let replayed = slotproof::conform::conform(&outcome.report.traces).map_err(io::Error::other)?;
+        let replayed = slotproof::lab::conform::conform(&outcome.report.traces).map_err(io::Error::other)?;
         assert_eq!(replayed.violations, [""; 0], "{strain:?}, seed {SEED}");
     }
     Ok(())

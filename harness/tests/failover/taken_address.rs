@@ -5,8 +5,8 @@ use std::io;
 
 use super::{created, logged, role};
 use crate::support::{key_of, slotproof};
-use slotproof::cluster::{Cluster, Node, Program};
-use slotproof::resp::Value;
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, Program};
 
 /// The positions of the master and of its replica.
 const MASTER: usize = 0;

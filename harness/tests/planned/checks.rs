@@ -9,10 +9,10 @@ use crate::support::script::{Heard, bulk};
 use crate::support::{
     LIMIT, PLAN_LIMIT, checked, done, key_of, operate, redis_8, refused, says, slotproof, started, valkey,
 };
-use slotproof::cluster::{Cluster, Node, Program};
-use slotproof::reshard::{Access, Move, Operator};
-use slotproof::resp::Value;
-use slotproof::tools::{Output, run};
+use slotproof::admin::reshard::{Access, Move, Operator};
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, Program};
+use slotproof::lab::tools::{Output, run};
 
 /// The arguments that move the first slot of one master to another.
 fn moving<'a>(from: &'a str, to: &'a str) -> [&'a str; 6] {
@@ -335,7 +335,7 @@ fn a_source_that_speaks_tls_is_given_the_port_for_it() -> io::Result<()> {
     run("openssl", &[&request[..], &["-keyout", &secret, "-out", &cert]].concat(), "", LIMIT)?.success()?;
     let mut reserved = Vec::new();
     for node in &cluster.nodes {
-        let [port, _] = slotproof::ports::ReservedPort::for_node()?;
+        let [port, _] = slotproof::lab::ports::ReservedPort::for_node()?;
         node.ask(&format!(
             "CONFIG SET tls-cert-file {cert} tls-key-file {secret} tls-ca-cert-file {cert} tls-port {} \
              cluster-announce-bus-port {} tls-cluster yes",

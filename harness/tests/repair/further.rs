@@ -10,8 +10,8 @@ mod sizes;
 
 use std::io;
 
-use slotproof::cluster::{Cluster, Node, Program};
-use slotproof::tools::{Output, run};
+use slotproof::lab::cluster::{Cluster, Node, Program};
+use slotproof::lab::tools::{Output, run};
 
 use crate::support::{LIMIT, tool};
 

@@ -9,8 +9,8 @@ use super::{
     without_failover, write,
 };
 use crate::support::{key_of, slotproof};
-use slotproof::cluster::{Cluster, Node, Program};
-use slotproof::resp::Value;
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof_model::{FileReport, Progress};
 
 /// Waits until the other masters know that the files of the first one have its last write.

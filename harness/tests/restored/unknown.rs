@@ -8,8 +8,8 @@ use super::{
     with_backup, without_failover, write,
 };
 use crate::support::{key_of, slotproof, valkey};
-use slotproof::cluster::{Cluster, Node};
-use slotproof::resp::Value;
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node};
 
 /// Returns a field of INFO.
 fn field(node: &Node, name: &str) -> io::Result<Option<String>> {

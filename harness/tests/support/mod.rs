@@ -7,8 +7,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use slotproof::cluster::{Cluster, Program};
-use slotproof::tools::{Output, run};
+use slotproof::lab::cluster::{Cluster, Program};
+use slotproof::lab::tools::{Output, run};
 use slotproof_model::key_slot;
 
 /// The time limit for one run of the tool, and the one that the tool gets for its plans. A slow

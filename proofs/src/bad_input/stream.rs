@@ -4,8 +4,9 @@ use std::rc::Rc;
 
 use slotproof_node::commands;
 use slotproof_node::config::{Config, key};
-use slotproof_node::engine::{Engine, Repeater};
+use slotproof_node::engine::Engine;
 use slotproof_node::observe::{Level, Log};
+use slotproof_node::replication::Repeater;
 
 /// The position at which a replica stopped, and the reason.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Turns the Markdown of `docs/` into HTML. Links to other documents become plain text, because a
 //! report has no copy of them.
 
-use slotproof::picture::escaped;
+use slotproof::report::picture::escaped;
 
 use crate::cli::explain::with_links;
 

@@ -2,9 +2,9 @@
 
 use std::io;
 
-use slotproof::cluster::{Cluster, Program};
-use slotproof::ports::ReservedPort;
-use slotproof::resp::Value;
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Program};
+use slotproof::lab::ports::ReservedPort;
 
 use super::{formed, get, has, set_asking};
 use crate::support::{checked, done, key_of, operate, ours, redis_8, refused, slotproof, theirs, valkey};

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use slotproof::cluster::Cluster;
+use slotproof::lab::cluster::Cluster;
 
 use super::{formed, get, has, set_asking, slotproof_says};
 use crate::support::{PLAN_LIMIT, checked, key_of, redis_8, refused};

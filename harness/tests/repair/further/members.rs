@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use slotproof::cluster::{Cluster, Node, Program};
+use slotproof::lab::cluster::{Cluster, Node, Program};
 
 use super::{formed, get, has, slotproof_says};
 use crate::support::{checked, done, key_of, operate, redis_8, refused, slotproof, valkey};

@@ -3,8 +3,8 @@
 use std::io;
 use std::net::TcpListener;
 
-use slotproof::resp::Value;
-use slotproof::tools::run;
+use slotproof::admin::resp::Value;
+use slotproof::lab::tools::run;
 
 use super::{formed, has, slotproof_says};
 use crate::support::script::{Heard, bulk, scripted};

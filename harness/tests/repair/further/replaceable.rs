@@ -2,10 +2,10 @@
 
 use std::io;
 
-use slotproof::audit::audit;
-use slotproof::cluster::{Program, wait_for};
-use slotproof::ports::ReservedPort;
-use slotproof::reshard::Access;
+use slotproof::admin::audit::audit;
+use slotproof::admin::reshard::Access;
+use slotproof::lab::cluster::{Program, wait_for};
+use slotproof::lab::ports::ReservedPort;
 
 use super::formed;
 use crate::support::{redis_8, slotproof, valkey};

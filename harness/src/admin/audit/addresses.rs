@@ -1,0 +1,120 @@
+//! Tries the addresses to which nodes send clients. A node may announce another address than the one
+//! at which it listens, or a hostname that leads nowhere.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use slotproof_model::NodeId;
+
+use super::facts::AllFacts;
+use super::kind::{Further, Kind};
+use super::report::{Detail, Findings};
+use crate::admin::manager::info::{Told, refusal};
+use crate::admin::manager::parallel::side_by_side;
+use crate::admin::manager::{Member, Survey};
+use crate::admin::reshard::{Access, Peer, short};
+use crate::admin::resp::Value;
+
+/// The greatest number of addresses that are tried for one node.
+const MAX_FOR_NODE: usize = 4;
+/// The host that a node names if it prefers hostnames, and knows none.
+const NO_HOSTNAME: &str = "?";
+
+/// A node, and the host and the port that clients are given for it.
+pub(super) type Endpoint = (NodeId, String, u16);
+
+/// Returns the endpoints that a node gives to clients.
+///
+/// # Errors
+/// When the connection fails.
+pub(super) fn read(member: &mut Member) -> io::Result<Told<BTreeSet<Endpoint>>> {
+    let ranges = match member.peer.call(&["CLUSTER", "SLOTS"])? {
+        Value::Array(ranges) => ranges,
+        other => return Ok(Err(format!("CLUSTER SLOTS: {}", refusal(&other)))),
+    };
+    let endpoint = |node: &Value| {
+        let Value::Array(parts) = node else { return None };
+        let [host, Value::Int(port), id, ..] = &parts[..] else { return None };
+        // Without a host, a client uses the one of its connection.
+        let host = host.text().filter(|host| !host.is_empty()).unwrap_or_else(|| member.peer.host.clone());
+        Some((id.text()?.parse().ok()?, host, u16::try_from(*port).ok()?))
+    };
+    // CLUSTER SLOTS leaves out a master without slots, to which ASK may send clients.
+    let mut all: BTreeSet<Endpoint> =
+        member.peer.known_as.iter().map(|(ip, port)| (member.id, ip.clone(), *port)).collect();
+    for range in &ranges {
+        let nodes = if let Value::Array(parts) = range { parts.get(2..) } else { None };
+        match nodes.and_then(|nodes| nodes.iter().map(endpoint).collect::<Option<Vec<_>>>()) {
+            Some(endpoints) => all.extend(endpoints),
+            None => return Ok(Err(format!("CLUSTER SLOTS: {}", refusal(range)))),
+        }
+    }
+    Ok(Ok(all))
+}
+
+/// What was found at an endpoint.
+enum Found {
+    TheNode,
+    /// Clients do not find the node there, for this reason.
+    Nothing(String),
+    /// A server answers there, and does not tell its name.
+    Unknown(String),
+}
+
+fn visit((id, host, port): &Endpoint, access: &Access) -> Found {
+    if host == NO_HOSTNAME {
+        return Found::Nothing(
+            "cluster-preferred-endpoint-type is hostname, and that node announces none".into(),
+        );
+    }
+    match Peer::open(host, *port, access).and_then(|mut peer| peer.call(&["CLUSTER", "MYID"])) {
+        Ok(Value::Bulk(name)) if name == id.as_bytes() => Found::TheNode,
+        Ok(Value::Bulk(name)) => {
+            Found::Nothing(format!("another node answers there, {}", short(&String::from_utf8_lossy(&name))))
+        }
+        Ok(other) => Found::Unknown(format!("CLUSTER MYID: {}", refusal(&other))),
+        Err(e) => Found::Nothing(short(&e.to_string())),
+    }
+}
+
+/// Tries each endpoint of a node that answers, unless the survey has reached the node there. A node
+/// that does not answer is a finding already.
+pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings) {
+    let members: BTreeMap<NodeId, &Member> = survey.members.iter().map(|m| (m.id, m)).collect();
+    let mut tellers: BTreeMap<&Endpoint, &Member> = BTreeMap::new();
+    for teller in &survey.members {
+        for endpoint @ (id, host, port) in facts.get(&teller.id).iter().flat_map(|facts| &facts.endpoints) {
+            if members.get(id).is_some_and(|node| (&node.peer.host, node.peer.port) != (host, *port)) {
+                tellers.entry(endpoint).or_insert(teller);
+            }
+        }
+    }
+    let all: Vec<&Endpoint> = tellers.keys().copied().collect();
+    let mut tried: Vec<Endpoint> = Vec::new();
+    for of_node in all.chunk_by(|a, b| a.0 == b.0) {
+        tried.extend(of_node.iter().take(MAX_FOR_NODE).map(|endpoint| (*endpoint).clone()));
+        if of_node.len() > MAX_FOR_NODE {
+            let node = survey.called(&of_node[0].0);
+            let text =
+                format!("{node} has {} further addresses, and {MAX_FOR_NODE} were tried", of_node.len());
+            findings.add(Kind::RefusedRequest, Detail::at(&[&node], text));
+        }
+    }
+    let (access, limit) = (survey.access.clone(), survey.access.patience.saturating_mul(3));
+    let found = side_by_side(tried.clone(), limit, move |endpoint| visit(&endpoint, &access));
+    for (endpoint @ (id, host, port), found) in tried.iter().zip(found) {
+        let (teller, node) = (tellers[endpoint].address(), survey.called(id));
+        let address = format!("{}:{port}", short(host));
+        match found.unwrap_or_else(|| Found::Nothing("no reply in time".into())) {
+            Found::TheNode => {}
+            Found::Unknown(why) => {
+                findings.add(Kind::RefusedRequest, Detail::at(&[&node], format!("{address}: {why}")));
+            }
+            Found::Nothing(why) => {
+                let text =
+                    format!("{teller} sends clients to {address} for the node that answers at {node}: {why}");
+                findings.add(Further::UnreachableAddress, Detail::at(&[&teller, &node], text));
+            }
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Reads the state of every node of a cluster without changing anything. Reports faults, and risks
+//! that would make a failure worse.
+//!
+//! A node that does not answer in time is a finding. There is no report only if the first node does
+//! not answer.
+
+mod addresses;
+mod facts;
+mod kind;
+mod report;
+mod shards;
+mod slots;
+pub(crate) mod versions;
+mod views;
+
+use std::io;
+use std::time::{Duration, Instant};
+
+pub use kind::{About, Kind, Level, kinds};
+pub use report::{Detail, Finding, Report};
+
+use crate::admin::manager::{AGREEMENT, Survey};
+use crate::admin::reshard::Access;
+use facts::Facts;
+use kind::Further;
+use report::Findings;
+
+/// The pause between two readings of a cluster that has faults.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Audits the cluster of the node at `entry` (`host:port`).
+///
+/// Many faults are normal for a moment: changes reach one node after the other, and a replica is
+/// always slightly behind its master. So a cluster with faults is read again for up to three
+/// seconds, and the last reading counts.
+///
+/// # Errors
+/// When that node cannot be asked.
+pub fn audit(entry: &str, access: &Access) -> io::Result<Report> {
+    let until = Instant::now() + AGREEMENT;
+    loop {
+        let report = look(entry, access)?;
+        if report.findings.iter().all(|f| f.level != Level::Fault) || Instant::now() >= until {
+            return Ok(report);
+        }
+        std::thread::park_timeout(PAUSE);
+    }
+}
+
+fn look(entry: &str, access: &Access) -> io::Result<Report> {
+    let (mut survey, outsiders) = Survey::with_outsiders(entry, access)?;
+    let facts = Facts::read_all(&mut survey);
+    let health = slots::health(&survey, &facts);
+    let mut findings = Findings::default();
+    views::examine(&survey, &health, &mut findings);
+    slots::examine(&survey, &health, &facts, &mut findings);
+    shards::examine(&survey, &health, &facts, &mut findings);
+    addresses::examine(&survey, &facts, &mut findings);
+    versions::examine(&survey, &facts, &mut findings);
+    for absent in &survey.absent {
+        if outsiders.contains_key(&absent.id) {
+            findings.add(Further::NodeStaysOut, Detail::at(&[&absent.address], absent.why.clone()));
+            continue;
+        }
+        let role = if absent.is_master { "master" } else { "replica" };
+        let mut text = format!("the {role} {} does not answer: {}", absent.id, absent.why);
+        if !survey.is_suspected(&absent.id) {
+            text += ". No node suspects it. Unless it has only just ended, it runs and clients are sent to an address \
+                     that does not answer: see its cluster-announce-ip and cluster-announce-port";
+        }
+        findings.add(Kind::UnreachableNode, Detail::at(&[&absent.address], text));
+    }
+    Ok(Report::new(&survey, &facts, findings))
+}

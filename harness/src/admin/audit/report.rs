@@ -1,0 +1,202 @@
+//! The report of an audit: findings by kind, as text and as JSON.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::Serialize;
+
+use super::facts::AllFacts;
+use super::kind::{About, Kind, Level, kinds};
+use crate::admin::manager::Survey;
+use crate::admin::manager::shell::quote;
+
+/// The page that names the properties.
+const PROPERTIES: &str = include_str!("../../../../docs/properties.md");
+
+/// At most `MAX_DETAILS` cases of a finding are kept, and at most `MAX_SHOWN` are printed as text.
+const MAX_DETAILS: usize = 1000;
+const MAX_SHOWN: usize = 10;
+
+/// One case of a finding.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Detail {
+    /// The description of the case, as a sentence without its full stop.
+    pub text: String,
+    /// The addresses of the nodes that are involved.
+    pub nodes: Vec<String>,
+    /// The slot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slot: Option<u16>,
+    /// The number of keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys: Option<usize>,
+    /// The names of some of these keys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub examples: Vec<String>,
+    /// Hazards of this case, in addition to those of its kind.
+    #[serde(skip)]
+    pub(super) hazards: Vec<&'static str>,
+}
+
+impl Detail {
+    /// A case that concerns these nodes.
+    pub(super) fn at(nodes: &[&str], text: String) -> Self {
+        Self { text, nodes: nodes.iter().map(ToString::to_string).collect(), ..Self::default() }
+    }
+}
+
+/// All cases of one kind.
+#[derive(Clone, Debug, Serialize)]
+pub struct Finding {
+    /// The name of its kind.
+    pub kind: &'static str,
+    /// How bad it is.
+    pub level: Level,
+    /// What it means.
+    pub meaning: &'static str,
+    /// The properties that it violates. `slotproof explain` describes them.
+    pub properties: Vec<&'static str>,
+    /// The hazards that cause it or follow from it. `slotproof explain` describes them.
+    pub hazards: Vec<&'static str>,
+    /// What to do.
+    pub remedy: String,
+    /// The number of cases.
+    pub count: usize,
+    /// The cases, of which at most 1000 are kept.
+    pub details: Vec<Detail>,
+}
+
+/// Returns addresses as part of a sentence: at most five, and the number of the others.
+pub(super) fn listed(nodes: &[String]) -> String {
+    match nodes {
+        [] => String::new(),
+        [one] => one.clone(),
+        [first @ .., last] if first.len() < 5 => format!("{} and {last}", first.join(", ")),
+        _ => format!("{} and {} others", nodes[..5].join(", "), nodes.len() - 5),
+    }
+}
+
+/// The result of an audit.
+#[derive(Clone, Debug, Serialize)]
+pub struct Report {
+    /// The address of the node that was asked first.
+    pub entry: String,
+    /// The number of nodes that answered.
+    pub nodes: usize,
+    /// The number of masters among them.
+    pub masters: usize,
+    /// The number of nodes that did not answer.
+    pub unreachable: usize,
+    /// The number of keys at all masters that answered.
+    pub keys: usize,
+    /// The findings: faults first, then risks.
+    pub findings: Vec<Finding>,
+}
+
+/// The findings during an audit: for each kind the number of cases, and the first 1000 of them.
+#[derive(Debug, Default)]
+pub(super) struct Findings(BTreeMap<&'static str, (usize, Vec<Detail>)>);
+
+impl Findings {
+    pub(super) fn add(&mut self, kind: impl Into<About>, detail: Detail) {
+        let (count, details) = self.0.entry(kind.into().name).or_default();
+        *count += 1;
+        if details.len() < MAX_DETAILS {
+            details.push(detail);
+        }
+    }
+}
+
+impl Report {
+    pub(super) fn new(survey: &Survey, facts: &AllFacts, mut findings: Findings) -> Self {
+        let finding = |about: About| {
+            let (count, details) = findings.0.remove(about.name)?;
+            let own: BTreeSet<&'static str> = details.iter().flat_map(|d| d.hazards.clone()).collect();
+            Some(Finding {
+                kind: about.name,
+                level: about.level,
+                meaning: about.meaning,
+                properties: about.properties.to_vec(),
+                hazards: about.hazards.iter().copied().chain(own).collect(),
+                remedy: about.remedy.replace("ENTRY", &quote(&survey.entry)),
+                count,
+                details,
+            })
+        };
+        Self {
+            entry: survey.entry.clone(),
+            nodes: survey.members.len(),
+            masters: survey.masters().count(),
+            unreachable: survey.absent.len(),
+            keys: survey.masters().filter_map(|m| facts.get(&m.id)?.keys).fold(0, usize::saturating_add),
+            findings: kinds().into_iter().filter_map(finding).collect(),
+        }
+    }
+
+    /// Leaves out findings of these kinds.
+    pub fn ignore(&mut self, kinds: &[Kind]) {
+        self.findings.retain(|f| !kinds.iter().any(|kind| kind.about().name == f.kind));
+    }
+}
+
+/// Returns the number and name of a property, like `S6 AckedKeyReachable`.
+fn property(id: &'static str) -> &'static str {
+    let headings = PROPERTIES.lines().filter_map(|line| line.strip_prefix("## "));
+    let is_its = |heading: &&str| heading.split(' ').next() == Some(id);
+    headings.into_iter().find(is_its).unwrap_or(id)
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let level = match self.level {
+            Level::Fault => "FAULT",
+            Level::Risk => "RISK",
+        };
+        writeln!(f, "[{level}] {}: {}", self.kind, self.meaning)?;
+        for detail in self.details.iter().take(MAX_SHOWN) {
+            writeln!(f, "    - {}", detail.text)?;
+        }
+        if self.count > MAX_SHOWN {
+            writeln!(f, "    - and {} more; --json shows up to {MAX_DETAILS}", self.count - MAX_SHOWN)?;
+        }
+        if !self.properties.is_empty() {
+            let verb = if self.level == Level::Fault { "Breaks" } else { "At stake" };
+            let names: Vec<&str> = self.properties.iter().map(|id| property(id)).collect();
+            writeln!(f, "    {verb}: {}.", names.join(", "))?;
+        }
+        writeln!(f, "    To do: {}.", self.remedy)?;
+        let names: Vec<&str> = self.properties.iter().chain(&self.hazards).copied().collect();
+        if names.is_empty() { Ok(()) } else { writeln!(f, "    Read: slotproof explain {}", names.join(" ")) }
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { entry, nodes, masters, unreachable, keys, findings } = self;
+        writeln!(
+            f,
+            "The cluster of {entry}: {nodes} nodes answer, {unreachable} do not. Keys at the {masters} masters: {keys}.\n"
+        )?;
+        for finding in findings {
+            writeln!(f, "{finding}")?;
+        }
+        let count = |level| findings.iter().filter(|f| f.level == level).count();
+        match (count(Level::Fault), count(Level::Risk)) {
+            (0, 0) => write!(f, "Nothing was found."),
+            (faults, risks) => write!(f, "Kinds of faults: {faults}. Kinds of risks: {risks}."),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_properties_have_names() {
+        for id in kinds().iter().flat_map(|about| about.properties) {
+            assert!(property(id).len() > id.len(), "{id}");
+        }
+        assert_eq!(property("S6"), "S6 AckedKeyReachable");
+    }
+}

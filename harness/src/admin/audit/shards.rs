@@ -1,0 +1,160 @@
+//! Examines masters and their replicas: would each shard survive the loss of a node or a host?
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use slotproof_model::NodeId;
+
+use super::facts::AllFacts;
+use super::kind::{Further, Kind};
+use super::report::{Detail, Findings, listed};
+use crate::admin::manager::candidate::Start;
+use crate::admin::manager::{Health, Member, Survey, counted, masterless};
+
+pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findings: &mut Findings) {
+    for shard in &health.masterless {
+        let nodes = shard.iter().map(|id| survey.called(id)).collect();
+        let text = masterless::links(survey, shard);
+        findings.add(Kind::ShardWithoutMaster, Detail { nodes, text, ..Detail::default() });
+    }
+    for member in &survey.members {
+        let Some(told) = facts.get(&member.id) else { continue };
+        let address = member.address();
+        for refused in &told.refused {
+            let text = format!("{address}: {refused}");
+            findings.add(Kind::RefusedRequest, Detail::at(&[&address], text));
+        }
+        if told.field("cluster_state") == Some("fail") {
+            let text = format!("{address} says that the cluster is down");
+            findings.add(Kind::ClusterDown, Detail::at(&[&address], text));
+        }
+        if let Some(why) = &told.candidate.unapplied {
+            findings.add(Further::ReplicaLacksWrite, Detail::at(&[&address], format!("{address}: {why}")));
+        }
+        if member.is_master() && member.slots.is_empty() {
+            without_slots(member, told, findings);
+        }
+        if !member.is_master() && !health.masterless.iter().flatten().any(|id| *id == member.id) {
+            replica(survey, facts, member, findings);
+        }
+    }
+    for master in survey.masters().filter(|m| !m.slots.is_empty()) {
+        shard(survey, master, findings);
+    }
+    let answering = survey.masters().filter(|m| !m.slots.is_empty()).map(|m| (m.id, m.address()));
+    for (id, address) in answering.chain(survey.missed().map(|absent| (absent.id, absent.address.clone()))) {
+        successors(survey, facts, &id, &address, findings);
+    }
+    majority(survey, findings);
+}
+
+fn replica(survey: &Survey, facts: &AllFacts, replica: &Member, findings: &mut Findings) {
+    let address = replica.address();
+    let master = replica.master.and_then(|id| survey.member(&id));
+    let wrong = match (replica.master, master) {
+        (None, _) => Some("follows no node".to_string()),
+        (Some(id), _) if id == replica.id => Some("follows itself".into()),
+        (Some(_), Some(node)) if !node.is_master() => {
+            Some(format!("follows {}, which is a replica itself", node.address()))
+        }
+        // A master that does not answer is reported as an unreachable node.
+        _ => None,
+    };
+    if let Some(wrong) = wrong {
+        let text = format!("{address} {wrong}");
+        findings.add(Kind::ReplicaWithoutMaster, Detail::at(&[&address], text));
+        return;
+    }
+    let Some(master) = master else { return };
+    let marks = |m: &Member| m.migrating.keys().chain(m.importing.keys()).copied().collect::<BTreeSet<u16>>();
+    if let Some(slot) = marks(replica).difference(&marks(master)).next() {
+        let text = format!(
+            "slot {slot} is open at the replica {address} and not at its master. CLUSTER SETSLOT {slot} STABLE at {} closes it",
+            master.address()
+        );
+        findings.add(Kind::OpenSlot, Detail { slot: Some(*slot), ..Detail::at(&[&address], text) });
+    }
+    let (own, its) = (facts.get(&replica.id), facts.get(&master.id));
+    let field = |name| own.and_then(|facts| facts.field(name));
+    let syncs = field("master_sync_in_progress") == Some("1");
+    let state = if syncs { "; a synchronisation is in progress" } else { "" };
+    if field("master_link_status") == Some("down") {
+        let since = field("master_link_down_since_seconds").and_then(|s| s.parse::<u64>().ok());
+        let since = since.map_or(String::new(), |s| format!(", lost {s} s ago"));
+        let text = format!("{address} has no connection to {}{since}{state}", master.address());
+        findings.add(Kind::ReplicaWithoutLink, Detail::at(&[&address, &master.address()], text));
+    }
+    let keys = |facts: Option<&super::Facts>| facts.and_then(|facts| facts.keys);
+    if let (Some(0), Some(n @ 1..)) = (keys(own), keys(its)) {
+        let text = format!("{address} has no keys, and its master {} has {n}{state}", master.address());
+        findings.add(Kind::ReplicaWithoutData, Detail::at(&[&address, &master.address()], text));
+    }
+}
+
+fn shard(survey: &Survey, master: &Member, findings: &mut Findings) {
+    let address = master.address();
+    let replicas: Vec<&Member> = survey.members.iter().filter(|m| m.master == Some(master.id)).collect();
+    if replicas.is_empty() {
+        let text =
+            format!("{address} has {} and no replica that answers", counted(master.slots.len(), "slot"));
+        findings.add(Kind::MasterWithoutReplica, Detail::at(&[&address], text));
+    } else if replicas.iter().all(|r| r.host() == master.host()) {
+        let nodes: Vec<String> = [master].into_iter().chain(replicas).map(Member::address).collect();
+        let text = format!("{} are on host {}", listed(&nodes), master.host());
+        findings.add(Kind::ShardOnOneHost, Detail { nodes, text, ..Detail::default() });
+    }
+}
+
+/// Reports a master if it has replicas, and something prevents the election of each of them.
+fn successors(survey: &Survey, facts: &AllFacts, master: &NodeId, address: &str, findings: &mut Findings) {
+    let (mut nodes, mut reasons) = (vec![address.to_string()], Vec::new());
+    for replica in survey.members.iter().filter(|m| m.master == Some(*master)) {
+        let obstacle =
+            facts.get(&replica.id).and_then(|it| it.candidate.obstacle(survey, replica, Start::Failure));
+        let Some(why) = obstacle else { return };
+        reasons.push(format!("{} would not replace {address}: {why}", replica.address()));
+        nodes.push(replica.address());
+    }
+    if !reasons.is_empty() {
+        findings.add(
+            Further::MasterNotReplaceable,
+            Detail { nodes, text: reasons.join("; "), ..Detail::default() },
+        );
+    }
+}
+
+/// Reports a master without slots that has keys or is about to get some.
+fn without_slots(master: &Member, facts: &super::Facts, findings: &mut Findings) {
+    let what = match (facts.keys, master.importing.len()) {
+        (Some(keys @ 1..), _) => format!("holds {}", counted(keys, "key")),
+        (_, 0) => return,
+        (_, slots) => format!("imports {}", counted(slots, "slot")),
+    };
+    let address = master.address();
+    let text = format!(
+        "{address} {what} and owns no slot. No replica is elected in place of a master without slots"
+    );
+    findings.add(Further::MasterNotReplaceable, Detail::at(&[&address], text));
+}
+
+/// Finds hosts without which the remaining masters could not elect a replica.
+fn majority(survey: &Survey, findings: &mut Findings) {
+    let mut hosts: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
+    for master in survey.masters().filter(|m| !m.slots.is_empty()) {
+        hosts.entry(master.host()).or_default().insert(master.id);
+    }
+    let voting: usize = hosts.values().map(BTreeSet::len).sum();
+    let all = voting + survey.absent.iter().filter(|a| a.is_master && a.has_slots).count();
+    let needed = all / 2 + 1;
+    for (host, masters) in hosts {
+        let left = voting - masters.len();
+        if left < needed {
+            let nodes: Vec<String> = masters.iter().map(|id| survey.called(id)).collect();
+            let text = format!(
+                "without host {host}, {left} of {all} masters would be left to vote, and {needed} have to: {} {} there",
+                listed(&nodes),
+                if nodes.len() == 1 { "is" } else { "are" }
+            );
+            findings.add(Kind::MajorityOnOneHost, Detail { nodes, text, ..Detail::default() });
+        }
+    }
+}

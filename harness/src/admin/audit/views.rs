@@ -1,0 +1,76 @@
+//! Finds differences between the views of nodes: members, owners, epochs and failures.
+
+use std::collections::BTreeMap;
+
+use slotproof_model::Flags;
+
+use super::kind::Kind;
+use super::report::{Detail, Findings, listed};
+use crate::admin::manager::{Health, Member, Survey};
+
+/// Compares the views of all nodes. Each of these differences may be normal for a moment.
+pub(super) fn examine(survey: &Survey, health: &Health, findings: &mut Findings) {
+    for text in &health.disagreements {
+        findings.add(Kind::DifferentOwners, Detail::at(&[], text.clone()));
+    }
+    for (viewer, node) in &health.strangers {
+        let (viewer, node) = (survey.called(viewer), survey.called(node));
+        let text = format!("{viewer} does not know {node}");
+        findings.add(Kind::UnknownNode, Detail::at(&[&viewer, &node], text));
+    }
+    half_known(survey, findings);
+    let members: BTreeMap<_, _> = survey.members.iter().map(|m| (m.id, m)).collect();
+    for viewer in &survey.members {
+        for seen in &viewer.view {
+            if let Some(node) = members.get(&seen.id).filter(|node| node.id != viewer.id) {
+                compare(viewer, node, seen.epoch, seen.flags, findings);
+            }
+        }
+    }
+    equal_epochs(survey, findings);
+}
+
+/// Finds nodes that do not answer and that only some of the other nodes know.
+fn half_known(survey: &Survey, findings: &mut Findings) {
+    for absent in &survey.absent {
+        let knows = |m: &&Member| m.seen(&absent.id).is_some();
+        let (know, others): (Vec<_>, Vec<_>) = survey.members.iter().partition(knows);
+        if let [first, ..] = &others[..] {
+            let text = format!(
+                "{} of {} nodes know {} ({}), which does not answer; {} does not know it",
+                know.len(),
+                survey.members.len(),
+                absent.id,
+                absent.address,
+                first.address()
+            );
+            findings.add(Kind::UnknownNode, Detail::at(&[&absent.address], text));
+        }
+    }
+}
+
+/// Compares what `viewer` has recorded about `node` with the facts. `node` answers.
+fn compare(viewer: &Member, node: &Member, epoch: u64, flags: Flags, findings: &mut Findings) {
+    let (at, of) = (viewer.address(), node.address());
+    if node.is_master() && epoch != node.epoch {
+        let text = format!("{at} has recorded epoch {epoch} for {of}, which has epoch {}", node.epoch);
+        findings.add(Kind::DifferentEpochs, Detail::at(&[&at, &of], text));
+    }
+    if flags.any(Flags::PFAIL.with(Flags::FAIL)) {
+        let what = if flags.any(Flags::FAIL) { "has marked" } else { "suspects" };
+        let failed = if flags.any(Flags::FAIL) { " as failed" } else { "" };
+        let text = format!("{at} {what} {of}{failed}, which answers");
+        findings.add(Kind::SuspectedNode, Detail::at(&[&at, &of], text));
+    }
+}
+
+fn equal_epochs(survey: &Survey, findings: &mut Findings) {
+    let mut epochs: BTreeMap<u64, Vec<String>> = BTreeMap::new();
+    for master in survey.masters() {
+        epochs.entry(master.epoch).or_default().push(master.address());
+    }
+    for (epoch, masters) in epochs.into_iter().filter(|(_, masters)| masters.len() > 1) {
+        let text = format!("{} have epoch {epoch}", listed(&masters));
+        findings.add(Kind::EqualEpochs, Detail { nodes: masters, text, ..Detail::default() });
+    }
+}

@@ -1,0 +1,130 @@
+//! Finds out from outside what would keep a replica from replacing its master.
+
+use std::io;
+
+use slotproof_model::{Flags, Validity};
+
+use super::info::{Info, Told, directive};
+use super::masterless::is_empty_target;
+use super::shell::quote;
+use super::survey::{Member, Survey};
+use crate::admin::reshard::Peer;
+
+/// How an election begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Start {
+    /// The master has failed, and the replica notices that.
+    Failure,
+    /// An operator sends CLUSTER FAILOVER. The age of the data and `cluster-replica-no-failover` do
+    /// not count then.
+    Command,
+}
+
+/// What a replica says about its data. Each text is a part of a sentence.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Candidate {
+    /// The write of its master that it could not apply.
+    pub(crate) unapplied: Option<String>,
+    /// Why its data is too old for an election.
+    outdated: Option<String>,
+    /// The request that it has refused, so that one of the other fields is not known.
+    pub(crate) unknown: Option<String>,
+}
+
+impl Candidate {
+    /// Asks a replica.
+    ///
+    /// # Errors
+    /// When the connection fails.
+    pub(super) fn ask(peer: &mut Peer) -> io::Result<Self> {
+        match Info::ask(peer, &["INFO", "replication"])? {
+            Ok(info) => Self::with(peer, &info),
+            Err(why) => Ok(Self { unknown: Some(why), ..Self::default() }),
+        }
+    }
+
+    /// Like [`Self::ask`], with the replica's reply to INFO.
+    pub(crate) fn with(peer: &mut Peer, info: &Info) -> io::Result<Self> {
+        let unapplied = info.sentence("slave_unapplied_write").filter(|text| !text.is_empty());
+        let unapplied = unapplied.map(|text| format!("it could not apply a write of its master: {text}"));
+        let mut it = Self { unapplied, ..Self::default() };
+        if let Some(silent) = info.field("master_link_down_since_seconds") {
+            match validity(peer)? {
+                Ok(validity) => it.outdated = outdated(validity, silent.parse().ok()),
+                Err(why) => it.unknown = Some(why),
+            }
+        }
+        Ok(it)
+    }
+
+    /// Returns what prevents the election of this replica, if anything is known to.
+    pub(crate) fn obstacle(&self, survey: &Survey, replica: &Member, start: Start) -> Option<String> {
+        if replica.master.is_some_and(|master| is_empty_target(survey, &master)) {
+            return Some(format!(
+                "no replica is elected in place of a master without slots. Start that master again. If it is gone for \
+                 good, slotproof cluster fix {} --fix-with-unreachable-masters saves the keys that have moved there",
+                quote(&survey.entry)
+            ));
+        }
+        let of_failure = || match replica.flags.any(Flags::NOFAILOVER) {
+            true => Some("its directive cluster-replica-no-failover is yes".to_string()),
+            false => self.outdated.clone(),
+        };
+        let votes = || too_few_votes(survey, replica, start);
+        self.unapplied.clone().or_else(votes).or_else(|| of_failure().filter(|_| start == Start::Failure))
+    }
+
+    /// Says what is not known, if a request was refused.
+    pub(super) fn doubt(&self) -> Option<String> {
+        self.unknown
+            .as_ref()
+            .map(|why| format!("it is not known whether its data allows an election ({why})"))
+    }
+}
+
+fn validity(peer: &mut Peer) -> io::Result<Told<Validity>> {
+    let mut values = [0u64; 3];
+    let names = ["cluster-replica-validity-factor", "cluster-node-timeout", "repl-ping-replica-period"];
+    for (value, name) in values.iter_mut().zip(names) {
+        let number = |text: String| text.parse().map_err(|_| format!("CONFIG GET {name}: no number"));
+        match directive(peer, name)?.and_then(number) {
+            Ok(number) => *value = number,
+            Err(why) => return Ok(Err(why)),
+        }
+    }
+    let [factor, node_timeout_ms, period] = values;
+    Ok(Ok(Validity { factor, node_timeout_ms, ping_period_ms: period.saturating_mul(1000) }))
+}
+
+/// `silent` is the number of seconds since the replica lost its master. `None` means that it has had
+/// no connection yet.
+fn outdated(validity: Validity, silent: Option<u64>) -> Option<String> {
+    let age_ms = silent.map_or(u64::MAX, |seconds| seconds.saturating_mul(1000));
+    validity.is_outdated(age_ms).then(|| match silent {
+        None => "it has not got the data of this master since it started or joined its shard".into(),
+        Some(silent) => format!(
+            "its data is too old: it lost its master {silent} s ago, which is more than cluster-replica-validity-factor {} allows",
+            validity.factor
+        ),
+    })
+}
+
+/// A master votes if it has slots, and knows the candidate as a replica of the candidate's master.
+fn too_few_votes(survey: &Survey, replica: &Member, start: Start) -> Option<String> {
+    let with_slots: Vec<&Member> = survey.masters().filter(|m| !m.slots.is_empty()).collect();
+    let all = with_slots.len() + survey.absent.iter().filter(|a| a.is_master && a.has_slots).count();
+    let needed = all / 2 + 1;
+    let is_left = |m: &&&Member| start == Start::Command || Some(m.id) != replica.master;
+    let left: Vec<&&Member> = with_slots.iter().filter(is_left).collect();
+    let knows = |m: &&&&Member| m.seen(&replica.id).is_some_and(|seen| seen.master == replica.master);
+    let voters = left.iter().filter(knows).count();
+    let how = match () {
+        () if voters >= needed => return None,
+        () if left.len() >= needed => {
+            format!("{voters} of {all} masters answer and know it as a replica of this master")
+        }
+        () if left.len() < with_slots.len() => format!("{} of {all} masters would be left", left.len()),
+        () => format!("{} of {all} masters answer", left.len()),
+    };
+    Some(format!("only {how}, and {needed} have to vote for it"))
+}

@@ -1,0 +1,329 @@
+//! `create`: makes a cluster of empty nodes. The role of each node is planned before anything is
+//! sent. With this plan, a later run recognises what an interrupted run has done, and finishes it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use slotproof_model::{Epoch, Flags, NodeId, SLOTS, SavedNode, SlotSet};
+
+use super::health::check;
+use super::layout::{Roles, offending, roles, shares};
+use super::survey::{Survey, enter, ranges_text, set_of};
+use super::{Console, JOINING, accepted, failed, masterless, within};
+use crate::admin::reshard::{Access, Peer};
+
+/// The greatest number of masters of a cluster. Redis recommends no more nodes.
+const MOST_MASTERS: usize = 1000;
+
+/// The cluster to create.
+#[derive(Clone, Debug, Default)]
+pub struct Create {
+    /// The addresses of the nodes, `host:port`.
+    pub nodes: Vec<String>,
+    /// The number of replicas for each master.
+    pub replicas: usize,
+    /// Whether all questions are answered with yes.
+    pub yes: bool,
+}
+
+/// A node that is to join a cluster, with the answers that it gave at the start.
+pub(super) struct Newcomer {
+    pub(super) id: NodeId,
+    /// How it describes itself.
+    pub(super) me: SavedNode,
+    /// All nodes that it knows, including itself.
+    pub(super) view: Vec<SavedNode>,
+    /// Whether it has open slots.
+    open: bool,
+    ip: String,
+    pub(super) peer: Peer,
+}
+
+impl Newcomer {
+    /// Reads the state of a node, which must be in cluster mode.
+    pub(super) fn ask(mut peer: Peer) -> io::Result<Self> {
+        let address = peer.address();
+        let info = peer.text(&["INFO", "cluster"])?;
+        if !info.lines().any(|l| l.trim() == "cluster_enabled:1") {
+            return Err(failed(format!("[ERR] Node {address} is not configured as a cluster node.")));
+        }
+        let saved = peer.view()?.saved;
+        let me = saved.nodes.iter().find(|n| n.id == saved.me).cloned();
+        let me = me.ok_or_else(|| failed(format!("{address}: does not list itself")))?;
+        let open = !saved.migrating.is_empty() || !saved.importing.is_empty();
+        Ok(Self { id: me.id, me, view: saved.nodes, open, ip: peer.ip()?, peer })
+    }
+
+    /// Whether it knows no other node, and has neither slots nor a master.
+    pub(super) fn is_fresh(&self) -> bool {
+        self.view.len() == 1 && self.me.slots.is_empty() && self.me.flags.any(Flags::MASTER)
+    }
+
+    /// Whether it has no keys.
+    pub(super) fn is_empty(&mut self) -> io::Result<bool> {
+        Ok(self.peer.count(&["DBSIZE"])? == 0)
+    }
+
+    /// Returns the error for a node that cannot join, because it is not empty.
+    pub(super) fn is_not_empty(&self, why: &str) -> io::Error {
+        failed(format!(
+            "[ERR] Node {} is not empty. Either the node already knows other nodes (check with CLUSTER NODES) or contains some key in \
+             database 0.{why}",
+            self.peer.address()
+        ))
+    }
+}
+
+/// The slots and the master that each node is to have.
+struct Plan<'a> {
+    roles: &'a Roles,
+    slots: BTreeMap<NodeId, SlotSet>,
+    masters: BTreeMap<NodeId, NodeId>,
+}
+
+impl<'a> Plan<'a> {
+    fn new(nodes: &[Newcomer], roles: &'a Roles, shares: &[(u16, u16)]) -> Self {
+        let set = |&(first, last): &(u16, u16)| set_of(first..=last);
+        let slots = roles.masters.iter().zip(shares).map(|(&i, share)| (nodes[i].id, set(share))).collect();
+        let masters = roles.replicas.iter().map(|&(i, master)| (nodes[i].id, nodes[master].id)).collect();
+        Self { roles, slots, masters }
+    }
+
+    fn has_its_slots(&self, node: &SavedNode) -> bool {
+        match self.slots.get(&node.id) {
+            Some(slots) => node.slots == *slots,
+            None => node.slots.is_empty(),
+        }
+    }
+
+    fn has_its_master(&self, node: &SavedNode) -> bool {
+        node.master == self.masters.get(&node.id).copied()
+    }
+
+    fn knows_all(&self, view: &[SavedNode]) -> bool {
+        view.len() == self.slots.len() + self.masters.len()
+    }
+
+    /// Says why no interrupted run of this plan can have left a node like this. Returns `None` if
+    /// one can.
+    fn differs(&self, node: &Newcomer) -> Option<String> {
+        if node.open {
+            return Some("it has open slots".into());
+        }
+        node.view.iter().find_map(|seen| {
+            let known = self.slots.contains_key(&seen.id) || self.masters.contains_key(&seen.id);
+            match () {
+                () if !known => Some(format!("it knows {}, which is not among the nodes", seen.id)),
+                () if !seen.slots.is_empty() && !self.has_its_slots(seen) => {
+                    Some(format!("{} has the slots {} there", seen.id, ranges_text(&seen.slots)))
+                }
+                () if seen.master.is_some() && !self.has_its_master(seen) => {
+                    Some(format!("{} replicates another node there", seen.id))
+                }
+                () => None,
+            }
+        })
+    }
+}
+
+/// Creates a cluster.
+///
+/// # Errors
+/// When a node cannot be used, the plan is not accepted, or a node refuses.
+pub fn create(console: &mut dyn Console, wanted: &Create, access: &Access) -> io::Result<()> {
+    let mut nodes: Vec<Newcomer> = Vec::with_capacity(wanted.nodes.len());
+    for address in &wanted.nodes {
+        let node = Newcomer::ask(enter(address, access)?)?;
+        if nodes.iter().any(|n| n.id == node.id) {
+            return Err(failed(format!("[ERR] Node {address} is named twice.")));
+        }
+        nodes.push(node);
+    }
+    let named: BTreeSet<NodeId> = nodes.iter().map(|n| n.id).collect();
+    for node in &mut nodes {
+        if !node.is_empty()? || node.view.iter().any(|seen| !named.contains(&seen.id)) {
+            return Err(node.is_not_empty(""));
+        }
+    }
+    let (count, replicas) = (nodes.len(), wanted.replicas);
+    let masters = replicas.checked_add(1).map_or(0, |each| count / each);
+    if masters < 3 {
+        let needed = replicas.saturating_add(1).saturating_mul(3);
+        return Err(failed(format!(
+            "*** ERROR: Invalid configuration for cluster creation.\n*** Redis Cluster requires at least 3 master nodes.\n*** This \
+             is not possible with {count} nodes and {replicas} replicas per node.\n*** At least {needed} nodes are required."
+        )));
+    }
+    if masters > usize::from(SLOTS) {
+        return Err(failed(format!("{masters} masters are more than there are slots")));
+    }
+    console.say(format_args!(">>> Performing hash slots allocation on {count} nodes..."));
+    let hosts: Vec<&str> = nodes.iter().map(|n| n.ip.as_str()).collect();
+    let roles = roles(&hosts, masters);
+    let shares = shares(masters);
+    for (i, (first, last)) in shares.iter().enumerate() {
+        console.say(format_args!("Master[{i}] -> Slots {first} - {last}"));
+    }
+    for (replica, master) in &roles.replicas {
+        let (replica, master) = (nodes[*replica].peer.address(), nodes[*master].peer.address());
+        console.say(format_args!("Adding replica {replica} to {master}"));
+    }
+    if !roles.replicas.is_empty() {
+        console.say(format_args!(">>> Trying to optimize slaves allocation for anti-affinity"));
+        if offending(&hosts, &roles) == (0, 0) {
+            console.say(format_args!("[OK] Perfect anti-affinity obtained!"));
+        } else {
+            console.say(format_args!("[WARNING] Some slaves are in the same host as their master"));
+        }
+    }
+    show(console, &nodes, &roles, &shares);
+    let plan = Plan::new(&nodes, &roles, &shares);
+    for node in nodes.iter().filter(|n| !n.is_fresh()) {
+        if let Some(why) = plan.differs(node) {
+            let why =
+                format!("\nAn interrupted run of this command did not leave it like this either: {why}.");
+            return Err(node.is_not_empty(&why));
+        }
+    }
+    let begun = nodes.iter().filter(|n| !n.is_fresh()).count();
+    if begun > 0 {
+        console.say(format_args!(
+            ">>> An interrupted run has configured {begun} of these nodes already. Only the missing steps are done."
+        ));
+    }
+    if !accepted(console, wanted.yes, "Can I set the above configuration? (type 'yes' to accept): ")? {
+        return Err(failed("the configuration was not accepted: nothing was done"));
+    }
+    configure(console, &mut nodes, &plan)?;
+    check(console, &wanted.nodes[0], access, false)
+}
+
+fn show(console: &mut dyn Console, nodes: &[Newcomer], roles: &Roles, shares: &[(u16, u16)]) {
+    for (&i, &(first, last)) in roles.masters.iter().zip(shares) {
+        let set = set_of(first..=last);
+        console.say(format_args!(
+            "M: {} {}\n   slots:{} ({} slots) master",
+            nodes[i].id,
+            nodes[i].peer.address(),
+            ranges_text(&set),
+            set.len()
+        ));
+    }
+    for &(i, master) in &roles.replicas {
+        console.say(format_args!(
+            "S: {} {}\n   replicates {}",
+            nodes[i].id,
+            nodes[i].peer.address(),
+            nodes[master].id
+        ));
+    }
+}
+
+/// Does the missing steps. Slots are assigned before epochs, and epochs before the first MEET, so
+/// that a later run can recognise an interrupted one.
+fn configure(console: &mut dyn Console, nodes: &mut [Newcomer], plan: &Plan<'_>) -> io::Result<()> {
+    go_on(console)?;
+    for node in nodes.iter_mut().filter(|n| n.me.slots.is_empty()) {
+        let Some(slots) = plan.slots.get(&node.id) else { continue };
+        let slots: Vec<String> = slots.iter().map(|s| u16::from(s).to_string()).collect();
+        let words: Vec<&str> =
+            ["CLUSTER", "ADDSLOTS"].into_iter().chain(slots.iter().map(String::as_str)).collect();
+        node.peer.command(&words)?;
+        go_on(console)?;
+    }
+    console.say(format_args!(">>> Nodes configuration updated"));
+    console.say(format_args!(">>> Assign a different config epoch to each node"));
+    for (i, node) in nodes.iter_mut().enumerate() {
+        if node.view.len() == 1 && node.me.config_epoch == Epoch::ZERO {
+            node.peer.command(&["CLUSTER", "SET-CONFIG-EPOCH", &(i + 1).to_string()])?;
+            go_on(console)?;
+        }
+    }
+    console.say(format_args!(">>> Sending CLUSTER MEET messages to join the cluster"));
+    let [first, others @ ..] = nodes else { return Ok(()) };
+    let (port, cport) = (first.peer.port.to_string(), first.me.address.cport.to_string());
+    for node in others {
+        let knows = |view: &[SavedNode], id| view.iter().any(|seen| seen.id == id);
+        if !knows(&node.view, first.id) || !knows(&first.view, node.id) {
+            node.peer.command(&["CLUSTER", "MEET", &first.ip, &port, &cport])?;
+            go_on(console)?;
+        }
+    }
+    console.say(format_args!("Waiting for the cluster to join"));
+    wait(console, nodes, "learn all nodes and their slots", |node| {
+        let seen = node.peer.view()?.saved.nodes;
+        Ok(plan.knows_all(&seen) && seen.iter().all(|n| plan.has_its_slots(n)))
+    })?;
+    for &(i, master) in &plan.roles.replicas {
+        let id = nodes[master].id;
+        if nodes[i].me.master != Some(id) {
+            nodes[i].peer.command(&["CLUSTER", "REPLICATE", id.as_str()])?;
+            go_on(console)?;
+        }
+    }
+    wait(console, nodes, "learn the master of each replica", |node| {
+        Ok(node.peer.view()?.saved.nodes.iter().all(|n| plan.has_its_master(n)))
+    })?;
+    wait(console, nodes, "report that the cluster is ok", |node| {
+        Ok(node.peer.text(&["CLUSTER", "INFO"])?.lines().any(|l| l.trim() == "cluster_state:ok"))
+    })
+}
+
+/// Returns an error if the operator asked to stop.
+fn go_on(console: &mut dyn Console) -> io::Result<()> {
+    if console.stopped() {
+        let text = "stopped: the nodes are not a cluster yet. To go on: run this command again, with the same nodes in the same order";
+        return Err(io::Error::new(io::ErrorKind::Interrupted, text));
+    }
+    Ok(())
+}
+
+fn wait(
+    console: &mut dyn Console,
+    nodes: &mut [Newcomer],
+    what: &str,
+    so: impl Fn(&mut Newcomer) -> io::Result<bool>,
+) -> io::Result<()> {
+    for node in nodes {
+        let in_time = within(JOINING, || {
+            go_on(console)?;
+            so(node)
+        })?;
+        if !in_time {
+            return Err(failed(format!("{} did not {what} within {JOINING:?}", node.peer.address())));
+        }
+    }
+    Ok(())
+}
+
+/// Recognises the nodes of an interrupted `create`, and returns a sentence about it. Such nodes
+/// have no keys. Each owns no slots or exactly the share of one master, and some shares are
+/// missing. Only another run of `create` can finish it, because only that run knows the other
+/// nodes.
+pub(crate) fn left_unfinished(survey: &mut Survey) -> io::Result<Option<String>> {
+    let mut owned = Vec::new();
+    for member in survey.members.iter().filter(|m| !m.slots.is_empty()) {
+        let mut ranges = member.slots.ranges();
+        let (Some((first, last)), None) = (ranges.next(), ranges.next()) else { return Ok(None) };
+        owned.push((u16::from(first), u16::from(last)));
+    }
+    let fits = |&n: &usize| {
+        let shares = shares(n);
+        owned.iter().all(|share| shares.contains(share))
+    };
+    let is_whole = owned.is_empty() || survey.uncovered().is_empty();
+    if is_whole || !survey.absent.is_empty() || !masterless::find(survey).is_empty() {
+        return Ok(None);
+    }
+    let Some(masters) = (3..=MOST_MASTERS).find(fits) else { return Ok(None) };
+    for member in &mut survey.members {
+        if member.peer.count(&["DBSIZE"])? > 0 {
+            return Ok(None);
+        }
+    }
+    Ok(Some(format!(
+        "it looks like an interrupted create: there are no keys, and {} of {masters} masters have their slots. To finish it, run \
+         the same slotproof cluster create again, with the same nodes in the same order",
+        owned.len()
+    )))
+}

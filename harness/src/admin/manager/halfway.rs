@@ -1,0 +1,204 @@
+//! Repairs slots that are in the middle of a move. The move is finished. If the target cannot take
+//! the keys, the move is taken back.
+//!
+//! A source that has a slot in state MIGRATING refuses the keys that it lacks. So it must close the
+//! slot before they come back, and clients miss these keys for that time. **If they cannot come back,
+//! the source opens the slot again**, so that clients find all keys as before.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use slotproof_model::{NodeId, Slot};
+
+use super::info::Info;
+use super::moves::{operator, step, stopped};
+use super::survey::Survey;
+use super::{Console, MoveOptions, accepted, counted, failed, misplaced};
+use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Size};
+
+/// The greatest number of keys of a slot from which its size is estimated.
+const MEASURED: usize = 10_000;
+
+/// The decisions about the interrupted moves of one run of `fix`.
+pub(super) struct Halfway<'a> {
+    how: &'a MoveOptions,
+    /// Whether each move is taken back without an attempt to finish it.
+    always_back: bool,
+    /// The sources and targets between which keys do not move.
+    blocked: BTreeSet<(NodeId, NodeId)>,
+    /// Whether the operator has accepted that clients miss keys for a moment.
+    is_accepted: bool,
+    /// Whether the operator has accepted that a target evicts keys.
+    may_evict: bool,
+}
+
+impl<'a> Halfway<'a> {
+    pub(super) fn new(how: &'a MoveOptions, always_back: bool) -> Self {
+        Self { how, always_back, blocked: BTreeSet::new(), is_accepted: how.yes, may_evict: how.yes }
+    }
+
+    /// Finishes a move, or takes it back. `at` has the number of open slots that are repaired, and the
+    /// number of all.
+    pub(super) fn repair(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &Survey,
+        it: &Move,
+        at: (usize, usize),
+    ) -> io::Result<()> {
+        let mut operator = operator(survey, self.how)?;
+        let goes_back = self.always_back || self.blocked.contains(&(it.from, it.to));
+        if goes_back && is_undecided(&mut operator, it)? {
+            return self.take_back(console, survey, &mut operator, it, at);
+        }
+        let (from, to) = (survey.called(&it.from), survey.called(&it.to));
+        if would_evict(&mut operator, it.slot, &it.from, &it.to)? && is_undecided(&mut operator, it)? {
+            console.say(format_args!(
+                "[WARNING] {to} would evict keys to make room for those of slot {}.",
+                it.slot
+            ));
+            if !would_evict(&mut operator, it.slot, &it.to, &it.from)? {
+                self.blocked.insert((it.from, it.to));
+                return self.take_back(console, survey, &mut operator, it, at);
+            }
+            let question = format!(
+                "{from} would evict keys too if the move were taken back. Finish such moves anyway? (type 'yes' to accept): "
+            );
+            self.may_evict = accepted(console, self.may_evict, &question)?;
+            if !self.may_evict {
+                let state = format!("slot {} stays open, and clients find all its keys", it.slot);
+                return Err(failed(format!(
+                    "{state}. Raise maxmemory at {from} or at {to}. {}",
+                    progress(at)
+                )));
+            }
+        }
+        let error =
+            match step(console, survey, it, at, &mut |observer| operator.move_slot(it, &mut 0, observer)) {
+                Ok(None) => return Ok(()),
+                Ok(Some(MoveStep::NodeAtOthers)) if at.0 + 1 == at.1 => return Ok(()),
+                Ok(Some(last)) => return Err(stopped(survey, it, &last, at)),
+                Err(e) => e,
+            };
+        // If a node does not answer these questions, the first error says more.
+        if !is_undecided(&mut operator, it).unwrap_or(false) {
+            return Err(io::Error::new(error.kind(), format!("{error}\n{}", progress(at))));
+        }
+        let Ok(Some(why)) = operator.lasting_obstacle(it) else {
+            let other = format!("With --take-back slot {} stays with {from} instead", it.slot);
+            return Err(io::Error::new(error.kind(), format!("{error}\n{}. {other}", progress(at))));
+        };
+        console.say(format_args!("[WARNING] The move from {from} to {to} cannot be finished: {why}"));
+        self.blocked.insert((it.from, it.to));
+        self.take_back(console, survey, &mut operator, it, at)
+    }
+
+    fn take_back(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &Survey,
+        operator: &mut Operator,
+        it: &Move,
+        at: (usize, usize),
+    ) -> io::Result<()> {
+        let (slot, from, to) = (it.slot, survey.called(&it.from), survey.called(&it.to));
+        let keys = operator.master(&it.to)?.keys_in_slot(slot)?;
+        console.say(format_args!(
+            ">>> Taking the move back: slot {slot} stays with {from}, and {to} holds {} of it.",
+            counted(keys, "key")
+        ));
+        if would_evict(operator, slot, &it.to, &it.from)? {
+            console.say(format_args!("[WARNING] {from} will evict keys to make room for them."));
+        }
+        if keys > 0 && !self.is_accepted {
+            let question = "Clients miss the keys of the target until they are back. If they write one meanwhile, both \
+                            values stay; if they delete one, it returns. Take such moves back? (type 'yes' to accept): ";
+            if !accepted(console, false, question)? {
+                let state = format!("slot {slot} stays open, and clients find all its keys");
+                return Err(failed(format!("the move was not taken back: {state}. {}", progress(at))));
+            }
+            self.is_accepted = true;
+        }
+        let (back, mut gathered) = (Move { slot, from: it.to, to: it.from }, Gathered::default());
+        // From here on a request to stop waits for the end of a step.
+        if console.stopped() {
+            return Err(stopped(survey, it, &MoveStep::Waiting, at));
+        }
+        let closed = operator.master(&it.from)?.must_setslot(slot, "STABLE", None);
+        let ended = closed.and_then(|()| {
+            step(console, survey, &back, at, &mut |observer| {
+                let ended = operator.bring_back(&back, self.how.keep(), &mut gathered, &mut *observer)?;
+                if ended.is_break() || !gathered.left.is_empty() {
+                    Ok(ended)
+                } else {
+                    operator.close(&back, observer)
+                }
+            })
+        });
+        let error = match (ended, misplaced::left(&gathered.left)) {
+            (Ok(Some(MoveStep::Closed)), _) if at.0 + 1 < at.1 => {
+                return Err(stopped(survey, it, &MoveStep::Closed, at));
+            }
+            (Ok(None | Some(MoveStep::Closed)), None) => return Ok(()),
+            (Ok(None), Some(text)) => failed(text),
+            (Ok(Some(_)), _) => io::Error::new(io::ErrorKind::Interrupted, "stopped"),
+            (Err(e), _) => failed(format!(
+                "the move of slot {slot} cannot be taken back: {e}\nChange one of the two nodes so that it can take the keys"
+            )),
+        };
+        // The target comes first, in case the failed step has closed the slot there.
+        let opened = operator.master(&it.to)?.must_setslot(slot, "IMPORTING", Some(&it.from));
+        let opened =
+            opened.and_then(|()| operator.master(&it.from)?.must_setslot(slot, "MIGRATING", Some(&it.to)));
+        let state = match opened {
+            Ok(()) => {
+                format!("Slot {slot} is open again, and clients find all its keys, at the source or by ASK")
+            }
+            Err(e) => {
+                format!("Clients may miss the keys at {to}, because the slot was not opened again: {e}")
+            }
+        };
+        Err(io::Error::new(error.kind(), format!("{error}.\n{state}. {}", progress(at))))
+    }
+}
+
+/// Whether the source still owns the slot, and the target still imports it.
+fn is_undecided(operator: &mut Operator, it: &Move) -> io::Result<bool> {
+    let slot = Slot::new(it.slot);
+    let source = operator.master(&it.from)?.view()?.saved;
+    let owns = source.nodes.iter().any(|n| n.id == it.from && n.slots.contains(slot));
+    Ok(owns && operator.master(&it.to)?.view()?.saved.importing.contains_key(&slot))
+}
+
+/// Whether `receiver` would evict keys to make room for those that `holder` has of a slot. A node that
+/// does not evict refuses them instead.
+fn would_evict(operator: &mut Operator, slot: u16, holder: &NodeId, receiver: &NodeId) -> io::Result<bool> {
+    // A master that has ended gets no keys. The move waits for its replica.
+    let Ok(info) = operator.master(receiver).and_then(Info::read) else { return Ok(false) };
+    let number = |info: &Info, name| info.field(name).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
+    let limit = number(&info, "maxmemory");
+    if limit == 0 || info.field("maxmemory_policy") == Some("noeviction") {
+        return Ok(false);
+    }
+    let used = number(&info, "used_memory").saturating_sub(number(&info, "mem_not_counted_for_evict"));
+    let holder = operator.master(holder)?;
+    let (count, own) = (holder.keys_in_slot(slot)? as u64, Info::read(holder)?);
+    let keys = holder.some_keys(slot, MEASURED)?;
+    let sizes = match own.field("slotproof_version") {
+        Some(_) => holder.sizes_by_length(&keys)?,
+        None => holder.sizes_by_usage(&keys)?,
+    };
+    let sum = sizes.iter().try_fold(0u64, |sum, size| match size {
+        Size::Bytes(bytes) => Some(sum.saturating_add(*bytes)),
+        Size::Gone => Some(sum),
+        Size::Unknown => None,
+    });
+    // Keys that are not measured take at most all memory of their holder.
+    let scaled = |sum: u64| sum.saturating_mul(count) / keys.len().max(1) as u64;
+    let needed = sum.map_or_else(|| number(&own, "used_memory"), scaled);
+    Ok(needed > 0 && used.saturating_add(needed) > limit)
+}
+
+fn progress((done, all): (usize, usize)) -> String {
+    format!("Open slots that are repaired: {done} of {all}")
+}

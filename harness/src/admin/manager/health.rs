@@ -1,0 +1,414 @@
+//! Finds what is wrong with a cluster. Contains the commands `check` and `info`, which print it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+
+use slotproof_model::{NodeId, SLOTS, SlotSet};
+
+use super::create::left_unfinished;
+use super::failover::explain_missing_failovers;
+use super::hidden::{self, Hidden};
+use super::shell::quote;
+use super::survey::{Member, Survey, ranges_text, set_of};
+use super::{AGREEMENT, Console, failed, masterless, misplaced, within};
+use crate::admin::reshard::{Access, Move};
+
+/// What is wrong with a cluster.
+#[derive(Debug)]
+pub struct Health {
+    /// Differences between the views of nodes, one sentence each.
+    pub disagreements: Vec<String>,
+    /// Pairs of nodes of which the first does not know the second.
+    pub strangers: Vec<(NodeId, NodeId)>,
+    /// Shards whose replicas follow each other, or a master that no election replaces. Each is a list of the
+    /// replicas that answer.
+    pub masterless: Vec<Vec<NodeId>>,
+    /// Slots that are being moved, or whose move was interrupted.
+    pub open: Vec<OpenSlot>,
+    /// Slots that several nodes own in their own views, with these nodes.
+    pub shared: BTreeMap<u16, Vec<NodeId>>,
+    /// Slots that no node claims.
+    pub uncovered: SlotSet,
+}
+
+/// A slot that is being moved, or whose move was interrupted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenSlot {
+    /// The slot.
+    pub slot: u16,
+    /// The masters that own it in their own views.
+    pub owners: Vec<NodeId>,
+    /// The masters that have it in state MIGRATING, each with its target.
+    pub migrating: Vec<(NodeId, NodeId)>,
+    /// The masters that have it in state IMPORTING, each with its source.
+    pub importing: Vec<(NodeId, NodeId)>,
+    /// The masters that hold keys of it, with the number of keys.
+    pub keys: Vec<(NodeId, usize)>,
+}
+
+/// What can be done about an open slot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Way {
+    /// The slot is in the middle of a move, which can be finished.
+    Finish(Move),
+    /// A move has begun, but only one of its two nodes has the slot open.
+    Begun(Move),
+    /// No single move explains the state, so the keys must be gathered at one owner.
+    Gather,
+}
+
+impl OpenSlot {
+    /// Decides what can be done about the slot.
+    pub(super) fn way(&self) -> Way {
+        let it = |from, to| Move { slot: self.slot, from, to };
+        let strays = |allowed: &[NodeId]| self.keys.iter().any(|(id, _)| !allowed.contains(id));
+        match (&self.migrating[..], &self.importing[..], &self.owners[..]) {
+            (&[(from, to)], &[(taker, giver)], &[owner])
+                if owner == from && taker == to && giver == from && !strays(&[from, to]) =>
+            {
+                Way::Finish(it(from, to))
+            }
+            (&[(from, to)], &[], owners)
+                if from != to && owners.contains(&to) && owners.iter().all(|&o| o == to || o == from) =>
+            {
+                if strays(&[from, to]) || self.stale_source().is_some() {
+                    Way::Gather
+                } else {
+                    Way::Finish(it(from, to))
+                }
+            }
+            (&[(from, to)], &[], &[owner]) if owner == from && !strays(&[from]) && from != to => {
+                Way::Begun(it(from, to))
+            }
+            (&[], &[(to, from)], &[owner]) if owner == from && !strays(&[from, to]) => {
+                Way::Begun(it(from, to))
+            }
+            _ => Way::Gather,
+        }
+    }
+
+    /// Returns the source of a finished move if it still marks the slot, and has keys of it. A replica
+    /// is left like this if it has missed the end of the move, and has then replaced the source. Its
+    /// keys are old copies, and it refuses to migrate them.
+    pub(super) fn stale_source(&self) -> Option<NodeId> {
+        let (&[(from, to)], [], &[owner]) = (&self.migrating[..], &self.importing[..], &self.owners[..])
+        else {
+            return None;
+        };
+        (owner == to && from != to && self.keys.iter().any(|(id, _)| *id == from)).then_some(from)
+    }
+
+    /// Describes what has happened to the slot, as far as it can be seen.
+    pub(crate) fn story(&self, survey: &Survey) -> String {
+        let called = |id: &NodeId| survey.called(id);
+        let count = |id: &NodeId| self.keys.iter().find(|(n, _)| n == id).map_or(0, |(_, count)| *count);
+        let held = self.keys.iter().map(|(id, n)| format!("{n} keys at {}", called(id))).collect::<Vec<_>>();
+        let held = if held.is_empty() { "no keys anywhere".to_string() } else { held.join(", ") };
+        match self.way() {
+            Way::Finish(it) if self.owners.contains(&it.to) => format!(
+                "a move from {} to {} stopped after the new owner was told: it owns the slot, and {} must still close it",
+                called(&it.from),
+                called(&it.to),
+                called(&it.from),
+            ),
+            Way::Finish(it) => format!(
+                "a move from {} to {} stopped halfway: {} keys are at the source, {} at the target. Clients find all of them: \
+                those at the source directly, the others by ASK",
+                called(&it.from),
+                called(&it.to),
+                count(&it.from),
+                count(&it.to),
+            ),
+            Way::Begun(it) if survey.member(&it.to).is_none() => format!(
+                "{} is giving it to {}, which does not answer. Keys that have moved are only there, and at its replicas",
+                called(&it.from),
+                called(&it.to),
+            ),
+            Way::Begun(it) if self.importing.is_empty() => format!(
+                "{} is giving it to {}, which does not import it. No key has moved",
+                called(&it.from),
+                called(&it.to),
+            ),
+            Way::Begun(it) => format!(
+                "{} is importing it from its owner {}, which does not give it away. A move stopped after its first step, \
+                or the owner has forgotten it ({held})",
+                called(&it.to),
+                called(&it.from),
+            ),
+            Way::Gather => {
+                let owners = match &self.owners[..] {
+                    [] => "it has no owner".to_string(),
+                    some => format!("{} owns it", some.iter().map(called).collect::<Vec<_>>().join(" and ")),
+                };
+                format!("this is not a single interrupted move: {owners}; {held}")
+            }
+        }
+    }
+}
+
+impl Health {
+    /// Examines a survey, and counts the keys of open slots at each master.
+    ///
+    /// # Errors
+    /// When a node cannot be asked.
+    pub fn of(survey: &mut Survey) -> io::Result<Self> {
+        let mut health = Self::seen(survey);
+        let slots: Vec<u16> = health.open.iter().map(|open| open.slot).collect();
+        for member in survey.members.iter_mut().filter(|m| m.is_master()) {
+            let held = member.peer.keys_in_slots(&slots)?;
+            for open in &mut health.open {
+                open.keys.extend(held.get(&open.slot).map(|keys| (member.id, *keys)));
+            }
+        }
+        Ok(health)
+    }
+
+    /// Examines a survey without asking any node. The keys of open slots are not counted.
+    pub fn seen(survey: &Survey) -> Self {
+        let open = open_slots(survey);
+        let mut shared = BTreeMap::new();
+        for slot in 0..SLOTS {
+            let owners = survey.claimants(slot);
+            if owners.len() > 1 {
+                shared.insert(slot, owners);
+            }
+        }
+        let (mut disagreements, mut strangers) = (Vec::new(), Vec::new());
+        for viewer in &survey.members {
+            let seen: BTreeMap<_, _> = viewer.view.iter().map(|n| (n.id, n)).collect();
+            for node in &survey.members {
+                match seen.get(&node.id) {
+                    None => strangers.push((viewer.id, node.id)),
+                    Some(seen) if node.is_master() => {
+                        differ(
+                            &mut disagreements,
+                            viewer.address(),
+                            &node.address(),
+                            &seen.slots,
+                            &node.slots,
+                        );
+                    }
+                    Some(_) => {}
+                }
+            }
+        }
+        // A node that does not answer can only be judged by the views of the others.
+        let slots_by_name = |m: &Member| -> BTreeMap<NodeId, Arc<SlotSet>> {
+            m.view.iter().filter(|n| !n.slots.is_empty()).map(|n| (n.id, Arc::clone(&n.slots))).collect()
+        };
+        let views: Vec<_> = match survey.absent.is_empty() {
+            true => Vec::new(),
+            false => survey.members.iter().map(|m| (m, slots_by_name(m))).collect(),
+        };
+        for absent in &survey.absent {
+            let words: Vec<_> = views
+                .iter()
+                .map(|(m, view)| (m, view.get(&absent.id).map(|slots| ranges_text(slots))))
+                .collect();
+            let spread: BTreeSet<_> =
+                words.iter().map(|(_, slots)| slots.clone().unwrap_or_default()).collect();
+            if spread.len() > 1 {
+                for (viewer, slots) in words {
+                    let slots = slots.filter(|s| !s.is_empty()).unwrap_or_else(|| "no slots".into());
+                    disagreements.push(format!(
+                        "{} believes that {} owns {slots}",
+                        viewer.address(),
+                        absent.address
+                    ));
+                }
+            }
+        }
+        let (masterless, uncovered) = (masterless::find(survey), survey.uncovered());
+        Self { disagreements, strangers, masterless, open, shared, uncovered }
+    }
+
+    /// Whether nothing is wrong.
+    pub fn is_good(&self) -> bool {
+        self.is_covered() && self.shared.is_empty()
+    }
+
+    /// Whether nothing is wrong, except that slots may have several owners.
+    pub(super) fn is_covered(&self) -> bool {
+        self.agree() && self.masterless.is_empty() && self.open.is_empty() && self.uncovered.is_empty()
+    }
+
+    /// Whether all views are equal.
+    pub fn agree(&self) -> bool {
+        self.disagreements.is_empty() && self.strangers.is_empty()
+    }
+}
+
+fn differ(all: &mut Vec<String>, viewer: String, node: &str, seen: &SlotSet, own: &SlotSet) {
+    let beyond = |a: &SlotSet, b: &SlotSet| {
+        let set = set_of(a.iter_beyond(b).map(u16::from));
+        (!set.is_empty()).then(|| ranges_text(&set))
+    };
+    if let Some(slots) = beyond(own, seen) {
+        all.push(format!("{viewer} does not see that {node} owns {slots}"));
+    }
+    if let Some(slots) = beyond(seen, own) {
+        all.push(format!("{viewer} believes that {node} owns {slots}, but {node} does not claim them"));
+    }
+}
+
+/// Returns the slots that are open at masters, without the holders of their keys. Replicas are left
+/// out, because a replica of Valkey repeats the marks of its master.
+fn open_slots(survey: &Survey) -> Vec<OpenSlot> {
+    let slots: BTreeSet<u16> =
+        survey.masters().flat_map(|m| m.migrating.keys().chain(m.importing.keys()).copied()).collect();
+    let mut open = Vec::with_capacity(slots.len());
+    for slot in slots {
+        let side = |of: fn(&Member) -> &BTreeMap<u16, NodeId>| {
+            survey.masters().filter_map(|m| Some((m.id, *of(m).get(&slot)?))).collect()
+        };
+        let (migrating, importing) = (side(|m| &m.migrating), side(|m| &m.importing));
+        let owners = survey.claimants(slot);
+        open.push(OpenSlot { slot, owners, migrating, importing, keys: Vec::new() });
+    }
+    open
+}
+
+/// Returns the masters that hold keys of a slot, with the number of keys.
+pub(super) fn holders(survey: &mut Survey, hidden: &Hidden, slot: u16) -> io::Result<Vec<(NodeId, usize)>> {
+    let mut holders = Vec::new();
+    for member in survey.members.iter_mut().filter(|m| m.is_master()) {
+        let keys = member.peer.keys_in_slot(slot)?;
+        if keys > 0 {
+            holders.push((member.id, keys));
+        }
+    }
+    hidden.add_holders(slot, &mut holders);
+    Ok(holders)
+}
+
+/// Repeats the survey until all nodes agree or the time is over. Returns the last survey.
+pub(crate) fn wait_for_agreement(entry: &str, access: &Access) -> io::Result<(Survey, Health)> {
+    let mut last = None;
+    within(AGREEMENT, || {
+        let mut survey = Survey::take(entry, access)?;
+        let health = Health::of(&mut survey)?;
+        // Nodes are not asked at the same moment. If a replica replaces its master meanwhile, they
+        // seem to follow each other.
+        let agree = health.agree() && health.masterless.is_empty();
+        last = Some((survey, health));
+        Ok(agree)
+    })?;
+    last.ok_or_else(|| failed("no node was asked"))
+}
+
+/// `check`: prints the state of the cluster and everything that is wrong with it.
+///
+/// # Errors
+/// When something is wrong, or a node does not answer.
+pub fn check(console: &mut dyn Console, entry: &str, access: &Access, owners: bool) -> io::Result<()> {
+    let (mut survey, health) = wait_for_agreement(entry, access)?;
+    summary(console, &mut survey)?;
+    report(console, &survey, &health, owners);
+    let misplaced = misplaced::find(&mut survey, &health.open, &Hidden::default())?;
+    misplaced::report(console, &survey, &misplaced);
+    let hidden = hidden::sentences(&mut survey)?;
+    for text in &hidden {
+        console.say(format_args!("[WARNING] {text}. What is said above about single slots leaves them out."));
+    }
+    survey.all_answer()?;
+    let good = if owners { health.is_good() } else { health.is_covered() };
+    if good && misplaced.is_empty() && hidden.is_empty() {
+        return Ok(());
+    }
+    let remedy =
+        left_unfinished(&mut survey)?.unwrap_or_else(|| format!("slotproof cluster fix {}", quote(entry)));
+    Err(failed(format!("the cluster is not in order: {remedy}")))
+}
+
+/// `info`: prints the keys, slots and replicas of each master.
+///
+/// # Errors
+/// When a node does not answer.
+pub fn info(console: &mut dyn Console, entry: &str, access: &Access) -> io::Result<()> {
+    let mut survey = Survey::take(entry, access)?;
+    summary(console, &mut survey)?;
+    explain_missing_failovers(console, &mut survey)?;
+    survey.all_answer()
+}
+
+fn summary(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
+    let (mut keys, mut masters) = (0, 0);
+    for i in 0..survey.members.len() {
+        let replicas = survey.replicas_of(&survey.members[i].id);
+        let member = &mut survey.members[i];
+        if member.is_master() {
+            let own = member.peer.count(&["DBSIZE"])?;
+            (keys, masters) = (own.saturating_add(keys), masters + 1);
+            let (address, short, slots) = (member.address(), &member.id.as_str()[..8], member.slots.len());
+            console.say(format_args!(
+                "{address} ({short}...) -> {own} keys | {slots} slots | {replicas} slaves."
+            ));
+        }
+    }
+    console.say(format_args!("[OK] {keys} keys in {masters} masters."));
+    console.say(format_args!("{:.2} keys per slot on average.", keys as f64 / f64::from(SLOTS)));
+    Ok(())
+}
+
+/// Prints the state of a cluster in the words of `redis-cli`, with explanations below them.
+pub(super) fn report(console: &mut dyn Console, survey: &Survey, health: &Health, owners: bool) {
+    console.say(format_args!(">>> Performing Cluster Check (using node {})", survey.entry));
+    for member in &survey.members {
+        console.say(format_args!("{}", member.described(survey.replicas_of(&member.id))));
+    }
+    for absent in &survey.absent {
+        let role = if absent.is_master { "master" } else { "slave" };
+        console.say(format_args!("[WARNING] The {role} {} does not answer: {}", absent.id, absent.why));
+    }
+    if health.agree() {
+        console.say(format_args!("[OK] All nodes agree about slots configuration."));
+    } else {
+        console.say(format_args!("[ERR] Nodes don't agree about configuration!"));
+        for (viewer, node) in &health.strangers {
+            console.say(format_args!("    {} does not know {}.", survey.called(viewer), survey.called(node)));
+        }
+        health.disagreements.iter().for_each(|d| console.say(format_args!("    {d}.")));
+    }
+    for shard in &health.masterless {
+        console.say(format_args!("[ERR] A shard has no master: {}.", masterless::links(survey, shard)));
+    }
+    console.say(format_args!(">>> Check for open slots..."));
+    for member in survey.masters() {
+        for (state, slots) in [("migrating", &member.migrating), ("importing", &member.importing)] {
+            if !slots.is_empty() {
+                let (node, slots) = (member.address(), list(slots.keys()));
+                console.say(format_args!("[WARNING] Node {node} has slots in {state} state {slots}."));
+            }
+        }
+    }
+    if !health.open.is_empty() {
+        let slots = list(health.open.iter().map(|o| &o.slot));
+        console.say(format_args!("[WARNING] The following slots are open: {slots}."));
+        for open in &health.open {
+            console.say(format_args!("    slot {}: {}.", open.slot, open.story(survey)));
+        }
+    }
+    console.say(format_args!(">>> Check slots coverage..."));
+    if health.uncovered.is_empty() {
+        console.say(format_args!("[OK] All {SLOTS} slots covered."));
+    } else {
+        console.say(format_args!("[ERR] Not all {SLOTS} slots are covered by nodes."));
+        console.say(format_args!("    no node that answers owns {}.", ranges_text(&health.uncovered)));
+    }
+    if !owners {
+        return;
+    }
+    console.say(format_args!(">>> Check for multiple slot owners..."));
+    if health.shared.is_empty() {
+        console.say(format_args!("[OK] No multiple owners found."));
+    }
+    for (slot, owners) in &health.shared {
+        console.say(format_args!("[WARNING] Slot {slot} has {} owners:", owners.len()));
+        owners.iter().for_each(|id| console.say(format_args!("    {}", survey.called(id))));
+    }
+}
+
+fn list<'a>(slots: impl Iterator<Item = &'a u16>) -> String {
+    slots.map(u16::to_string).collect::<Vec<_>>().join(",")
+}

@@ -1,0 +1,231 @@
+//! Finds keys that a node does not show.
+//!
+//! Redis 8.4 and later leaves the keys of a slot out of COUNTKEYSINSLOT, GETKEYSINSLOT and SCAN,
+//! unless it owns or imports the slot (`clusterCanAccessKeysInSlot`, cluster.c). `INFO keyspace`
+//! still counts them. So their number can be read, but their slots are only found by opening each
+//! slot for a moment.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use slotproof_model::{Flags, NodeId, SLOTS, Slot};
+
+use super::health::Health;
+use super::info::{Info, refusal};
+use super::survey::Survey;
+use super::{counted, failed};
+use crate::admin::audit::versions::{Product, Version};
+use crate::admin::reshard::Peer;
+use crate::admin::resp::Value;
+
+/// The first version of Redis that hides keys. The release candidates of 8.4 have the number 8.3.
+const HIDES_SINCE: Version = [8, 3, 0];
+/// The number of slots that are opened and closed in one pipeline.
+const BATCH: usize = 256;
+/// How often keys are counted without a transaction, until their number stays the same meanwhile.
+const ATTEMPTS: usize = 5;
+/// Counts the keys of all slots in one step. Its arguments are the request for the total. It returns
+/// what [`difference`] takes, with the sum in place of the counts.
+const COUNT_SCRIPT: &str = "local shown, total = 0, redis.call(unpack(ARGV)) \
+    for slot = 0, 16383 do shown = shown + redis.call('CLUSTER', 'COUNTKEYSINSLOT', slot) end \
+    return {redis.call('CLUSTER', 'INFO'), total, shown, total}";
+
+impl Peer {
+    /// Returns the number of keys that the node holds and does not show. Nothing is changed.
+    ///
+    /// # Errors
+    /// When the node does not answer, or the number cannot be found out.
+    pub(crate) fn hidden_keys(&mut self) -> io::Result<usize> {
+        let info = Info::ask(self, &["INFO"])?.ok();
+        self.hidden_keys_given(info.as_ref())
+    }
+
+    /// Like [`Self::hidden_keys`], with the node's reply to INFO. `None` means that it has refused
+    /// INFO. Then it may be any server, and DBSIZE counts all keys of a master.
+    pub(crate) fn hidden_keys_given(&mut self, info: Option<&Info>) -> io::Result<usize> {
+        let hides = |(product, version)| product == Product::Redis && version >= HIDES_SINCE;
+        let (may_hide, total): (bool, &[&str]) = match info {
+            Some(info) => (info.version().is_some_and(hides) && info.keys() > 0, &["INFO", "keyspace"]),
+            None => (self.count(&["DBSIZE"])? > 0, &["DBSIZE"]),
+        };
+        if !may_hide {
+            return Ok(0);
+        }
+        let address = self.address();
+        let unknown = |why: &str| failed(format!("it is not known whether {address} hides keys: {why}"));
+        if let Value::Array(replies) = self.call(&[&["EVAL_RO", COUNT_SCRIPT, "0"], total].concat())?
+            && let Some(hidden) = difference(&replies).map_err(|why| unknown(&why))?
+        {
+            return Ok(hidden);
+        }
+        // A transaction of all requests takes about 5 MB, for which a full node would evict keys.
+        let never_evicts = info.is_some_and(|info| info.field("maxmemory") == Some("0"));
+        let mut requests = vec![owned(&["CLUSTER", "INFO"]), owned(total)];
+        requests.extend((0..SLOTS).map(|slot| owned(&["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()])));
+        requests.push(owned(total));
+        for _ in 0..ATTEMPTS {
+            let replies = self.call_at_once(&requests, never_evicts)?;
+            if let Some(hidden) = difference(&replies).map_err(|why| unknown(&why))? {
+                return Ok(hidden);
+            }
+        }
+        Err(unknown("it refuses EVAL_RO, and clients change its keys while they are counted"))
+    }
+
+    /// Sends requests in a transaction, if the node has room for it and allows it. Otherwise they are
+    /// sent in short pipelines.
+    fn call_at_once(&mut self, requests: &[Vec<String>], has_room: bool) -> io::Result<Vec<Value>> {
+        if has_room && matches!(self.call(&["MULTI"])?, Value::Status(_)) {
+            self.call_all(requests)?;
+            if let Value::Array(replies) = self.call(&["EXEC"])? {
+                return Ok(replies);
+            }
+        }
+        let mut replies = Vec::with_capacity(requests.len());
+        for batch in requests.chunks(BATCH) {
+            replies.extend(self.call_all(batch)?);
+        }
+        Ok(replies)
+    }
+
+    /// Returns the slots of the keys that a master hides, with the number of keys. Each slot that is
+    /// not its own is opened, counted and closed in one pipeline. The owner sends no client there.
+    fn locate_hidden_keys(&mut self) -> io::Result<BTreeMap<u16, usize>> {
+        let (hidden, mut found) = (self.hidden_keys()?, BTreeMap::new());
+        if hidden == 0 {
+            return Ok(found);
+        }
+        let seen = self.view()?.saved;
+        let is_own = |slot| seen.nodes.iter().any(|n| n.id == seen.me && n.slots.contains(slot));
+        let other = seen.nodes.iter().find(|n| n.id != seen.me && n.flags.any(Flags::MASTER));
+        let source = other.map_or(seen.me, |n| n.id);
+        let closed = (0..SLOTS).map(Slot::new).filter(|s| !is_own(*s) && !seen.importing.contains_key(s));
+        // STABLE also removes the mark of a slot that the node has lost while it was migrating. So such
+        // slots come last, and only if keys are still missing.
+        let (marked, plain): (Vec<Slot>, Vec<Slot>) = closed.partition(|s| seen.migrating.contains_key(s));
+        let sum = |found: &BTreeMap<u16, usize>| found.values().fold(0usize, |a, b| a.saturating_add(*b));
+        for batch in plain.chunks(BATCH).chain(marked.chunks(1)) {
+            found.extend(self.count_while_open(batch, &source)?);
+            if sum(&found) >= hidden {
+                return Ok(found);
+            }
+        }
+        // Keys may have expired meanwhile.
+        match self.hidden_keys()?.saturating_sub(sum(&found)) {
+            0 => Ok(found),
+            n => Err(failed(format!(
+                "{} hides {} in slots that were not found",
+                self.address(),
+                counted(n, "key")
+            ))),
+        }
+    }
+
+    fn count_while_open(&mut self, slots: &[Slot], source: &NodeId) -> io::Result<Vec<(u16, usize)>> {
+        let steps = |slot: &Slot| {
+            let slot = slot.to_string();
+            [
+                owned(&["CLUSTER", "SETSLOT", &slot, "IMPORTING", source.as_str()]),
+                owned(&["CLUSTER", "COUNTKEYSINSLOT", &slot]),
+                owned(&["CLUSTER", "SETSLOT", &slot, "STABLE"]),
+            ]
+        };
+        let requests: Vec<Vec<String>> = slots.iter().flat_map(steps).collect();
+        let replies = self.call_all(&requests)?;
+        let mut found = Vec::new();
+        for (n, (words, reply)) in requests.iter().zip(&replies).enumerate() {
+            match (n % 3, reply) {
+                (0 | 2, Value::Status(_)) | (1, Value::Int(0)) => {}
+                (1, Value::Int(keys @ 1..)) => {
+                    found.push((slots[n / 3].into(), usize::try_from(*keys).unwrap_or(usize::MAX)));
+                }
+                _ => return Err(self.unexpected(words, reply)),
+            }
+        }
+        Ok(found)
+    }
+}
+
+fn owned(words: &[&str]) -> Vec<String> {
+    words.iter().map(ToString::to_string).collect()
+}
+
+/// Returns by how many keys the total exceeds the counts of all slots. The replies are CLUSTER INFO,
+/// the total, the counts, and the total again. Returns `None` if the total has changed in between.
+fn difference(replies: &[Value]) -> Result<Option<usize>, String> {
+    let [cluster, before, counts @ .., after] = replies else { return Err("replies are missing".into()) };
+    let number = |reply: &Value| match reply {
+        Value::Int(n @ 0..) => Ok(usize::try_from(*n).unwrap_or(usize::MAX)),
+        Value::Bulk(_) => Info::of(reply).map(|info| info.keys()),
+        other => Err(refusal(other)),
+    };
+    let total = number(before)?;
+    if total != number(after)? {
+        return Ok(None);
+    }
+    let hidden =
+        counts.iter().try_fold(total, |left, reply| number(reply).map(|n| left.saturating_sub(n)))?;
+    let cluster = Info::of(cluster)?;
+    let is_on = |name| cluster.field(name).is_some_and(|value| value != "0");
+    let signs = ["cluster_slot_migration_active_tasks", "cluster_slot_migration_active_trim_running"];
+    if hidden > 0 && signs.into_iter().any(is_on) {
+        return Err("CLUSTER MIGRATION is moving slots, and hides their keys until it ends".into());
+    }
+    Ok(Some(hidden))
+}
+
+/// Describes the hidden keys of a master, as a sentence without its full stop.
+pub(crate) fn sentence(address: &str, keys: usize) -> String {
+    format!(
+        "{address} holds {} that no client finds. It does not own their slots, and does not show which slots these are",
+        counted(keys, "key")
+    )
+}
+
+/// Returns a sentence for each master that hides keys. Nothing is changed.
+///
+/// # Errors
+/// As [`Peer::hidden_keys`].
+pub(crate) fn sentences(survey: &mut Survey) -> io::Result<Vec<String>> {
+    let mut all = Vec::new();
+    for master in survey.members.iter_mut().filter(|m| m.is_master()) {
+        let keys = master.peer.hidden_keys()?;
+        all.extend((keys > 0).then(|| sentence(&master.address(), keys)));
+    }
+    Ok(all)
+}
+
+/// The hidden keys of all masters, as numbers by slot.
+#[derive(Debug, Default)]
+pub(crate) struct Hidden(BTreeMap<NodeId, BTreeMap<u16, usize>>);
+
+impl Hidden {
+    /// Finds the slots of all hidden keys. Only a repair may call this, because it sends SETSLOT to
+    /// masters that hide keys.
+    ///
+    /// # Errors
+    /// When a master does not answer, or refuses.
+    pub(crate) fn locate(survey: &mut Survey) -> io::Result<Self> {
+        let masters = survey.members.iter_mut().filter(|m| m.is_master());
+        masters.map(|m| Ok((m.id, m.peer.locate_hidden_keys()?))).collect::<io::Result<_>>().map(Self)
+    }
+
+    /// Returns the slots of which a master hides keys, with the number of keys.
+    pub(crate) fn at(&self, master: &NodeId) -> impl Iterator<Item = (u16, usize)> {
+        self.0.get(master).into_iter().flatten().map(|(slot, keys)| (*slot, *keys))
+    }
+
+    /// Adds the masters that hide keys of a slot to those that show some.
+    pub(super) fn add_holders(&self, slot: u16, holders: &mut Vec<(NodeId, usize)>) {
+        for (id, slots) in &self.0 {
+            if let Some(keys) = slots.get(&slot).filter(|_| holders.iter().all(|(other, _)| other != id)) {
+                holders.push((*id, *keys));
+            }
+        }
+    }
+
+    /// Adds the hidden keys to those of the open slots.
+    pub(super) fn add_to(&self, health: &mut Health) {
+        health.open.iter_mut().for_each(|open| self.add_holders(open.slot, &mut open.keys));
+    }
+}

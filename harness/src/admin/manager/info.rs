@@ -1,0 +1,101 @@
+//! Reads the fields of INFO and the directives of a node. A refused request stays apart from an
+//! answer, so that no caller takes "unknown" for "no".
+
+use std::collections::BTreeMap;
+use std::io;
+
+use super::limits::{MAX_FIELDS, MAX_TEXT};
+use crate::admin::audit::versions::{Product, Version, version};
+use crate::admin::reshard::{Peer, short};
+use crate::admin::resp::Value;
+
+/// An answer, or the reason why a node that runs has not given it.
+pub(crate) type Told<T> = Result<T, String>;
+
+/// The `name:value` lines of a reply to INFO or CLUSTER INFO.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Info(BTreeMap<String, String>);
+
+impl Info {
+    /// Sends INFO.
+    ///
+    /// # Errors
+    /// When the connection fails, or the node refuses.
+    pub(crate) fn read(peer: &mut Peer) -> io::Result<Self> {
+        Self::ask(peer, &["INFO"])?.map_err(|why| io::Error::other(format!("{}: {why}", peer.address())))
+    }
+
+    /// Sends a request whose reply consists of fields.
+    ///
+    /// # Errors
+    /// When the connection fails.
+    pub(crate) fn ask(peer: &mut Peer, words: &[&str]) -> io::Result<Told<Self>> {
+        let reply = peer.call(words)?;
+        Ok(Self::of(&reply).map_err(|why| format!("{}: {why}", words.join(" "))))
+    }
+
+    /// Parses a reply.
+    pub(crate) fn of(reply: &Value) -> Told<Self> {
+        let text = match reply {
+            Value::Bulk(text) if text.len() > MAX_TEXT => {
+                return Err(format!("the reply has {} bytes, and the limit is {MAX_TEXT}", text.len()));
+            }
+            Value::Bulk(text) => String::from_utf8_lossy(text),
+            other => return Err(refusal(other)),
+        };
+        if text.lines().count() > MAX_FIELDS {
+            return Err(format!("the reply has more than {MAX_FIELDS} lines, which is the limit"));
+        }
+        let fields = text.lines().filter_map(|line| line.trim_end().split_once(':'));
+        Ok(Self(fields.map(|(name, value)| (name.to_string(), value.to_string())).collect()))
+    }
+
+    /// Returns a field.
+    pub(crate) fn field(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    /// Returns a field that is a sentence of the node, in a form that can be printed within a line.
+    pub(crate) fn sentence(&self, name: &str) -> Option<String> {
+        const MAX_CHARS: usize = 600;
+        let text = self.field(name)?.trim_end_matches('.');
+        Some(text.chars().take(MAX_CHARS).map(|c| if c.is_control() { '?' } else { c }).collect())
+    }
+
+    /// Returns the number of all keys in database 0. A node without keys has no line for it.
+    pub(crate) fn keys(&self) -> usize {
+        let number = |line: &str| line.strip_prefix("keys=")?.split(',').next()?.parse().ok();
+        self.field("db0").and_then(number).unwrap_or(0)
+    }
+
+    /// Returns the first database other than 0 that has keys.
+    pub(crate) fn further_database(&self) -> Option<u32> {
+        let with_keys = self.0.iter().filter(|(_, value)| value.starts_with("keys="));
+        with_keys.filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok()).filter(|db| *db != 0).min()
+    }
+
+    /// Returns the product and the version of a server other than Slotproof.
+    pub(crate) fn version(&self) -> Option<(Product, Version)> {
+        version(|name| self.field(name))
+    }
+}
+
+/// Returns the value of a directive.
+///
+/// # Errors
+/// When the connection fails.
+pub(crate) fn directive(peer: &mut Peer, name: &str) -> io::Result<Told<String>> {
+    let value = match peer.call(&["CONFIG", "GET", name])? {
+        Value::Array(pair) => pair.get(1).and_then(Value::text).ok_or_else(|| "no such directive".into()),
+        other => Err(refusal(&other)),
+    };
+    Ok(value.map_err(|why| format!("CONFIG GET {name}: {why}")))
+}
+
+/// Describes a reply that does not answer its request.
+pub(crate) fn refusal(reply: &Value) -> String {
+    match reply {
+        Value::Error(e) => short(e),
+        _ => "an answer that makes no sense".into(),
+    }
+}

@@ -1,0 +1,187 @@
+//! The commands of an operator, with the words and questions of `redis-cli --cluster`: they
+//! inspect, create, extend, shrink and repair clusters, and move slots.
+//!
+//! Nodes may run Slotproof or Redis, and are not trusted: an invalid reply becomes an error that
+//! names the node. This module moves no keys itself: [`Operator`](crate::admin::reshard::Operator) does.
+
+pub(crate) mod candidate;
+mod choose;
+mod create;
+mod failover;
+mod fix;
+mod halfway;
+mod health;
+pub(crate) mod hidden;
+pub(crate) mod info;
+mod layout;
+pub(crate) mod limits;
+pub(crate) mod masterless;
+mod members;
+pub(crate) mod misplaced;
+mod moved;
+mod moves;
+mod outside;
+pub(crate) mod parallel;
+mod plan;
+pub(crate) mod shell;
+mod survey;
+
+use std::fmt;
+use std::io;
+use std::time::{Duration, Instant};
+
+use crate::admin::reshard::Keep;
+
+pub use choose::{Rebalance, Reshard};
+pub(crate) use create::left_unfinished;
+pub use create::{Create, create};
+pub use failover::{Way, failover};
+pub use fix::{Fix, FixOptions, fix, fix_with};
+pub(crate) use fix::{bus_port, introduce};
+pub(crate) use health::wait_for_agreement;
+pub use health::{Health, OpenSlot, check, info};
+pub use members::{Add, NodeFilter, add_node, call, del_node};
+pub use moves::{rebalance, reshard};
+pub use plan::{Transfer, balance, portions};
+pub use survey::{Absent, Member, Seen, Survey};
+pub(crate) use survey::{ranges_text, set_of};
+
+/// How long nodes may take to agree before a disagreement is reported.
+pub(crate) const AGREEMENT: Duration = Duration::from_secs(3);
+/// How long nodes may take to learn of each other after MEET.
+const JOINING: Duration = Duration::from_secs(60);
+/// The pause between two checks of a condition.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The operator who runs a command: reads its output and answers its questions.
+pub trait Console {
+    /// Prints a line, or several.
+    fn say(&mut self, text: fmt::Arguments<'_>);
+
+    /// Returns the answer to a question, without its line end.
+    ///
+    /// # Errors
+    /// When the question is not answered.
+    fn ask(&mut self, question: &str) -> io::Result<String>;
+
+    /// Reports progress of a slot that moves.
+    fn progress(&mut self, at: &Progress<'_>);
+
+    /// Whether the work shall end after the current step. From the first call on, a request to stop
+    /// waits for the end of a step.
+    fn stopped(&mut self) -> bool;
+}
+
+/// The progress of a move of slots.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress<'a> {
+    /// The slot.
+    pub slot: u16,
+    /// The address of the node that gives it away.
+    pub from: &'a str,
+    /// The address of the node that takes it.
+    pub to: &'a str,
+    /// The number of keys of this slot that have moved so far.
+    pub keys: usize,
+    /// Whether the slot is done.
+    pub done: bool,
+    /// The number of slots that are done, and the number of all slots to move.
+    pub slots: (usize, usize),
+}
+
+/// How slots are moved.
+#[derive(Clone, Copy, Debug)]
+pub struct MoveOptions {
+    /// The timeout of one MIGRATE, in milliseconds.
+    pub timeout_ms: u64,
+    /// The number of keys in one MIGRATE. `None` adapts it to the time that a MIGRATE takes.
+    pub pipeline: Option<usize>,
+    /// If a key has two different values: whether the one that clients do not get may be destroyed.
+    pub replace: bool,
+    /// Whether a misplaced value replaces that of the owner, which clients get. Only `fix` uses
+    /// this.
+    pub take_misplaced: bool,
+    /// Whether all questions are answered with yes.
+    pub yes: bool,
+    /// What is explored before any slot is moved.
+    pub plan_first: PlanFirst,
+    /// The time limit for exploring it.
+    pub plan_time: Duration,
+}
+
+/// What is explored before slots are moved. If clients can lose or miss keys in what is explored, no
+/// slot is moved.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PlanFirst {
+    /// Nothing: the slots are moved in any case.
+    Nothing,
+    /// The moves without faults, which takes a fraction of a second.
+    WithoutFaults,
+    /// Also one crash of a node or of this program, which takes some seconds. An operator at a
+    /// terminal may accept what it can do.
+    #[default]
+    WithCrash,
+}
+
+impl Default for MoveOptions {
+    fn default() -> Self {
+        Self {
+            timeout_ms: 60_000,
+            pipeline: None,
+            replace: false,
+            take_misplaced: false,
+            yes: false,
+            plan_first: PlanFirst::default(),
+            plan_time: Duration::from_secs(20),
+        }
+    }
+}
+
+impl MoveOptions {
+    /// Returns which value is kept if a key is both at the owner of its slot and at another node.
+    fn keep(&self) -> Keep {
+        match (self.take_misplaced, self.replace) {
+            (true, _) => Keep::Misplaced,
+            (_, true) => Keep::Owners,
+            _ => Keep::Both,
+        }
+    }
+}
+
+/// Asks a question that must be answered with yes. Does not ask if `yes` is set.
+pub(crate) fn accepted(console: &mut dyn Console, yes: bool, question: &str) -> io::Result<bool> {
+    Ok(yes || console.ask(question)?.trim().eq_ignore_ascii_case("yes"))
+}
+
+/// Returns a number with a noun: `1 key`, `3 keys`.
+pub(crate) fn counted(n: usize, thing: &str) -> String {
+    format!("{n} {thing}{}", if n == 1 { "" } else { "s" })
+}
+
+/// Returns an error with this message.
+fn failed(text: impl Into<String>) -> io::Error {
+    io::Error::other(text.into())
+}
+
+/// Checks a condition again and again until it is true. Returns false if that takes longer than
+/// `limit`.
+fn within(limit: Duration, mut so: impl FnMut() -> io::Result<bool>) -> io::Result<bool> {
+    let until = Instant::now() + limit;
+    loop {
+        if so()? {
+            return Ok(true);
+        }
+        if Instant::now() >= until {
+            return Ok(false);
+        }
+        std::thread::park_timeout(PAUSE);
+    }
+}
+
+/// The former name of [`MoveOptions`].
+#[deprecated = "use `MoveOptions`"]
+pub type Moving = MoveOptions;
+
+/// The former name of [`NodeFilter`].
+#[deprecated = "use `NodeFilter`"]
+pub type Which = NodeFilter;

@@ -1,0 +1,407 @@
+//! The commands `reshard` and `rebalance`: their questions, their plans and the moves. Moves that
+//! an earlier run left open are finished first.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::ControlFlow;
+
+use slotproof_model::{NodeId, SLOTS, Slot};
+
+use super::choose::{self, Rebalance, Reshard, all_sources, master, number, taken, unknown};
+use super::health::{Health, Way, report, wait_for_agreement};
+use super::survey::{Member, Survey, ranges_text, set_of};
+use super::{Console, MoveOptions, Progress, accepted, counted, failed};
+use crate::admin::planner::guard;
+use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator};
+
+/// `reshard`: moves slots to a node. Asks for missing parts of `wanted`.
+///
+/// # Errors
+/// When the cluster has faults, the plan is not accepted, or a move fails.
+pub fn reshard(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    wanted: &Reshard,
+    how: &MoveOptions,
+) -> io::Result<()> {
+    let mut survey = in_order(console, entry, access, how, "resharding")?;
+    let slots = match wanted.slots {
+        Some(n) => n,
+        None => ask_number(console)?,
+    };
+    let slots = number(slots)?;
+    let to = target(console, &survey, wanted.to.as_deref())?;
+    let from = sources(console, &survey, wanted.from.as_deref(), to)?;
+    let plan = taken(&survey, &from, to, slots);
+    console.say(format_args!("\nReady to move {} slots.\n  Source nodes:", plan.len()));
+    let masters: Vec<&Member> = from.iter().filter_map(|id| survey.member(id)).collect();
+    let show = |console: &mut dyn Console, m: &Member| {
+        let text = m.described(survey.replicas_of(&m.id)).replace('\n', "\n    ");
+        console.say(format_args!("    {text}"));
+    };
+    masters.iter().for_each(|m| show(console, m));
+    console.say(format_args!("  Destination node:"));
+    survey.member(&to).into_iter().for_each(|m| show(console, m));
+    console.say(format_args!("  Resharding plan:"));
+    for it in &plan {
+        console.say(format_args!("    Moving slot {} from {}", it.slot, it.from));
+    }
+    if plan.is_empty() {
+        return Err(failed("the source nodes have no slots"));
+    }
+    if plan.len() < slots {
+        console.say(format_args!("[WARNING] The source nodes have {} slots only.", plan.len()));
+    }
+    let checked = guard(console, &mut survey, &plan, how)?;
+    if !accepted(console, how.yes, "Do you want to proceed with the proposed reshard plan (yes/no)? ")? {
+        return Err(failed("the plan was not accepted: nothing was done"));
+    }
+    run(console, &survey, how, &plan, checked)
+}
+
+/// `rebalance`: moves slots so that each master has its share.
+///
+/// # Errors
+/// As [`reshard`].
+pub fn rebalance(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    wanted: &Rebalance,
+    how: &MoveOptions,
+) -> io::Result<()> {
+    let mut survey = in_order(console, entry, access, how, "rebalancing")?;
+    let shares = wanted.shares(&survey)?;
+    if shares.transfers.is_empty() {
+        console.say(format_args!(
+            "*** No rebalancing needed! All nodes are within the {:.2}% threshold.",
+            wanted.threshold
+        ));
+        return Ok(());
+    }
+    let (count, total) = (shares.involved.len(), shares.total);
+    console.say(format_args!(">>> Rebalancing across {count} nodes. Total weight = {total:.2}"));
+    for t in &shares.transfers {
+        let (from, to) = (shares.involved[t.from].address(), shares.involved[t.to].address());
+        console.say(format_args!("Moving {} slots from {from} to {to}", t.slots));
+    }
+    if wanted.simulate {
+        return Ok(());
+    }
+    let plan = shares.moves();
+    let checked = guard(console, &mut survey, &plan, how)?;
+    run(console, &survey, how, &plan, checked)
+}
+
+/// Finishes interrupted moves, and returns the survey of a cluster without faults.
+fn in_order(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    how: &MoveOptions,
+    what: &str,
+) -> io::Result<Survey> {
+    let (mut survey, mut health) = wait_for_agreement(entry, access)?;
+    survey.uses_one_database()?;
+    report(console, &survey, &health, false);
+    let unfinished: Vec<Move> = health.open.iter().filter_map(finishable).collect();
+    if !unfinished.is_empty() && unfinished.len() == health.open.len() {
+        console.say(format_args!(">>> {} open slots must be finished before {what}.", unfinished.len()));
+        let question = "Do you want to finish these moves (yes/no)? ";
+        if !accepted(console, how.yes, question)? {
+            return Err(failed("the open slots were not finished: nothing was done"));
+        }
+        run(console, &survey, how, &unfinished, Checked::default())?;
+        (survey, health) = wait_for_agreement(entry, access)?;
+    }
+    let good = health.is_covered();
+    match survey.absent.iter().find(|a| a.is_master) {
+        Some(absent) => {
+            Err(failed(format!("*** Please fix your cluster problems before {what}: {}", absent.why)))
+        }
+        None if !good => Err(failed(format!(
+            "*** Please fix your cluster problems before {what}: slotproof cluster fix {entry}"
+        ))),
+        None => Ok(survey),
+    }
+}
+
+/// Returns the interrupted move that explains an open slot.
+fn finishable(open: &super::OpenSlot) -> Option<Move> {
+    match open.way() {
+        Way::Finish(it) | Way::Begun(it) => Some(it),
+        Way::Gather => None,
+    }
+}
+
+/// Makes moves. If it is stopped in between, the error says how to continue.
+fn run(
+    console: &mut dyn Console,
+    survey: &Survey,
+    how: &MoveOptions,
+    plan: &[Move],
+    checked: Checked,
+) -> io::Result<()> {
+    let mut operator = operator(survey, how)?;
+    operator.checked = checked;
+    let planned: BTreeMap<u16, &Move> = plan.iter().map(|it| (it.slot, it)).collect();
+    // The slots that were begun and are not done.
+    let mut begun: BTreeMap<u16, Told> = BTreeMap::new();
+    let mut done = 0;
+    let ended = operator.move_slots(plan, &mut |it, step| {
+        // The survey does not know a master that has replaced another one since.
+        let it = planned.get(&it.slot).copied().unwrap_or(it);
+        let is_done = step == MoveStep::NodeAtOthers;
+        let told = begun.entry(it.slot).or_insert_with(Told::nothing);
+        let next = told.hear(console, survey, it, (done, plan.len()), step);
+        if is_done {
+            begun.remove(&it.slot);
+            done += 1;
+        }
+        next
+    });
+    match ended {
+        Ok(moved) if moved.stopped && done < plan.len() => {
+            Err(interrupted(survey, &left_open(survey, plan, &begun), (done, plan.len())))
+        }
+        Ok(_) => Ok(()),
+        Err(e) => Err(io::Error::new(e.kind(), format!("{e}\n{}", after_failure(survey, plan, done)))),
+    }
+}
+
+/// Says how far the moves have come after an error, and how to go on. A refused step may have had an
+/// effect, so the nodes are asked again. `done` slots are known to have moved.
+fn after_failure(survey: &Survey, plan: &[Move], done: usize) -> String {
+    let (entry, all) = (&survey.entry, plan.len());
+    let fix = format!(
+        "slotproof cluster fix {entry} finishes the move, or takes it back if the target cannot take the keys"
+    );
+    let now = survey.again().ok();
+    let masters: BTreeMap<NodeId, &Member> =
+        now.iter().flat_map(Survey::masters).map(|m| (m.id, m)).collect();
+    // A source that has given away its last slot may be a replica by now.
+    let answers = |it: &Move| {
+        masters.contains_key(&it.to) && now.as_ref().is_some_and(|now| now.member(&it.from).is_some())
+    };
+    if !plan.iter().all(answers) {
+        return format!(
+            "At least {done} of {all} slots are moved. A master of the move does not answer or was replaced, so it is not \
+             known which slots are open. slotproof cluster check {entry} shows them. If one is open, {fix}"
+        );
+    }
+    let is_moved = |it: &&Move| masters.get(&it.to).is_some_and(|m| m.slots.contains(Slot::new(it.slot)));
+    let moved = plan.iter().filter(is_moved).count();
+    let open = set_of(masters.values().flat_map(|m| m.migrating.keys().chain(m.importing.keys())).copied());
+    match open.len() {
+        0 => format!("{moved} of {all} slots are moved, and no slot is open"),
+        count => format!(
+            "{moved} of {all} slots are moved. This leaves {} open: {}. {fix}",
+            counted(count, "slot"),
+            ranges_text(&open)
+        ),
+    }
+}
+
+/// Returns an operator that moves slots with these options.
+pub(super) fn operator(survey: &Survey, how: &MoveOptions) -> io::Result<Operator> {
+    let mut operator = survey.operator()?;
+    operator.batch = how.pipeline;
+    operator.migrate_timeout_ms = how.timeout_ms;
+    operator.replace = how.replace;
+    Ok(operator)
+}
+
+/// A function that the operator calls after each step of a move.
+type Observe<'a> = &'a mut dyn FnMut(&Move, MoveStep) -> ControlFlow<()>;
+
+/// Does some work on a slot, and reports its steps to the console. If it was stopped, returns the
+/// last step that was done.
+pub(super) fn step(
+    console: &mut dyn Console,
+    survey: &Survey,
+    it: &Move,
+    slots: (usize, usize),
+    work: &mut dyn FnMut(Observe<'_>) -> io::Result<ControlFlow<()>>,
+) -> io::Result<Option<MoveStep>> {
+    let mut told = Told::nothing();
+    let ended = work(&mut |_, step| told.hear(console, survey, it, slots, step))?;
+    Ok(ended.is_break().then_some(told.last))
+}
+
+/// What the console was told about a slot.
+struct Told {
+    /// The number of keys that have moved.
+    keys: usize,
+    /// The last step. The operator may be stopped while it waits, so a wait does not count.
+    last: MoveStep,
+}
+
+impl Told {
+    fn nothing() -> Self {
+        Self { keys: 0, last: MoveStep::Waiting }
+    }
+
+    /// Reports a step to the console. `slots` are the number of slots that were done before, and the
+    /// number of all slots.
+    fn hear(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &Survey,
+        it: &Move,
+        slots: (usize, usize),
+        step: MoveStep,
+    ) -> ControlFlow<()> {
+        let (from, to) = (survey.called(&it.from), survey.called(&it.to));
+        match &step {
+            MoveStep::Keys(n) => self.keys += n,
+            MoveStep::Copies(equal, different) => {
+                console.say(format_args!(
+                    "Slot {}: {equal} keys are at {from} and at {to} with equal values; one copy of each stays.",
+                    it.slot
+                ));
+                different.iter().for_each(|text| {
+                    console.say(format_args!("Slot {}: {text}.", it.slot));
+                });
+            }
+            MoveStep::Ended(address) => console.say(format_args!(
+                "[WARNING] {address} does not answer. Waiting until its replica has replaced it, or until it runs again."
+            )),
+            _ => {}
+        }
+        if step != MoveStep::Waiting {
+            let done = matches!(step, MoveStep::NodeAtOthers | MoveStep::Closed);
+            let slots = (slots.0 + usize::from(done), slots.1);
+            console.progress(&Progress { slot: it.slot, from: &from, to: &to, keys: self.keys, done, slots });
+            // If the steps are repeated, some keys may have moved before the first one.
+            if step != MoveStep::Importing || self.last == MoveStep::Waiting {
+                self.last = step;
+            }
+        }
+        if console.stopped() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+}
+
+/// Returns the error of a run that was stopped after this step, which says how to continue.
+pub(super) fn stopped(survey: &Survey, it: &Move, last: &MoveStep, (done, all): (usize, usize)) -> io::Error {
+    let whole = matches!(last, MoveStep::NodeAtOthers | MoveStep::Closed);
+    interrupted(survey, &state(survey, it, last), (done + usize::from(whole), all))
+}
+
+/// Returns the state of a slot after its last step, as a part of a sentence.
+fn state(survey: &Survey, it: &Move, last: &MoveStep) -> String {
+    let (from, to) = (survey.called(&it.from), survey.called(&it.to));
+    match last {
+        MoveStep::NodeAtOthers | MoveStep::Closed => "no slot is open".to_string(),
+        MoveStep::Waiting => format!("slot {} is as it was", it.slot),
+        MoveStep::Ended(address) => format!("slot {} is not done, and {address} does not answer", it.slot),
+        MoveStep::Importing => format!("slot {} is IMPORTING at {to}, no key has moved", it.slot),
+        MoveStep::Migrating | MoveStep::Keys(_) | MoveStep::Copies(..) => format!(
+            "slot {} is open between {from} and {to}; clients find all its keys, at the source or by ASK",
+            it.slot
+        ),
+        MoveStep::NodeAtTarget => format!("{to} owns slot {}, and {from} must still close it", it.slot),
+        MoveStep::NodeAtSource => {
+            format!("{to} owns slot {}, and the other masters will hear of it by gossip", it.slot)
+        }
+    }
+}
+
+/// Like [`state`], for all slots that were begun and are not done. They have one source and one
+/// target.
+fn left_open(survey: &Survey, plan: &[Move], begun: &BTreeMap<u16, Told>) -> String {
+    let open: Vec<&Move> = plan.iter().filter(|it| begun.contains_key(&it.slot)).collect();
+    let first = match open[..] {
+        [] => return "no slot is open".to_string(),
+        [it] => return state(survey, it, &begun[&it.slot].last),
+        [first, ..] => first,
+    };
+    let slots = ranges_text(&set_of(begun.keys().copied()));
+    let ended = begun.values().find_map(|told| match &told.last {
+        MoveStep::Ended(address) => Some(address),
+        _ => None,
+    });
+    match ended {
+        Some(address) => format!("slots {slots} are not done, and {address} does not answer"),
+        None => format!(
+            "slots {slots} are open between {} and {}; clients find all their keys, at the source or by ASK",
+            survey.called(&first.from),
+            survey.called(&first.to)
+        ),
+    }
+}
+
+/// Returns the error of a stopped run. `state` says which slots are open.
+fn interrupted(survey: &Survey, state: &str, (done, all): (usize, usize)) -> io::Error {
+    io::Error::new(
+        io::ErrorKind::Interrupted,
+        format!(
+            "stopped: {done} of {all} slots are done, {state}.\nTo go on: run slotproof cluster fix {}, or this command again. \
+            It finishes open slots first",
+            survey.entry
+        ),
+    )
+}
+
+fn ask_number(console: &mut dyn Console) -> io::Result<usize> {
+    loop {
+        let answer = console.ask(&format!("How many slots do you want to move (from 1 to {SLOTS})? "))?;
+        match answer.trim().parse() {
+            Ok(n) if (1..=usize::from(SLOTS)).contains(&n) => return Ok(n),
+            _ => {}
+        }
+    }
+}
+
+fn target(console: &mut dyn Console, survey: &Survey, given: Option<&str>) -> io::Result<NodeId> {
+    if let Some(name) = given {
+        return master(survey, name).ok_or_else(|| failed(unknown(name)));
+    }
+    loop {
+        let name = console.ask("What is the receiving node ID? ")?;
+        match master(survey, name.trim()) {
+            Some(id) => return Ok(id),
+            None => console.say(format_args!("{}", unknown(name.trim()))),
+        }
+    }
+}
+
+fn sources(
+    console: &mut dyn Console,
+    survey: &Survey,
+    given: Option<&str>,
+    to: NodeId,
+) -> io::Result<Vec<NodeId>> {
+    if let Some(given) = given {
+        return choose::sources(survey, given, to);
+    }
+    let mut chosen: Vec<NodeId> = Vec::new();
+    console.say(format_args!(
+        "Please enter all the source node IDs.\n  Type 'all' to use all the nodes as source nodes for the hash slots.\n  Type \
+         'done' once you entered all the source nodes IDs."
+    ));
+    loop {
+        let name = console.ask(&format!("Source node #{}: ", chosen.len() + 1))?;
+        match name.trim() {
+            "all" => return Ok(all_sources(survey, to)),
+            "done" if chosen.is_empty() => {
+                console.say(format_args!("*** No source node was given."));
+            }
+            "done" => return Ok(chosen),
+            name => match master(survey, name) {
+                None => console.say(format_args!("{}", unknown(name))),
+                Some(id) if id == to => {
+                    console
+                        .say(format_args!("*** It is not possible to use the target node as source node."));
+                }
+                Some(id) if chosen.contains(&id) => {}
+                Some(id) => chosen.push(id),
+            },
+        }
+    }
+}
+
+/// Surveys the cluster again after a repair.
+pub(super) fn look_again(survey: &Survey) -> io::Result<(Survey, Health)> {
+    wait_for_agreement(&survey.entry, &survey.access)
+}

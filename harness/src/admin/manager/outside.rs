@@ -1,0 +1,155 @@
+//! Slotproof nodes that run and stay out of their cluster, for example because peers know that their
+//! files are old. Such a node answers LOADING to most commands, and gives its reason in INFO.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io;
+
+use slotproof_model::NodeId;
+
+use super::info::Info;
+use super::shell::quote;
+use super::survey::Survey;
+use super::{Console, JOINING, accepted, failed, within};
+use crate::admin::reshard::{Access, Peer};
+
+/// The directive that makes a node ask its peers before it joins.
+const ASKS_PEERS: &str = "cluster-start-asks-peers";
+
+/// Why a node stays out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    /// Its data files are older than those that it has reported, and no running replica has more.
+    OldBackup,
+    /// Its `nodes.conf` is older than what peers know of it.
+    OldConfig,
+    /// A reason that no restored backup explains.
+    Other,
+}
+
+/// A node that stays out. It is also the error of a survey that begins at this node.
+#[derive(Clone, Debug)]
+pub(crate) struct Outsider {
+    /// Its name, if it tells it.
+    pub(super) id: Option<NodeId>,
+    host: String,
+    port: u16,
+    cause: Cause,
+    reason: String,
+}
+
+impl Outsider {
+    /// Asks a node that has refused CLUSTER NODES whether it stays out.
+    pub(super) fn ask(peer: &mut Peer) -> Option<Self> {
+        let info = Info::read(peer).ok()?;
+        let cause = match info.field("cluster_stays_out")? {
+            "old-backup" => Cause::OldBackup,
+            "old-config" => Cause::OldConfig,
+            _ => Cause::Other,
+        };
+        let reason = info.sentence("cluster_stays_out_reason").unwrap_or_default();
+        let id = peer.text(&["CLUSTER", "MYID"]).ok().and_then(|name| name.parse().ok());
+        Some(Self { id, host: peer.host.clone(), port: peer.port, cause, reason })
+    }
+
+    /// Returns the node that this error is about, if it stays out.
+    pub(super) fn of(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref()
+    }
+
+    /// Returns it with the name that its peers know at its address.
+    pub(super) fn named(self, id: NodeId) -> Self {
+        Self { id: Some(id), ..self }
+    }
+
+    fn address(&self) -> String {
+        format!("{}:{}", self.host, self.port)
+    }
+
+    fn set_asks_peers(&self, access: &Access, value: &str) -> io::Result<()> {
+        Peer::open(&self.host, self.port, access)?.command(&["CONFIG", "SET", ASKS_PEERS, value])
+    }
+}
+
+impl fmt::Display for Outsider {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} runs and stays out of the cluster. It says: \"{}\"", self.address(), self.reason)
+    }
+}
+
+impl std::error::Error for Outsider {}
+
+/// Returns the nodes that stay out, and the survey unless the node at `entry` is one of them.
+fn find(entry: &str, access: &Access) -> io::Result<(Option<Survey>, Vec<Outsider>)> {
+    match Survey::with_outsiders(entry, access) {
+        Ok((survey, outsiders)) => Ok((Some(survey), outsiders.into_values().collect())),
+        Err(e) => Outsider::of(&e).map(|it| (None, vec![it.clone()])).ok_or(e),
+    }
+}
+
+/// Lets in the nodes that stay out because of old files, after one question. A node that joins is a
+/// witness for others, so these may only then object to their own files. Returns whether any was let in.
+///
+/// # Errors
+/// When this is not accepted, a replica may have newer data, or a node does not join.
+pub(super) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, yes: bool) -> io::Result<bool> {
+    let mut admitted: BTreeMap<String, Outsider> = BTreeMap::new();
+    let mut waiting = Vec::new();
+    let joined = within(JOINING, || {
+        let (survey, outsiders) = find(entry, access)?;
+        let is_new = |it: &&Outsider| it.cause != Cause::Other && !admitted.contains_key(&it.address());
+        let new: Vec<&Outsider> = outsiders.iter().filter(is_new).collect();
+        for it in &new {
+            console.say(format_args!(
+                "[ERR] {} stays out of the cluster. It says: \"{}\".",
+                it.address(),
+                it.reason
+            ));
+            has_no_successor(it, survey.as_ref())?;
+        }
+        let question = "Writes that are not in such files are lost, also at replicas that start later. Say no if later \
+                        files exist, or a replica is down. Let in all nodes of this cluster that have old files? (type 'yes' to accept): ";
+        if !new.is_empty() && admitted.is_empty() && !accepted(console, yes, question)? {
+            return Err(failed("no node was let in. Start each with its latest files, or start its replica"));
+        }
+        for it in new {
+            console.say(format_args!(">>> Letting {} in: CONFIG SET {ASKS_PEERS} no", it.address()));
+            it.set_asks_peers(access, "no")?;
+            admitted.insert(it.address(), it.clone());
+        }
+        waiting = outsiders;
+        Ok(admitted.is_empty() || waiting.is_empty())
+    });
+    // The directive protects the next start too, if the operator writes it into the file of the node.
+    let reset = admitted.values().map(|it| it.set_asks_peers(access, "yes")).fold(Ok(()), Result::and);
+    match (joined?, waiting.first()) {
+        (false, Some(it)) => {
+            Err(failed(format!("after {JOINING:?} {} still stays out: {}", it.address(), it.reason)))
+        }
+        _ => reset.map(|()| !admitted.is_empty()),
+    }
+}
+
+/// Checks that no replica answers for a node with an old `nodes.conf`. That replica has the keys of
+/// slots that the node does not know of, and would delete them.
+fn has_no_successor(it: &Outsider, survey: Option<&Survey>) -> io::Result<()> {
+    if it.cause != Cause::OldConfig {
+        return Ok(());
+    }
+    let address = it.address();
+    let Some(survey) = survey else {
+        return Err(failed(format!(
+            "{address} does not tell whether it has a replica, so it is not let in. Run this command with the address of \
+             a node that does not stay out"
+        )));
+    };
+    match survey.members.iter().find(|m| it.id.is_some() && m.master == it.id) {
+        None => Ok(()),
+        Some(replica) => Err(failed(format!(
+            "{address} is not let in, because its replica {0} may have newer data. If that replica is not elected: \
+             slotproof cluster failover {1} --takeover. To give up its data instead, send CONFIG SET {ASKS_PEERS} no to {address}",
+            replica.address(),
+            quote(&replica.address())
+        ))),
+    }
+}

@@ -1,0 +1,477 @@
+//! Asks all nodes of a cluster about themselves. What a node says about itself counts. What other
+//! nodes say about it is compared.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use slotproof_model::{Address, Flags, NodeId, SLOTS, SavedNode, Slot, SlotSet};
+
+use super::info::Info;
+use super::limits::MAX_NODES;
+use super::outside::Outsider;
+use super::parallel::side_by_side;
+use crate::admin::reshard::{Access, Operator, Peer};
+use crate::admin::resp::split_address;
+
+/// How often [`Survey::take`] asks nodes that were found in the last answers.
+const MAX_WAVES: usize = 4;
+
+/// A node as it is described by another node or by itself.
+#[derive(Clone, Debug)]
+pub struct Seen {
+    /// Its name.
+    pub id: NodeId,
+    /// Its address.
+    pub address: Address,
+    /// Its flags.
+    pub flags: Flags,
+    /// Its master.
+    pub master: Option<NodeId>,
+    /// Its config epoch.
+    pub epoch: u64,
+    /// Its slots. Equal sets within a survey are stored only once: with a thousand nodes, separate
+    /// sets would take gigabytes.
+    pub slots: Arc<SlotSet>,
+}
+
+/// All different sets of slots in the answers of a survey.
+type Pool = Arc<Mutex<HashSet<Arc<SlotSet>>>>;
+
+/// A node that answers.
+#[derive(Debug)]
+pub struct Member {
+    /// Its name.
+    pub id: NodeId,
+    /// Its flags, according to itself.
+    pub flags: Flags,
+    /// Its master, according to itself.
+    pub master: Option<NodeId>,
+    /// Its config epoch.
+    pub epoch: u64,
+    /// The slots that it owns, according to itself.
+    pub slots: SlotSet,
+    /// The slots that it has in state MIGRATING, with their targets.
+    pub migrating: BTreeMap<u16, NodeId>,
+    /// The slots that it has in state IMPORTING, with their sources.
+    pub importing: BTreeMap<u16, NodeId>,
+    /// All nodes that it knows, including itself.
+    pub view: Vec<Seen>,
+    /// The connection to it.
+    pub peer: Peer,
+}
+
+/// A node that others know and that does not answer.
+#[derive(Debug)]
+pub struct Absent {
+    /// Its name.
+    pub id: NodeId,
+    /// Its numeric address according to other nodes, or an empty text if it is not known.
+    pub host: String,
+    /// Its `host:port` according to other nodes.
+    pub address: String,
+    /// Whether it is a master, according to other nodes.
+    pub is_master: bool,
+    /// Whether it owns slots, according to other nodes, that no other node has taken over.
+    pub has_slots: bool,
+    /// Why it could not be asked.
+    pub why: String,
+}
+
+/// The state of a cluster at the time of the survey.
+#[derive(Debug)]
+pub struct Survey {
+    /// The address of the node that was asked first, `host:port`.
+    pub entry: String,
+    /// The access data for all nodes.
+    pub access: Access,
+    /// The nodes that answer: first the one at `entry`, then the others by address.
+    pub members: Vec<Member>,
+    /// The nodes that do not answer.
+    pub absent: Vec<Absent>,
+}
+
+impl Seen {
+    fn of(node: SavedNode, pool: &Pool) -> Self {
+        let slots = Arc::new(node.slots);
+        let shared = pool.lock().ok().map(|mut pool| match pool.get(&slots) {
+            Some(known) => Arc::clone(known),
+            None => {
+                pool.insert(Arc::clone(&slots));
+                Arc::clone(&slots)
+            }
+        });
+        Self {
+            id: node.id,
+            address: node.address,
+            flags: node.flags,
+            master: node.master,
+            epoch: node.config_epoch.0,
+            slots: shared.unwrap_or(slots),
+        }
+    }
+
+    /// Returns its address as `host:port`, or its name if the address is lost.
+    fn at(&self) -> String {
+        match self.flags.any(Flags::NOADDR) {
+            true => self.id.to_string(),
+            false => format!("{}:{}", self.address.ip, self.address.port),
+        }
+    }
+
+    /// Connects to the node and asks it about itself. An error says why this failed.
+    fn reach(&self, access: &Access, pool: &Pool) -> io::Result<Member> {
+        let Address { ip, port, .. } = &self.address;
+        if ip.is_empty() || self.flags.any(Flags::NOADDR) {
+            return Err(io::Error::other(format!("the address of {} is not known", self.id)));
+        }
+        let member = Peer::open(ip, *port, access).and_then(|peer| Member::read(peer, pool));
+        let name = member.as_ref().map_or_else(|e| Outsider::of(e)?.id, |member| Some(member.id));
+        match name.filter(|name| *name != self.id) {
+            Some(other) => {
+                Err(io::Error::other(format!("{}: another node answers there, {other}", self.at())))
+            }
+            None => member,
+        }
+    }
+
+    fn absent(&self, why: String, has_slots: bool) -> Absent {
+        Absent {
+            id: self.id,
+            host: self.address.ip.to_string(),
+            address: self.at(),
+            is_master: !self.flags.any(Flags::REPLICA),
+            has_slots,
+            why,
+        }
+    }
+}
+
+/// Returns the nodes of a view that are not in `named` yet, and adds them. Nodes in handshake are
+/// left out, because they only have provisional names.
+fn unheard(view: &[Seen], named: &mut BTreeSet<NodeId>) -> Vec<Seen> {
+    view.iter().filter(|n| !n.flags.any(Flags::HANDSHAKE) && named.insert(n.id)).cloned().collect()
+}
+
+/// Returns how long a node may take to accept a connection, to log in and to report its view.
+fn limit(access: &Access) -> Duration {
+    access.patience.saturating_mul(3)
+}
+
+impl Member {
+    /// Asks a node about itself.
+    fn read(mut peer: Peer, pool: &Pool) -> io::Result<Self> {
+        let seen = match peer.view() {
+            Ok(view) => view.saved,
+            Err(e) if peer.is_connected() => return Err(Outsider::ask(&mut peer).map_or(e, io::Error::other)),
+            Err(e) => return Err(e),
+        };
+        let me = seen.nodes.iter().find(|n| n.id == seen.me).cloned();
+        let me = me.ok_or_else(|| io::Error::other(format!("{}: does not list itself", peer.address())))?;
+        if !me.address.ip.is_empty() && me.address.port != 0 {
+            peer.known_as = Some((me.address.ip.to_string(), me.address.port));
+        }
+        let plain = |slots: BTreeMap<Slot, NodeId>| slots.into_iter().map(|(s, id)| (s.into(), id)).collect();
+        Ok(Self {
+            id: me.id,
+            flags: me.flags,
+            master: me.master,
+            epoch: me.config_epoch.0,
+            slots: me.slots,
+            migrating: plain(seen.migrating),
+            importing: plain(seen.importing),
+            view: seen.nodes.into_iter().map(|node| Seen::of(node, pool)).collect(),
+            peer,
+        })
+    }
+
+    /// Asks the node at `host:port` about itself.
+    pub(super) fn at(address: &str, access: &Access) -> io::Result<Self> {
+        Self::read(enter(address, access)?, &Pool::default())
+    }
+
+    /// Returns what it knows about a node. A survey sorts each view by name.
+    pub(crate) fn seen(&self, id: &NodeId) -> Option<&Seen> {
+        self.view.binary_search_by_key(id, |seen| seen.id).ok().map(|at| &self.view[at])
+    }
+
+    /// Returns its numeric address. This is the one that other nodes use, if the node knows it.
+    pub fn host(&self) -> &str {
+        self.peer.known_as.as_ref().map_or(&self.peer.host, |(ip, _)| ip)
+    }
+
+    /// Whether it is a master.
+    pub fn is_master(&self) -> bool {
+        self.flags.any(Flags::MASTER)
+    }
+
+    /// Returns its address as `host:port`.
+    pub fn address(&self) -> String {
+        self.peer.address()
+    }
+
+    /// Returns the owner of a slot in the view of this node.
+    pub fn owner_of(&self, slot: u16) -> Option<NodeId> {
+        self.view.iter().find(|n| n.slots.contains(Slot::new(slot))).map(|n| n.id)
+    }
+
+    /// Describes the node in the words of `redis-cli`.
+    pub fn described(&self, replicas: usize) -> String {
+        let role = if self.is_master() { 'M' } else { 'S' };
+        let mut text = format!("{role}: {} {}\n", self.id, self.address());
+        let kind = if self.is_master() { "master" } else { "slave" };
+        let slots = format!("({} slots) {kind}", self.slots.len());
+        if self.slots.is_empty() {
+            text += &format!("   slots: {slots}");
+        } else {
+            text += &format!("   slots:{} {slots}", ranges_text(&self.slots));
+        }
+        if let Some(master) = self.master {
+            text += &format!("\n   replicates {master}");
+        } else if replicas > 0 {
+            text += &format!("\n   {replicas} additional replica(s)");
+        }
+        text
+    }
+}
+
+impl Survey {
+    /// Surveys the cluster of the node at `entry` (`host:port`). Nodes that only other nodes know
+    /// are asked too: otherwise the slots of a master that it has forgotten would seem to be free.
+    ///
+    /// # Errors
+    /// When that node cannot be asked. Other nodes that cannot be asked are listed in `absent`.
+    /// Also when the nodes name more than 4096 nodes.
+    pub fn take(entry: &str, access: &Access) -> io::Result<Self> {
+        Self::with_outsiders(entry, access).map(|(survey, _)| survey)
+    }
+
+    /// Like [`Self::take`]. Also returns those of the absent nodes that run and stay out of the cluster.
+    pub(crate) fn with_outsiders(
+        entry: &str,
+        access: &Access,
+    ) -> io::Result<(Self, BTreeMap<NodeId, Outsider>)> {
+        let pool = Pool::default();
+        let (words, shared) = ((entry.to_string(), access.clone()), Arc::clone(&pool));
+        let first = side_by_side(vec![words], limit(access), move |(entry, access)| {
+            Member::read(enter(&entry, &access)?, &shared)
+        });
+        let first = first.into_iter().next().flatten();
+        let first = first.unwrap_or_else(|| Err(io::Error::other(format!("{entry}: no reply in time"))))?;
+        let mut named = BTreeSet::from([first.id]);
+        let mut wave = unheard(&first.view, &mut named);
+        let (mut members, mut silent, mut outsiders) = (Vec::new(), Vec::new(), BTreeMap::new());
+        for _ in 0..MAX_WAVES {
+            let (shared, access) = (Arc::clone(&pool), access.clone());
+            let reached =
+                side_by_side(wave.clone(), limit(&access), move |node| node.reach(&access, &shared));
+            let mut next = Vec::new();
+            for (node, reached) in wave.iter().zip(reached) {
+                match reached
+                    .unwrap_or_else(|| Err(io::Error::other(format!("{}: no reply in time", node.at()))))
+                {
+                    Ok(member) => {
+                        next.extend(unheard(&member.view, &mut named));
+                        members.push(member);
+                    }
+                    Err(e) => {
+                        let outsider = Outsider::of(&e).map(|it| it.clone().named(node.id));
+                        outsiders.extend(outsider.map(|it| (node.id, it)));
+                        silent.push((node.clone(), e.to_string()));
+                    }
+                }
+                if named.len() > MAX_NODES {
+                    let text =
+                        format!("the nodes of {entry} name more than {MAX_NODES} nodes, which is the limit");
+                    return Err(io::Error::other(text));
+                }
+            }
+            wave = next;
+        }
+        for node in wave {
+            let why = format!(
+                "{} was not asked: only a chain of more than {MAX_WAVES} nodes leads to it",
+                node.at()
+            );
+            silent.push((node, why));
+        }
+        members.sort_by_key(|m| (m.peer.host.clone(), m.peer.port));
+        members.insert(0, first);
+        let mut survey =
+            Self { entry: entry.to_string(), access: access.clone(), members, absent: Vec::new() };
+        let uncovered = survey.uncovered();
+        let mut owners = BTreeSet::new();
+        if !uncovered.is_empty() {
+            let owns = |n: &&Seen| n.slots.words().iter().zip(uncovered.words()).any(|(a, b)| a & b != 0);
+            owners.extend(survey.members.iter().flat_map(|m| &m.view).filter(owns).map(|n| n.id));
+        }
+        survey.absent =
+            silent.into_iter().map(|(node, why)| node.absent(why, owners.contains(&node.id))).collect();
+        Ok((survey, outsiders))
+    }
+
+    /// Surveys the cluster again.
+    ///
+    /// # Errors
+    /// As [`Survey::take`].
+    pub fn again(&self) -> io::Result<Self> {
+        Self::take(&self.entry, &self.access)
+    }
+
+    /// Checks that all keys are in database 0. Valkey 9 can have further databases in a cluster.
+    /// Their keys would stay behind when a slot gets a new owner, and be deleted.
+    ///
+    /// # Errors
+    /// When a master has such keys, or does not tell whether it has.
+    pub fn uses_one_database(&mut self) -> io::Result<()> {
+        for member in self.members.iter_mut().filter(|m| m.is_master()) {
+            let info = Info::ask(&mut member.peer, &["INFO", "keyspace"])?.map_err(|why| {
+                io::Error::other(format!(
+                    "it is not known whether {} has keys outside database 0, so nothing is done: {why}",
+                    member.address()
+                ))
+            })?;
+            if let Some(db) = info.further_database() {
+                return Err(io::Error::other(format!(
+                    "{} has keys in database {db}. This tool moves only those of database 0, and the others would be \
+                     destroyed, so nothing is done. CLUSTER MIGRATESLOTS of Valkey moves all of them",
+                    member.address()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the masters that answer.
+    pub fn masters(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|m| m.is_master())
+    }
+
+    /// Returns the masters that do not answer and may have keys which no other master has: they own
+    /// slots, or a slot is being moved to them.
+    pub(crate) fn missed(&self) -> impl Iterator<Item = &Absent> {
+        let targets: BTreeSet<&NodeId> = self.masters().flat_map(|m| m.migrating.values()).collect();
+        self.absent.iter().filter(move |a| a.is_master && (a.has_slots || targets.contains(&a.id)))
+    }
+
+    /// Whether a node that answers suspects this node, or has lost its address.
+    pub(crate) fn is_suspected(&self, id: &NodeId) -> bool {
+        let doubts = Flags::PFAIL.with(Flags::FAIL).with(Flags::NOADDR);
+        self.members.iter().any(|m| m.seen(id).is_some_and(|seen| seen.flags.any(doubts)))
+    }
+
+    /// Returns an error about the nodes that do not answer, if there are any. It says what to do.
+    pub(super) fn all_answer(&self) -> io::Result<()> {
+        let [first, others @ ..] = &self.absent[..] else { return Ok(()) };
+        let which = match others.len() {
+            0 => "a node does not answer: ".to_string(),
+            more => format!("{} nodes of the cluster do not answer, for example ", more + 1),
+        };
+        Err(io::Error::other(format!("{which}{}\n{}", first.why, self.ways_back())))
+    }
+
+    /// Says what an operator can do about nodes that do not answer.
+    pub(super) fn ways_back(&self) -> String {
+        format!(
+            "Start a node that does not run. If nodes run at new addresses, slotproof cluster fix {0} --node HOST:PORT,... \
+             introduces them again with CLUSTER MEET. slotproof cluster del-node {0} ID removes a node that is gone for good",
+            super::shell::quote(&self.entry)
+        )
+    }
+
+    /// Returns the member with this name.
+    pub fn member(&self, id: &NodeId) -> Option<&Member> {
+        self.members.iter().find(|m| m.id == *id)
+    }
+
+    /// Returns the connection to the member with this name.
+    ///
+    /// # Errors
+    /// When no node with that name answers.
+    pub fn peer(&mut self, id: &NodeId) -> io::Result<&mut Peer> {
+        let found = self.members.iter_mut().find(|m| m.id == *id);
+        found.map(|m| &mut m.peer).ok_or_else(|| io::Error::other(format!("{id} does not answer")))
+    }
+
+    /// Finds a member by its name, by its address, or by the beginning of its name if only one name
+    /// begins like this.
+    pub fn find(&self, text: &str) -> Option<&Member> {
+        let text = text.to_lowercase();
+        let exact = self.members.iter().find(|m| m.id.as_str() == text || m.address() == text);
+        exact.or_else(|| {
+            let mut some =
+                self.members.iter().filter(|m| !text.is_empty() && m.id.as_str().starts_with(&text));
+            some.next().filter(|_| some.next().is_none())
+        })
+    }
+
+    /// Returns the address of a node, or its name if it is not among the members.
+    pub fn called(&self, id: &NodeId) -> String {
+        self.member(id).map_or_else(|| id.to_string(), Member::address)
+    }
+
+    /// Returns how many members replicate this master.
+    pub fn replicas_of(&self, master: &NodeId) -> usize {
+        self.members.iter().filter(|m| m.master == Some(*master)).count()
+    }
+
+    /// Returns the master that needs a new replica most: one that owns slots, and of these the one
+    /// with the fewest replicas. This node is left out.
+    pub fn neediest_master(&self, except: &NodeId) -> Option<&Member> {
+        let others = self.masters().filter(|m| m.id != *except);
+        others.min_by_key(|m| (m.slots.is_empty(), self.replicas_of(&m.id)))
+    }
+
+    /// Returns the masters that own a slot in their own views.
+    pub fn claimants(&self, slot: u16) -> Vec<NodeId> {
+        self.masters().filter(|m| m.slots.contains(Slot::new(slot))).map(|m| m.id).collect()
+    }
+
+    /// Returns the slots that no answering node owns.
+    pub fn uncovered(&self) -> SlotSet {
+        let mut open = set_of(0..SLOTS);
+        for slot in self.members.iter().flat_map(|m| m.slots.iter()) {
+            open.remove(slot);
+        }
+        open
+    }
+
+    /// Returns an operator that moves slots between the masters. It opens its own connections.
+    ///
+    /// # Errors
+    /// When one of the masters cannot be reached any more.
+    pub fn operator(&self) -> io::Result<Operator> {
+        let masters = self.masters().map(|m| {
+            let mut peer = Peer::open(&m.peer.host, m.peer.port, &self.access)?;
+            peer.known_as.clone_from(&m.peer.known_as);
+            Ok((m.id, peer))
+        });
+        Ok(Operator::of(masters.collect::<io::Result<_>>()?, &self.access))
+    }
+}
+
+/// Opens a connection to `host:port`.
+///
+/// # Errors
+/// When this is no address, or no node answers there.
+pub(super) fn enter(entry: &str, access: &Access) -> io::Result<Peer> {
+    let (host, port) = split_address(entry)
+        .ok_or_else(|| io::Error::other(format!("{entry:?} is not an address: use host:port")))?;
+    Peer::open(host, port, access)
+}
+
+/// Returns the ranges of a set as text: `[0-5],[7]`.
+pub(crate) fn ranges_text(slots: &SlotSet) -> String {
+    let one = |(first, last)| if first == last { format!("{first}") } else { format!("{first}-{last}") };
+    slots.ranges().map(|range| format!("[{}]", one(range))).collect::<Vec<_>>().join(",")
+}
+
+/// Returns the set of these slots.
+pub(crate) fn set_of(slots: impl IntoIterator<Item = u16>) -> SlotSet {
+    let mut set = SlotSet::new(SLOTS);
+    for slot in slots {
+        set.insert(Slot::new(slot));
+    }
+    set
+}

@@ -1,0 +1,7 @@
+//! The operator's tool: it surveys and audits a live cluster, plans a change, and executes it.
+
+pub mod audit;
+pub mod manager;
+pub mod planner;
+pub mod reshard;
+pub mod resp;

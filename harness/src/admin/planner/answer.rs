@@ -1,0 +1,408 @@
+//! The answer to a plan, as text and as JSON.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::Serialize;
+
+use super::crashes::includes;
+use super::snapshot::Snapshot;
+use super::trial::{Cause, Finding, Harm, Tried};
+use super::{By, Faults, Limits};
+use crate::admin::manager::counted;
+
+/// The greatest number of counterexamples with several crashes whose steps are printed. The JSON has
+/// all of them.
+const MOST_STORIES: usize = 3;
+
+/// A way to avoid a loss, which was explored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Remedy {
+    /// What to do, as a sentence without its full stop.
+    pub text: String,
+    /// The faults under which nothing is lost if this is done.
+    pub against: Vec<String>,
+    /// The number of states that were explored.
+    pub states: usize,
+}
+
+/// What a change can do to a cluster, and how this was found out.
+#[derive(Clone, Debug, Serialize)]
+pub struct Answer {
+    /// The address of the node that was asked first.
+    pub entry: String,
+    /// The number of nodes.
+    pub nodes: usize,
+    /// The number of masters with slots.
+    pub masters: usize,
+    /// The programs of the nodes, with the number of nodes that run each.
+    pub servers: BTreeMap<String, usize>,
+    /// The parts of the change, as sentences.
+    pub change: Vec<String>,
+    /// The tool that sends the commands.
+    pub by: &'static str,
+    /// How often each kind of fault may happen in one run.
+    #[serde(flatten)]
+    pub faults: Faults,
+    /// Whether clients lost or missed no key in anything that was explored.
+    pub safe: bool,
+    /// Whether all worlds were explored completely.
+    pub complete: bool,
+    /// The worst that can happen without any fault.
+    pub without_faults: Harm,
+    /// The worst that can happen with or without a fault.
+    pub with_faults: Harm,
+    /// The worlds that were explored.
+    pub trials: Vec<Tried>,
+    /// The number of worlds that were left out, because they are equal to one of these.
+    pub alike: usize,
+    /// The number of worlds that were left out, because a part of their crashes is not safe already.
+    pub decided: usize,
+    /// Ways to avoid a loss.
+    pub remedies: Vec<Remedy>,
+    /// The masters without an append-only file, if restarts were explored. In the worlds a restart
+    /// keeps all keys, which these nodes do not promise.
+    pub without_append_only_file: Vec<String>,
+    /// Events that were not explored.
+    pub not_tried: Vec<String>,
+}
+
+impl Answer {
+    pub(super) fn new(snapshot: &Snapshot, entry: &str, limits: &Limits) -> Self {
+        let mut servers = BTreeMap::new();
+        snapshot
+            .nodes
+            .iter()
+            .filter(|n| !n.is_down)
+            .for_each(|n| *servers.entry(n.server.name.clone()).or_default() += 1);
+        let mut not_tried = limits.faults.not_tried();
+        let followed: BTreeSet<_> =
+            snapshot.nodes.iter().filter(|n| !n.is_down).filter_map(|n| n.master).collect();
+        let lonely = snapshot.voters().filter(|n| !followed.contains(&n.id)).count();
+        if lonely > 0 && limits.faults.crashes > 0 {
+            let all = snapshot.voters().count();
+            not_tried.push(format!(
+                "the end of a master without a replica, whose keys are lost in any case ({lonely} of {all} masters)"
+            ));
+        }
+        if snapshot.nodes.windows(2).any(|pair| pair[0].server.switches != pair[1].server.switches) {
+            let changes = "what later versions of Redis and Valkey have changed, where nodes of different versions meet";
+            not_tried.push(changes.into());
+        }
+        let restarts = limits.faults.crashes > 0 || limits.faults.power_failures > 0;
+        let volatile =
+            snapshot.nodes.iter().filter(|n| restarts && n.is_master() && n.is_volatile && !n.is_down);
+        Self {
+            without_append_only_file: volatile.map(|n| n.address.clone()).collect(),
+            entry: entry.into(),
+            nodes: snapshot.nodes.len(),
+            masters: snapshot.voters().count(),
+            servers,
+            change: Vec::new(),
+            by: if limits.by == By::Slotproof { "slotproof cluster" } else { "redis-cli --cluster" },
+            faults: limits.faults,
+            safe: true,
+            complete: true,
+            without_faults: Harm::None,
+            with_faults: Harm::None,
+            trials: Vec::new(),
+            alike: 0,
+            decided: 0,
+            remedies: Vec::new(),
+            not_tried,
+        }
+    }
+
+    /// Adds events that were not explored.
+    pub(super) fn add_not_tried(&mut self, events: Vec<&str>) {
+        for event in events {
+            if !self.not_tried.iter().any(|known| known == event) {
+                self.not_tried.push(event.into());
+            }
+        }
+    }
+
+    /// Adds a way to avoid a loss.
+    pub(super) fn avoid(&mut self, found: Remedy) {
+        match self.remedies.iter_mut().find(|r| r.text == found.text) {
+            Some(known) => {
+                known.against.extend(found.against);
+                known.states += found.states;
+            }
+            None => self.remedies.push(found),
+        }
+    }
+
+    /// Returns the worlds whose harm is due to the change, and is not known from a simpler world.
+    fn of_change(&self) -> impl Iterator<Item = &Tried> {
+        self.trials.iter().filter(|tried| tried.cause == Cause::Change)
+    }
+
+    /// Returns the crashes that clients suffer from with or without the change, each with its harm.
+    /// Those are left out that only add a further crash to others.
+    fn harmful_in_any_case(&self) -> Vec<&Tried> {
+        let mut all: Vec<&Tried> = Vec::new();
+        for tried in self.trials.iter().filter(|t| t.cause == Cause::Cluster && t.harm() >= Harm::Unreachable)
+        {
+            if !all.iter().any(|known| known.harm() >= tried.harm() && includes(&tried.kinds, &known.kinds)) {
+                all.push(tried);
+            }
+        }
+        all
+    }
+
+    /// Computes the verdict from the explored worlds.
+    pub(super) fn judge(&mut self) {
+        let worst = |faults: bool| {
+            let some = self.of_change().filter(|t| t.fault.is_empty() != faults);
+            some.map(Tried::harm).max().unwrap_or_default()
+        };
+        (self.without_faults, self.with_faults) = (worst(false), worst(true).max(worst(false)));
+        self.safe = self.with_faults < Harm::Unreachable;
+        self.complete = self.trials.iter().all(|t| t.complete);
+    }
+
+    /// Returns each harm that the change can do, the worst first.
+    pub(super) fn harms(&self) -> Vec<Harm> {
+        let mut all = BTreeSet::new();
+        for tried in self.trials.iter().filter(|tried| tried.cause != Cause::Cluster) {
+            // Clients do not find a lost key either, which is no second harm.
+            let is_the_loss = |it: &&Finding| {
+                tried.harm() == Harm::KeyLost && it.harm == Harm::Unreachable && it.property.starts_with("S6")
+            };
+            all.extend(tried.findings.iter().filter(|it| !is_the_loss(it)).map(|it| it.harm));
+        }
+        all.into_iter().rev().collect()
+    }
+
+    /// Returns the line that lists what was not explored.
+    pub(super) fn left_out(&self) -> String {
+        format!("Not tried: {}.", self.not_tried.join("; "))
+    }
+
+    /// Returns the faults that do harm, and the ways to avoid it. Each begins a new line.
+    pub(super) fn causes(&self) -> String {
+        let mut text = String::new();
+        let mut told: Vec<&str> = Vec::new();
+        for tried in self.of_change().filter(|t| t.harm() >= Harm::Unreachable) {
+            if !told.contains(&tried.fault.as_str()) {
+                told.push(&tried.fault);
+                text += &format!("\n    {}: {}.", if_fault(&tried.fault), tried.harm().sentence());
+            }
+        }
+        for remedy in &self.remedies {
+            let part = if self.one_way_avoids_all() { "it" } else { "a part of it" };
+            text += &format!("\n    This avoids {part}: {}.", remedy.text);
+        }
+        for fault in self.faults_without_remedy() {
+            text += &format!("\n    {}, no way was found to avoid it.", if_fault(fault));
+        }
+        text
+    }
+
+    fn one_way_avoids_all(&self) -> bool {
+        self.remedies.len() == 1 && self.faults_without_remedy().is_empty()
+    }
+
+    /// Returns the harmful faults against which no way helps, if there are ways against others.
+    fn faults_without_remedy(&self) -> BTreeSet<&str> {
+        let harmful = self.of_change().filter(|t| t.harm() >= Harm::Unreachable && !self.remedies.is_empty());
+        let is_left = |t: &&Tried| self.remedies.iter().all(|remedy| !remedy.against.contains(&t.fault));
+        harmful.filter(is_left).map(|t| t.fault.as_str()).collect()
+    }
+
+    /// Warns of masters that lose keys if they start again.
+    pub(super) fn restart_warning(&self) -> Option<String> {
+        let (first, others) = self.without_append_only_file.split_first()?;
+        let others = if others.is_empty() {
+            String::new()
+        } else {
+            format!(" and {}", counted(others.len(), "other master"))
+        };
+        Some(format!(
+            "[WARNING] A restart does not keep the data of {first}{others}: `appendonly` is off. What came after the last snapshot \
+             is lost then, also keys that have just moved there. Set `appendonly yes` first."
+        ))
+    }
+
+    /// Returns the verdict, which names each harm. `is_checked` is false if a check of the real nodes has
+    /// no result.
+    pub(super) fn headline(&self, is_checked: bool) -> String {
+        let against = self.faults.against();
+        let far = match (self.complete, is_checked) {
+            (true, true) => "",
+            (true, false) => ", as far as it could be checked",
+            (false, true) => ", as far as it was explored",
+            (false, false) => ", as far as it was explored and could be checked",
+        };
+        let condition =
+            if self.without_append_only_file.is_empty() { "" } else { ", if a restart keeps the data" };
+        let except = match self.trials.iter().any(|tried| tried.unreplicated_writes_lost) {
+            true => ", except what a master had not sent to its replica when it ended",
+            false => "",
+        };
+        let unless = match self.harmful_in_any_case().is_empty() {
+            true => "",
+            false => ", unless the crashes would harm them without this change too",
+        };
+        let (first, named) = match (self.safe, self.without_faults >= Harm::Unreachable) {
+            (true, _) => {
+                let finds = "clients find every key that they have written";
+                (format!("SAFE {against}{far}{condition}: {finds}{except}{unless}."), Harm::None)
+            }
+            (false, true) => (
+                format!("NOT SAFE, even without a fault: {}.", self.without_faults.sentence()),
+                self.without_faults,
+            ),
+            (false, false) => {
+                (format!("NOT SAFE {against}: {}.", self.with_faults.sentence()), self.with_faults)
+            }
+        };
+        let others: Vec<&str> =
+            self.harms().into_iter().filter(|harm| *harm != named).map(Harm::sentence).collect();
+        if others.is_empty() { first } else { format!("{first} Also found: {}.", others.join("; ")) }
+    }
+}
+
+/// Returns a fault as the beginning of a sentence.
+fn if_fault(fault: &str) -> String {
+    if fault.is_empty() { "Without any fault".into() } else { format!("If {fault}") }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (n, step) in self.steps.iter().enumerate() {
+            writeln!(f, "    {:>3}  {step}", n + 1)?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, &self.headline(true), self.restart_warning().as_slice())
+    }
+}
+
+impl Answer {
+    /// Writes the whole answer, with this verdict and these lines after it.
+    pub(super) fn write(&self, f: &mut fmt::Formatter<'_>, verdict: &str, remarks: &[String]) -> fmt::Result {
+        let servers: Vec<String> = self.servers.iter().map(|(name, n)| format!("{n} run {name}")).collect();
+        let (nodes, masters) = (counted(self.nodes, "node"), counted(self.masters, "master"));
+        writeln!(f, "The cluster of {}: {nodes}, {masters} with slots; {}.", self.entry, servers.join(", "))?;
+        writeln!(f, "The change, as {} makes it:", self.by)?;
+        self.change.iter().try_for_each(|part| writeln!(f, "    {part}"))?;
+        writeln!(f, "\n{verdict}")?;
+        remarks.iter().try_for_each(|remark| writeln!(f, "{remark}"))?;
+        let problem = |tried: &Tried| {
+            tried.findings.first().map(|worst| (tried.fault.clone(), worst.harm, worst.property.clone()))
+        };
+        let mut shown: Vec<&Tried> =
+            self.of_change().filter(|t| t.crashes < 2 || t.harm() > Harm::Untidy).collect();
+        shown.sort_by_key(|t| (t.crashes > 1).then(|| std::cmp::Reverse(t.harm())));
+        for (n, tried) in shown.iter().enumerate() {
+            let Some(worst) = tried.findings.first() else { continue };
+            let is_same = |other: &&&Tried| problem(other) == problem(tried);
+            if shown[..n].iter().any(|other| is_same(&other)) {
+                continue;
+            }
+            writeln!(f, "\n{}: {}.", if_fault(&tried.fault), worst.harm.sentence())?;
+            if shown[..n].iter().filter(|earlier| earlier.crashes > 1).count() >= MOST_STORIES
+                && tried.crashes > 1
+            {
+                continue;
+            }
+            let same = || shown[n..].iter().filter(is_same);
+            if same().count() > 1 {
+                writeln!(f, "    This holds for several parts of the change. The first one is shown.")?;
+            }
+            if same().any(|tried| tried.unreplicated_writes_lost) {
+                writeln!(
+                    f,
+                    "    A key that the replica does not have yet is lost with its master, also one that has just moved."
+                )?;
+            }
+            // Whatever interrupts a MIGRATE, a deleted key comes back in the same way.
+            let is_new = shown[..n].iter().all(|earlier| earlier.harm() != Harm::KeyReturns);
+            if worst.harm > Harm::KeyReturns || worst.harm == Harm::KeyReturns && is_new {
+                writeln!(f, "    {} ({}). The shortest way there:", worst.complaint, worst.property)?;
+                write!(f, "{worst}")?;
+            }
+            if worst.harm == Harm::Unreachable {
+                writeln!(f, "    No key is lost: slotproof plan {} fix says how to repair it.", self.entry)?;
+            }
+            if let Some(hazard) = tried.hazard {
+                writeln!(f, "    Read: slotproof explain {} {hazard}", worst.property)?;
+            }
+        }
+        match self.remedies.len() {
+            0 => {}
+            1 if self.one_way_avoids_all() => writeln!(f, "\nThis avoids it, and was explored too:")?,
+            1 => writeln!(f, "\nThis avoids a part of it, and was explored against that part:")?,
+            _ => {
+                writeln!(f, "\nEach of these ways avoids a part of it, and was explored against that part:")?
+            }
+        }
+        for remedy in &self.remedies {
+            writeln!(f, "    - {} ({} states).", remedy.text, remedy.states)?;
+        }
+        for fault in self.faults_without_remedy() {
+            writeln!(f, "    {}, no way was found to avoid it.", if_fault(fault))?;
+        }
+        let in_any_case = self.harmful_in_any_case();
+        if !in_any_case.is_empty() {
+            writeln!(
+                f,
+                "\nThese crashes do as much harm without the change, so the verdict leaves them out:"
+            )?;
+        }
+        for tried in in_any_case {
+            writeln!(f, "    {}: {}.", if_fault(&tried.fault), tried.harm().sentence())?;
+        }
+        self.write_explored(f)?;
+        f.write_str(&self.left_out())
+    }
+
+    /// Lists the faults, each with the size of its worlds. All worlds with several crashes share one line
+    /// for those that are complete, and one for the others.
+    fn write_explored(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut lines: Vec<(String, Vec<&Tried>)> = Vec::new();
+        for tried in &self.trials {
+            let name = match tried.crashes {
+                0 | 1 if tried.fault.is_empty() => "no fault".into(),
+                0 | 1 => tried.fault.clone(),
+                crashes => {
+                    let how =
+                        if tried.one_at_a_time { "while no message is under way" } else { "at any moment" };
+                    format!("{crashes} crashes {how}{}", if tried.complete { "" } else { ", larger worlds" })
+                }
+            };
+            match lines.iter_mut().find(|(known, _)| *known == name) {
+                Some((_, all)) => all.push(tried),
+                None => lines.push((name, vec![tried])),
+            }
+        }
+        writeln!(f, "\nExplored:")?;
+        for (name, all) in lines {
+            let whole = match all.iter().filter(|t| !t.complete).min_by_key(|t| t.depth) {
+                None => "complete".to_string(),
+                Some(least) => format!("complete up to {} steps ({})", least.depth, least.bounds.join(", ")),
+            };
+            let states: usize = all.iter().map(|t| t.states).sum();
+            let seconds: f64 = all.iter().map(|t| t.seconds).sum();
+            let worlds = if all.len() > 1 { format!(" in {} worlds", all.len()) } else { String::new() };
+            writeln!(f, "    {name}: {states} states{worlds}, {whole}, {seconds:.1} s")?;
+        }
+        if self.alike > 0 {
+            writeln!(f, "    {} more worlds are like these", self.alike)?;
+        }
+        if self.decided > 0 {
+            writeln!(
+                f,
+                "    {} more worlds were not needed: a part of their crashes is not safe already",
+                self.decided
+            )?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,94 @@
+//! Names what the nodes have not reported, and replicas that cannot replace their masters. Where an
+//! answer is missing, the plan assumes the case in which more can be lost.
+
+use slotproof_model::{Flags, NodeId};
+
+use super::report::Notes;
+use super::snapshot::{Facts, Node, Snapshot};
+use crate::admin::manager::counted;
+use crate::admin::reshard::short;
+
+/// The field of INFO in which a Slotproof replica names a write of its master that it could not apply.
+pub(super) const UNAPPLIED: &str = "slave_unapplied_write";
+
+/// Returns the write of its master that a replica could not apply, if there is one.
+pub(super) fn unapplied<'a>(facts: &'a Facts, replica: &NodeId) -> Option<&'a str> {
+    facts.field(replica, UNAPPLIED).filter(|write| !write.is_empty())
+}
+
+/// Says that a replica could not apply a write, and what follows from it.
+pub(super) fn broken_replica(snapshot: &Snapshot, replica: &Node, write: &str) -> String {
+    format!(
+        "The replica {} could not apply a write of its master {} ({}). It confirms nothing and cannot be promoted, \
+         so it does not keep the keys of that master",
+        replica.address,
+        replica.master.map_or("?", |master| snapshot.address(&master)),
+        short(write)
+    )
+}
+
+/// Returns the warnings that hold for any change of this cluster.
+pub(super) fn notes(snapshot: &Snapshot, facts: &Facts) -> Notes {
+    let mut notes = Notes::default();
+    let running = || snapshot.nodes.iter().filter(|n| !n.is_down);
+    for replica in running() {
+        let text = unapplied(facts, &replica.id).map(|write| broken_replica(snapshot, replica, write));
+        notes.warnings.extend(text);
+    }
+    let mut assume = |is_unknown: &dyn Fn(&Node) -> bool, what: &str, assumed: &str| {
+        let nodes = several(running().filter(|n| is_unknown(n)));
+        notes
+            .warnings
+            .extend(nodes.map(|nodes| format!("{what} of {nodes} is not known. The plan assumes {assumed}")));
+    };
+    assume(
+        &|n| n.server.hides_rules(),
+        "The directive cluster-rules",
+        "redis_7_0. Allow CONFIG GET to plan with the real value",
+    );
+    assume(
+        &|n| n.is_master() && facts.field(&n.id, "aof_enabled").is_none(),
+        "The directive appendonly",
+        "that it is off",
+    );
+    assume(
+        &|n| facts.field(&n.id, "cluster_current_epoch").is_none(),
+        "The current epoch",
+        "that it equals the config epoch",
+    );
+    notes
+}
+
+/// Takes replicas for running that do not answer this tool, unless the cluster has marked them as
+/// failed. Such a replica may still replace its master.
+pub(super) fn assume_silent_replicas_run(snapshot: &mut Snapshot, notes: &mut Notes) {
+    let mut silent = Vec::new();
+    for (n, replica) in snapshot.nodes.iter().enumerate().filter(|(_, n)| n.is_down) {
+        let Some(master) = replica.master.and_then(|id| snapshot.node(&id)).filter(|m| !m.is_down) else {
+            continue;
+        };
+        if master.view.iter().any(|seen| seen.id == replica.id && !seen.flags.any(Flags::FAIL)) {
+            silent.push((n, master.server.clone()));
+        }
+    }
+    let nodes = several(silent.iter().map(|(n, _)| &snapshot.nodes[*n]));
+    notes.warnings.extend(nodes.map(|nodes| {
+        format!(
+            "There is no answer from {nodes}. The plan assumes that a replica which is not marked as failed runs, \
+             with the program of its master"
+        )
+    }));
+    for (n, server) in silent {
+        let replica = &mut snapshot.nodes[n];
+        (replica.is_down, replica.no_failover, replica.server) = (false, false, server);
+    }
+}
+
+/// Names the first of some nodes, and counts the others. Returns `None` if there is no node.
+fn several<'a>(mut nodes: impl Iterator<Item = &'a Node>) -> Option<String> {
+    let first = &nodes.next()?.address;
+    Some(match nodes.count() {
+        0 => first.clone(),
+        others => format!("{first} and {}", counted(others, "other node")),
+    })
+}

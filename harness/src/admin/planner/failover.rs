@@ -1,0 +1,259 @@
+//! Builds the small worlds for a manual failover. They contain slots that are open at the master.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use slotproof_model::check::scenario::MAX_NODES;
+use slotproof_model::{Flags, NodeId};
+
+use super::cast::Cast;
+use super::crashes::{Combination, Crash, End, combinations};
+use super::doubts::UNAPPLIED;
+use super::draft::{Draft, Key, REPLACEMENT};
+use super::snapshot::{Node, Snapshot};
+use super::trial::Trial;
+use super::{Faults, Part, Way};
+use crate::admin::manager::{self, Survey};
+use crate::admin::reshard::short;
+
+/// A replica that shall replace its master.
+#[derive(Clone, Debug)]
+pub(super) struct Successor {
+    replica: NodeId,
+    master: NodeId,
+    how: manager::Way,
+    /// Whether the master does not answer.
+    master_is_down: bool,
+    /// The slots that are open at the master.
+    open: BTreeSet<u16>,
+    /// The other nodes at which these slots are open.
+    partners: BTreeSet<NodeId>,
+}
+
+/// What no world has in which a master is replaced and returns.
+pub(super) const NEW_MASTER_ENDS: &str = "the end of a new master before the former one has connected to it (real servers do not promote the former one then)";
+
+/// The mark of slots that are open at the master.
+const OPEN: u8 = 1;
+/// The greatest number of such nodes in a world.
+const MAX_PARTNERS: usize = 2;
+
+impl Successor {
+    /// Returns the replica that was given as the entry to the cluster.
+    ///
+    /// # Errors
+    /// When it is a master, or can't replace its master in this way.
+    pub(super) fn find(survey: &mut Survey, how: manager::Way) -> io::Result<Self> {
+        let entry = survey.entry.clone();
+        let replica = survey.members.first().ok_or_else(|| io::Error::other("no node answers"))?;
+        let Some(id) = replica.master.filter(|_| replica.flags.any(Flags::REPLICA)) else {
+            return Err(io::Error::other(format!(
+                "{entry} is a master: name the replica that is to replace its master"
+            )));
+        };
+        let is_suspected =
+            replica.view.iter().any(|seen| seen.id == id && seen.flags.any(Flags::PFAIL.with(Flags::FAIL)));
+        let replica = replica.id;
+        let info = survey.peer(&replica)?.text(&["INFO", "replication"])?;
+        let field =
+            |name: &str| info.lines().find_map(|line| line.trim_end().strip_prefix(name)?.strip_prefix(':'));
+        if let Some(write) = field(UNAPPLIED).filter(|write| !write.is_empty()) {
+            return Err(io::Error::other(format!(
+                "{entry} cannot be promoted: it could not apply a write of its master ({}), and lacks that write",
+                short(write)
+            )));
+        }
+        let is_linked = field("master_link_status") == Some("up");
+        let master = survey.member(&id);
+        let voters = survey.masters().filter(|m| !m.slots.is_empty()).count();
+        let silent_voters = survey.absent.iter().filter(|a| a.is_master && a.has_slots).count();
+        let obstacle = match how {
+            _ if field("master_link_down_since_seconds") == Some("-1") => {
+                Some("it has not reached its master since its start, so it may lack all keys")
+            }
+            manager::Way::Agreed if master.is_none() => {
+                Some("its master does not answer. --force does not wait for the master")
+            }
+            _ if master.is_none() && is_linked && !is_suspected => Some(
+                "its master does not answer this tool, but may still accept writes: the replica has a link to it, and \
+                 does not suspect it. Check the login, or plan again after the node timeout",
+            ),
+            manager::Way::Agreed if !is_linked => {
+                Some("it gets no data from its master, so it can't catch up")
+            }
+            manager::Way::Agreed | manager::Way::Force if voters <= silent_voters => {
+                Some("too few masters answer for a majority. --takeover needs no votes")
+            }
+            _ => None,
+        };
+        if let Some(why) = obstacle {
+            return Err(io::Error::other(format!("{entry} is not ready to replace its master: {why}")));
+        }
+        let open = master.iter().flat_map(|master| master.migrating.iter().chain(&master.importing));
+        let (open, partners) = open.map(|(slot, node)| (*slot, *node)).unzip();
+        Ok(Self { replica, master: id, how, master_is_down: master.is_none(), open, partners })
+    }
+
+    /// Returns the nodes of a world with this number of voting masters, or with all if there are fewer.
+    fn cast<'a>(&self, snapshot: &'a Snapshot, voters: usize) -> Cast<'a> {
+        let mut ids = vec![self.master, self.replica];
+        let partners = self.partners.iter().filter(|id| ![self.master, self.replica].contains(id));
+        ids.extend(partners.take(MAX_PARTNERS));
+        for voter in snapshot.voters() {
+            let voting = ids.iter().filter(|id| snapshot.voters().any(|v| v.id == **id)).count();
+            let is_needed = voting + usize::from(self.master_is_down) < voters && ids.len() < MAX_NODES;
+            if is_needed && !ids.contains(&voter.id) {
+                ids.push(voter.id);
+            }
+        }
+        Cast::new(snapshot, &ids, |slot| if self.open.contains(&slot) { OPEN } else { 0 })
+    }
+
+    /// Returns the single crashes: of the master, of the replica, and of the other masters of a world.
+    fn crashes(&self, snapshot: &Snapshot, cast: &Cast<'_>) -> Vec<Crash> {
+        let is_other = |n: &&&Node| n.is_master() && !n.is_down && n.id != self.master;
+        let others: Vec<NodeId> = cast.nodes.iter().filter(is_other).map(|n| n.id).collect();
+        let roles = [
+            ("master", snapshot.address(&self.master), vec![self.master]),
+            ("replica", snapshot.address(&self.replica), vec![self.replica]),
+            ("other", "another master", others),
+        ];
+        let mut all = Vec::new();
+        for (role, who, nodes) in
+            roles.into_iter().skip(self.master_is_down.into()).filter(|it| !it.2.is_empty())
+        {
+            let mut add =
+                |end, text: &str| all.push(Crash::new((role, end), nodes.clone(), format!("{who} {text}")));
+            // The keys are lost in any case with their only copy, and out of reach if the replica may
+            // not replace their master.
+            let is_needed = match role {
+                "master" => snapshot.node(&self.replica).is_some_and(|n| n.no_failover),
+                "replica" => self.master_is_down,
+                _ => false,
+            };
+            if !is_needed {
+                add(End::Death, "ends for good meanwhile");
+            }
+            add(End::Restart, "ends meanwhile and starts again at once");
+            add(End::Return, "ends meanwhile until after the node timeout");
+        }
+        all
+    }
+
+    /// Returns the worlds with these crashes.
+    fn with_crashes(&self, quiet: &Draft<'_>, crashes: &Combination<'_>) -> Vec<Trial> {
+        let has_clients = crashes.count() == 1 && crashes.victims(End::Death) == [self.master];
+        let mut quiet = Draft { clients: if has_clients { quiet.clients } else { 0 }, ..quiet.clone() };
+        if crashes.victims(End::Return).contains(&self.replica) {
+            // The command fails if the replica is away. It does not wait for its return.
+            quiet.recover = vec![vec![format!("wait !{}.up", quiet.cast.name(&self.replica))]];
+        }
+        let draft = match crashes.away().is_empty() {
+            true => quiet.with_unnoticed(crashes),
+            false => quiet.with_noticed(crashes, &[]),
+        };
+        Trial::of_crashes(crashes, &draft, &[self.master])
+    }
+
+    fn draft<'a>(&self, cast: &'a Cast<'a>, way: &Way) -> Draft<'a> {
+        let (replica, master) = (cast.name(&self.replica), cast.name(&self.master));
+        let word = match self.how {
+            _ if way.agreed => "",
+            manager::Way::Agreed => "",
+            manager::Way::Force => " FORCE",
+            manager::Way::Takeover => " TAKEOVER",
+        };
+        let mut keys: Vec<Key> = Vec::new();
+        keys.extend(cast.owned_by(&self.master).map(|slot| Key {
+            name: "key",
+            slot,
+            at: master.clone(),
+            exists: true,
+        }));
+        // This key of an open slot has already moved to the importing node.
+        for (slot, class) in cast.classes.iter().enumerate().filter(|(_, c)| c.mark == OPEN).take(1) {
+            let taker = cast.nodes.iter().find(|n| n.is_master() && n.importing.contains_key(&class.example));
+            keys.extend(taker.map(|n| Key { name: "moved", slot, at: cast.name(&n.id), exists: true }));
+        }
+        Draft {
+            clients: usize::from(!keys.is_empty()),
+            properties: if keys.is_empty() {
+                vec!["L1", "L2", "S11"]
+            } else {
+                vec!["S6m", "L1", "L2", "S11", "S12"]
+            },
+            keys,
+            script: vec![format!("{replica}: FAILOVER{word}")],
+            options: REPLACEMENT.to_vec(),
+            rules: way.rules,
+            ..Draft::new(cast, "A replica replaces its master, as slotproof plan was asked.")
+        }
+    }
+}
+
+impl Part for Successor {
+    fn sentence(&self, snapshot: &Snapshot) -> String {
+        let open = if self.open.is_empty() {
+            String::new()
+        } else {
+            format!(", while {} of its slots are open", self.open.len())
+        };
+        let down = if self.master_is_down {
+            ", which is down. Writes that the replica does not have are lost already"
+        } else {
+            ""
+        };
+        format!(
+            "{} replaces its master {}{open}{down}",
+            snapshot.address(&self.replica),
+            snapshot.address(&self.master)
+        )
+    }
+
+    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
+        let cast = self.cast(snapshot, 3);
+        let quiet = self.draft(&cast, way);
+        // S6m excuses writes that are lost because replication is asynchronous. If nothing fails,
+        // the change itself is the reason for such a loss.
+        let strict = quiet.properties.iter().map(|&name| if name == "S6m" { "S6" } else { name });
+        let mut trials = vec![Trial::new("", &Draft { properties: strict.collect(), ..quiet.clone() })];
+        let larger = self.cast(snapshot, 5);
+        let has_five = snapshot.voters().count() + usize::from(self.master_is_down) >= 5;
+        for crashes in combinations(&self.crashes(snapshot, &cast), faults.crashes) {
+            trials.extend(self.with_crashes(&quiet, &crashes));
+            // Three voters have a majority without one master, and five without two.
+            if has_five && crashes.away().len() + usize::from(self.master_is_down) > 1 {
+                trials.extend(self.with_crashes(&self.draft(&larger, way), &crashes));
+            }
+        }
+        trials.extend(faults.power(&quiet, ""));
+        trials.extend(faults.cut(&quiet));
+        trials
+    }
+
+    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
+        let mut ways = Vec::new();
+        if self.how != manager::Way::Agreed && !self.master_is_down {
+            let text = "Use neither --force nor --takeover: the master then stops all writes until the replica has them";
+            ways.push((text.to_string(), Way { agreed: true, ..way.clone() }));
+        }
+        ways.extend(super::remedy::hardened(snapshot, way));
+        ways
+    }
+
+    fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str> {
+        let mut all = vec![
+            "requests of clients during a restart or the end of another node than the master",
+            "an election in another shard at the same time",
+            "a failover that runs out of time because a running node is slow",
+            NEW_MASTER_ENDS,
+        ];
+        if self.master_is_down {
+            all.push("the end of the replica for good, which has the only copy of the keys");
+        } else if snapshot.node(&self.replica).is_some_and(|n| n.no_failover) {
+            all.push("the end of the master for good, whose replica does not replace it by itself");
+        }
+        all.extend((crashes > 1).then_some("requests of clients together with several crashes"));
+        all
+    }
+}

@@ -1,0 +1,357 @@
+//! Plans the repair of a cluster. Finds the shortest commands after which each slot has one owner
+//! with all its keys, whatever clients do meanwhile.
+
+mod command;
+mod search;
+mod trouble;
+
+use std::fmt;
+use std::io;
+
+use serde::Serialize;
+use slotproof_model::{NodeId, SlotSet};
+
+use super::Limits;
+use super::cast::shown;
+use super::snapshot::Snapshot;
+use super::trial::Laboratory;
+use crate::admin::manager::hidden::{self, Hidden};
+use crate::admin::manager::masterless::{self, Promotion};
+use crate::admin::manager::shell::quote;
+use crate::admin::manager::{self, Console, Health, Survey, accepted, counted};
+use crate::admin::reshard::Access;
+use command::{Command, Routes, Verb, redis_cli};
+use search::Patient;
+
+/// The greatest number of rounds in which a cluster is examined and repaired.
+const MAX_ROUNDS: usize = 4;
+
+/// Slots with one kind of trouble, and the commands that repair them.
+#[derive(Clone, Debug, Serialize)]
+pub struct Treatment {
+    /// The slots, as ranges.
+    pub slots: String,
+    /// What is wrong, as a sentence without its full stop.
+    pub trouble: String,
+    /// Lines for a shell. Empty if no repair was found.
+    pub commands: Vec<String>,
+    /// The number of states that were explored.
+    pub states: usize,
+    /// Whether both values of a key may stay where they are, if a client writes the key before it
+    /// has moved.
+    pub may_stop: bool,
+    /// Whether keys come back that clients do not find now, and may have deleted at the owner.
+    pub may_revive: bool,
+    #[serde(skip)]
+    steps: Vec<Command>,
+    #[serde(skip)]
+    set: SlotSet,
+}
+
+/// The repair of a cluster.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Repair {
+    /// The address of the node that was asked first.
+    pub entry: String,
+    /// Lines for a shell that introduce nodes to each other. They are needed before slots are
+    /// repaired.
+    pub introductions: Vec<String>,
+    /// Lines for a shell that give a master to shards without one. They are needed before slots are
+    /// repaired.
+    pub promotions: Vec<String>,
+    /// A sentence for each master that hides keys. Only a repair that is carried out can find their
+    /// slots, so no slot is planned while there are any.
+    pub hidden_keys: Vec<String>,
+    /// What is wrong with slots, and the commands that repair it.
+    pub treatments: Vec<Treatment>,
+    #[serde(skip)]
+    strangers: Vec<(NodeId, NodeId)>,
+    #[serde(skip)]
+    new_masters: Vec<Promotion>,
+}
+
+impl Repair {
+    /// Whether nothing must be repaired.
+    pub fn is_healthy(&self) -> bool {
+        self.introductions.is_empty()
+            && self.promotions.is_empty()
+            && self.hidden_keys.is_empty()
+            && self.treatments.is_empty()
+    }
+
+    /// Whether a repair was found for everything.
+    pub fn is_whole(&self) -> bool {
+        self.hidden_keys.is_empty() && self.treatments.iter().all(|t| !t.commands.is_empty())
+    }
+}
+
+/// Plans the repair of the cluster that the node at `entry` (`host:port`) belongs to. Nothing is
+/// changed.
+///
+/// # Errors
+/// When a node does not answer, or the cluster was never finished.
+pub fn plan_repair(entry: &str, access: &Access, limits: &Limits) -> io::Result<Repair> {
+    examine(entry, access, limits, Sight::ReadOnly).map(|(_, repair)| repair)
+}
+
+/// Repairs the cluster as planned, and repeats this until nothing is wrong.
+///
+/// # Errors
+/// When a node refuses, or something is still wrong.
+pub fn carry_out(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    limits: &Limits,
+    yes: bool,
+) -> io::Result<()> {
+    for round in 0..MAX_ROUNDS {
+        let (mut survey, repair) = examine(entry, access, limits, Sight::MayOpenSlots)?;
+        console.say(format_args!("{repair}"));
+        if repair.is_healthy() {
+            return Ok(());
+        }
+        if !repair.is_whole() {
+            return Err(io::Error::other(
+                "not everything can be repaired like this: slotproof cluster fix does what it can",
+            ));
+        }
+        if round == 0 && !accepted(console, yes, "Send these commands? (type 'yes' to accept): ")? {
+            return Err(io::Error::other("nothing was done"));
+        }
+        if !repair.strangers.is_empty() {
+            manager::introduce(console, &mut survey, &repair.strangers)?;
+            continue;
+        }
+        if !repair.new_masters.is_empty() {
+            repair.new_masters.iter().try_for_each(|promotion| promotion.carry_out(&mut survey))?;
+            continue;
+        }
+        let mut operator = survey.operator()?;
+        for treatment in &repair.treatments {
+            for slot in treatment.set.iter() {
+                for step in &treatment.steps {
+                    step.send(&mut survey, &mut operator, slot.into()).map_err(|e| {
+                        let text = format!(
+                            "{e}\nThe repair has stopped. slotproof cluster fix {} can take a move back, and has the option --replace",
+                            quote(entry)
+                        );
+                        io::Error::new(e.kind(), text)
+                    })?;
+                }
+            }
+        }
+    }
+    Err(io::Error::other("something is still wrong after several repairs"))
+}
+
+/// What may be sent to a master that hides keys.
+#[derive(Clone, Copy)]
+enum Sight {
+    /// Only requests that read.
+    ReadOnly,
+    /// Also SETSLOT, which shows the slots of these keys.
+    MayOpenSlots,
+}
+
+fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::Result<(Survey, Repair)> {
+    let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
+    survey.uses_one_database()?;
+    if let Some(text) = manager::left_unfinished(&mut survey)? {
+        return Err(io::Error::other(text));
+    }
+    if let Some(absent) = survey.absent.iter().find(|a| a.is_master && a.has_slots) {
+        return Err(io::Error::other(format!(
+            "a master with slots does not answer: {}. Its slots are not given away: start it, or let a replica replace it. \
+             If nodes run at new addresses, slotproof cluster fix {} --node HOST:PORT,... introduces them again",
+            absent.why,
+            quote(entry)
+        )));
+    }
+    if let Some(absent) = survey.missed().find(|absent| masterless::is_empty_target(&survey, &absent.id)) {
+        return Err(io::Error::other(format!(
+            "keys were moving to a master that does not answer: {}. Start it. If it is gone for good, slotproof cluster \
+             fix {entry} --fix-with-unreachable-masters takes these keys from its replica",
+            absent.why
+        )));
+    }
+    let mut repair = Repair { entry: entry.into(), ..Repair::default() };
+    if !health.strangers.is_empty() {
+        meet(&mut repair, &mut survey, &health)?;
+        return Ok((survey, repair));
+    }
+    if !health.masterless.is_empty() {
+        promote(&mut repair, &mut survey, &health)?;
+        return Ok((survey, repair));
+    }
+    let hidden = match sight {
+        Sight::MayOpenSlots => Hidden::locate(&mut survey)?,
+        Sight::ReadOnly => {
+            repair.hidden_keys = hidden::sentences(&mut survey)?;
+            Hidden::default()
+        }
+    };
+    if !repair.hidden_keys.is_empty() {
+        return Ok((survey, repair));
+    }
+    let held = trouble::held(&mut survey, &hidden)?;
+    let snapshot = Snapshot::read(&mut survey)?;
+    let mut laboratory = Laboratory::new(limits.time);
+    let troubles = trouble::troubles(&snapshot, &held);
+    for (trouble, slots) in &troubles {
+        if trouble.owners.is_empty() && trouble.holders.is_empty() {
+            masterless::not_at_replicas(&mut survey, slots)?;
+        }
+    }
+    let broken = manager::set_of(troubles.iter().flat_map(|(_, slots)| slots.iter().map(u16::from)));
+    let count = troubles.len() as u32;
+    for (n, (trouble, slots)) in (1..).zip(troubles) {
+        // Each kind of trouble gets an equal share of the time that is left.
+        let keep = laboratory.left() / (count - n + 1) * (count - n);
+        let found = Patient::new(&snapshot, &trouble, &slots, &broken).repair(&mut laboratory, keep)?;
+        let (steps, states, may_stop) =
+            found.map_or((Vec::new(), 0, false), |found| (found.commands, found.states, found.may_stop));
+        let routes = command::routes(&mut survey, &steps)?;
+        repair.treatments.push(Treatment {
+            slots: shown(&slots),
+            trouble: trouble.sentence(&snapshot),
+            commands: in_subshell(lines(&snapshot, access, &routes, &steps, &slots)),
+            may_revive: trouble.has_hidden_keys(),
+            states,
+            may_stop,
+            steps,
+            set: slots,
+        });
+    }
+    Ok((survey, repair))
+}
+
+/// Plans to introduce nodes that do not know each other. This comes before slots are examined,
+/// because no command can name an unknown node.
+fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result<()> {
+    for (viewer, node) in &health.strangers {
+        if let Some((slot, _)) = health.shared.iter().find(|(_, owners)| owners.contains(node)) {
+            return Err(io::Error::other(format!(
+                "slot {slot} has several owners, and not all nodes know {}. When they meet, all owners but one delete its keys. \
+                 slotproof cluster fix {} --search-multiple-owners moves the keys to one of them first",
+                survey.called(node),
+                survey.entry
+            )));
+        }
+        let bus = manager::bus_port(survey, node);
+        let (ip, port) = survey.peer(node)?.for_nodes()?;
+        let at = survey.called(viewer);
+        let line = format!("{} cluster meet {} {port} {bus}", redis_cli(&at, &survey.access), quote(&ip));
+        repair.introductions.push(line);
+    }
+    repair.strangers.clone_from(&health.strangers);
+    Ok(())
+}
+
+/// Plans to give a master to shards without one. Only their replicas have the keys of their slots.
+fn promote(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result<()> {
+    repair.new_masters = masterless::promotions(survey, &health.masterless)?;
+    for (at, line) in repair.new_masters.iter().flat_map(Promotion::commands) {
+        repair.promotions.push(format!("{} cluster {line}", redis_cli(&survey.called(&at), &survey.access)));
+    }
+    Ok(())
+}
+
+/// Gives commands a shell of their own, so that an error does not end the one of the operator.
+fn in_subshell(lines: Vec<String>) -> Vec<String> {
+    if lines.is_empty() {
+        return lines;
+    }
+    ["(".into()]
+        .into_iter()
+        .chain(lines.iter().map(|line| format!("    {line}")))
+        .chain([")".into()])
+        .collect()
+}
+
+/// Returns the shell commands for all slots with one kind of trouble.
+fn lines(
+    snapshot: &Snapshot,
+    access: &Access,
+    routes: &Routes,
+    steps: &[Command],
+    slots: &SlotSet,
+) -> Vec<String> {
+    let ranges = || slots.ranges().map(|(a, b)| (u16::from(a), u16::from(b)));
+    if steps.iter().all(|s| matches!(s.verb, Verb::Add | Verb::Bump)) {
+        let bounds: Vec<String> = ranges().map(|(a, b)| format!("{a} {b}")).collect();
+        let whole = |step: &Command| step.shell(snapshot, access, routes, &bounds.join(" "), true);
+        return steps.iter().flat_map(whole).collect();
+    }
+    let commands =
+        |slot: String| steps.iter().flat_map(move |step| step.shell(snapshot, access, routes, &slot, false));
+    if let (1, Some(slot)) = (slots.len(), slots.iter().next()) {
+        return commands(slot.to_string()).collect();
+    }
+    let list: Vec<String> =
+        ranges().map(|(a, b)| if a == b { a.to_string() } else { format!("$(seq {a} {b})") }).collect();
+    let first = format!("for slot in {}; do", list.join(" "));
+    [first]
+        .into_iter()
+        .chain(commands("$slot".into()).map(|line| format!("    {line}")))
+        .chain(["done".to_string()])
+        .collect()
+}
+
+impl fmt::Display for Repair {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_healthy() {
+            return write!(f, "The cluster of {} is in order: nothing has to be repaired.", self.entry);
+        }
+        write!(f, "The cluster of {} is not in order.", self.entry)?;
+        if !self.introductions.is_empty() {
+            write!(f, "\n\nNodes do not know each other. These commands introduce them; then plan again:")?;
+            self.introductions.iter().try_for_each(|line| write!(f, "\n    {line}"))?;
+        }
+        if !self.promotions.is_empty() {
+            write!(
+                f,
+                "\n\nA shard has no master: its replicas follow each other, or a master that is gone. These commands make the \
+                 one with the newest data its master; then plan again:"
+            )?;
+            self.promotions.iter().try_for_each(|line| write!(f, "\n    {line}"))?;
+        }
+        if !self.hidden_keys.is_empty() {
+            self.hidden_keys.iter().try_for_each(|text| write!(f, "\n\n{text}."))?;
+            write!(
+                f,
+                "\n    A repair without these keys could strand them, so no commands are printed. Only SETSLOT shows their slots.\
+                 \n    slotproof plan {} fix --yes finds the slots in this way, and then plans and repairs.\n    {}",
+                quote(&self.entry),
+                manager::misplaced::FOUND_AGAIN
+            )?;
+        }
+        for t in &self.treatments {
+            let count = counted(t.set.len(), "slot");
+            write!(f, "\n\n{count}, {}: {}.", t.slots, t.trouble)?;
+            if t.commands.is_empty() {
+                write!(
+                    f,
+                    "\n    No safe repair was found: there is none, or the time was over (--max-time)."
+                )?;
+                continue;
+            }
+            write!(
+                f,
+                "\n    These commands repair it, and lose no key whatever clients do meanwhile ({} states):",
+                t.states
+            )?;
+            t.commands.iter().try_for_each(|line| write!(f, "\n    {line}"))?;
+            if t.may_revive {
+                write!(f, "\n    {}", manager::misplaced::FOUND_AGAIN)?;
+            }
+            if t.may_stop {
+                write!(
+                    f,
+                    "\n    If a client writes one of these keys meanwhile, both values stay, and MIGRATE says BUSYKEY."
+                )?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,233 @@
+//! Builds the small worlds for a reshard. One slot of each pair of masters moves, while clients
+//! write and nodes fail.
+
+mod crashes;
+mod script;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use slotproof_model::{NodeId, SlotSet};
+
+use super::cast::{Cast, shown};
+use super::draft::{Draft, Key};
+
+use super::snapshot::{Node, Snapshot};
+use super::trial::Trial;
+use super::{By, Faults, Part, Way};
+use crate::admin::manager::set_of;
+use crate::admin::reshard::Move;
+use script::Commands;
+
+/// Slots that move from one master to another.
+#[derive(Clone, Debug)]
+pub(super) struct Pair {
+    pub(super) from: NodeId,
+    pub(super) to: NodeId,
+    pub(super) slots: SlotSet,
+    /// Whether the nodes of its worlds stand in the order of their roles. A test compares both ways.
+    pub(super) by_role: bool,
+    /// Whether several slots move to the target.
+    with_others: bool,
+    /// All masters that give or take slots in the whole change.
+    masters: Rc<BTreeSet<NodeId>>,
+}
+
+/// The mark of the slot that moves.
+const MOVES: u8 = 1;
+
+/// The properties that are checked in each world.
+const PROPERTIES: [&str; 5] = ["L1", "L2", "L5", "S7", "S8"];
+
+/// Groups moves by their pairs of masters.
+pub(super) fn pairs(moves: &[Move]) -> Vec<Pair> {
+    let mut slots: BTreeMap<(NodeId, NodeId), Vec<u16>> = BTreeMap::new();
+    moves.iter().for_each(|it| slots.entry((it.from, it.to)).or_default().push(it.slot));
+    let mut received: BTreeMap<NodeId, usize> = BTreeMap::new();
+    moves.iter().for_each(|it| *received.entry(it.to).or_default() += 1);
+    let several = |to: NodeId| received.get(&to).is_some_and(|slots| *slots > 1);
+    let masters: Rc<BTreeSet<NodeId>> = Rc::new(moves.iter().flat_map(|it| [it.from, it.to]).collect());
+    let pair = |((from, to), slots)| Pair {
+        from,
+        to,
+        slots: set_of(slots),
+        by_role: true,
+        with_others: several(to),
+        masters: Rc::clone(&masters),
+    };
+    slots.into_iter().map(pair).collect()
+}
+
+impl Part for Pair {
+    fn sentence(&self, snapshot: &Snapshot) -> String {
+        let slots = if self.slots.len() == 1 { "slot" } else { "slots" };
+        format!(
+            "{slots} {} from {} to {}",
+            shown(&self.slots),
+            snapshot.address(&self.from),
+            snapshot.address(&self.to)
+        )
+    }
+
+    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
+        let (observers, parts) = observers(snapshot, [&self.from, &self.to]);
+        self.worlds(snapshot, faults, way, &observers, parts)
+    }
+
+    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
+        let mut ways = Vec::new();
+        if way.by != By::Slotproof {
+            let text = "Use slotproof cluster in place of redis-cli: it waits until the target knows the epoch of the source, and goes on if a replica replaces a master";
+            ways.push((text.to_string(), Way { by: By::Slotproof, ..way.clone() }));
+        }
+        let target = snapshot.address(&self.to);
+        ways.push((
+            format!("Send CLUSTER BUMPEPOCH to {target} first, and wait until CLUSTER NODES of all masters shows its new epoch"),
+            Way { bump_first: true, ..way.clone() },
+        ));
+        ways.extend(super::remedy::hardened(snapshot, way));
+        // The worlds of this pair stand for those of other pairs too, so the advice is for all.
+        let may_replace = |n: &&Node| n.master.is_some_and(|id| self.masters.contains(&id)) && !n.no_failover;
+        let replicas: Vec<&str> =
+            snapshot.nodes.iter().filter(may_replace).map(|n| n.address.as_str()).collect();
+        if !replicas.is_empty() {
+            let text = format!(
+                "Set cluster-replica-no-failover to yes at {} while the slots move. If a master ends meanwhile, start it again: \
+                 its slots are not served until then. This does not help if a master ends for good, so it does not \
+                 make the verdict SAFE",
+                replicas.join(", ")
+            );
+            ways.push((text, Way { no_failover: true, ..way.clone() }));
+        }
+        ways
+    }
+
+    fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str> {
+        let mut all = vec![
+            "requests of clients while the target is replaced, or a replica starts again",
+            "requests of clients together with commands, while another master is replaced",
+        ];
+        if snapshot.voters().all(|n| n.id != self.to) && snapshot.replica_of(&self.from).is_some() {
+            all.push(
+                "the commands after an empty target has taken its first slot, while the source is replaced",
+            );
+        }
+        let has_replica = |id: &NodeId| snapshot.replica_of(id).is_some();
+        if snapshot.voters().all(|n| n.id != self.to) && !has_replica(&self.to) {
+            all.push("the end of a new master without a replica, which loses the keys that have moved there");
+        }
+        if snapshot.voters().count() <= 2 && (has_replica(&self.from) || has_replica(&self.to)) {
+            all.push("the end of one of only two masters with slots, whose replica no majority can elect");
+        }
+        if snapshot
+            .nodes
+            .iter()
+            .any(|n| n.is_down && n.master.is_some_and(|id| id == self.from || id == self.to))
+        {
+            all.push("the return of a replica that is marked as failed");
+        }
+        all.push("what the operator does after an error, such as fix");
+        if crashes > 1 {
+            all.push("requests of clients together with commands, while a replica and something else crash");
+            all.push(super::failover::NEW_MASTER_ENDS);
+            all.push("crashes whose world would need more than seven nodes");
+        }
+        all
+    }
+}
+
+impl Pair {
+    /// Returns its worlds. Those in which no master is replaced include the first `present`
+    /// observers.
+    pub(super) fn worlds(
+        &self,
+        snapshot: &Snapshot,
+        faults: Faults,
+        way: &Way,
+        observers: &[&Node],
+        present: usize,
+    ) -> Vec<Trial> {
+        let mut ids = vec![self.from, self.to];
+        ids.extend(observers.iter().map(|n| n.id).take(present));
+        let cast = self.cast(snapshot, &ids);
+        let quiet = self.draft(&cast, way);
+        let mut trials = vec![Trial::new("", &quiet)];
+        trials.extend(crashes::Worlds::new(self, snapshot, way, observers, present).all(faults.crashes));
+        trials.extend(faults.power(&quiet, ""));
+        if self.with_others && faults.power_failures > 0 {
+            let later = self.after_another_slot(snapshot, &ids);
+            let cast = self.cast(&later, &ids);
+            trials.extend(faults.power(&self.draft(&cast, way), " after other slots have moved"));
+        }
+        trials.extend(faults.cut(&quiet));
+        trials
+    }
+
+    /// Returns these nodes as they are when another slot has moved to the target. The target has
+    /// taken the greatest epoch, and the others may not have heard of it. So the target takes the
+    /// next slot without a new epoch. In Redis this step is then not forced to the disk.
+    fn after_another_slot(&self, snapshot: &Snapshot, ids: &[NodeId]) -> Snapshot {
+        let greatest = snapshot.nodes.iter().map(|n| n.current_epoch).max().unwrap_or(0);
+        let mut nodes: Vec<Node> = snapshot.nodes.iter().filter(|n| ids.contains(&n.id)).cloned().collect();
+        for target in nodes.iter_mut().filter(|n| n.id == self.to) {
+            target.epoch = greatest.saturating_add(1);
+            target.current_epoch = target.epoch;
+        }
+        Snapshot { nodes }
+    }
+
+    fn cast<'a>(&self, snapshot: &'a Snapshot, ids: &[NodeId]) -> Cast<'a> {
+        let moves = |slot: u16| self.slots.contains(slotproof_model::Slot::new(slot));
+        let mark = |slot| if moves(slot) { MOVES } else { 0 };
+        let rises = |id: &NodeId| *id == self.to || snapshot.node(id).is_some_and(|n| !n.is_master());
+        let rising: Vec<NodeId> = ids.iter().copied().filter(rises).collect();
+        if self.by_role {
+            Cast::by_role(snapshot, ids, &rising, mark)
+        } else {
+            Cast::new(snapshot, ids, mark)
+        }
+    }
+
+    fn commands<'a>(&self, cast: &'a Cast<'a>) -> Commands<'a> {
+        Commands { cast, slot: cast.marked(MOVES).unwrap_or(0), from: self.from, to: self.to }
+    }
+
+    fn draft<'a>(&self, cast: &'a Cast<'a>, way: &Way) -> Draft<'a> {
+        let commands = self.commands(cast);
+        Draft {
+            clients: 1,
+            keys: vec![Key { name: "key", slot: commands.slot, at: cast.name(&self.from), exists: true }],
+            script: commands.all(way, false),
+            again: commands.all(way, true),
+            properties: ["S6"].into_iter().chain(PROPERTIES).collect(),
+            rules: way.rules,
+            ..Draft::new(cast, "A slot moves, as slotproof plan was asked.")
+        }
+    }
+}
+
+/// The greatest number of masters in a world that neither give nor take slots.
+const MAX_OBSERVERS: usize = 2;
+
+/// Returns the masters with slots that take no part in a move, and how many of them a world needs.
+/// A world needs one master of each kind: they differ by their rules, and by whether they have the
+/// epoch of one of the two moving masters. These masters come first in the list. Of each kind, the
+/// master with the greatest epoch is chosen.
+pub(super) fn observers<'a>(snapshot: &'a Snapshot, not: [&NodeId; 2]) -> (Vec<&'a Node>, usize) {
+    let epochs = not.map(|id| snapshot.node(id).map_or(0, |n| n.epoch));
+    let mut all: Vec<&Node> = snapshot.voters().filter(|n| !not.contains(&&n.id)).collect();
+    all.sort_by_key(|n| std::cmp::Reverse((epochs.contains(&n.epoch), n.epoch)));
+    let part = |n: &Node| (n.server.rules, epochs.contains(&n.epoch));
+    let (mut parts, mut first, mut others) = (Vec::new(), Vec::new(), Vec::new());
+    for node in all {
+        if parts.contains(&part(node)) {
+            others.push(node);
+        } else {
+            parts.push(part(node));
+            first.push(node);
+        }
+    }
+    let count = first.len().min(MAX_OBSERVERS);
+    first.extend(others);
+    (first, count)
+}

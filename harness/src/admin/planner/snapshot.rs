@@ -1,0 +1,198 @@
+//! The state of a cluster from which a plan starts: how each node describes itself and the others.
+//! It contains no connections, so recorded clusters can be planned too.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use slotproof_model::{Flags, NodeId, SlotSet};
+
+use super::doubts::UNAPPLIED;
+use super::server::Server;
+use crate::admin::manager::info::Info;
+use crate::admin::manager::parallel::side_by_side;
+use crate::admin::manager::{Member, Seen, Survey};
+
+/// A node, according to itself.
+#[derive(Clone, Debug)]
+pub struct Node {
+    /// Its name.
+    pub id: NodeId,
+    /// Its address, `host:port`.
+    pub address: String,
+    /// Its master, if it is a replica.
+    pub master: Option<NodeId>,
+    /// Its config epoch.
+    pub epoch: u64,
+    /// The greatest epoch that it has heard of.
+    pub current_epoch: u64,
+    /// Its slots.
+    pub slots: SlotSet,
+    /// The slots that it has in state MIGRATING, with their targets.
+    pub migrating: BTreeMap<u16, NodeId>,
+    /// The slots that it has in state IMPORTING, with their sources.
+    pub importing: BTreeMap<u16, NodeId>,
+    /// All nodes that it knows, including itself.
+    pub view: Vec<Seen>,
+    /// The program that it runs.
+    pub server: Server,
+    /// Whether it never replaces its master by itself: it has `cluster-replica-no-failover yes`, or could
+    /// not apply a write of its master.
+    pub no_failover: bool,
+    /// Whether it is not known to have an append-only file, so that a restart may lose its latest keys.
+    pub is_volatile: bool,
+    /// Whether it does not answer. Then all fields are known only from another node.
+    pub is_down: bool,
+}
+
+/// A cluster at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct Snapshot {
+    /// Its nodes. Those that do not answer come last.
+    pub nodes: Vec<Node>,
+}
+
+/// The fields of INFO and CLUSTER INFO of one node.
+type Fields = [Info; 2];
+
+/// The fields of all nodes that answer.
+#[derive(Debug, Default)]
+pub(super) struct Facts(BTreeMap<NodeId, Fields>);
+
+impl Facts {
+    /// Returns a field of a node, or `None` if the node has not reported it.
+    pub(super) fn field(&self, node: &NodeId, name: &str) -> Option<&str> {
+        self.0.get(node)?.iter().find_map(|info| info.field(name))
+    }
+}
+
+impl Node {
+    /// Whether it is a master.
+    pub fn is_master(&self) -> bool {
+        self.master.is_none()
+    }
+
+    /// Asks a member for the facts that a survey does not contain.
+    fn read(member: &mut Member) -> io::Result<(Self, Fields)> {
+        let peer = &mut member.peer;
+        let cluster = Info::ask(peer, &["CLUSTER", "INFO"])?;
+        let cluster = cluster.map_err(|why| io::Error::other(format!("{}: {why}", peer.address())))?;
+        let fields = [cluster, Info::read(peer)?];
+        let field = |name: &str| fields.iter().find_map(|info| info.field(name));
+        let current = field("cluster_current_epoch").and_then(|n| n.parse().ok()).unwrap_or(0);
+        let is_own = field("slotproof_version").is_some();
+        let rules = if is_own { peer.directive("cluster-rules")? } else { None };
+        let is_replica = member.flags.any(Flags::REPLICA);
+        let lacks_a_write = field(UNAPPLIED).is_some_and(|write| !write.is_empty());
+        let no_failover = is_replica && (member.flags.any(Flags::NOFAILOVER) || lacks_a_write);
+        let server = Server::new(field, rules.as_deref());
+        let node = Self {
+            id: member.id,
+            address: member.address(),
+            master: member.master.filter(|_| is_replica),
+            epoch: member.epoch,
+            current_epoch: current.max(member.epoch),
+            slots: member.slots.clone(),
+            migrating: member.migrating.clone(),
+            importing: member.importing.clone(),
+            view: member.view.clone(),
+            server,
+            no_failover,
+            is_volatile: field("aof_enabled") != Some("1"),
+            is_down: false,
+        };
+        Ok((node, fields))
+    }
+
+    /// Returns a node that does not answer, according to another node. Its view has only itself and
+    /// `others`: a whole view for each such node would need memory in the square of their number.
+    fn described(seen: &Seen, by: &Self, others: impl Iterator<Item = Seen>) -> Self {
+        Self {
+            id: seen.id,
+            address: format!("{}:{}", seen.address.ip, seen.address.port),
+            master: seen.master,
+            epoch: seen.epoch,
+            current_epoch: by.current_epoch,
+            slots: SlotSet::clone(&seen.slots),
+            migrating: BTreeMap::new(),
+            importing: BTreeMap::new(),
+            view: others.chain([seen.clone()]).collect(),
+            server: by.server.clone(),
+            no_failover: seen.flags.any(Flags::NOFAILOVER),
+            is_down: true,
+            ..*by
+        }
+    }
+}
+
+impl Snapshot {
+    /// Asks all members of a survey in parallel.
+    ///
+    /// # Errors
+    /// When a member does not answer, or its answer is invalid.
+    pub fn read(survey: &mut Survey) -> io::Result<Self> {
+        Ok(Self::read_with_facts(survey)?.0)
+    }
+
+    /// Like [`Self::read`], and keeps what the nodes have reported.
+    pub(super) fn read_with_facts(survey: &mut Survey) -> io::Result<(Self, Facts)> {
+        let limit = survey.access.patience.saturating_mul(3);
+        let members = std::mem::take(&mut survey.members);
+        let count = members.len();
+        let read = side_by_side(members, limit, |mut member| {
+            let node = Node::read(&mut member);
+            (member, node)
+        });
+        let (mut nodes, mut facts) = (Vec::with_capacity(count), Facts::default());
+        for (member, node) in read.into_iter().flatten() {
+            survey.members.push(member);
+            let (node, fields) = node?;
+            facts.0.insert(node.id, fields);
+            nodes.push(node);
+        }
+        if nodes.len() < count {
+            return Err(io::Error::other("a node did not answer in time"));
+        }
+        let views: Vec<BTreeMap<NodeId, &Seen>> =
+            nodes.iter().map(|by| by.view.iter().map(|seen| (seen.id, seen)).collect()).collect();
+        let described = |id: &NodeId| {
+            let (by, view, seen) =
+                nodes.iter().zip(&views).find_map(|(by, view)| Some((by, view, *view.get(id)?)))?;
+            let master = seen.master.filter(|master| nodes.iter().all(|n| n.id != *master));
+            let others = nodes.iter().map(|n| n.id).chain(master);
+            Some(Node::described(seen, by, others.filter_map(|id| view.get(&id).copied().cloned())))
+        };
+        let absent: Vec<Node> = survey.absent.iter().filter_map(|absent| described(&absent.id)).collect();
+        nodes.extend(absent);
+        Ok((Self { nodes }, facts))
+    }
+
+    /// Returns the node with this name.
+    pub fn node(&self, id: &NodeId) -> Option<&Node> {
+        self.nodes.iter().find(|n| n.id == *id)
+    }
+
+    /// Returns the answering masters that own slots.
+    pub fn voters(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().filter(|n| n.is_master() && !n.slots.is_empty() && !n.is_down)
+    }
+
+    /// Returns a replica of this master that answers. If some may replace the master by themselves,
+    /// it is one of these.
+    pub fn replica_of(&self, master: &NodeId) -> Option<&Node> {
+        self.replicas_of(master).first().copied()
+    }
+
+    /// Returns the replicas of this master that answer. Those that may replace it by themselves come
+    /// first.
+    pub fn replicas_of(&self, master: &NodeId) -> Vec<&Node> {
+        let mut all: Vec<&Node> =
+            self.nodes.iter().filter(|n| n.master == Some(*master) && !n.is_down).collect();
+        all.sort_by_key(|n| n.no_failover);
+        all
+    }
+
+    /// Returns the address of a node.
+    pub fn address(&self, id: &NodeId) -> &str {
+        self.node(id).map_or("?", |n| &n.address)
+    }
+}

@@ -1,0 +1,372 @@
+//! Tests plans of recorded clusters, without any connection.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use slotproof_model::{Address, Flags, NodeId, Rules, SlotSet};
+
+use super::crashes::{End, Kind, includes};
+use super::report::Notes;
+use super::slots::{Pair, pairs};
+use super::trial::{Laboratory, Round};
+use super::*;
+use crate::admin::manager::{Seen, set_of};
+
+/// Returns a cluster in which all nodes agree. Each master has its slots and an epoch, and each
+/// replica follows a master.
+fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &str) -> Snapshot {
+    let id = |n: usize| format!("{n:040x}").parse::<NodeId>().expect("a name");
+    let nodes: Vec<(Option<usize>, SlotSet, u64)> = masters
+        .iter()
+        .map(|(slots, epoch)| (None, set_of(slots.clone()), *epoch))
+        .chain(replicas.iter().map(|m| (Some(*m), set_of([]), masters[*m].1)))
+        .collect();
+    let seen = |(n, (master, slots, epoch)): (usize, &(Option<usize>, SlotSet, u64))| Seen {
+        id: id(n),
+        address: Address { ip: "10.0.0.1".into(), port: 7000 + n as u16, pport: 0, cport: 17000 },
+        flags: if master.is_some() { Flags::REPLICA } else { Flags::MASTER },
+        master: master.map(id),
+        epoch: *epoch,
+        slots: Arc::new(slots.clone()),
+    };
+    let view: Vec<Seen> = nodes.iter().enumerate().map(seen).collect();
+    let current = masters.iter().map(|m| m.1).max().unwrap_or(0);
+    let server = Server::new(|name| (name == "slotproof_version").then_some("0.1.0"), Some(rules));
+    let node = |(n, (master, slots, epoch)): (usize, &(Option<usize>, SlotSet, u64))| Node {
+        id: id(n),
+        address: format!("10.0.0.1:{}", 7000 + n),
+        master: master.map(id),
+        epoch: *epoch,
+        current_epoch: current,
+        slots: slots.clone(),
+        migrating: BTreeMap::new(),
+        importing: BTreeMap::new(),
+        view: view.clone(),
+        server: server.clone(),
+        no_failover: false,
+        is_volatile: false,
+        is_down: false,
+    };
+    Snapshot { nodes: nodes.iter().enumerate().map(node).collect() }
+}
+
+/// Longer than any machine needs, so that a verdict does not depend on its speed.
+const UNLIMITED: Duration = Duration::from_secs(1_000_000);
+
+const ONE_CRASH: Faults = Faults { crashes: 1, power_failures: 0, cuts: 0 };
+const ONE_POWER_FAILURE: Faults = Faults { crashes: 0, power_failures: 1, cuts: 0 };
+const ONE_CUT: Faults = Faults { crashes: 0, power_failures: 0, cuts: 1 };
+
+/// The first slots move from the first master to the second.
+fn pair(snapshot: &Snapshot, slots: u16) -> Pair {
+    let (from, to) = (snapshot.nodes[0].id, snapshot.nodes[1].id);
+    let moves: Vec<Move> = (0..slots).map(|slot| Move { slot, from, to }).collect();
+    pairs(&moves).remove(0)
+}
+
+fn explored(trials: &[Trial]) -> Vec<Tried> {
+    let all = Laboratory::new(UNLIMITED).explore(trials, Duration::ZERO);
+    all.unwrap_or_else(|e| panic!("{e}"))
+}
+
+/// Returns the result of a world, without the numbers of states.
+fn verdict(tried: &Tried) -> (String, Harm, Vec<String>) {
+    assert!(tried.complete, "{}: {:?}", tried.fault, tried.bounds);
+    let mut broken: Vec<String> = tried.findings.iter().map(|f| f.property.clone()).collect();
+    broken.sort_unstable();
+    (tried.fault.clone(), tried.harm(), broken)
+}
+
+/// Returns masters with 300 slots each. The first one has the lowest epoch.
+fn masters(count: u16) -> Vec<(std::ops::Range<u16>, u64)> {
+    (0..count).map(|n| (n * 300..n * 300 + 300, u64::from(n) * 7 + 1)).collect()
+}
+
+/// Compares worlds in which one master looks on with worlds in which two do.
+fn one_stands_for_two(faults: Faults, sets_of_rules: &[&str]) {
+    for rules in sets_of_rules {
+        let snapshot = cluster(&masters(4), &[], rules);
+        let pair = pair(&snapshot, 10);
+        let (observers, parts) = slots::observers(&snapshot, [&pair.from, &pair.to]);
+        assert_eq!((observers.len(), parts), (2, 1));
+        let verdicts = |present: usize| {
+            let worlds = pair.worlds(&snapshot, faults, &Way::default(), &observers, present);
+            explored(&worlds).iter().map(verdict).collect::<Vec<_>>()
+        };
+        assert_eq!(verdicts(1), verdicts(2), "{rules}");
+    }
+}
+
+#[test]
+fn one_master_stands_for_all_that_look_on() {
+    one_stands_for_two(ONE_CRASH, &["hardened"]);
+}
+
+#[test]
+#[ignore = "takes long, and most of it runs only with SLOTPROOF_LONG"]
+fn one_master_stands_for_all_whatever_fails() {
+    one_stands_for_two(ONE_CRASH, &["redis_7_0"]);
+    if std::env::var_os("SLOTPROOF_LONG").is_none() {
+        return;
+    }
+    one_stands_for_two(ONE_POWER_FAILURE, &Rules::NAMES);
+    one_stands_for_two(ONE_CUT, &Rules::NAMES);
+}
+
+/// The replica has the least name here, and the source the greatest. In the order of their roles the
+/// worlds must have as many states as in that of the names.
+#[test]
+fn names_matter_only_for_nodes_that_take_new_epochs() {
+    let mut snapshot = cluster(&masters(3), &[0], "redis_7_0");
+    let renamed =
+        |id: NodeId| format!("{:040x}", 9 - (id.as_str().as_bytes()[39] - b'0')).parse().expect("a name");
+    for node in &mut snapshot.nodes {
+        (node.id, node.master) = (renamed(node.id), node.master.map(renamed));
+        node.view
+            .iter_mut()
+            .for_each(|seen| (seen.id, seen.master) = (renamed(seen.id), seen.master.map(renamed)));
+    }
+    let [by_role, by_name] = [true, false].map(|by_role| {
+        let mut pair = pair(&snapshot, 10);
+        pair.by_role = by_role;
+        pair.trials(&snapshot, ONE_CRASH, &Way::default())
+    });
+    assert_ne!(by_role[0].text, by_name[0].text);
+    let results =
+        |trials: &[Trial]| explored(trials).iter().map(|t| (t.states, verdict(t))).collect::<Vec<_>>();
+    assert_eq!(results(&by_role), results(&by_name));
+}
+
+/// Each other master gives a slot to one in the middle. Its epoch is greater or less than that of a
+/// source, and the order of the names is the same for all.
+#[test]
+fn many_pairs_of_masters_have_few_worlds() {
+    let snapshot = cluster(&masters(50), &(0..50).collect::<Vec<_>>(), "hardened");
+    let to = snapshot.nodes[25].id;
+    let sources = snapshot.voters().filter(|n| n.id != to).take(40);
+    let moves: Vec<Move> =
+        sources.filter_map(|n| Some(Move { slot: n.slots.iter().next()?.into(), from: n.id, to })).collect();
+    let worlds = |pair: &Pair| pair.trials(&snapshot, ONE_CRASH, &Way::default());
+    let pairs = pairs(&moves);
+    let texts: std::collections::BTreeSet<String> =
+        pairs.iter().step_by(5).flat_map(worlds).map(|t| t.text).collect();
+    assert_eq!(texts.len(), 2 * worlds(&pairs[0]).len());
+}
+
+/// Plans a reshard of the first slots from the first master to the second.
+fn planned(snapshot: &Snapshot, slots: u16, by: By, faults: Faults) -> Answer {
+    let limits = Limits { faults, by, time: UNLIMITED };
+    let part = Box::new(pair(snapshot, slots));
+    let report = answer(snapshot, "10.0.0.1:7000", &[part], &limits, Notes::default());
+    report.unwrap_or_else(|e| panic!("{e}")).answer
+}
+
+#[test]
+fn an_order_that_loses_a_slot_is_found_and_a_better_one() {
+    // Source and target both have the greatest epoch, so the claim of the target is not newer
+    // (H08).
+    let snapshot = cluster(&[(0..1000, 9), (1000..2000, 9), (2000..3000, 1)], &[], "redis_7_0");
+    let answer = planned(&snapshot, 10, By::RedisCli, Faults::default());
+    assert!(!answer.safe && answer.without_faults == Harm::KeyLost, "{answer}");
+    assert!(answer.remedies.iter().any(|r| r.text.contains("slotproof cluster")), "{answer}");
+    let text = answer.to_string();
+    assert!(text.contains("NOT SAFE, even without a fault") && text.contains("10.0.0.1:7001"), "{text}");
+    assert!(!text.contains("node_"), "{text}");
+    let answer = planned(&snapshot, 10, By::Slotproof, Faults::default());
+    assert!(answer.safe && answer.complete, "{answer}");
+}
+
+#[test]
+fn a_reshard_without_replicas_survives_a_crash() {
+    let answer = planned(&cluster(&masters(50), &[], "redis_7_0"), 10, By::Slotproof, ONE_CRASH);
+    assert!(answer.safe && answer.complete, "{answer}");
+    assert!(
+        answer.to_string().starts_with("The cluster of 10.0.0.1:7000: 50 nodes, 50 masters with slots"),
+        "{answer}"
+    );
+}
+
+/// The source forgets that the slot is open, and accepts a new value of a key that has moved. It
+/// deletes this value when it hears of the new owner.
+#[test]
+fn a_power_failure_can_undo_a_move_of_redis() {
+    let of = |rules| planned(&cluster(&masters(3), &[], rules), 10, By::Slotproof, ONE_POWER_FAILURE);
+    let answer = of("redis_7_0");
+    assert!(answer.without_faults < Harm::Unreachable, "{answer}");
+    let text = answer.to_string();
+    for part in [
+        "\nNOT SAFE against one power failure: a key is lost that a client has written.",
+        "\nIf a node loses power and starts again at once: ",
+        "\n    Read: slotproof explain S6 H21\n",
+        "\n    - Start the nodes with cluster-rules hardened",
+        "\nNot tried: crashes (--crashes 1 tries them); cuts of the network (--cuts 1 tries them); ",
+    ] {
+        assert!(text.contains(part), "no {part:?} in {text}");
+    }
+    let answer = of("hardened");
+    assert!(answer.safe && answer.complete, "{answer}");
+}
+
+/// Only the target has the rules of Redis. It takes a new epoch with the first slot, so both are on
+/// disk. It takes the next slot without a new epoch, and can forget it.
+#[test]
+fn a_power_failure_can_undo_a_later_slot_only() {
+    let mut snapshot = cluster(&masters(3), &[], "hardened");
+    snapshot.nodes[1].server = cluster(&masters(1), &[], "redis_7_0").nodes[0].server.clone();
+    let one = planned(&snapshot, 1, By::Slotproof, ONE_POWER_FAILURE);
+    assert!(one.safe && one.complete, "{one}");
+    let two = planned(&snapshot, 2, By::Slotproof, ONE_POWER_FAILURE);
+    let unsafe_worlds = two.trials.iter().filter(|t| t.harm() >= Harm::Unreachable);
+    let faults: Vec<&str> = unsafe_worlds.map(|t| t.fault.as_str()).collect();
+    assert_eq!(faults, ["a node loses power after other slots have moved and starts again at once"], "{two}");
+}
+
+/// A cut hides the answer to a MIGRATE. Both nodes have the key then, so it can come back after a
+/// client has deleted it.
+#[test]
+fn a_cut_can_break_off_a_migrate() {
+    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, ONE_CUT);
+    assert!(answer.complete && answer.without_faults < Harm::KeyReturns, "{answer}");
+    assert!(answer.with_faults >= Harm::KeyReturns, "{answer}");
+    let text = answer.to_string();
+    assert!(text.contains("SAFE against one cut of the network"), "{text}");
+    assert!(text.contains("cuts that last longer than the node timeout"), "{text}");
+}
+
+#[test]
+fn a_verdict_names_all_faults() {
+    let faults = Faults { crashes: 1, power_failures: 1, cuts: 2 };
+    assert_eq!(faults.against(), "against one crash, one power failure or 2 cuts of the network");
+    let not_tried = faults.not_tried();
+    assert!(not_tried.iter().any(|what| what == "faults of different kinds in one run"), "{not_tried:?}");
+    assert!(!not_tried.iter().any(|what| what.contains("tries them")), "{not_tried:?}");
+}
+
+const TWO_CRASHES: Faults = Faults { crashes: 2, ..ONE_CRASH };
+
+#[test]
+fn a_reshard_without_replicas_survives_two_crashes() {
+    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, TWO_CRASHES);
+    assert!(answer.safe && answer.complete, "{answer}");
+    let text = answer.to_string();
+    assert!(
+        text.contains("\nSAFE against 2 crashes: ") && text.contains("\n    2 crashes at any moment: "),
+        "{text}"
+    );
+}
+
+/// Returns the worlds of a reshard in which exactly these crashes happen, one thing at a time.
+fn worlds_with(snapshot: &Snapshot, kinds: &[Kind]) -> Vec<Trial> {
+    let faults = Faults { crashes: kinds.len() as u8, ..ONE_CRASH };
+    let mut trials = pair(snapshot, 10).trials(snapshot, faults, &Way::default());
+    trials.retain(|it| {
+        includes(&it.crashes, kinds) && includes(kinds, &it.crashes) && matches!(it.round, Round::Orderly(_))
+    });
+    trials
+}
+
+#[test]
+fn any_two_nodes_can_end_in_one_run() {
+    let snapshot = cluster(&masters(5), &[0, 1, 2, 3, 4], "hardened");
+    let roles = ["source", "target", "source's", "target's", "other"];
+    let trials = pair(&snapshot, 10).trials(&snapshot, TWO_CRASHES, &Way::default());
+    let mut crashes: Vec<Kind> =
+        roles.iter().flat_map(|role| [(*role, End::Death), (*role, End::Return)]).collect();
+    crashes.extend([("operator", End::Operator), ("master", End::Restart)]);
+    for (n, first) in crashes.iter().enumerate() {
+        for second in &crashes[n + 1..] {
+            let has_both = |it: &&Trial| it.crashes.contains(first) && it.crashes.contains(second);
+            let rounds: Vec<Round> = trials.iter().filter(has_both).map(|it| it.round).collect();
+            assert!(
+                rounds.contains(&Round::Orderly(2)) && rounds.contains(&Round::Racing(2)),
+                "{first:?} {second:?}"
+            );
+        }
+    }
+    assert!(trials.iter().any(|it| it.crashes == [("other", End::Death); 2]), "two other masters");
+}
+
+/// Each world must be one that the checker accepts, whatever the cluster looks like.
+#[test]
+fn all_worlds_with_three_crashes_can_be_read() {
+    let mut odd = cluster(&masters(5), &[0, 0, 1, 2], "redis_7_0");
+    odd.nodes[7].no_failover = true;
+    for snapshot in [odd, cluster(&masters(2), &[0], "hardened")] {
+        let trials =
+            |way: &Way| pair(&snapshot, 10).trials(&snapshot, Faults { crashes: 3, ..ONE_CRASH }, way);
+        let (usual, kept) = (trials(&Way::default()), trials(&Way { no_failover: true, ..Way::default() }));
+        assert!(
+            usual.iter().map(|it| &it.fault).eq(kept.iter().map(|it| &it.fault)),
+            "other ways have the same worlds"
+        );
+        for trial in usual.iter().chain(&kept).step_by(7) {
+            for text in [&trial.text].into_iter().chain(&trial.without_change) {
+                slotproof_model::check::scenario::Scenario::parse(text)
+                    .unwrap_or_else(|e| panic!("{e}\n{text}"));
+            }
+        }
+    }
+}
+
+/// The tool goes on with the replica of the source, and then with that of the target.
+#[test]
+fn a_move_survives_the_end_of_both_of_its_masters() {
+    let snapshot = cluster(&masters(3), &[0, 1], "hardened");
+    let mut worlds = worlds_with(&snapshot, &[("source", End::Death), ("target", End::Death)]);
+    assert_eq!(worlds.len(), 2, "one with commands, and one with clients");
+    // The planner takes a violated question that it does not know for something untidy.
+    worlds[0].text += "[[never]]\nname = 'moved'\nstate = 'nodes.filter(n, n.down).size() == 2 && operator(1).done \
+                       && nodes.exists(n, n.up && n.is_master && n.claims(0) && n.has(key))'";
+    let results = explored(&worlds);
+    assert!(results.iter().all(|it| it.complete && it.harm() < Harm::Unreachable), "{results:?}");
+    assert!(results[0].findings.iter().any(|it| it.property == "moved"));
+}
+
+/// A target that has no running replica confirms keys alone. A target and its replica that both die lose
+/// keys without any reshard. If the replica returns, it has the keys but is not promoted (H57).
+#[test]
+fn a_loss_by_two_crashes_is_laid_to_the_change_only_if_it_needs_the_change() {
+    let snapshot = cluster(&masters(3), &[1], "hardened");
+    for (end, without_change) in [(End::Return, Harm::Unreachable), (End::Death, Harm::KeyLost)] {
+        let world = worlds_with(&snapshot, &[("target", End::Death), ("target's", end)]).remove(0);
+        let unchanged = Trial { text: world.without_change.clone().expect("a comparison"), ..world.clone() };
+        let results = explored(&[world, unchanged]);
+        assert!(results.iter().all(|it| it.complete), "{results:?}");
+        assert_eq!([results[0].harm(), results[1].harm()], [Harm::KeyLost, without_change], "{end:?}");
+    }
+}
+
+/// A master without slots does not vote, and no replica replaces it. Keeping the replica from a failover
+/// does not bring the keys back, so it is no advice, and does not change the verdict.
+#[test]
+fn a_new_master_is_not_replaced_before_it_has_a_slot() {
+    let mut snapshot = cluster(&[(0..300, 1), (0..0, 4), (300..600, 2), (600..900, 3)], &[1], "hardened");
+    for no_failover in [false, true] {
+        snapshot.nodes[4].no_failover = no_failover;
+        let answer = planned(&snapshot, 10, By::Slotproof, ONE_CRASH);
+        assert!(answer.with_faults == Harm::Unreachable && answer.remedies.is_empty(), "{answer}");
+        assert!(answer.to_string().contains("replaces it only if it has a slot by then: "), "{answer}");
+    }
+}
+
+/// A directive does not keep a master alive, so the worlds in which it ends for good stay.
+#[test]
+fn no_failover_removes_no_crash_from_the_search() {
+    let mut snapshot = cluster(&masters(5), &[0, 1], "redis_7_0");
+    let deaths = |snapshot: &Snapshot| {
+        let trials = pair(snapshot, 10).trials(snapshot, ONE_CRASH, &Way::default());
+        let of_pair = |it: &Trial| matches!(it.crashes[..], [("source" | "target", End::Death)]);
+        trials.into_iter().filter(of_pair).map(|it| it.text).collect::<Vec<_>>()
+    };
+    let before = deaths(&snapshot);
+    snapshot.nodes[5..].iter_mut().for_each(|replica| replica.no_failover = true);
+    assert!(!before.is_empty() && before == deaths(&snapshot));
+}
+
+#[test]
+fn the_headline_names_a_deleted_key_that_comes_back() {
+    let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, ONE_CUT);
+    let headline = answer.headline(true);
+    assert!(answer.safe && headline.contains(Harm::KeyReturns.sentence()), "{headline}");
+}

@@ -1,0 +1,98 @@
+//! Translates steps and sentences of a small world: replaces its names and slots by those of the
+//! real cluster.
+
+use slotproof_model::check::world::Story;
+use slotproof_model::{SLOTS, SlotSet};
+
+use super::cast::shown;
+
+/// The addresses and slots for which the names and slots of a small world stand.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Words {
+    /// The addresses of its nodes.
+    pub(super) nodes: Vec<String>,
+    /// For each slot of the world, one real slot and all real slots that it stands for.
+    pub(super) slots: Vec<(u16, SlotSet)>,
+}
+
+/// Words that are followed by one slot, and the word that is followed by several.
+const BEFORE_ONE: [&str; 3] = ["slot", "SETSLOT", "MOVE"];
+const BEFORE_MANY: &str = "slots";
+
+impl Words {
+    /// Translates a sentence of the small world.
+    pub(super) fn tell(&self, text: &str) -> String {
+        let (mut told, mut before) = (Vec::new(), "");
+        for word in text.split(' ') {
+            let end = word.find(|c: char| !c.is_ascii_digit() && !"{}-,".contains(c)).unwrap_or(word.len());
+            let (number, rest) = word.split_at(end);
+            // A comma at the end belongs to the sentence, not to a list of slots.
+            let number = number.trim_end_matches(',');
+            let rest = if rest.is_empty() { &word[number.len()..] } else { rest };
+            let slots = match BEFORE_ONE.contains(&before) {
+                true => number.parse().ok().and_then(|n: usize| Some(self.slots.get(n)?.0.to_string())),
+                false if before == BEFORE_MANY => self.several(number),
+                false => None,
+            };
+            told.push(slots.map_or_else(|| word.to_string(), |slots| slots + rest));
+            before = word.trim_start_matches('(');
+        }
+        let text = told.join(" ");
+        self.nodes.iter().enumerate().fold(text, |text, (n, node)| text.replace(&format!("node_{n}"), node))
+    }
+
+    /// Translates a list of slots such as `{0-1,3}` or `0-1`.
+    fn several(&self, list: &str) -> Option<String> {
+        let list = list.trim_matches(['{', '}']);
+        let mut all = SlotSet::new(SLOTS);
+        for range in list.split(',').filter(|r| !r.is_empty()) {
+            let (first, last) = range.split_once('-').unwrap_or((range, range));
+            let (first, last): (usize, usize) = (first.parse().ok()?, last.parse().ok()?);
+            for (_, slots) in self.slots.get(first..=last)? {
+                for slot in slots.iter() {
+                    all.insert(slot);
+                }
+            }
+        }
+        Some(shown(&all))
+    }
+
+    /// Returns the translated steps of a counterexample.
+    pub(super) fn steps(&self, story: &Story) -> Vec<String> {
+        let step = |event: &slotproof_model::check::world::Event| {
+            let fault = if event.is_fault { " (fault)" } else { "" };
+            format!("{}{fault}", self.tell(&event.text))
+        };
+        story.events.iter().map(step).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::manager::set_of;
+
+    #[test]
+    fn sentences_name_real_nodes_and_slots() {
+        let words = Words {
+            nodes: vec!["10.0.0.1:7000".into(), "10.0.0.2:7000".into()],
+            slots: vec![(0, set_of(0..100)), (100, set_of(100..200)), (7000, set_of(7000..7001))],
+        };
+        for (text, told) in [
+            (
+                "operator at node_1: CLUSTER SETSLOT 1 IMPORTING node_0",
+                "operator at 10.0.0.2:7000: CLUSTER SETSLOT 100 IMPORTING 10.0.0.1:7000",
+            ),
+            ("no node claims slot 2", "no node claims slot 7000"),
+            ("slot 1, and no other", "slot 100, and no other"),
+            (
+                "UPDATE about node_0 (epoch 4, slots {0-1})",
+                "UPDATE about 10.0.0.1:7000 (epoch 4, slots [0-199])",
+            ),
+            ("slots 0,2", "slots [0-99],[7000]"),
+            ("slot 9 at epoch 1", "slot 9 at epoch 1"),
+        ] {
+            assert_eq!(words.tell(text), told);
+        }
+    }
+}

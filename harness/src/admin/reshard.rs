@@ -1,0 +1,454 @@
+//! Moves slots between masters, in the order of `redis-cli` (`clusterManagerMoveSlot`): IMPORTING
+//! at the target, MIGRATING at the source, the keys, NODE at the target, NODE at the source, NODE
+//! at the other masters.
+//!
+//! Every step can be repeated. If an operator dies at any step, the next one looks for open slots,
+//! and repeats all steps for each of them. Several slots are moved in groups (`group.rs`).
+//!
+//! **The target gets the slot only when its config epoch will be greater than the source's.** NODE
+//! at the target raises the target's config epoch above all that it knows. If it does not know the
+//! source's epoch yet, a packet of the source that is still on its way takes the slot back. Then
+//! the target deletes the keys that it has just received. With redis 7.0.15 this happens if a slot
+//! moves back and forth within tens of milliseconds.
+//!
+//! If the answer to a MIGRATE is lost, the target may keep a copy of a key, and refuse the key
+//! later (BUSYKEY). **No value is replaced before both values were compared**, and no different
+//! value is replaced without [`Operator::replace`]. The one exception is a copy that this operator
+//! is known to have made: the target had no keys of the slot, and has refused a MIGRATE because its
+//! replica was late (`confirm.rs`).
+
+mod back;
+mod compare;
+mod confirm;
+mod gather;
+mod group;
+mod keys;
+mod peer;
+mod replaced;
+mod route;
+mod setslot;
+mod sizes;
+mod waits;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::ops::ControlFlow;
+
+use slotproof_model::{Flags, NodeId, SLOTS, Slot};
+
+pub use self::gather::{Gathered, Keep};
+pub(crate) use self::peer::short;
+pub use self::peer::{Access, Peer};
+pub(crate) use self::route::{Reached, Route};
+pub(crate) use self::sizes::Size;
+use crate::admin::resp::{Value, split_address};
+use confirm::{RETRY_PAUSE, Retries, lacks_replica};
+use setslot::setslot_words;
+use waits::{is_stop, or_stopped, pause};
+
+/// How many attempts are made to move a slot if a master is replaced each time, or a connection is
+/// lost.
+const MAX_REPLACED: usize = 5;
+/// The reply to SETSLOT NODE of a former master, which has become a replica. That happens when a
+/// master loses its last slot.
+const ONLY_MASTERS: &str = "ERR Please use SETSLOT only with masters.";
+
+/// A slot that moves, or will move, from one master to another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// The slot.
+    pub slot: u16,
+    /// The name of the node that gives it away.
+    pub from: NodeId,
+    /// The name of the node that takes it.
+    pub to: NodeId,
+}
+
+/// A step that was done, or a fact that was found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MoveStep {
+    /// SETSLOT IMPORTING at the target.
+    Importing,
+    /// SETSLOT MIGRATING at the source.
+    Migrating,
+    /// Some keys are at both nodes. Holds the number of keys with equal values. For each other key,
+    /// a text says what both values are and which one stays.
+    Copies(usize, Vec<String>),
+    /// A MIGRATE with this number of keys.
+    Keys(usize),
+    /// The master with this address has ended. The operator waits until a replica has replaced it,
+    /// or until it runs again, and then repeats the steps.
+    Ended(String),
+    /// Nothing was done: the operator waits for other nodes. It says so several times a second.
+    Waiting,
+    /// SETSLOT NODE at the target: it owns the slot now.
+    NodeAtTarget,
+    /// SETSLOT NODE at the source.
+    NodeAtSource,
+    /// SETSLOT NODE at all other masters: the slot is done.
+    NodeAtOthers,
+    /// SETSLOT STABLE at a node whose keys were moved to the owner ([`Operator::close`]).
+    Closed,
+}
+
+/// A function that receives every step, and can stop the operator after it. It is also called while
+/// the operator waits.
+pub type Observer<'a> = &'a mut dyn FnMut(&Move, MoveStep) -> ControlFlow<()>;
+
+/// What an operator did.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Moved {
+    /// The number of slots that were open at its start and that it finished.
+    pub resumed: usize,
+    /// The number of slots that it moved completely.
+    pub slots: usize,
+    /// The number of keys that it passed to MIGRATE.
+    pub keys: usize,
+    /// Whether the observer stopped it.
+    pub stopped: bool,
+}
+
+/// What the checks before a move have found out.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Checked {
+    /// Whether the targets held no keys of the slots that move.
+    pub(crate) targets_were_empty: bool,
+    /// Keys that get a MIGRATE of their own, because many of them would block the source for long.
+    pub(crate) large_keys: BTreeSet<Vec<u8>>,
+}
+
+/// An operator: moves slots between masters.
+#[derive(Debug)]
+pub struct Operator {
+    masters: BTreeMap<NodeId, Peer>,
+    /// Masters that have become replicas since the start, each with its new master.
+    replaced: BTreeMap<NodeId, NodeId>,
+    /// Targets whose copies of keys are known to be at a replica too.
+    replicated: BTreeSet<NodeId>,
+    /// Masters that take no part in a move, and whose replicas have not confirmed a SETSLOT. They hear
+    /// of new owners by gossip.
+    left_to_gossip: BTreeSet<NodeId>,
+    /// The route from each source to each target.
+    routes: BTreeMap<(NodeId, NodeId), Route>,
+    pub(crate) checked: Checked,
+    access: Access,
+    /// The number of keys in one MIGRATE. `None` adapts it to the time that a MIGRATE takes.
+    pub batch: Option<usize>,
+    /// The number of keys in one MIGRATE, as adapted so far.
+    adapted: usize,
+    /// The timeout given to MIGRATE, in milliseconds. The operator waits longer than that for the
+    /// reply.
+    pub migrate_timeout_ms: u64,
+    /// Whether a key at the target may be replaced if it has a different value there.
+    pub replace: bool,
+}
+
+/// Whether a SETSLOT had an effect.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Taken {
+    Now,
+    /// It was refused, because a later step had been done already.
+    Already,
+}
+
+/// Finishes open slots. Then moves those of `slots` that `to` does not own, or only those of them
+/// that `from` owns if it is given. Copies that a lost answer has left at the target are replaced.
+/// `told` receives each finished slot, and the number of keys that moved with it.
+///
+/// # Errors
+/// As [`Operator::connect`], [`Operator::resume`] and [`Operator::bring`].
+pub fn reshard(
+    entry: &str,
+    from: Option<&str>,
+    to: &str,
+    slots: &[u16],
+    mut told: impl FnMut(u16, usize),
+) -> io::Result<Moved> {
+    let mut operator = Operator::connect(entry, &Access::default())?;
+    operator.replace = true;
+    let name = |text: &str| {
+        text.parse::<NodeId>()
+            .map_err(|_| io::Error::other(format!("{text} is not a master that can be reached")))
+    };
+    let (from, to) = (from.map(name).transpose()?, name(to)?);
+    let mut keys: BTreeMap<u16, usize> = BTreeMap::new();
+    let mut observer = |it: &Move, step| {
+        match step {
+            MoveStep::Keys(n) => *keys.entry(it.slot).or_default() += n,
+            MoveStep::NodeAtOthers => told(it.slot, keys.remove(&it.slot).unwrap_or(0)),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    };
+    let resumed = operator.resume(&mut observer)?;
+    let moved = operator.bring(slots, from, to, &mut observer)?;
+    Ok(Moved { resumed: resumed.resumed, keys: resumed.keys + moved.keys, ..moved })
+}
+
+impl Operator {
+    /// Creates an operator with connections to all masters that the node at `entry` (`host:port`)
+    /// knows and has not marked as failed.
+    ///
+    /// # Errors
+    /// When one of them cannot be reached.
+    pub fn connect(entry: &str, access: &Access) -> io::Result<Self> {
+        let (host, port) = split_address(entry)
+            .ok_or_else(|| io::Error::other(format!("{entry:?} is not an address: use host:port")))?;
+        let mut first = Peer::open(host, port, access)?;
+        let mut masters = BTreeMap::new();
+        for node in first.view()?.saved.nodes {
+            if !node.flags.any(Flags::MASTER) || node.flags.any(Flags::FAIL.with(Flags::NOADDR)) {
+                continue;
+            }
+            // A node that has met no other node does not know its own address.
+            let host = if node.address.ip.is_empty() { first.ip()? } else { node.address.ip.to_string() };
+            masters.insert(node.id, Peer::open(&host, node.address.port, access)?);
+        }
+        Ok(Self::of(masters, access))
+    }
+
+    /// Creates an operator with connections to these masters.
+    pub fn of(masters: BTreeMap<NodeId, Peer>, access: &Access) -> Self {
+        Self {
+            masters,
+            replaced: BTreeMap::new(),
+            replicated: BTreeSet::new(),
+            left_to_gossip: BTreeSet::new(),
+            routes: BTreeMap::new(),
+            checked: Checked::default(),
+            access: access.clone(),
+            batch: None,
+            adapted: keys::FIRST_BATCH,
+            migrate_timeout_ms: 5000,
+            replace: false,
+        }
+    }
+
+    /// Returns the slots that are open at any master.
+    ///
+    /// # Errors
+    /// When masters name different sources or targets for one slot. A person must decide about
+    /// that.
+    pub fn open_slots(&mut self) -> io::Result<Vec<Move>> {
+        let mut open: BTreeMap<u16, Move> = BTreeMap::new();
+        for (&id, master) in &mut self.masters {
+            let seen = master.view()?.saved;
+            let given = seen.migrating.iter().map(|(&s, &to)| Move { slot: s.into(), from: id, to });
+            let taken = seen.importing.iter().map(|(&s, &from)| Move { slot: s.into(), from, to: id });
+            for found in given.chain(taken) {
+                let slot = found.slot;
+                if *open.entry(slot).or_insert_with(|| found.clone()) != found {
+                    return Err(io::Error::other(format!("slot {slot} is open in more than one way")));
+                }
+            }
+        }
+        Ok(open.into_values().collect())
+    }
+
+    /// Finishes the slots that an earlier operator left open.
+    ///
+    /// # Errors
+    /// As [`Operator::open_slots`] and [`Operator::move_slots`].
+    pub fn resume(&mut self, observer: Observer<'_>) -> io::Result<Moved> {
+        let open = self.open_slots()?;
+        let moved = self.move_slots(&open, observer)?;
+        Ok(Moved { resumed: moved.slots, slots: 0, ..moved })
+    }
+
+    /// Moves these slots to `to` from their current owners, or only those that `from` owns. Slots
+    /// that `to` already owns are skipped. Open slots must be finished before.
+    ///
+    /// # Errors
+    /// When a slot has no owner, and as [`Operator::move_slots`].
+    pub fn bring(
+        &mut self,
+        slots: &[u16],
+        from: Option<NodeId>,
+        to: NodeId,
+        observer: Observer<'_>,
+    ) -> io::Result<Moved> {
+        // The target is asked, because it always knows its own slots.
+        let seen = self.master(&to)?.view()?.saved.nodes;
+        let mut moves = Vec::new();
+        for &slot in slots {
+            let owner = seen.iter().find(|n| n.slots.contains(Slot::new(slot))).map(|n| n.id);
+            let owner = owner.ok_or_else(|| io::Error::other(format!("slot {slot} has no owner")))?;
+            if owner == to || from.is_some_and(|f| f != owner) {
+                continue;
+            }
+            moves.push(Move { slot, from: owner, to });
+        }
+        self.move_slots(&moves, observer)
+    }
+
+    /// Does all steps for one slot, wherever an earlier operator has stopped. Adds the number of
+    /// moved keys to `keys`. If a replica replaces the source or the target meanwhile, also because
+    /// the master has ended, the steps are repeated with the replica.
+    ///
+    /// # Errors
+    /// The first refusal that an earlier attempt does not explain. The error names the slot.
+    pub fn move_slot(
+        &mut self,
+        it: &Move,
+        keys: &mut usize,
+        observer: Observer<'_>,
+    ) -> io::Result<ControlFlow<()>> {
+        let ended = or_stopped(self.until_done(it, keys, observer));
+        ended.map_err(|e| io::Error::new(e.kind(), format!("moving slot {}: {e}", it.slot)))
+    }
+
+    fn until_done(
+        &mut self,
+        it: &Move,
+        keys: &mut usize,
+        observer: Observer<'_>,
+    ) -> io::Result<ControlFlow<()>> {
+        let mut last = String::new();
+        for _ in 0..MAX_REPLACED {
+            let now = self.as_it_is_now(it);
+            match self.steps(&now, keys, observer) {
+                Err(e) if is_stop(&e) || !self.finds_replacement_after(&e, &now, observer)? => return Err(e),
+                Err(e) => {
+                    // A new master, or one that has restarted, may have old copies of moved keys.
+                    self.checked.targets_were_empty = false;
+                    last = e.to_string();
+                }
+                done => return done,
+            }
+        }
+        Err(io::Error::other(format!(
+            "{MAX_REPLACED} attempts have failed, the last one with this error: {last}"
+        )))
+    }
+
+    fn steps(&mut self, it: &Move, keys: &mut usize, observer: Observer<'_>) -> io::Result<ControlFlow<()>> {
+        macro_rules! done {
+            ($step:expr) => {
+                if observer(it, $step).is_break() {
+                    return Ok(ControlFlow::Break(()));
+                }
+            };
+        }
+        let Move { slot, from, to } = it;
+        // This is refused if an earlier operator has already given the slot to the target.
+        let owner = format!("ERR I'm already the owner of hash slot {slot}");
+        let taken = self.setslot(it, to, "IMPORTING", Some(from), &owner, observer)?;
+        done!(MoveStep::Importing);
+        if taken == Taken::Already && self.follows_target(it) {
+            self.close_at_successor(it, observer)?;
+            return self.tell_others(it, observer);
+        }
+        let not_owner = format!("ERR I'm not the owner of hash slot {slot}");
+        let given = self.setslot(it, from, "MIGRATING", Some(to), &not_owner, observer)?;
+        if given == Taken::Already && taken == Taken::Now && !self.inherits(it) {
+            self.setslot(it, to, "STABLE", None, "", observer)?;
+            return Err(io::Error::other(format!("neither {from} nor {to} owns it")));
+        }
+        done!(MoveStep::Migrating);
+        if self.all_keys(it, keys, observer)?.is_break() {
+            return Ok(ControlFlow::Break(()));
+        }
+        if given == Taken::Now {
+            self.wait_epochs(it, observer)?;
+        }
+        self.setslot(it, to, "NODE", Some(to), "", observer)?;
+        done!(MoveStep::NodeAtTarget);
+        self.wait_until_told(it, observer)?;
+        let given = self.setslot(it, from, "NODE", Some(to), ONLY_MASTERS, observer)?;
+        if given == Taken::Already {
+            self.close_at_successor(it, observer)?;
+        }
+        done!(MoveStep::NodeAtSource);
+        self.tell_others(it, observer)
+    }
+
+    /// Closes a moved slot at the replica that has replaced the source, if there is one.
+    fn close_at_successor(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+        if let Some(now) = self.next_source(it, observer)? {
+            self.setslot(&now, &now.from, "NODE", Some(&now.to), ONLY_MASTERS, observer)?;
+        }
+        Ok(())
+    }
+
+    /// Tells the new owner to the masters that neither give nor take the slot.
+    fn tell_others(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<ControlFlow<()>> {
+        for other in self.other_masters(it) {
+            let told = self.setslot(it, &other, "NODE", Some(&it.to), ONLY_MASTERS, observer);
+            self.or_by_gossip(other, told)?;
+        }
+        Ok(observer(it, MoveStep::NodeAtOthers))
+    }
+
+    /// Ignores that a master without a part in the move is loading data or waits for a replica. It
+    /// hears of the new owner from other nodes.
+    fn or_by_gossip(&mut self, other: NodeId, told: io::Result<Taken>) -> io::Result<()> {
+        match told.as_ref().err().and_then(peer::error_reply) {
+            Some(reply) if reply.starts_with("LOADING ") => Ok(()),
+            Some(reply) if lacks_replica(reply) => {
+                self.left_to_gossip.insert(other);
+                Ok(())
+            }
+            _ => told.map(drop),
+        }
+    }
+
+    /// Returns the masters that are told of a new owner. They neither give nor take the slot, and were
+    /// not replaced.
+    fn other_masters(&self, it: &Move) -> Vec<NodeId> {
+        let is_other = |id: &&NodeId| **id != it.from && **id != it.to && !self.replaced.contains_key(*id);
+        self.masters.keys().filter(is_other).filter(|id| !self.left_to_gossip.contains(id)).copied().collect()
+    }
+
+    fn setslot(
+        &mut self,
+        it: &Move,
+        at: &NodeId,
+        verb: &str,
+        node: Option<&NodeId>,
+        tolerated: &str,
+        observer: Observer<'_>,
+    ) -> io::Result<Taken> {
+        let (master, slot) = (self.master(at)?, it.slot);
+        let (words, mut retries) = (setslot_words(slot, verb, node), Retries::default());
+        let takes_part = *at == it.from || *at == it.to;
+        loop {
+            match master.setslot_with(slot, verb, node, &mut |time| pause(it, observer, time))? {
+                Value::Error(e) if e == tolerated => return Ok(Taken::Already),
+                Value::Error(e) if takes_part && lacks_replica(&e) => {
+                    retries.allow(master, &format!("SETSLOT {slot} {verb}"), &e)?;
+                    pause(it, observer, RETRY_PAUSE)?;
+                }
+                reply => return master.is_ok(&words, &reply).map(|()| Taken::Now),
+            }
+        }
+    }
+
+    /// Returns the connection to a master.
+    ///
+    /// # Errors
+    /// When this operator does not know the master.
+    pub fn master(&mut self, id: &NodeId) -> io::Result<&mut Peer> {
+        self.masters
+            .get_mut(id)
+            .ok_or_else(|| io::Error::other(format!("{id} is not a master that can be reached")))
+    }
+}
+
+/// Returns the slots of a list of ranges such as `0-99,5461-5560,7000`, or `None` if the text is
+/// invalid.
+pub fn ranges(text: &str) -> Option<Vec<u16>> {
+    let mut slots = Vec::new();
+    for range in text.split(',') {
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        let (first, last): (u16, u16) = (first.parse().ok()?, last.parse().ok()?);
+        if first > last || last >= SLOTS {
+            return None;
+        }
+        slots.extend(first..=last);
+    }
+    Some(slots)
+}
+
+/// The former name of [`MoveStep`].
+#[deprecated = "use `MoveStep`"]
+pub type Step = MoveStep;

@@ -1,0 +1,198 @@
+//! Waits for the replicas of a master to confirm a step of a move.
+//!
+//! A Slotproof master answers NOREPLICAS or TRYAGAIN if no replica confirms a step in time. Valkey
+//! answers NOREPLICAS to SETSLOT. The step may have had an effect or not, so it is repeated. The
+//! operator gives up when the cluster has had time to mark a dead replica as failed.
+
+use std::fmt;
+use std::io;
+use std::time::{Duration, Instant};
+
+use slotproof_model::{Flags, NodeId};
+
+use super::peer::short;
+use super::waits::pause;
+use super::{Move, Observer, Operator, Peer};
+use crate::admin::resp::Value;
+
+/// The node timeout that limits a wait if the node does not report its own.
+const USUAL_NODE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time for which a step is repeated, in addition to three node timeouts.
+const RETRY_MARGIN: Duration = Duration::from_secs(2);
+/// The pause between two attempts. The source serves no client during a MIGRATE.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// The words with which MIGRATE quotes an error of its target.
+pub(super) const TARGET_REPLIED: &str = "ERR Target instance replied with error: ";
+
+/// The error of a step that no replica has confirmed in time.
+#[derive(Debug)]
+struct Unconfirmed(String);
+
+impl fmt::Display for Unconfirmed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Unconfirmed {}
+
+/// Whether this is the error of [`Retries::allow`].
+pub(super) fn is_unconfirmed(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|inner| inner.is::<Unconfirmed>())
+}
+
+/// Whether an error reply says that a replica has not confirmed a step.
+pub(super) fn lacks_replica(reply: &str) -> bool {
+    let own = reply.strip_prefix(TARGET_REPLIED).unwrap_or(reply);
+    matches!(own.split(' ').next(), Some("NOREPLICAS" | "TRYAGAIN"))
+}
+
+/// The time for which one step is repeated. It begins with the first refusal.
+#[derive(Default)]
+pub(super) struct Retries(Option<(Instant, Duration)>);
+
+impl Retries {
+    /// Allows another attempt after a replica of `master` has not confirmed `step`.
+    ///
+    /// # Errors
+    /// When the time is over. The error quotes the last `reply`.
+    pub(super) fn allow(&mut self, master: &mut Peer, step: &str, reply: &str) -> io::Result<()> {
+        let (begun, limit) = *self.0.get_or_insert_with(|| {
+            (Instant::now(), master.node_timeout_or_usual().saturating_mul(3).saturating_add(RETRY_MARGIN))
+        });
+        if begun.elapsed() < limit {
+            return Ok(());
+        }
+        Err(io::Error::other(Unconfirmed(format!(
+            "the replicas of {} have not confirmed {step} within {} s ({}). The step may have had an effect. \
+             First let the replicas catch up, or remove one that cannot with slotproof cluster del-node",
+            master.address(),
+            limit.as_secs(),
+            short(reply)
+        ))))
+    }
+}
+
+/// What INFO replication of a master says.
+struct Replication {
+    /// The position of the master in its stream.
+    offset: Option<u64>,
+    /// The position of each replica that follows the stream.
+    online: Vec<Option<u64>>,
+}
+
+impl Replication {
+    /// Returns `None` if the reply does not say which replicas the master has.
+    fn parse(reply: &Value) -> Option<Self> {
+        let text = reply.text()?;
+        let fields = || text.lines().filter_map(|line| line.trim_end().split_once(':'));
+        let field = |name: &str| fields().find(|(n, _)| *n == name).map(|(_, value)| value);
+        field("connected_slaves")?;
+        let is_replica = |name: &str| name.strip_prefix("slave").is_some_and(|n| n.parse::<u32>().is_ok());
+        let online = fields()
+            .filter(|(name, value)| is_replica(name) && value.split(',').any(|part| part == "state=online"))
+            .map(|(_, value)| value.split(',').find_map(|part| part.strip_prefix("offset=")?.parse().ok()));
+        let offset = field("master_repl_offset").and_then(|n| n.parse().ok());
+        Some(Self { offset, online: online.collect() })
+    }
+}
+
+impl Peer {
+    /// Returns the node timeout, or the default if the node does not report it. The default is only
+    /// good for a wait that ends in an error.
+    pub(super) fn node_timeout_or_usual(&mut self) -> Duration {
+        let ms = self.directive("cluster-node-timeout").ok().flatten().and_then(|ms| ms.parse().ok());
+        ms.map_or(USUAL_NODE_TIMEOUT, Duration::from_millis)
+    }
+
+    fn replication(&mut self) -> io::Result<Option<Replication>> {
+        Ok(Replication::parse(&self.call(&["INFO", "replication"])?))
+    }
+
+    /// Whether this master knows a replica of its own that is not marked as failed.
+    fn has_live_replica(&mut self, id: &NodeId) -> io::Result<bool> {
+        let nodes = self.view()?.saved.nodes;
+        Ok(nodes.iter().any(|n| n.master == Some(*id) && !n.flags.any(Flags::FAIL)))
+    }
+}
+
+impl Operator {
+    /// Waits until a replica of the target knows that the target owns another slot. Otherwise, if
+    /// the target fails after the source has given the slot away, no node owns the slot (H05). A
+    /// Redis master does not report its slots in the replication stream. But it has sent the
+    /// heartbeat with the slot before it answers.
+    ///
+    /// # Errors
+    /// When no replica confirms it, although the target has one that is not marked as failed.
+    pub(super) fn wait_until_told(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+        let mut retries = Retries::default();
+        loop {
+            let target = self.master(&it.to)?;
+            let has_none = match target.replication()? {
+                Some(replication) => replication.online.is_empty(),
+                None => !target.has_live_replica(&it.to)?,
+            };
+            if has_none || target.count(&["WAIT", "1", "1000"])? > 0 || !target.has_live_replica(&it.to)? {
+                return Ok(());
+            }
+            retries.allow(target, "the new owner of the slot", "WAIT answers 0")?;
+            pause(it, observer, RETRY_PAUSE)?;
+        }
+    }
+
+    /// Waits until a replica of the target has all keys that the target has now. A refused MIGRATE
+    /// leaves copies that no replica has confirmed. WAIT covers only the writes of its own
+    /// connection, so the offsets are compared.
+    ///
+    /// # Errors
+    /// As [`Self::wait_until_told`].
+    pub(super) fn wait_until_replicated(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+        let (mut retries, mut needed) = (Retries::default(), None);
+        while !self.replicated.contains(&it.to) {
+            let target = self.master(&it.to)?;
+            let is_done = target.replication()?.is_some_and(|Replication { offset, online }| {
+                needed = needed.or(offset);
+                online.is_empty() || needed.is_some() && online.iter().any(|offset| *offset >= needed)
+            });
+            if is_done || !target.has_live_replica(&it.to)? {
+                self.replicated.insert(it.to);
+            } else {
+                retries.allow(
+                    target,
+                    "the copies of keys",
+                    "INFO replication shows no replica that has them",
+                )?;
+                pause(it, observer, RETRY_PAUSE)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_code_of_an_error_says_that_a_replica_is_missing() {
+        for (reply, expected) in [
+            ("NOREPLICAS Not enough good replicas to write.", true),
+            ("ERR Target instance replied with error: NOREPLICAS no replica has the key", true),
+            ("TRYAGAIN", true),
+            ("ERR unknown key NOREPLICAS", false),
+            ("ERR Target instance replied with error: OOM command not allowed", false),
+        ] {
+            assert_eq!(lacks_replica(reply), expected, "{reply}");
+        }
+    }
+
+    #[test]
+    fn a_refused_info_does_not_mean_that_there_is_no_replica() {
+        assert!(Replication::parse(&Value::Error("NOPERM no".into())).is_none());
+        assert!(Replication::parse(&Value::Bulk(b"role:master\r\n".to_vec())).is_none());
+        let text = "connected_slaves:2\r\nslave0:state=wait_bgsave,offset=0\r\n\
+                    slave1:state=online,offset=7\r\nmaster_repl_offset:9\r\n";
+        let found = Replication::parse(&Value::Bulk(text.into())).expect("it names the replicas");
+        assert_eq!((found.offset, found.online), (Some(9), vec![Some(7)]));
+    }
+}

@@ -1,0 +1,159 @@
+//! Moves keys to the owner of their slot, from a node that does not own it.
+//!
+//! Meanwhile clients read and write these keys at the owner. So a value at the owner is replaced
+//! only if the caller requests it. The copy at the other node is deleted if it is equal, and stays
+//! if it is different.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::ControlFlow;
+
+use super::keys::{Found, MAX_SAME, Migrated};
+use super::waits::or_stopped;
+use super::{Move, MoveStep, Observer, Operator};
+use crate::admin::resp::Value;
+
+/// The greatest number of keys with two different values in a slot. If there are more, the operator
+/// gives up.
+const MAX_LEFT: usize = 10_000;
+
+/// Which value of a key is kept if the owner of the slot and another node hold different ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Keep {
+    /// Both values stay where they are.
+    #[default]
+    Both,
+    /// The value of the owner, which clients get.
+    Owners,
+    /// The value of the other node, which no client gets.
+    Misplaced,
+}
+
+/// The result of moving the keys of a slot to its owner.
+#[derive(Debug, Default)]
+pub struct Gathered {
+    /// The number of keys that have left the wrong node.
+    pub keys: usize,
+    /// Keys that were not moved, each with a description of its two values.
+    pub left: BTreeMap<Vec<u8>, String>,
+}
+
+impl Operator {
+    /// Moves the keys of a slot from `from` to the owner `to`. The slot must not be open at the
+    /// owner.
+    ///
+    /// Afterwards the slot is in state IMPORTING at `from`, until [`Self::close`] closes it.
+    ///
+    /// # Errors
+    /// The first refusal. The error names the slot.
+    pub fn gather(
+        &mut self,
+        it: &Move,
+        keep: Keep,
+        done: &mut Gathered,
+        observer: Observer<'_>,
+    ) -> io::Result<ControlFlow<()>> {
+        or_stopped(self.gather_all(it, keep, done, observer)).map_err(|e| {
+            io::Error::new(e.kind(), format!("bringing the keys of slot {} to its owner: {e}", it.slot))
+        })
+    }
+
+    /// Closes a slot at the node from which its keys were moved to the owner.
+    ///
+    /// # Errors
+    /// When the node refuses.
+    pub fn close(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<ControlFlow<()>> {
+        let closed = self.setslot(it, &it.from, "STABLE", None, "", observer);
+        or_stopped(closed.map(|_| observer(it, MoveStep::Closed)))
+    }
+
+    fn gather_all(
+        &mut self,
+        it: &Move,
+        keep: Keep,
+        done: &mut Gathered,
+        observer: Observer<'_>,
+    ) -> io::Result<ControlFlow<()>> {
+        // A node that does not own a slot can only migrate its keys while the slot is open.
+        let owner = format!("ERR I'm already the owner of hash slot {}", it.slot);
+        self.setslot(it, &it.from, "IMPORTING", Some(&it.to), &owner, observer)?;
+        let (mut last, mut same) = (Vec::new(), 0);
+        loop {
+            let most = self.batch() + done.left.len();
+            let source = self.master(&it.from)?;
+            let mut found = source.some_keys(it.slot, most)?;
+            found.retain(|key| !done.left.contains_key(key));
+            if found.is_empty() {
+                return Ok(ControlFlow::Continue(()));
+            }
+            same = if found == last { same + 1 } else { 0 };
+            if same >= MAX_SAME {
+                let problem = "lists the same keys after they were moved";
+                return Err(source.wrong("CLUSTER GETKEYSINSLOT", &problem));
+            }
+            let before = done.left.len();
+            if self.try_migrate(it, &found, observer)? == Migrated::SomeAreThere
+                && self.weigh(it, &found, keep, done, observer)?.is_break()
+            {
+                return Ok(ControlFlow::Break(()));
+            }
+            let moved = found.len() - (done.left.len() - before);
+            done.keys += moved;
+            if observer(it, MoveStep::Keys(moved)).is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+            if done.left.len() > MAX_LEFT {
+                let problem = format!("more than {MAX_LEFT} keys have two different values");
+                return Err(io::Error::other(problem));
+            }
+            last = found;
+        }
+    }
+
+    /// Decides about keys of which some are at both nodes.
+    fn weigh(
+        &mut self,
+        it: &Move,
+        keys: &[Vec<u8>],
+        keep: Keep,
+        done: &mut Gathered,
+        observer: Observer<'_>,
+    ) -> io::Result<ControlFlow<()>> {
+        let (mut equal, mut texts) = (0, Vec::new());
+        let (mut dropped, mut replacing) = (Vec::new(), Vec::new());
+        for key in keys {
+            match (self.compare(it, key)?, keep) {
+                (Found::Alone, _) => {}
+                (Found::Equal, _) => {
+                    equal += 1;
+                    dropped.push(key);
+                }
+                (Found::Different(text), Keep::Both) => drop(done.left.insert(key.clone(), text)),
+                (Found::Different(text), Keep::Owners) => {
+                    texts.push(format!("{text}. The value that clients get stays"));
+                    dropped.push(key);
+                }
+                (Found::Different(text), Keep::Misplaced) => {
+                    texts.push(format!("{text}. The value that clients did not get stays"));
+                    replacing.push(key.clone());
+                }
+            }
+        }
+        if equal + texts.len() > 0 && observer(it, MoveStep::Copies(equal, texts)).is_break() {
+            return Ok(ControlFlow::Break(()));
+        }
+        if !dropped.is_empty() {
+            self.wait_until_replicated(it, observer)?;
+        }
+        for key in dropped {
+            let words: [&[u8]; 2] = [b"DEL", key];
+            let source = self.master(&it.from)?;
+            let reply = source.call_asking(&words)?;
+            if !matches!(reply, Value::Int(_)) {
+                return Err(source.unexpected(&words, &reply));
+            }
+        }
+        self.overwrite(it, &replacing, observer)?;
+        Ok(ControlFlow::Continue(()))
+    }
+}

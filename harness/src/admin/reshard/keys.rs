@@ -1,0 +1,351 @@
+//! Moves the keys of a slot with MIGRATE, and compares copies of keys that two nodes hold.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+use slotproof_model::{NodeId, Slot};
+
+use super::compare::{Compared, compare};
+use super::confirm::{RETRY_PAUSE, Retries, TARGET_REPLIED, lacks_replica};
+use super::gather::{Gathered, Keep};
+use super::peer::{Peer, error_reply, short};
+use super::waits::pause;
+use super::{Move, MoveStep, Observer, Operator, Route};
+use crate::admin::resp::Value;
+
+/// How often a MIGRATE is repeated after IOERR, or after the target had copies of keys.
+const MAX_RETRIES: usize = 5;
+/// How long a node is asked again to move keys while it considers the cluster down, and the pause
+/// between two attempts.
+const DOWN_LIMIT: Duration = Duration::from_secs(5);
+const DOWN_PAUSE: Duration = Duration::from_millis(50);
+/// How often a node may list the same keys again after they were moved.
+pub(super) const MAX_SAME: usize = 3;
+/// The smallest number of keys in a MIGRATE, with which the operator begins, and the greatest number,
+/// if [`Operator::batch`] does not give one. A slot may have fewer keys.
+pub(super) const FIRST_BATCH: usize = 10;
+const MAX_BATCH: usize = 1000;
+/// A MIGRATE that takes less time than the first value may have more keys, and one that takes more
+/// than the second has too many. The source answers no client meanwhile.
+const SHORT: Duration = Duration::from_millis(2);
+const LONG: Duration = Duration::from_millis(10);
+
+/// What a MIGRATE did.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Migrated {
+    /// All keys have moved.
+    All,
+    /// The target already had copies of some keys. The others have moved.
+    SomeAreThere,
+}
+
+/// What two nodes hold of a key.
+pub(super) enum Found {
+    /// At least one of the nodes does not have the key any more.
+    Alone,
+    Equal,
+    /// A description of both values.
+    Different(String),
+}
+
+impl Operator {
+    /// Returns the number of keys for the next MIGRATE.
+    pub(super) fn batch(&self) -> usize {
+        self.batch.unwrap_or(self.adapted).max(1)
+    }
+
+    /// Moves keys until the source holds no more keys of the slot.
+    pub(super) fn all_keys(
+        &mut self,
+        it: &Move,
+        keys: &mut usize,
+        observer: Observer<'_>,
+    ) -> io::Result<ControlFlow<()>> {
+        let (mut last, mut same) = (Vec::new(), 0);
+        loop {
+            let batch = self.batch();
+            let source = self.master(&it.from)?;
+            let found = source.some_keys(it.slot, batch)?;
+            if found.is_empty() {
+                return Ok(ControlFlow::Continue(()));
+            }
+            same = if found == last { same + 1 } else { 0 };
+            if same >= MAX_SAME {
+                return Err(
+                    source.wrong("CLUSTER GETKEYSINSLOT", &"lists the same keys after they were moved")
+                );
+            }
+            if self.migrate(it, &found, observer)?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+            *keys += found.len();
+            if observer(it, MoveStep::Keys(found.len())).is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+            last = found;
+        }
+    }
+
+    /// Moves the keys of an open slot, and leaves the slot open. Of two equal copies of a key one
+    /// stays. No value is replaced by a different one.
+    ///
+    /// # Errors
+    /// When a node refuses, or a key has two different values.
+    pub(crate) fn move_keys(&mut self, it: &Move) -> io::Result<()> {
+        let seen = self.master(&it.to)?.view()?.saved;
+        let is_owner = seen.nodes.iter().any(|n| n.id == it.to && n.slots.contains(Slot::new(it.slot)));
+        let mut observer = |_: &Move, _| ControlFlow::Continue(());
+        if !is_owner {
+            return self.all_keys(it, &mut 0, &mut observer).map(drop);
+        }
+        let mut gathered = Gathered::default();
+        let _ = self.gather(it, Keep::Both, &mut gathered, &mut observer)?;
+        match gathered.left.into_values().next() {
+            Some(values) => Err(io::Error::other(format!("a key has two different values: {values}"))),
+            None => Ok(()),
+        }
+    }
+
+    fn migrate(
+        &mut self,
+        it: &Move,
+        keys: &[Vec<u8>],
+        observer: Observer<'_>,
+    ) -> io::Result<ControlFlow<()>> {
+        for _ in 0..=MAX_RETRIES {
+            if self.try_migrate(it, keys, observer)? == Migrated::All {
+                return Ok(ControlFlow::Continue(()));
+            }
+            if self.compare_copies(it, keys, observer)?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        Err(self.master(&it.from)?.wrong("MIGRATE", &"the target has copies of the keys again and again"))
+    }
+
+    /// Moves keys, except those that the target already has.
+    pub(super) fn try_migrate(
+        &mut self,
+        it: &Move,
+        keys: &[Vec<u8>],
+        observer: Observer<'_>,
+    ) -> io::Result<Migrated> {
+        let mut migrated = Migrated::All;
+        for part in self.parts(keys) {
+            if self.migrate_part(it, part, observer)? == Migrated::SomeAreThere {
+                migrated = Migrated::SomeAreThere;
+            }
+        }
+        Ok(migrated)
+    }
+
+    /// Splits keys into parts for one MIGRATE each, so that a large key moves alone.
+    fn parts<'a>(&self, keys: &'a [Vec<u8>]) -> Vec<&'a [Vec<u8>]> {
+        let large = &self.checked.large_keys;
+        keys.chunk_by(|a, b| !large.contains(a) && !large.contains(b)).collect()
+    }
+
+    fn migrate_part(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> io::Result<Migrated> {
+        let (mut retries, until) = (0, Instant::now() + DOWN_LIMIT);
+        let (mut unconfirmed, mut replace) = (Retries::default(), false);
+        loop {
+            let Err(reply) = self.send(it, keys, replace)? else { return Ok(Migrated::All) };
+            match &reply {
+                Value::Error(e) if lacks_replica(e) => {
+                    self.pause_for_replica(it, &mut unconfirmed, e, observer)?;
+                    // Clients use the source's value as long as it exists, and may have changed it.
+                    replace = self.checked.targets_were_empty;
+                }
+                // A node that has just joined considers the cluster down for a while.
+                Value::Error(e) if e.contains("CLUSTERDOWN") && Instant::now() < until => {
+                    pause(it, observer, DOWN_PAUSE)?;
+                }
+                Value::Error(e) if e.contains("BUSYKEY") => return Ok(Migrated::SomeAreThere),
+                // It is not known whether the keys arrived. The next attempt will show it.
+                Value::Error(e) if e.starts_with("IOERR") && retries < MAX_RETRIES => retries += 1,
+                _ => return Err(self.master(&it.from)?.unexpected(&["MIGRATE"], &reply)),
+            }
+        }
+    }
+
+    /// Waits before a MIGRATE is repeated that has failed with `reply` for lack of a replica.
+    fn pause_for_replica(
+        &mut self,
+        it: &Move,
+        retries: &mut Retries,
+        reply: &str,
+        observer: Observer<'_>,
+    ) -> io::Result<()> {
+        let master = if reply.starts_with(TARGET_REPLIED) { &it.to } else { &it.from };
+        retries.allow(self.master(master)?, "the keys of a MIGRATE, which the source keeps", reply)?;
+        pause(it, observer, RETRY_PAUSE)
+    }
+
+    /// Compares keys of which some are at both nodes. Copies at the target are replaced if they are
+    /// equal, or if [`Operator::replace`] allows it. Clients get the values of the source.
+    fn compare_copies(
+        &mut self,
+        it: &Move,
+        keys: &[Vec<u8>],
+        observer: Observer<'_>,
+    ) -> io::Result<ControlFlow<()>> {
+        let (mut copies, mut texts) = (Vec::new(), Vec::new());
+        for key in keys {
+            match self.compare(it, key)? {
+                Found::Alone => {}
+                Found::Equal => copies.push(key.clone()),
+                Found::Different(text) => {
+                    texts.push(text);
+                    copies.push(key.clone());
+                }
+            }
+        }
+        let equal = copies.len() - texts.len();
+        if let ([first, ..], false) = (&texts[..], self.replace) {
+            let served = self.master(&it.from)?.address();
+            let (n, all) = (texts.len(), keys.len());
+            return Err(io::Error::other(format!(
+                "{n} of {all} keys are at both nodes with different values, {equal} with equal ones. {first}. Nothing was replaced. \
+                 Clients get the value at {served}. With --replace that value stays, and the other one is destroyed"
+            )));
+        }
+        texts.iter_mut().for_each(|text| text.push_str(". The value that clients get stays"));
+        if observer(it, MoveStep::Copies(equal, texts)).is_break() {
+            return Ok(ControlFlow::Break(()));
+        }
+        self.overwrite(it, &copies, observer)?;
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Replaces keys at the target by those of the source.
+    pub(super) fn overwrite(
+        &mut self,
+        it: &Move,
+        keys: &[Vec<u8>],
+        observer: Observer<'_>,
+    ) -> io::Result<()> {
+        for part in self.parts(keys) {
+            let mut unconfirmed = Retries::default();
+            while let Err(reply) = self.send(it, part, true)? {
+                match &reply {
+                    Value::Error(e) if lacks_replica(e) => {
+                        self.pause_for_replica(it, &mut unconfirmed, e, observer)?;
+                    }
+                    // The next attempt will show whether the keys arrived.
+                    Value::Error(e) if e.starts_with("IOERR") => break,
+                    _ => return Err(self.master(&it.from)?.unexpected(&["MIGRATE"], &reply)),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares the values of a key at the source and at the target.
+    pub(super) fn compare(&mut self, it: &Move, key: &[u8]) -> io::Result<Found> {
+        let (source, target) = self.two(&it.from, &it.to)?;
+        let mut retries = Retries::default();
+        let compared = loop {
+            let compared = compare(source, target, key);
+            // The source answers TRYAGAIN in place of ASK until a replica knows that the key is gone.
+            match compared.as_ref().err().and_then(error_reply).filter(|reply| lacks_replica(reply)) {
+                Some(reply) => retries.allow(source, "that a key has left", reply)?,
+                None => break compared?,
+            }
+            std::thread::park_timeout(RETRY_PAUSE);
+        };
+        Ok(match compared {
+            Compared::Alone => Found::Alone,
+            Compared::Equal => Found::Equal,
+            Compared::Different(mine, its) => {
+                let key = short(&key.escape_ascii().to_string());
+                let (source, target) = (source.address(), target.address());
+                Found::Different(format!("key \"{key}\": {source} holds {mine}, {target} holds {its}"))
+            }
+        })
+    }
+
+    /// Sends one MIGRATE. Returns the reply as the inner error if it failed.
+    pub(super) fn send(
+        &mut self,
+        it: &Move,
+        keys: &[Vec<u8>],
+        replace: bool,
+    ) -> io::Result<Result<(), Value>> {
+        let (route, login, timeout_ms) = (self.route(it)?, self.access.clone(), self.migrate_timeout_ms);
+        let (option, begun) = (replace.then_some("REPLACE"), Instant::now());
+        let reply = self.master(&it.from)?.migrate(&route, &login, timeout_ms, option, keys)?;
+        match reply {
+            Value::Status(s) if s == "OK" || s == "NOKEY" => {
+                self.adapted = adapted(self.adapted, keys.len(), begun.elapsed());
+                Ok(Ok(()))
+            }
+            reply => {
+                // A MIGRATE that fails in any other way may leave copies that no replica has.
+                if !matches!(&reply, Value::Error(e) if e.contains("BUSYKEY")) {
+                    self.replicated.remove(&it.to);
+                }
+                Ok(Err(reply))
+            }
+        }
+    }
+
+    fn route(&mut self, it: &Move) -> io::Result<Route> {
+        if let Some(known) = self.routes.get(&(it.from, it.to)) {
+            return Ok(known.clone());
+        }
+        let with_tls = self.master(&it.from)?.migrates_with_tls()?;
+        let route = self.master(&it.to)?.route(with_tls)?;
+        self.routes.insert((it.from, it.to), route.clone());
+        Ok(route)
+    }
+
+    fn two(&mut self, one: &NodeId, other: &NodeId) -> io::Result<(&mut Peer, &mut Peer)> {
+        let missing = |id| io::Error::other(format!("{id} is not a master that can be reached"));
+        let (mut first, mut second) = (None, None);
+        for (id, peer) in &mut self.masters {
+            if id == one {
+                first = Some(peer);
+            } else if id == other {
+                second = Some(peer);
+            }
+        }
+        Ok((first.ok_or_else(|| missing(one))?, second.ok_or_else(|| missing(other))?))
+    }
+}
+
+/// Returns the number of keys for the next MIGRATE, after one with `keys` keys has taken `time`.
+/// `batch` is the present number. A slot may have had fewer keys.
+///
+/// A MIGRATE of few keys takes long if the network is slow, or if the target waits for a disk or for
+/// a replica. Fewer keys would not make it shorter, so the slot would take many times as long.
+fn adapted(batch: usize, keys: usize, time: Duration) -> usize {
+    if time > LONG {
+        (keys / 2).max(FIRST_BATCH)
+    } else if time < SHORT && keys >= batch {
+        (batch * 2).min(MAX_BATCH)
+    } else {
+        batch
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_migrate_has_as_many_keys_as_it_moves_quickly() {
+        let (short, medium, long) = (SHORT / 2, SHORT * 2, LONG * 2);
+        for (batch, keys, time, next) in [
+            (10, 10, short, 20),
+            (10, 9, short, 10),
+            (10, 10, medium, 10),
+            (800, 800, short, MAX_BATCH),
+            (800, 800, long, 400),
+            (800, 4, long, 10),
+            (10, 10, long, 10),
+        ] {
+            assert_eq!(adapted(batch, keys, time), next, "{batch} {keys} {time:?}");
+        }
+    }
+}

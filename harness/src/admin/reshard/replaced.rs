@@ -1,0 +1,336 @@
+//! Handles masters that are replaced while slots move. A replica may replace the source or the
+//! target at any moment.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use slotproof_model::{Flags, NodeId, SLOTS, SavedNode, Slot, SlotSet};
+
+use super::confirm::TARGET_REPLIED;
+use super::peer::error_reply;
+use super::waits::{is_stop, pause, tell};
+use super::{Move, MoveStep, Observer, Operator, Peer};
+use crate::admin::resp::Value;
+
+/// How long the other master of a move may take to learn of a new master, and the pause between two
+/// checks.
+const NEWS_LIMIT: Duration = Duration::from_secs(15);
+const NEWS_PAUSE: Duration = Duration::from_millis(50);
+
+impl Operator {
+    /// Returns the move with the current masters, if its source or its target was replaced since it
+    /// was planned.
+    pub(super) fn as_it_is_now(&self, it: &Move) -> Move {
+        Move { slot: it.slot, from: self.successor(it.from), to: self.successor(it.to) }
+    }
+
+    /// Returns the master that has replaced this one since the start, or this one.
+    fn successor(&self, mut id: NodeId) -> NodeId {
+        // A new master may have been replaced itself, so the chain is followed to its end.
+        for _ in 0..self.replaced.len() {
+            id = self.replaced.get(&id).copied().unwrap_or(id);
+        }
+        id
+    }
+
+    /// Whether the source has given the slot to a master that the target has replaced since. That
+    /// master had received all keys before.
+    pub(super) fn inherits(&mut self, it: &Move) -> bool {
+        let Ok(view) = self.master(&it.from).and_then(Peer::view) else { return false };
+        let owner = view.saved.nodes.iter().find(|n| n.slots.contains(Slot::new(it.slot)));
+        owner.is_some_and(|owner| owner.id != it.to && self.successor(owner.id) == it.to)
+    }
+
+    /// Checks whether the source or the target has become a replica. From then on its new master is
+    /// used in its place, also for later moves.
+    ///
+    /// # Errors
+    /// When the new master cannot be reached, the other master of the move does not learn of it, or
+    /// the observer stops the operator.
+    pub(super) fn finds_replacement(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<bool> {
+        let mut found = false;
+        for (id, other) in [(it.from, it.to), (it.to, it.from)] {
+            let master = match self.master_of(&id, &other) {
+                Some(master) if master.id == other && id == it.from => self.hidden_successor(it),
+                master => master.filter(|master| master.id != other),
+            };
+            let Some(master) = master else { continue };
+            let peer = Peer::open(&master.address.ip, master.address.port, &self.access)?;
+            self.masters.entry(master.id).or_insert(peer);
+            // The new master may have been replaced earlier.
+            self.replaced.remove(&master.id);
+            self.replaced.insert(id, master.id);
+            self.wait_until_known(&master.id, &other, it, observer)?;
+            found = true;
+        }
+        Ok(found)
+    }
+
+    /// Returns the replica that has replaced a source which follows the target.
+    ///
+    /// Usually there is none: such a source has given away its last slot. But a source that was replaced
+    /// follows the target too, if it hears of the moved slot after the failover (H54). Its successor is a
+    /// new master that owns the slot, or has it open as migrating.
+    fn hidden_successor(&mut self, it: &Move) -> Option<SavedNode> {
+        let slot = Slot::new(it.slot);
+        let nodes = self.view_of_either(&it.from, &it.to)?;
+        let target = self.master_of(&it.to, &it.from).map_or(it.to, |master| master.id);
+        let is_new = |n: &SavedNode| !self.masters.contains_key(&n.id) || self.replaced.contains_key(&n.id);
+        let may_lead = |n: &SavedNode| {
+            n.id != target && !n.slots.is_empty() && !n.flags.any(Flags::PFAIL.with(Flags::FAIL))
+        };
+        nodes.into_iter().filter(|n| is_new(n) && may_lead(n)).find(|n| {
+            let view = Peer::open(&n.address.ip, n.address.port, &self.access).and_then(|mut it| it.view());
+            n.slots.contains(slot) || view.is_ok_and(|view| view.saved.migrating.contains_key(&slot))
+        })
+    }
+
+    /// Returns the move with the source's successor, after the source has become a replica. The
+    /// successor has the slot open too. `None` means that the source has only given away its last slot.
+    ///
+    /// # Errors
+    /// As [`Self::finds_replacement`].
+    pub(super) fn next_source(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<Option<Move>> {
+        // While the source loads the data of its new master, only the target can name that master.
+        let until = Instant::now() + NEWS_LIMIT;
+        while self.master_of(&it.from, &it.to).is_none() && self.loads(&it.from) && Instant::now() < until {
+            pause(it, observer, NEWS_PAUSE)?;
+        }
+        Ok(self.finds_replacement(it, observer)?.then(|| self.as_it_is_now(it)))
+    }
+
+    /// Checks after a failed step whether it can be repeated, because a master has ended or was
+    /// replaced, and prepares the masters for it.
+    ///
+    /// # Errors
+    /// When the new master cannot be reached, the other master of the move does not learn of it, or
+    /// the observer stops the operator.
+    pub(super) fn finds_replacement_after(
+        &mut self,
+        refusal: &io::Error,
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<bool> {
+        if !self.goes_on_after_an_end(it, observer)? && !self.awaits_replacement(refusal, it, observer)? {
+            return Ok(false);
+        }
+        match self.introduce(it, observer) {
+            Err(e) if is_stop(&e) => Err(e),
+            // The next attempt meets any other error again.
+            _ => Ok(true),
+        }
+    }
+
+    /// Like [`Self::finds_replacement`], after a node has refused a step. A master that was replaced
+    /// loads the data of its new master, and cannot name it before. So this waits if a node is
+    /// loading, or if it said that the other node is no master.
+    fn awaits_replacement(
+        &mut self,
+        refusal: &io::Error,
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<bool> {
+        let until = Instant::now() + NEWS_LIMIT;
+        let is_sign = error_reply(refusal).is_some_and(is_sign_of_replacement);
+        while !self.finds_replacement(it, observer)? {
+            if !is_sign || Instant::now() >= until {
+                return Ok(false);
+            }
+            pause(it, observer, NEWS_PAUSE)?;
+        }
+        Ok(true)
+    }
+
+    /// Checks whether the connection to a master was lost, and returns false if there is none. If the
+    /// source or the target has ended, waits until a replica has replaced it, or until it runs again.
+    /// Other masters that have ended are left out from then on: they hear of the new owner by
+    /// themselves.
+    ///
+    /// # Errors
+    /// When no replica replaces the master in time, or the observer stops the operator.
+    fn goes_on_after_an_end(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<bool> {
+        let lost = self.masters.iter_mut().filter_map(|(id, master)| master.is_lost().then_some(*id));
+        let lost: Vec<NodeId> = lost.collect();
+        for id in &lost {
+            if self.runs(id) {
+                continue;
+            }
+            if (*id == it.from || *id == it.to) && !self.wait_for_successor(id, it, observer)? {
+                return Ok(false);
+            }
+            if self.replaced.contains_key(id) || !self.runs(id) {
+                self.masters.remove(id);
+            }
+        }
+        Ok(!lost.is_empty())
+    }
+
+    /// If a replica has replaced a master of the move, waits until both masters know each other as
+    /// masters. Before that, they refuse to move slots to each other.
+    fn introduce(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+        let now = self.as_it_is_now(it);
+        if now == *it || self.follows_target(&now) {
+            return Ok(());
+        }
+        for (master, by) in [(&now.from, &now.to), (&now.to, &now.from)] {
+            self.wait_until_known(master, by, it, observer)?;
+        }
+        self.correct_owners(&now)
+    }
+
+    /// Tells the target that the source owns the slots that it is importing.
+    ///
+    /// Under the rules of Redis 7.0 an importing node ignores every claim to the slot (H43). So after
+    /// the source was replaced, the target takes the dead master for the owner. It considers the
+    /// cluster down, and refuses all keys and all requests of clients.
+    fn correct_owners(&mut self, it: &Move) -> io::Result<()> {
+        let own = self.master(&it.from)?.view()?.saved.nodes;
+        let seen = self.master(&it.to)?.view()?.saved;
+        let owns =
+            |nodes: &[SavedNode], slot| nodes.iter().any(|n| n.id == it.from && n.slots.contains(slot));
+        let mut wrong = SlotSet::new(SLOTS);
+        for &slot in seen.importing.keys().filter(|slot| owns(&own, **slot) && !owns(&seen.nodes, **slot)) {
+            wrong.insert(slot);
+        }
+        if !wrong.is_empty() {
+            self.master(&it.to)?.setslots(&wrong, "NODE", &it.from, "")?;
+        }
+        Ok(())
+    }
+
+    /// Waits until a replica has replaced the source or the target, which has ended, or until this
+    /// master runs again. Returns false if it has no replica.
+    fn wait_for_successor(&mut self, ended: &NodeId, it: &Move, observer: Observer<'_>) -> io::Result<bool> {
+        let is_replica = |node: &SavedNode| node.master == Some(*ended);
+        let (nodes, timeout) = self
+            .ask_another(ended, |master| Ok((master.view()?.saved.nodes, master.node_timeout_or_usual())))?;
+        let replicas: Vec<NodeId> =
+            nodes.iter().filter(|node| is_replica(node)).map(|node| node.id).collect();
+        if replicas.is_empty() {
+            return Ok(false);
+        }
+        let address = self.master(ended)?.address();
+        tell(it, observer, MoveStep::Ended(address.clone()))?;
+        // A failover takes the node timeout, and an election. There may be a second election.
+        let until = Instant::now() + timeout.saturating_mul(4) + NEWS_LIMIT;
+        loop {
+            let nodes = self.ask_another(ended, |master| Ok(master.view()?.saved.nodes))?;
+            let leads = |node: &&SavedNode| replicas.contains(&node.id) && node.flags.any(Flags::MASTER);
+            if let Some(new) = nodes.iter().find(leads) {
+                let peer = Peer::open(&new.address.ip, new.address.port, &self.access)?;
+                self.masters.insert(new.id, peer);
+                self.replaced.remove(&new.id);
+                self.replaced.insert(*ended, new.id);
+                return Ok(true);
+            }
+            if self.runs(ended) {
+                return Ok(true);
+            }
+            if Instant::now() >= until {
+                let why = match nodes.iter().any(|node| node.id == *ended && node.slots.is_empty()) {
+                    true => {
+                        ", because it has no slots. Start it again; slotproof cluster info says what else helps"
+                    }
+                    false => "",
+                };
+                return Err(io::Error::other(format!(
+                    "{address} has ended, and no replica has replaced it{why}"
+                )));
+            }
+            pause(it, observer, NEWS_PAUSE)?;
+        }
+    }
+
+    /// Asks the masters in turn, but not this one, until one of them answers.
+    fn ask_another<T>(&mut self, not: &NodeId, ask: impl Fn(&mut Peer) -> io::Result<T>) -> io::Result<T> {
+        let mut failed = io::Error::other("no other master answers");
+        for (_, master) in self.masters.iter_mut().filter(|(id, _)| *id != not) {
+            match ask(master) {
+                Ok(answer) => return Ok(answer),
+                Err(e) => failed = e,
+            }
+        }
+        Err(failed)
+    }
+
+    /// Whether a master answers, and has loaded its data.
+    fn runs(&mut self, id: &NodeId) -> bool {
+        match self.master(id).and_then(|master| master.call(&["PING"])) {
+            Ok(Value::Error(e)) => !e.starts_with("LOADING"),
+            answer => answer.is_ok(),
+        }
+    }
+
+    /// Whether a master answers that it is loading data.
+    fn loads(&mut self, id: &NodeId) -> bool {
+        let answer = self.master(id).and_then(|master| master.call(&["PING"]));
+        matches!(answer, Ok(Value::Error(e)) if e.starts_with("LOADING"))
+    }
+
+    /// Whether the source has become a replica of the target, because it has given away its last slot.
+    /// Its keys are copies then.
+    pub(super) fn follows_target(&mut self, it: &Move) -> bool {
+        self.master_of(&it.from, &it.to).is_some_and(|master| master.id == it.to)
+    }
+
+    /// Returns the master of a node, if the node has become a replica.
+    fn master_of(&mut self, id: &NodeId, other: &NodeId) -> Option<SavedNode> {
+        let nodes = self.view_of_either(id, other)?;
+        let master = nodes.iter().find(|node| node.id == *id)?.master?;
+        nodes.into_iter().find(|node| node.id == master)
+    }
+
+    /// Returns the table of a node. While it loads data it does not answer, and the other one is asked.
+    fn view_of_either(&mut self, id: &NodeId, other: &NodeId) -> Option<Vec<SavedNode>> {
+        [id, other].into_iter().find_map(|id| Some(self.master(id).ok()?.view().ok()?.saved.nodes))
+    }
+
+    /// Waits until one node knows that another one is a master. Before that, it refuses to move
+    /// slots there.
+    fn wait_until_known(
+        &mut self,
+        master: &NodeId,
+        by: &NodeId,
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<()> {
+        let until = Instant::now() + NEWS_LIMIT;
+        loop {
+            let nodes = self.master(by)?.view()?.saved.nodes;
+            if nodes.iter().any(|node| node.id == *master && node.flags.any(Flags::MASTER)) {
+                return Ok(());
+            }
+            if Instant::now() >= until {
+                let by = self.master(by)?.address();
+                return Err(io::Error::other(format!("{by} does not hear that {master} is a master now")));
+            }
+            pause(it, observer, NEWS_PAUSE)?;
+        }
+    }
+}
+
+/// Whether a node may have refused a request with this error because a replica has replaced a
+/// master: a node is loading its data, or the other node of a move is no master.
+fn is_sign_of_replacement(reply: &str) -> bool {
+    // MIGRATE quotes the reply of its target.
+    let quoted = reply.strip_prefix(TARGET_REPLIED);
+    quoted.unwrap_or(reply).starts_with("LOADING ") || reply == "ERR Target node is not a master"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn some_refusals_are_signs_of_a_replacement() {
+        for (reply, is_sign) in [
+            ("ERR Target node is not a master", true),
+            ("LOADING Redis is loading the dataset in memory", true),
+            ("ERR Target instance replied with error: LOADING Redis is loading the dataset in memory", true),
+            ("ERR Target instance replied with error: BUSYKEY Target key name already exists.", false),
+            ("ERR I don't know about node: LOADING ", false),
+        ] {
+            assert_eq!(is_sign_of_replacement(reply), is_sign, "{reply}");
+        }
+    }
+}

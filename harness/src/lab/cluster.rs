@@ -1,0 +1,516 @@
+//! Runs clusters of real nodes as processes of this machine. Each node has reserved ports and a
+//! directory of its own, and ends at the latest with this process.
+
+use std::fs::File;
+use std::io::{self, PipeReader};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
+
+use crate::admin::resp::{Connection, Value};
+use crate::lab::ports::{BUS_OFFSET, ReservedPort};
+use crate::lab::watchdog::{Leash, Watchdog};
+
+/// How long to wait for a condition before an error is returned.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Which program a node runs.
+#[derive(Clone, Debug)]
+pub enum Program {
+    /// Slotproof: the program, and the arguments before the options (`["node"]` for the tool).
+    Slotproof(PathBuf, Vec<String>),
+    /// The `redis-server` of the search path.
+    Redis,
+    /// Another program that takes the options of redis-server.
+    Compatible(PathBuf),
+}
+
+/// A child process that is killed when this value is dropped.
+#[derive(Debug)]
+pub struct Process(pub Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// A node of a cluster, which runs as a process.
+#[derive(Debug)]
+pub struct Node {
+    program: Program,
+    /// The port for clients. The port of the cluster bus is greater by 10000.
+    pub port: u16,
+    /// Its directory, which contains nodes.conf, the logs and the traces.
+    pub dir: PathBuf,
+    extra: Vec<String>,
+    leash: Leash,
+    process: Option<Process>,
+    /// The thread that writes the trace of the process to its file.
+    tracer: Option<JoinHandle<io::Result<u64>>>,
+    lives: u32,
+}
+
+/// Nodes that run on this machine.
+#[derive(Debug)]
+pub struct Cluster {
+    /// The nodes, in the order in which they were added.
+    pub nodes: Vec<Node>,
+    /// Kills the nodes and removes the directory if this process is killed.
+    watchdog: Watchdog,
+    /// The ports of all nodes that were added. Their peers look for them there, also after their end.
+    ports: Vec<ReservedPort>,
+    dir: tempfile::TempDir,
+    options: Vec<String>,
+    traced: bool,
+}
+
+impl Cluster {
+    /// Creates a cluster without nodes. Nodes that are added get these options (`--name value`),
+    /// and write traces if `traced` is set.
+    pub fn new(options: &[&str], traced: bool) -> io::Result<Self> {
+        let dir = tempfile::Builder::new().prefix("slotproof-").tempdir()?;
+        Ok(Self {
+            nodes: Vec::new(),
+            watchdog: Watchdog::start(Some(dir.path()))?,
+            ports: Vec::new(),
+            dir,
+            options: options.iter().map(ToString::to_string).collect(),
+            traced,
+        })
+    }
+
+    /// Starts `n` nodes of one program, which do not know each other yet.
+    pub fn start(n: usize, program: &Program, options: &[&str], traced: bool) -> io::Result<Self> {
+        let mut cluster = Self::new(options, traced)?;
+        for _ in 0..n {
+            cluster.add(program)?;
+        }
+        Ok(cluster)
+    }
+
+    /// Starts another node, and returns its position in `nodes`.
+    pub fn add(&mut self, program: &Program) -> io::Result<usize> {
+        let ports = ReservedPort::for_node()?;
+        let port = ports[0].number;
+        self.ports.extend(ports);
+        let dir = self.dir.path().join(format!("node-{port}"));
+        std::fs::create_dir_all(&dir)?;
+        let mut extra = self.options.clone();
+        if self.traced && matches!(program, Program::Slotproof(..)) {
+            extra.push("--trace".into());
+        }
+        let (program, leash) = (program.clone(), self.watchdog.leash());
+        let mut node = Node { program, port, dir, extra, leash, process: None, tracer: None, lives: 0 };
+        node.start()?;
+        self.nodes.push(node);
+        Ok(self.nodes.len() - 1)
+    }
+
+    /// Returns the directory that contains those of all nodes.
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
+    }
+
+    /// Introduces all nodes to each other through the first one, and waits until each node knows
+    /// all.
+    pub fn meet(&self) -> io::Result<()> {
+        let mut first = self.nodes[0].connect()?;
+        for node in &self.nodes[1..] {
+            first.ask(&["CLUSTER", "MEET", "127.0.0.1", &node.port.to_string()])?;
+        }
+        let n = self.nodes.len();
+        self.wait("everybody knows everybody", |c| {
+            c.all(|node| Ok(node.view()?.iter().filter(|p| !p.flags.contains("handshake")).count() == n))
+        })
+    }
+
+    /// Forms a cluster. The first `masters` nodes get equal shares of the slots, and config epochs
+    /// of their own. Waits until all nodes agree and report the state ok.
+    pub fn form(&self, masters: usize) -> io::Result<()> {
+        let ends: Vec<usize> = (1..=masters).map(|n| 16384 * n / masters).collect();
+        self.form_up_to(&ends)
+    }
+
+    /// Like [`Self::form`], with unequal shares: `ends` holds for each master the number behind its
+    /// last slot.
+    pub fn form_up_to(&self, ends: &[usize]) -> io::Result<()> {
+        let mut first = 0;
+        for (i, (node, end)) in self.nodes.iter().zip(ends).enumerate() {
+            let mut c = node.connect()?;
+            c.ask(&["CLUSTER", "SET-CONFIG-EPOCH", &(i + 1).to_string()])?;
+            c.ask(&["CLUSTER", "ADDSLOTSRANGE", &first.to_string(), &(end - 1).to_string()])?;
+            first = *end;
+        }
+        self.meet()?;
+        self.wait_settled()
+    }
+
+    /// Waits until all running nodes see the same owners of all slots, and report the state ok.
+    pub fn wait_settled(&self) -> io::Result<()> {
+        self.wait("all views are equal and ok", |c| {
+            let mut views = Vec::new();
+            for node in c.live() {
+                views.push((node.owners()?, node.info("cluster_state")? == "ok"));
+            }
+            Ok(views.iter().all(|v| v.1 && v.0 == views[0].0))
+        })
+    }
+
+    /// Whether a condition holds at all running nodes.
+    pub fn all(&self, fact: impl Fn(&Node) -> io::Result<bool>) -> io::Result<bool> {
+        self.live().try_fold(true, |all, node| Ok(all && fact(node)?))
+    }
+
+    /// Returns the nodes that run.
+    pub fn live(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().filter(|n| n.process.is_some())
+    }
+
+    /// Waits until a condition is true. `what` names the condition in the error if it stays false.
+    /// The error also has the view of each node, because the directories do not outlive the cluster.
+    pub fn wait(&self, what: &str, fact: impl Fn(&Self) -> io::Result<bool>) -> io::Result<()> {
+        wait_for(what, || fact(self)).map_err(|e| io::Error::new(e.kind(), format!("{e}{}", self.views())))
+    }
+
+    /// Returns the reply of each running node to CLUSTER NODES, as text for a person.
+    fn views(&self) -> String {
+        let view = |node: &Node| match node.ask("CLUSTER NODES") {
+            Ok(reply) => {
+                format!("\n{} sees:\n{}", node.address(), reply.text().unwrap_or_default().trim_end())
+            }
+            Err(e) => format!("\n{} does not answer: {e}", node.address()),
+        };
+        self.live().map(view).collect()
+    }
+
+    /// Returns the trace files that exist so far.
+    pub fn traces(&self) -> io::Result<Vec<PathBuf>> {
+        let mut traces = Vec::new();
+        for node in &self.nodes {
+            for entry in std::fs::read_dir(&node.dir)? {
+                let path = entry?.path();
+                if path.extension().is_some_and(|e| e == "trace") {
+                    traces.push(path);
+                }
+            }
+        }
+        traces.sort();
+        Ok(traces)
+    }
+}
+
+/// Checks a condition again and again until it is true. An error counts as false.
+pub fn wait_for(what: &str, mut fact: impl FnMut() -> io::Result<bool>) -> io::Result<()> {
+    let until = Instant::now() + PATIENCE;
+    let mut last = None;
+    while Instant::now() < until {
+        match fact() {
+            Ok(true) => return Ok(()),
+            Ok(false) => last = None,
+            Err(e) => last = Some(e),
+        }
+        std::thread::park_timeout(Duration::from_millis(20));
+    }
+    let why = last.map_or(String::new(), |e| format!(" ({e})"));
+    Err(io::Error::new(io::ErrorKind::TimedOut, format!("waited for: {what}{why}")))
+}
+
+/// A node as another one sees it: a line of CLUSTER NODES.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Seen {
+    /// Its name.
+    pub id: String,
+    /// `ip:port@cport`.
+    pub address: String,
+    /// Its flags, separated by commas.
+    pub flags: String,
+    /// Its master, or `-`.
+    pub master: String,
+    /// Its config epoch.
+    pub epoch: u64,
+    /// `connected` or `disconnected`.
+    pub link: String,
+    /// Ranges and open slots, as printed.
+    pub slots: Vec<String>,
+}
+
+impl Node {
+    fn start(&mut self) -> io::Result<()> {
+        self.lives += 1;
+        let log = File::create(self.dir.join(format!("log-{}", self.lives)))?;
+        let mut command = match &self.program {
+            Program::Slotproof(path, leading) => {
+                let mut c = Command::new(path);
+                c.args(leading);
+                c
+            }
+            Program::Redis => Command::new("redis-server"),
+            Program::Compatible(path) => Command::new(path),
+        };
+        command.args(["--port", &self.port.to_string(), "--bind", "127.0.0.1", "--cluster-enabled", "yes"]);
+        command.args(["--dir", &self.dir.to_string_lossy()]);
+        // Keys survive a restart only if the extra options ask for it.
+        command.args(["--save", ""]);
+        command.args(&self.extra).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        let mut trace = None;
+        if self.extra.last().is_some_and(|option| option == "--trace") {
+            // The node writes to a pipe, so that a full disk does not end its trace.
+            let (reader, writer) = io::pipe()?;
+            command.arg("/dev/stdin").stdin(writer);
+            trace = Some(reader);
+        }
+        let child = command.spawn()?;
+        // The command still holds the writing end of the pipe. The trace ends only when no process
+        // has that end open.
+        drop(command);
+        let pid = child.id();
+        self.leash.watch(pid);
+        self.process = Some(Process(child));
+        if let Some(trace) = trace {
+            let file = File::create(self.dir.join(format!("{}-{}.trace", self.port, self.lives)))?;
+            self.tracer = Some(std::thread::spawn(move || copy_trace(trace, file)));
+        }
+        let started = Instant::now();
+        loop {
+            // Only an answer of this very process counts.
+            if self.field("INFO server", "process_id").is_ok_and(|told| told == pid.to_string()) {
+                return Ok(());
+            }
+            let ended = self.process.as_mut().is_some_and(|p| matches!(p.0.try_wait(), Ok(Some(_))));
+            if ended || started.elapsed() > PATIENCE {
+                self.kill();
+                let log = std::fs::read_to_string(self.dir.join(format!("log-{}", self.lives)))?;
+                return Err(io::Error::other(format!(
+                    "the node at port {} did not start:\n{log}",
+                    self.port
+                )));
+            }
+            std::thread::park_timeout(Duration::from_millis(5));
+        }
+    }
+
+    /// Returns its address, `127.0.0.1:port`.
+    pub fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+
+    /// Returns the port of its cluster bus.
+    pub fn bus_port(&self) -> u16 {
+        self.port + BUS_OFFSET
+    }
+
+    /// Opens a connection to the node.
+    pub fn connect(&self) -> io::Result<Connection> {
+        Connection::open(&self.address(), Duration::from_secs(10))
+    }
+
+    /// Sends one command and returns its reply. An error reply is returned as an error.
+    pub fn ask(&self, line: &str) -> io::Result<Value> {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        self.connect()?.ask(&words)
+    }
+
+    /// Returns the name of the node.
+    pub fn id(&self) -> io::Result<String> {
+        Ok(self.ask("CLUSTER MYID")?.text().unwrap_or_default())
+    }
+
+    /// Returns a field of CLUSTER INFO.
+    pub fn info(&self, field: &str) -> io::Result<String> {
+        self.field("CLUSTER INFO", field)
+    }
+
+    /// Returns a field of a reply that consists of `name:value` lines.
+    fn field(&self, command: &str, field: &str) -> io::Result<String> {
+        let text = self.ask(command)?.text().unwrap_or_default();
+        let line = text.lines().find_map(|l| l.strip_prefix(field)?.strip_prefix(':'));
+        line.map(|v| v.trim().to_string())
+            .ok_or_else(|| io::Error::other(format!("{command} has no {field}")))
+    }
+
+    /// Returns all nodes as this node sees them.
+    pub fn view(&self) -> io::Result<Vec<Seen>> {
+        let text = self.ask("CLUSTER NODES")?.text().unwrap_or_default();
+        parse_view(&text)
+    }
+
+    /// Returns the ranges of slots with their owners, sorted. Open slots are not marked.
+    pub fn owners(&self) -> io::Result<Vec<(String, String)>> {
+        let view = self.view()?;
+        let ranges = view
+            .iter()
+            .flat_map(|n| n.slots.iter().filter(|s| !s.starts_with('[')).map(|s| (s.clone(), n.id.clone())));
+        let mut owners: Vec<_> = ranges.collect();
+        owners.sort();
+        Ok(owners)
+    }
+
+    /// Returns the processor time that the node has used.
+    pub fn processor_time(&self) -> io::Result<Duration> {
+        processor_time(&self.running()?.to_string())
+    }
+
+    /// Returns the resident memory of the node.
+    pub fn resident_bytes(&self) -> io::Result<u64> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.running()?))?;
+        let field = status.lines().find_map(|l| l.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB"));
+        let kilobytes: Option<u64> = field.and_then(|number| number.parse().ok());
+        kilobytes
+            .map(|kb| kb * 1024)
+            .ok_or_else(|| io::Error::other("the system does not tell a process's memory"))
+    }
+
+    fn running(&self) -> io::Result<u32> {
+        let process = self.process.as_ref().ok_or_else(|| io::Error::other("the node does not run"))?;
+        Ok(process.0.id())
+    }
+
+    /// Kills the process (SIGKILL).
+    pub fn kill(&mut self) {
+        if let Some(process) = self.process.take() {
+            self.leash.release(process.0.id());
+            drop(process);
+        }
+        self.finish_trace();
+    }
+
+    /// Waits until the whole trace of an ended process is in its file. Errors are ignored here,
+    /// because the reader of a trace notices a missing part.
+    fn finish_trace(&mut self) {
+        drop(self.tracer.take().map(JoinHandle::join));
+    }
+
+    /// Sets a directive, for the running process and for later starts.
+    pub fn set(&mut self, directive: &str, value: &str) -> io::Result<()> {
+        self.ask(&format!("CONFIG SET {directive} {value}"))?;
+        let name = format!("--{directive}");
+        if let Some(at) = self.extra.iter().position(|option| *option == name) {
+            self.extra.drain(at..at + 2);
+        }
+        // The option `--trace` stays the last one.
+        self.extra.splice(0..0, [name, value.to_string()]);
+        Ok(())
+    }
+
+    /// Prevents all files of the process from growing, as if the disk were full, until
+    /// [`Self::free_disk`].
+    pub fn fill_disk(&self) -> io::Result<()> {
+        self.limit_files(Some(0))
+    }
+
+    /// Allows files to grow again.
+    pub fn free_disk(&self) -> io::Result<()> {
+        self.limit_files(getrlimit(Resource::Fsize).current)
+    }
+
+    fn limit_files(&self, current: Option<u64>) -> io::Result<()> {
+        let pid = Pid::from_raw(self.running()?.cast_signed());
+        let limit = Rlimit { current, maximum: getrlimit(Resource::Fsize).maximum };
+        prlimit(pid, Resource::Fsize, limit)?;
+        Ok(())
+    }
+
+    /// Asks the process to end (SIGTERM), and waits until it has ended.
+    pub fn terminate(&mut self) -> io::Result<ExitStatus> {
+        let Some(mut process) = self.process.take() else { return Err(io::Error::other("it does not run")) };
+        self.leash.release(process.0.id());
+        signal(process.0.id(), "TERM")?;
+        let until = Instant::now() + PATIENCE;
+        loop {
+            if let Some(status) = process.0.try_wait()? {
+                self.finish_trace();
+                return Ok(status);
+            }
+            if Instant::now() > until {
+                return Err(io::Error::other("it does not end on SIGTERM"));
+            }
+            std::thread::park_timeout(Duration::from_millis(5));
+        }
+    }
+
+    /// Kills the node if it runs, and starts it again in the same directory and on the same ports.
+    pub fn restart(&mut self) -> io::Result<()> {
+        self.kill();
+        let until = Instant::now() + PATIENCE;
+        loop {
+            match self.start() {
+                // A child of the killed process may still listen for a moment.
+                Err(e) if e.to_string().contains("in use") && Instant::now() < until => {
+                    std::thread::park_timeout(Duration::from_millis(100));
+                }
+                other => return other,
+            }
+        }
+    }
+
+    /// Like [`Self::restart`], with another program. Only Slotproof writes traces.
+    pub fn restart_as(&mut self, program: &Program) -> io::Result<()> {
+        self.program = program.clone();
+        if !matches!(program, Program::Slotproof(..)) {
+            self.extra.retain(|option| option != "--trace");
+        }
+        self.restart()
+    }
+
+    /// Pauses the process (SIGSTOP) until [`Self::resume`].
+    pub fn pause(&self) -> io::Result<()> {
+        self.process.as_ref().map_or(Ok(()), |p| signal(p.0.id(), "STOP"))
+    }
+
+    /// Lets a paused process continue.
+    pub fn resume(&self) -> io::Result<()> {
+        self.process.as_ref().map_or(Ok(()), |p| signal(p.0.id(), "CONT"))
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+fn copy_trace(mut trace: PipeReader, mut file: File) -> io::Result<u64> {
+    io::copy(&mut trace, &mut file)
+}
+
+/// Returns the processor time that the threads of a process have used. `self` stands for this
+/// process.
+pub fn processor_time(pid: &str) -> io::Result<Duration> {
+    let mut nanos = 0;
+    for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
+        // A thread may have ended meanwhile.
+        let Ok(text) = std::fs::read_to_string(thread?.path().join("schedstat")) else { continue };
+        nanos += text.split(' ').next().and_then(|word| word.parse::<u64>().ok()).unwrap_or(0);
+    }
+    Ok(Duration::from_nanos(nanos))
+}
+
+/// Sends a signal to a process with the program `kill`.
+pub fn signal(pid: u32, name: &str) -> io::Result<()> {
+    let status = Command::new("kill").args([format!("-{name}"), pid.to_string()]).status()?;
+    if status.success() { Ok(()) } else { Err(io::Error::other(format!("kill -{name} {pid}: {status}"))) }
+}
+
+/// Reads the reply of CLUSTER NODES.
+pub fn parse_view(text: &str) -> io::Result<Vec<Seen>> {
+    let wrong = |l: &str| io::Error::other(format!("not a line of CLUSTER NODES: {l}"));
+    text.lines().map(|l| parse_line(l).ok_or_else(|| wrong(l))).collect()
+}
+
+fn parse_line(line: &str) -> Option<Seen> {
+    let mut words = line.split(' ').map(str::to_string);
+    Some(Seen {
+        id: words.next()?,
+        address: words.next()?,
+        flags: words.next()?,
+        master: words.next()?,
+        epoch: words.nth(2)?.parse().ok()?,
+        link: words.next()?,
+        slots: words.collect(),
+    })
+}

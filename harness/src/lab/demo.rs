@@ -1,0 +1,278 @@
+//! Runs a real cluster with replicas, and moves slots under load. Meanwhile the operator and a
+//! master are killed, and later all nodes at once. At the end every key is read.
+
+use std::io::{self, BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use slotproof_model::key_slot;
+
+use crate::admin::reshard::ranges;
+use crate::lab::client::RedirectCounts;
+use crate::lab::cluster::{Cluster, Node, Process, Program, wait_for};
+use crate::lab::history::{Verdict, check_with};
+use crate::lab::load::{Load, Plan as LoadPlan, Running, key_name};
+use crate::lab::roles::RoleWatch;
+use crate::lab::takeover::kill_master;
+
+/// The length of a value, in bytes.
+const VALUE_BYTES: usize = 64;
+/// The number of masters that share the slots. One more master is empty. The replicas follow in the
+/// order of their masters.
+const MASTERS: usize = 3;
+/// This is long enough that nodes on a busy machine do not count as failed.
+const NODE_TIMEOUT_MS: &str = "3000";
+/// On average, a client waits for a replica after one of this number of changes.
+const CONFIRM_ONE_OF: u64 = 16;
+
+/// The sizes of a run.
+#[derive(Clone, Copy, Debug)]
+pub struct Plan {
+    /// The number of keys that are loaded first.
+    pub keys: u32,
+    /// The number of slots that move to the empty master.
+    pub slots: u16,
+    /// The number of clients.
+    pub clients: u32,
+    /// The seed of the random requests.
+    pub seed: u64,
+}
+
+/// What happened in a run.
+#[derive(Debug)]
+pub struct DemoReport {
+    /// The cluster. Its nodes have ended, and its traces are still there.
+    pub cluster: Cluster,
+    /// The seconds in which the slots moved. The time without a master is not included.
+    pub reshard_seconds: f64,
+    /// The number of keys that moved. Keys of open slots that had moved when the operator was killed
+    /// are not counted.
+    pub keys_moved: usize,
+    /// Operations per second while the slots moved.
+    pub load_rate: f64,
+    /// How often the requests of clients were redirected, or had to wait.
+    pub detours: RedirectCounts,
+    /// The result of checking everything that the clients did and saw.
+    pub verdict: Verdict,
+    /// The number of slots that the new master owns at the end.
+    pub slots_at_target: usize,
+}
+
+impl DemoReport {
+    /// Returns the trace files of the nodes.
+    ///
+    /// # Errors
+    /// When the directories can't be read.
+    pub fn traces(&self) -> io::Result<Vec<PathBuf>> {
+        self.cluster.traces()
+    }
+}
+
+/// Runs the demo. `tool` is the program `slotproof`, which runs the nodes and the operator. `told`
+/// receives a line for each event.
+///
+/// # Errors
+/// When a node does not start, the cluster does not heal, or a client is refused.
+pub fn run(tool: &Path, plan: Plan, mut told: impl FnMut(&str)) -> io::Result<DemoReport> {
+    let mut cluster = start(tool)?;
+    told("started 8 nodes: 3 masters share the slots, the fourth is empty, and each has a replica");
+    let nodes: Vec<String> = cluster.nodes.iter().map(Node::address).collect();
+    let target = cluster.nodes[MASTERS].id()?;
+    let slots = share(plan.slots);
+    let load = Load::new(load_plan(plan, &slots), nodes.clone());
+    let filled = load.fill()?;
+    let fill_rate = f64::from(plan.keys) / filled.elapsed.as_secs_f64();
+    told(&format!("loaded {} keys at {fill_rate:.0} keys/s", plan.keys));
+    let roles = RoleWatch::start(&nodes, load.epoch());
+    let running = load.start()?;
+    wait_busy(&running)?;
+
+    let (begun, before) = (Instant::now(), running.operations());
+    let operator = Operator { tool, entry: &nodes[0], to: &target, slots: &slots };
+    // Then slots of the second master are moving, the one that is killed.
+    let (done, mut keys_moved) = operator.run_until_killed(usize::from(plan.slots) / MASTERS)?;
+    told(&format!("killed the operator after {done} slots, and the master whose slots were moving"));
+    let gap = kill_master(&mut cluster, MASTERS / 2)?.took;
+    told(&format!(
+        "its replica took over: writes to its slots waited {:.1} s, with a node timeout of 3 s",
+        gap.as_secs_f64()
+    ));
+    wait_busy(&running)?;
+    let resumed = operator.run_to_the_end()?;
+    keys_moved += resumed.keys;
+    let reshard_seconds = (begun.elapsed() - gap).as_secs_f64();
+    let load_rate = (running.operations() - before) as f64 / begun.elapsed().as_secs_f64();
+    let Finished { finished, moved, .. } = resumed;
+    told(&format!("started the operator again: it finished {finished} open slot(s) and moved {moved} more"));
+    wait_busy(&running)?;
+
+    let mut record = running.finish()?;
+    if let Some(refusal) = record.refusal {
+        return Err(io::Error::other(format!("{} operations were refused: {refusal}", record.refused)));
+    }
+    restart_all(&mut cluster)?;
+    told("killed all nodes at once, and started them again from their files");
+    record.operations.extend(filled.operations);
+    record.operations.extend(load.read_all()?.operations);
+    let failovers = roles.finish()?;
+    let verdict = check_with(record.operations, &failovers);
+    let view = cluster.nodes[0].view()?;
+    let owned = view.iter().filter(|n| n.id == target).flat_map(|n| &n.slots);
+    let slots_at_target = owned.map(|range| ranges(range).map_or(0, |slots| slots.len())).sum();
+    cluster.nodes.iter_mut().try_for_each(|node| node.terminate().map(drop))?;
+    Ok(DemoReport {
+        cluster,
+        reshard_seconds,
+        keys_moved,
+        load_rate,
+        detours: record.detours,
+        verdict,
+        slots_at_target,
+    })
+}
+
+/// Starts the nodes, and waits until all replicas have the data of their masters.
+fn start(tool: &Path) -> io::Result<Cluster> {
+    let program = Program::Slotproof(tool.to_path_buf(), vec!["node".into()]);
+    let options = ["--cluster-node-timeout", NODE_TIMEOUT_MS, "--appendonly", "yes"];
+    let options = [&options[..], &["--repl-diskless-sync-delay", "0"]].concat();
+    let cluster = Cluster::start(2 * (MASTERS + 1), &program, &options, true)?;
+    cluster.form(MASTERS)?;
+    let (masters, replicas) = cluster.nodes.split_at(MASTERS + 1);
+    for (master, replica) in masters.iter().zip(replicas) {
+        replica.ask(&format!("CLUSTER REPLICATE {}", master.id()?))?;
+    }
+    wait_for("each replica has the data of its master", || {
+        let is_linked = |node: &Node| {
+            let info = node.ask("INFO replication")?.text().unwrap_or_default();
+            Ok::<_, io::Error>(info.contains("master_link_status:up"))
+        };
+        replicas.iter().try_fold(true, |all, node| Ok(all && is_linked(node)?))
+    })?;
+    Ok(cluster)
+}
+
+/// Returns the plan of the load. About two thirds of the requests are for keys whose slots move.
+fn load_plan(plan: Plan, slots: &str) -> LoadPlan {
+    let moving = ranges(slots).unwrap_or_default();
+    let moves = |key: &u32| moving.contains(&key_slot(key_name(*key).as_bytes()).into());
+    LoadPlan {
+        keys: plan.keys,
+        clients: plan.clients,
+        value_bytes: VALUE_BYTES,
+        hot: (0..plan.keys).filter(moves).collect(),
+        confirm_one_of: CONFIRM_ONE_OF,
+        seed: plan.seed,
+    }
+}
+
+/// Waits until the clients have done some more operations.
+fn wait_busy(running: &Running) -> io::Result<()> {
+    let enough = running.operations() + 1000;
+    wait_for("operations of the load", || Ok(running.operations() >= enough))
+}
+
+/// Kills all nodes, and starts them again.
+fn restart_all(cluster: &mut Cluster) -> io::Result<()> {
+    cluster.wait_settled()?;
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes.iter_mut().try_for_each(Node::restart)?;
+    cluster.wait_settled()
+}
+
+/// Returns `n` slots as ranges, a third from each master.
+fn share(n: u16) -> String {
+    let third = n / 3;
+    let rest = n - 2 * third;
+    format!("0-{},5461-{},10923-{}", third - 1, 5461 + third - 1, 10923 + rest - 1)
+}
+
+/// An operator: the process `slotproof reshard`, with its arguments.
+struct Operator<'a> {
+    tool: &'a Path,
+    entry: &'a str,
+    to: &'a str,
+    slots: &'a str,
+}
+
+/// What an operator reports at its end.
+struct Finished {
+    /// The number of slots that it found open, and finished.
+    finished: usize,
+    /// The number of slots that it moved completely.
+    moved: usize,
+    keys: usize,
+}
+
+impl Operator<'_> {
+    fn start(&self) -> io::Result<(Process, impl Iterator<Item = io::Result<String>> + use<>)> {
+        let mut command = Command::new(self.tool);
+        command.args(["reshard", self.entry, "--to", self.to, "--slots", self.slots]);
+        let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
+        let mut process = Process(child);
+        let out = process.0.stdout.take().ok_or_else(|| io::Error::other("no output"))?;
+        Ok((process, BufReader::new(out).lines()))
+    }
+
+    /// Runs the operator until `enough` slots are done, and kills it. Returns the slots that were
+    /// done, and their keys.
+    fn run_until_killed(&self, enough: usize) -> io::Result<(usize, usize)> {
+        let (mut process, lines) = self.start()?;
+        let (mut done, mut keys, mut is_killed) = (0, 0, false);
+        for line in lines {
+            let line = line?;
+            if line.starts_with("slot ") {
+                done += 1;
+                keys += number(&line, "keys=");
+            }
+            if done >= enough && !is_killed {
+                // This kills the operator while the next group of slots is open. Only timing decides
+                // at which step.
+                std::thread::park_timeout(Duration::from_millis(2));
+                process.0.kill()?;
+                is_killed = true;
+            }
+        }
+        process.0.wait()?;
+        if is_killed {
+            Ok((done, keys))
+        } else {
+            Err(io::Error::other(format!("the operator ended after {done} slots")))
+        }
+    }
+
+    /// Starts the operator again, and waits until it has finished.
+    fn run_to_the_end(&self) -> io::Result<Finished> {
+        let (mut process, lines) = self.start()?;
+        let mut last = String::new();
+        for line in lines {
+            last = line?;
+        }
+        let status = process.0.wait()?;
+        match last.strip_prefix("done ") {
+            Some(text) if status.success() => Ok(Finished {
+                finished: number(text, "resumed="),
+                moved: number(text, "slots="),
+                keys: number(text, "keys="),
+            }),
+            _ => Err(io::Error::other(format!("the operator failed: {status}, {last}"))),
+        }
+    }
+}
+
+/// Returns the number behind `name` (`keys=`) in a line of the operator, or 0.
+fn number(line: &str, name: &str) -> usize {
+    let word = line.split(' ').find_map(|word| word.strip_prefix(name));
+    word.and_then(|n| n.parse().ok()).unwrap_or(0)
+}
+
+/// The former name of [`DemoReport`].
+#[deprecated = "use `DemoReport`"]
+pub type Story = DemoReport;
+
+/// The former form of [`DemoReport::traces`].
+#[deprecated = "use `DemoReport::traces`"]
+pub fn traces(report: &DemoReport) -> io::Result<Vec<PathBuf>> {
+    report.traces()
+}

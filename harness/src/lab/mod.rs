@@ -1,0 +1,19 @@
+//! The laboratory: it runs real nodes as local processes, puts load and faults on them, and compares
+//! what they do with the model.
+
+pub mod bench;
+pub mod client;
+pub mod cluster;
+pub mod conform;
+pub mod demo;
+pub mod gate;
+pub mod history;
+pub mod load;
+pub mod ports;
+pub mod random;
+pub mod replay;
+pub mod roles;
+pub mod takeover;
+pub mod tools;
+pub mod torture;
+mod watchdog;

@@ -1,0 +1,272 @@
+//! The state of the lines of the bus: their connections, the messages that were sent on each line,
+//! and the answers.
+
+use std::collections::VecDeque;
+use std::io::{self, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use slotproof_model::check::world::Letter;
+use slotproof_model::wire::{decode, encode};
+use slotproof_model::{Address, Body, Epoch, Flags, Header, Message, NodeId, SlotSet};
+
+use crate::lab::gate::each_frame;
+
+/// How long to wait for a message. Nodes open a lost connection again within a tenth of a second.
+pub(super) const PATIENCE: Duration = Duration::from_secs(4);
+/// The pause between two messages that show a node that others run, while its node timeout is
+/// short.
+const PULSE: Duration = Duration::from_millis(40);
+
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) names: Vec<NodeId>,
+    /// The bus port of each node.
+    pub(super) nodes: Vec<u16>,
+    /// The port at which each line accepts connections.
+    pub(super) lines: Vec<u16>,
+    pub(super) state: Mutex<State>,
+    pub(super) changed: Condvar,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct State {
+    pub(super) lines: Vec<Line>,
+    /// Whether every message passes at once.
+    pub(super) is_open: bool,
+    pub(super) is_closed: bool,
+    /// Nodes that are told again and again that others run, each with these others.
+    pub(super) pulses: Vec<(usize, Vec<usize>)>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Line {
+    /// The node at its end.
+    pub(super) leads_to: usize,
+    /// The connection from the node that opened it, and the one that continues it, each with a
+    /// number.
+    pub(super) near: Option<(u64, TcpStream)>,
+    pub(super) far: Option<(u64, TcpStream)>,
+    /// The number of connections so far.
+    pub(super) lives: u64,
+    /// Messages that were sent and have not arrived, each with the number of its connection.
+    pub(super) sent: VecDeque<(u64, Message)>,
+    /// Messages that came back and have not arrived.
+    pub(super) answers: VecDeque<Message>,
+    /// Whether a PING on it was lost. Then the connection must stay open.
+    pub(super) is_unanswered: bool,
+}
+
+impl Shared {
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn line(&self, from: usize, to: usize) -> usize {
+        from * self.names.len() + to
+    }
+
+    pub(super) fn position(&self, id: &NodeId) -> Option<usize> {
+        self.names.iter().position(|name| name == id)
+    }
+
+    /// Waits until `answer` returns a value.
+    pub(super) fn wait<T>(
+        &self,
+        what: &str,
+        mut answer: impl FnMut(&mut State) -> Option<T>,
+    ) -> io::Result<T> {
+        let until = Instant::now() + PATIENCE;
+        let mut state = self.state();
+        loop {
+            if let Some(found) = answer(&mut state) {
+                return Ok(found);
+            }
+            let left = until.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return Err(io::Error::new(io::ErrorKind::TimedOut, what.to_string()));
+            }
+            state = self.changed.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+        }
+    }
+
+    /// Encodes a message, with the addresses at which its receiver reaches the nodes.
+    pub(super) fn addressed(&self, message: &Message, receiver: usize) -> Vec<u8> {
+        let mut message = message.clone();
+        let here = |id: &NodeId| self.position(id).filter(|&n| n != receiver);
+        if let Some(sender) = here(&message.header.sender) {
+            message.header.address.cport = self.lines[self.line(receiver, sender)];
+        }
+        if let Body::Heartbeat { gossip, .. } = &mut message.body {
+            for entry in gossip {
+                if let Some(node) = here(&entry.node) {
+                    entry.address.cport = self.lines[self.line(receiver, node)];
+                }
+            }
+        }
+        encode(&message)
+    }
+
+    /// Delivers a message to the node at the end of a line.
+    pub(super) fn deliver(
+        self: &Arc<Self>,
+        state: &mut State,
+        line: usize,
+        message: &Message,
+    ) -> io::Result<()> {
+        let receiver = state.lines[line].leads_to;
+        if state.lines[line].far.is_none() {
+            let far = TcpStream::connect(("127.0.0.1", self.nodes[receiver]))?;
+            far.set_nodelay(true)?;
+            state.lines[line].lives += 1;
+            let life = state.lines[line].lives;
+            state.lines[line].far = Some((life, far.try_clone()?));
+            let shared = Arc::clone(self);
+            thread::spawn(move || shared.read(far, line, life, false));
+        }
+        let bytes = self.addressed(message, receiver);
+        let Some((_, far)) = &mut state.lines[line].far else {
+            return Err(io::ErrorKind::NotConnected.into());
+        };
+        let written = far.write_all(&bytes);
+        if written.is_err() {
+            state.lines[line].far = None;
+        }
+        written
+    }
+
+    /// Delivers a message to the node that opened the connection.
+    pub(super) fn answer(&self, state: &mut State, line: usize, message: &Message) -> io::Result<()> {
+        let bytes = self.addressed(message, line / self.names.len());
+        match &mut state.lines[line].near {
+            Some((_, near)) => near.write_all(&bytes),
+            None => Err(io::Error::other("the connection is not there")),
+        }
+    }
+
+    /// Reads messages from one side of a line until its connection ends.
+    pub(super) fn read(self: Arc<Self>, stream: TcpStream, line: usize, life: u64, is_near: bool) {
+        // Every error ends the connection.
+        let _ = frames(stream, |message| self.came(message, line, life, is_near));
+        let mut state = self.state();
+        let side = if is_near { &mut state.lines[line].near } else { &mut state.lines[line].far };
+        if let Some((_, stream)) = side.take_if(|(number, _)| *number == life) {
+            let _ = stream.shutdown(Shutdown::Both);
+        }
+        self.changed.notify_all();
+    }
+
+    pub(super) fn came(
+        self: &Arc<Self>,
+        message: Message,
+        line: usize,
+        life: u64,
+        is_near: bool,
+    ) -> io::Result<()> {
+        let mut state = self.state();
+        let is_open = state.is_open;
+        match (is_open, is_near) {
+            (true, true) => self.deliver(&mut state, line, &message)?,
+            (true, false) => self.answer(&mut state, line, &message)?,
+            (false, true) => state.lines[line].sent.push_back((life, message)),
+            (false, false) => state.lines[line].answers.push_back(message),
+        }
+        self.changed.notify_all();
+        Ok(())
+    }
+
+    pub(super) fn accept(self: Arc<Self>, listener: &TcpListener, line: usize) {
+        for near in listener.incoming().filter_map(Result::ok) {
+            let mut state = self.state();
+            if state.is_closed {
+                return;
+            }
+            let _ = near.set_nodelay(true);
+            let Ok(copy) = near.try_clone() else { continue };
+            state.lines[line].lives += 1;
+            let life = state.lines[line].lives;
+            if let Some((_, old)) = state.lines[line].near.replace((life, copy)) {
+                let _ = old.shutdown(Shutdown::Both);
+            }
+            let shared = Arc::clone(&self);
+            thread::spawn(move || shared.read(near, line, life, true));
+        }
+    }
+
+    /// Tells nodes in `pulses` again and again that others run, until the bus is closed.
+    pub(super) fn pulse(self: &Arc<Self>) {
+        loop {
+            let mut state = self.state();
+            if state.is_closed {
+                return;
+            }
+            for (node, others) in state.pulses.clone() {
+                self.assure(&mut state, node, &others);
+            }
+            drop(state);
+            thread::park_timeout(PULSE);
+        }
+    }
+
+    /// Tells a node that others run.
+    pub(super) fn assure(self: &Arc<Self>, state: &mut State, node: usize, others: &[usize]) {
+        for &other in others {
+            let body = Body::Publish { sharded: false, channel: [].into(), message: [].into() };
+            // A node that cannot be reached now receives the next message.
+            let _ = self.deliver(state, self.line(other, node), &self.without_content(other, body));
+        }
+    }
+
+    /// Returns a message whose header contains no news about its sender.
+    pub(super) fn without_content(&self, from: usize, body: Body) -> Message {
+        let header = Header {
+            sender: self.names[from],
+            current_epoch: Epoch::ZERO,
+            config_epoch: Epoch::ZERO,
+            offset: 0,
+            slots: SlotSet::new(slotproof_model::SLOTS),
+            master: None,
+            address: Address::default(),
+            flags: Flags::MASTER,
+            state_ok: true,
+            paused: false,
+            force_ack: false,
+        };
+        Message { header, body }
+    }
+}
+
+/// Reads messages until one is invalid or the connection ends.
+pub(super) fn frames(stream: TcpStream, mut came: impl FnMut(Message) -> io::Result<()>) -> io::Result<()> {
+    each_frame(stream, |frame| came(decode(frame).map_err(io::Error::other)?))
+}
+
+impl Shared {
+    /// Whether a letter (the description of a message in the story) fits a message.
+    pub(super) fn is(&self, message: &Message, letter: &Letter) -> bool {
+        let about = match &message.body {
+            Body::Fail(node) | Body::Update { node, .. } => self.position(node),
+            _ => None,
+        };
+        message.type_number() == letter.kind && about == letter.about
+    }
+
+    /// Returns the positions of the last messages that fit these letters in their order. Otherwise
+    /// returns a letter for which there is no message.
+    pub(super) fn places<'a>(
+        &self,
+        sent: &VecDeque<(u64, Message)>,
+        wanted: &[&'a Letter],
+    ) -> Result<Vec<usize>, &'a Letter> {
+        let mut places = Vec::new();
+        let mut from = sent.len();
+        for letter in wanted.iter().rev() {
+            let at = (0..from).rev().find(|&n| self.is(&sent[n].1, letter)).ok_or(*letter)?;
+            places.push(at);
+            from = at;
+        }
+        Ok(places)
+    }
+}

@@ -1,0 +1,114 @@
+//! Sends the commands of operators and clients in a live replay.
+
+use std::time::{Duration, Instant};
+
+use slotproof_model::check::properties::Copy;
+
+use super::Trouble;
+use super::player::Player;
+use super::stage::LONG_PATIENCE;
+use crate::admin::resp::Value;
+
+impl Player<'_> {
+    /// Sends a command of an operator, and checks whether it is accepted or refused as expected.
+    pub(super) fn command(&self, at: usize, text: &str, refused: Option<&str>) -> Result<(), Trouble> {
+        let stage = &self.stage;
+        let mut words: Vec<String> = text.split_whitespace().map(str::to_string).collect();
+        let command = words[0].to_ascii_uppercase();
+        let place = match command.as_str() {
+            "SETSLOT" => 3,
+            "SETSLOTSRANGE" => words.len() - 1,
+            "MEET" | "FORGET" | "REPLICATE" => 1,
+            _ => usize::MAX,
+        };
+        if let Some(other) = words.get(place).and_then(|name| stage.world.scenario().position(name).ok()) {
+            let id = stage.ids[other].to_string();
+            let address = [
+                "127.0.0.1".into(),
+                stage.cluster.nodes[other].port.to_string(),
+                stage.bus.port(at, other).to_string(),
+            ];
+            let known = if command == "MEET" { address.to_vec() } else { vec![id] };
+            words.splice(place..=place, known);
+        }
+        match command.as_str() {
+            "PUBLISH" => words.extend(["channel".into(), "message".into()]),
+            _ => words.insert(0, "CLUSTER".into()),
+        }
+        if command == "FAILOVER" && words.len() == 2 {
+            self.follows_closely(at)?;
+        }
+        let reply = stage.cluster.nodes[at].connect()?.call(&words)?;
+        match (reply, refused) {
+            // Other servers get one command for each slot, as `slotproof cluster` sends them.
+            (Value::Error(e), _) if command == "SETSLOTSRANGE" && e.starts_with("ERR unknown subcommand") => {
+                let arguments: Vec<&str> = text.split_whitespace().skip(1).collect();
+                let bounds: Vec<u16> = arguments.iter().map_while(|word| word.parse().ok()).collect();
+                let action = arguments[bounds.len()..].join(" ");
+                let mut slots = bounds.chunks_exact(2).flat_map(|range| range[0]..=range[1]);
+                slots.try_for_each(|slot| self.command(at, &format!("SETSLOT {slot} {action}"), refused))
+            }
+            (Value::Error(e), None) => Err(Trouble::Differs(format!("{} refuses: {e}", self.name(at)))),
+            (Value::Error(_), Some(_)) | (_, None) => Ok(()),
+            (_, Some(why)) => Err(Trouble::Differs(format!(
+                "{} accepts the command, and was to refuse: {why}",
+                self.name(at)
+            ))),
+        }
+    }
+
+    /// Waits until a replica has the data of its master. Otherwise a manual failover could run out
+    /// of time.
+    fn follows_closely(&self, replica: usize) -> Result<(), Trouble> {
+        let until = Instant::now() + LONG_PATIENCE;
+        loop {
+            let info = self.stage.cluster.nodes[replica].ask("INFO replication")?.text().unwrap_or_default();
+            if info.contains("master_link_status:up") {
+                return Ok(());
+            }
+            if Instant::now() > until {
+                return Err(Trouble::Differs(format!(
+                    "{} does not get the data of its master",
+                    self.name(replica)
+                )));
+            }
+            std::thread::park_timeout(Duration::from_millis(10));
+        }
+    }
+
+    /// Changes a key as a client that the node must serve.
+    pub(super) fn change(
+        &mut self,
+        n: usize,
+        at: usize,
+        key: usize,
+        writes: bool,
+        asking: bool,
+    ) -> Result<(), Trouble> {
+        self.writes += 1;
+        let value = format!("write {}", self.writes);
+        let name = self.stage.keys[key].clone();
+        let words: &[&str] = if writes { &["SET", &name, &value] } else { &["DEL", &name] };
+        if let Value::Error(e) = self.stage.request(at, words, asking)? {
+            return Err(Trouble::Differs(format!("{} does not serve the client: {e}", self.name(at))));
+        }
+        let after = self.states[n + 1];
+        if !self.stage.world.is_written(after, key) {
+            self.stage.latest[key] = None;
+        } else if self.stage.world.copies(after, key)[at] == Some(Copy::Latest) {
+            self.stage.latest[key] = self.stage.digest(at, key)?;
+        }
+        Ok(())
+    }
+
+    /// Sends a request that the node must redirect to another node.
+    pub(super) fn sent_on(&self, at: usize, key: usize, asking: bool, to: usize) -> Result<(), Trouble> {
+        let reply = self.stage.request(at, &["SET", &self.stage.keys[key], "sent on"], asking)?;
+        let address = self.stage.cluster.nodes[to].address();
+        match &reply {
+            Value::Error(e) if e.ends_with(&address) => Ok(()),
+            Value::Error(e) => Err(Trouble::Differs(format!("{} answers the client: {e}", self.name(at)))),
+            _ => Err(Trouble::Differs(format!("{} serves the client, and was to send it on", self.name(at)))),
+        }
+    }
+}

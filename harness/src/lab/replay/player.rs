@@ -1,0 +1,517 @@
+//! Makes the steps of a story happen with real nodes. After each step it checks whether the nodes
+//! behave like the model.
+
+use slotproof_model::check::explore::Path;
+use slotproof_model::check::properties::Copy;
+use slotproof_model::check::world::{Deed, Letter, World, WorldState};
+use slotproof_model::{Message, NodeId, Saved, Slot, Timer};
+
+use super::bus::{kind_name, names_only};
+use super::courier::Courier;
+use super::reading::{comparable, parse};
+use super::stage::{LONG_PATIENCE, LONG_VALIDITY, PATIENCE, Stage, VALIDITY_FACTOR};
+use super::{Trouble, time};
+use crate::admin::resp::Value;
+
+/// How many heartbeats of a node are tried until one contains gossip about the right nodes. A node
+/// chooses them at random.
+const TRIES: usize = 40;
+
+/// A story that is being replayed.
+pub(super) struct Player<'a> {
+    pub(super) stage: Stage<'a>,
+    pub(super) states: Vec<&'a WorldState>,
+    pub(super) deeds: Vec<Deed>,
+    /// Heartbeats that were sent earlier and have not arrived, each with its letter (its
+    /// description in the story).
+    pub(super) parked: Vec<(Letter, Message)>,
+    pub(super) couriers: Vec<Courier>,
+    /// All contents of each node's nodes.conf so far, each with the step after which it was read.
+    pub(super) files: Vec<Vec<(usize, Saved, String)>>,
+    /// For each node, whether a power failure has ended it.
+    pub(super) unplugged: Vec<bool>,
+    /// The number of changes by clients so far.
+    pub(super) writes: usize,
+    /// The replicas whose connections to their masters are cut.
+    cut_off: Vec<usize>,
+}
+
+impl<'a> Player<'a> {
+    pub(super) fn new(stage: Stage<'a>, path: &'a Path<World>) -> Self {
+        let world = stage.world;
+        let states: Vec<&WorldState> =
+            std::iter::once(&path.start).chain(path.steps.iter().map(|step| &step.state)).collect();
+        let deeds =
+            path.steps.iter().zip(&states).map(|(step, from)| world.deed(from, &step.action)).collect();
+        let nodes = world.scenario().nodes.len();
+        let mut player = Self {
+            stage,
+            states,
+            deeds,
+            parked: Vec::new(),
+            couriers: Vec::new(),
+            files: vec![Vec::new(); nodes],
+            unplugged: vec![false; nodes],
+            writes: 0,
+            cut_off: Vec::new(),
+        };
+        player.remember_files(0);
+        player
+    }
+
+    /// Makes the step at this position happen.
+    pub(super) fn play(&mut self, n: usize) -> Result<(), Trouble> {
+        if n == 0 {
+            self.leave_replicas_behind()?;
+        }
+        self.write_old_heartbeats(n)?;
+        self.cut_streams(n)?;
+        let deed = self.deeds[n].clone();
+        let hurried = time::forgives(self, n)?;
+        time::allow_prompt_election(self, n)?;
+        let ends = |node: usize| self.stage.has_ended(self.states[n + 1], node);
+        let is_fatal = matches!(&deed, Deed::Hears { to, .. } if ends(*to));
+        match self.act(n, &deed) {
+            // The node may end before it answers. The look at the nodes below shows whether it has ended.
+            Err(Trouble::Differs(_)) if is_fatal => {}
+            done => done?,
+        }
+        // Steps that follow by themselves may have happened already.
+        let later = (n + 1..self.deeds.len()).take_while(|&next| self.follows(next)).count();
+        let letters = self.stage.world.letters(self.states[n + 1 + later]);
+        // A node rarely has a connection to a node that it has just found to be failing.
+        let is_sure = |l: &Letter| !l.is_routine && l.about != Some(l.to);
+        let letters: Vec<Letter> = letters.into_iter().filter(is_sure).collect();
+        let is_eager = self.is_eager(n + 1);
+        self.stage.bus.expect(&letters, !is_eager).map_err(|letter| {
+            let (from, to) = (self.name(letter.from), self.name(letter.to));
+            Trouble::Differs(format!("{from} was to send {} to {to}, and did not", named(letter.kind)))
+        })?;
+        time::goes_on(self, n, &deed)?;
+        let waits = matches!(deed, Deed::Copies { .. } | Deed::Timer { .. } | Deed::HasAllData { .. });
+        let patience = if waits { LONG_PATIENCE } else { PATIENCE };
+        self.stage.look(&self.states[n + 1..=n + 1 + later + usize::from(is_eager)], patience)?;
+        hurried.map(|node| time::calm_down(self, node)).transpose()?;
+        self.remember_files(n + 1);
+        self.mend_streams(n)?;
+        Ok(())
+    }
+
+    /// Cuts the connections of replicas that must not hear of this step at their masters. A real
+    /// replica hears of it at once. In the story such a replica replaces its master without it.
+    fn cut_streams(&mut self, n: usize) -> Result<(), Trouble> {
+        for replica in 0..self.stage.ids.len() {
+            let Some(master) = self.master_of(n, replica) else { continue };
+            if self.cut_off.contains(&replica) || !self.misses(n, replica, master) {
+                continue;
+            }
+            self.cut_stream(replica, master)?;
+        }
+        Ok(())
+    }
+
+    fn cut_stream(&mut self, replica: usize, master: usize) -> Result<(), Trouble> {
+        // The replica can't connect again, because the master has no password.
+        self.stage.set(replica, "masterauth", "none")?;
+        self.stage.cluster.nodes[master].ask("CLIENT KILL TYPE replica")?;
+        let node = &self.stage.cluster.nodes[replica];
+        time::wait("the replica loses its master", || {
+            let info = node.ask("INFO replication")?.text().unwrap_or_default();
+            Ok(info.contains("master_link_status:down"))
+        })?;
+        self.cut_off.push(replica);
+        Ok(())
+    }
+
+    /// Brings about replicas that have an old value of a key in all of the story. Such a replica gets
+    /// the first value, is cut off, and misses the second one.
+    fn leave_replicas_behind(&mut self) -> Result<(), Trouble> {
+        for key in 0..self.stage.keys.len() {
+            for replica in 0..self.stage.ids.len() {
+                let is_old =
+                    |state: &&WorldState| self.stage.world.copies(state, key)[replica] == Some(Copy::Old);
+                let Some(master) = self.master_of(0, replica).filter(|_| self.states.iter().all(is_old))
+                else {
+                    continue;
+                };
+                if !self.cut_off.contains(&replica) {
+                    self.cut_stream(replica, master)?;
+                }
+                let value = format!("not at {}", self.name(replica));
+                self.stage.request(master, &["SET", &self.stage.keys[key], &value], false)?.ok()?;
+                self.stage.latest[key] = self.stage.digest(master, key)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Prepares a node that is about to crash, if it starts as a replica whose data is outdated. The
+    /// real node then judges the age of its data. If its master fails before the replica has reached it,
+    /// the real replica must not reach it either.
+    fn prepare_restart(&mut self, n: usize, node: usize) -> Result<(), Trouble> {
+        let starts = |deed: &Deed| matches!(deed, Deed::Starts { node: at, .. } if *at == node);
+        let Some(start) = (n..self.deeds.len()).find(|&at| starts(&self.deeds[at])) else { return Ok(()) };
+        if !self.is_outdated(start + 1, node) {
+            return Ok(());
+        }
+        self.stage.cluster.nodes[node].set(VALIDITY_FACTOR, LONG_VALIDITY)?;
+        let end = self.deeds.len();
+        let stays_alone = (start + 1..=end).all(|at| self.is_outdated(at, node))
+            && !self.deeds[start..].contains(&Deed::Copies { node })
+            && self.master_of(end, node).is_some_and(|it| self.stage.world.is_down(self.states[end], it));
+        if stays_alone {
+            self.stage.cluster.nodes[node].set("masterauth", "none")?;
+        }
+        Ok(())
+    }
+
+    /// Whether a node is a replica whose data is too old for an election, in a state of the story.
+    pub(super) fn is_outdated(&self, at: usize, node: usize) -> bool {
+        let state = &self.stage.world.node_states(self.states[at])[node].0;
+        state.is_outdated() && state.myself().is_replica()
+    }
+
+    /// Whether a master gets, changes or deletes a key in this step, or gets a slot, and the replica
+    /// does not know of it until it replaces the master. Slots are in the stream only if the rules say
+    /// so.
+    fn misses(&self, n: usize, replica: usize, master: usize) -> bool {
+        let world = self.stage.world;
+        let promotion = (n + 1..self.states.len())
+            .find(|&at| world.is_up(self.states[at], replica) && self.master_of(at, replica).is_none());
+        let Some(end) = promotion else { return false };
+        let never = |knows: &dyn Fn(usize, usize) -> bool| {
+            knows(n + 1, master) && !knows(n, master) && (n + 1..=end).all(|at| !knows(at, replica))
+        };
+        let scenario = world.scenario();
+        let rules = scenario.rules_of(scenario.nodes[master].rules.as_deref());
+        let id = self.stage.ids[master];
+        let copy = |key, at: usize, node: usize| world.copies(self.states[at], key)[node];
+        (0..self.stage.keys.len()).any(|key| {
+            never(&|at, node| copy(key, at, node) == Some(Copy::Latest))
+                || never(&|at, node| copy(key, at, node).is_none())
+                || copy(key, n, replica) == Some(Copy::Latest)
+                    && copy(key, n + 1, master) == Some(Copy::Latest)
+                    && (n + 1..=end).all(|at| copy(key, at, replica) == Some(Copy::Old))
+        }) || rules.is_ok_and(|rules| rules.replicas_know_open_slots)
+            && (0..scenario.slots).any(|slot| {
+                never(&|at, node| {
+                    let states = world.node_states(self.states[at]);
+                    states[node].0.owner(Slot::new(slot)).is_some_and(|owner| owner.id == id)
+                })
+            })
+    }
+
+    /// Lets replicas follow a master again after they have been promoted.
+    fn mend_streams(&mut self, n: usize) -> Result<(), Trouble> {
+        let is_promoted = |replica: &usize| self.master_of(n + 1, *replica).is_none();
+        let promoted: Vec<usize> = self.cut_off.iter().copied().filter(is_promoted).collect();
+        for &replica in &promoted {
+            self.stage.cluster.nodes[replica].connect()?.ask(&["CONFIG", "SET", "masterauth", ""])?;
+        }
+        self.cut_off.retain(|replica| !promoted.contains(replica));
+        Ok(())
+    }
+
+    /// Returns the master that a node follows in a state of the story.
+    fn master_of(&self, at: usize, node: usize) -> Option<usize> {
+        let master = self.stage.world.node_states(self.states[at])[node].0.myself().master?;
+        self.stage.ids.iter().position(|id| *id == master)
+    }
+
+    /// Whether a step happens by itself, so that it may come early.
+    fn follows(&self, n: usize) -> bool {
+        matches!(&self.deeds[n], Deed::HasAllData { .. } | Deed::Copies { .. } | Deed::Nothing)
+    }
+
+    /// Whether this step is a heartbeat that a candidate receives directly after its election
+    /// delay. In the model the candidate may act only then, but a real one may act at once.
+    fn is_eager(&self, n: usize) -> bool {
+        let Some(Deed::Hears { to, .. }) = self.deeds.get(n) else { return false };
+        self.deeds[n - 1] == Deed::Timer { node: *to, timer: Timer::ElectionDelay }
+    }
+
+    pub(super) fn name(&self, node: usize) -> &str {
+        &self.stage.world.scenario().nodes[node].name
+    }
+
+    /// Collects the heartbeats that are outdated after a step. They must be sent before it.
+    fn write_old_heartbeats(&mut self, n: usize) -> Result<(), Trouble> {
+        let world = self.stage.world;
+        let old = |state: &WorldState| world.letters(state).into_iter().filter(|l| l.is_routine);
+        let mut known: Vec<Letter> = old(self.states[n]).collect();
+        if let Deed::Receives { letter, stays: false, .. } = &self.deeds[n]
+            && let Some(at) = known.iter().position(|l| l == letter)
+        {
+            known.remove(at);
+        }
+        for letter in old(self.states[n + 1]).collect::<Vec<_>>() {
+            if let Some(at) = known.iter().position(|l| *l == letter) {
+                known.remove(at);
+                continue;
+            }
+            let arrival = self.deeds[n + 1..].iter().find_map(|deed| match deed {
+                Deed::Receives { letter: arrives, gossip, .. } if *arrives == letter => Some(gossip.clone()),
+                _ => None,
+            });
+            let message =
+                self.heartbeat(n, letter.from, letter.to, letter.reply, &arrival.unwrap_or_default())?;
+            self.parked.push((letter, message));
+        }
+        Ok(())
+    }
+
+    /// Makes a node send a heartbeat with gossip about these nodes. Nodes that it suspects are
+    /// always included.
+    fn heartbeat(
+        &self,
+        n: usize,
+        from: usize,
+        to: usize,
+        reply: bool,
+        gossip: &[usize],
+    ) -> Result<Message, Trouble> {
+        let state = &self.stage.world.node_states(self.states[n])[from].0;
+        let mut wanted: Vec<NodeId> = gossip.iter().map(|&node| self.stage.ids[node]).collect();
+        wanted.extend(state.peers().iter().filter(|p| p.is_pfail() && !p.is_fail()).map(|p| p.id));
+        // If a PING from the receiver contains no news for this node, such a PING is delivered, and
+        // its answer is used.
+        let is_answer = reply && !self.stage.world.would_tell(self.states[n], to, from);
+        for _ in 0..TRIES {
+            let mut message = match (reply, is_answer) {
+                (false, _) => self.stage.ping(from, to)?,
+                (true, false) => self.stage.bus.pong(from)?,
+                (true, true) => {
+                    let mut ping = self.stage.ping(to, from)?;
+                    names_only(&mut ping, &[]);
+                    let answer = self.stage.bus.deliver(to, from, &ping)?;
+                    answer.ok_or_else(|| Trouble::Differs("a PING was not answered".into()))?
+                }
+            };
+            if names_only(&mut message, &wanted) {
+                return Ok(message);
+            }
+        }
+        let wanted: Vec<&str> = gossip.iter().map(|&node| self.name(node)).collect();
+        let (from, to) = (self.name(from), self.name(to));
+        Err(Trouble::Differs(format!("no heartbeat of {from} to {to} names {}", wanted.join(" and "))))
+    }
+
+    fn act(&mut self, n: usize, deed: &Deed) -> Result<(), Trouble> {
+        match deed {
+            Deed::Hears { from, to, reply, gossip } => {
+                let message = self.heartbeat(n, *from, *to, *reply, gossip)?;
+                if *reply {
+                    self.stage.bus.answer(*to, *from, &message)?;
+                } else {
+                    self.stage.bus.deliver(*from, *to, &message)?;
+                }
+            }
+            Deed::Receives { letter, gossip, stays } => {
+                if kind_name(letter.kind) == "auth-req" {
+                    time::votes(self, n, letter.to)?;
+                }
+                self.receive(n, letter, gossip, *stays)?;
+            }
+            Deed::Loses { from, to, reply, keep } => self.stage.bus.lose(*from, *to, *reply, *keep),
+            Deed::Timer { node, timer } => time::passes(self, n, *node, *timer)?,
+            Deed::Suspects { node, peer } => time::suspects(self, n, *node, *peer)?,
+            Deed::Command { at, text, refused } => self.command(*at, text, refused.as_deref())?,
+            Deed::Migrates { from, to, key, replace, is_refused } => {
+                let ends = (*from, *to, *key);
+                let is_answered = !self.deeds[n..].iter().any(|deed| {
+                    matches!(deed, Deed::BreaksOff { from, to, key, timed_out: true } if (*from, *to, *key) == ends)
+                });
+                let source = &self.stage.cluster.nodes[*from];
+                let name = &self.stage.keys[*key];
+                match (Courier::send(source, ends, name, *replace, is_answered)?, is_refused) {
+                    (Ok(courier), false) => self.couriers.push(courier),
+                    (Err(Value::Error(_)), true) => {}
+                    (Ok(_), true) => return Err(Trouble::Differs("the source was to refuse MIGRATE".into())),
+                    (Err(answer), _) => {
+                        return Err(Trouble::Differs(format!("the source answered MIGRATE with {answer:?}")));
+                    }
+                }
+            }
+            Deed::Restores { from, to, key, is_late } => {
+                let at = self.courier((*from, *to, *key), *is_late)?;
+                self.couriers[at].restore(&self.stage.cluster.nodes[*to])?;
+                if *is_late {
+                    self.couriers.remove(at);
+                }
+            }
+            Deed::Answered { from, to, key } => {
+                let at = self.courier((*from, *to, *key), false)?;
+                self.couriers.remove(at).answer()?;
+            }
+            Deed::BreaksOff { from, to, key, timed_out } => {
+                let at = self.courier((*from, *to, *key), false)?;
+                let courier = &mut self.couriers[at];
+                if *timed_out { courier.gives_up()? } else { courier.breaks()? }
+            }
+            Deed::Changes { at, key, writes, asking } => self.change(n, *at, *key, *writes, *asking)?,
+            Deed::SentOn { at, key, asking, to: Some(to) } => self.sent_on(*at, *key, *asking, *to)?,
+            Deed::Crashes { node, power, .. } => {
+                self.prepare_restart(n, *node)?;
+                self.stage.cluster.nodes[*node].kill();
+                self.stage.bus.ended(*node);
+                self.couriers.retain_mut(|courier| courier.survives(*node));
+                self.unplugged[*node] = *power;
+            }
+            Deed::Starts { node, saved } => {
+                self.start(*node, saved)?;
+                self.stage.connects(self.states[n + 1], *node)?;
+                time::starts(self, n, *node)?;
+            }
+            Deed::Disk { node, full: true } => self.stage.cluster.nodes[*node].fill_disk()?,
+            Deed::Disk { node, full: false } if self.stage.world.is_down(self.states[n], *node) => {}
+            Deed::Disk { node, full: false } => self.stage.cluster.nodes[*node].free_disk()?,
+            Deed::Pause { node, goes_on: false } => self.stage.cluster.nodes[*node].pause()?,
+            Deed::Pause { node, goes_on: true } => self.stage.cluster.nodes[*node].resume()?,
+            Deed::Breaks { from, to } => {
+                self.stage.bus.break_line(*from, *to);
+                self.stage.bus.is_connected(*from, *to)?;
+            }
+            Deed::LosesPing { from, to } => self.stage.bus.lose_ping(*from, *to),
+            Deed::WrongName { node, peer, .. } => {
+                let bus = &self.stage.bus;
+                let mut ping = bus.ping(*node, *peer)?;
+                names_only(&mut ping, &[]);
+                if let Some(mut pong) = bus.deliver(*node, *peer, &ping)? {
+                    names_only(&mut pong, &[]);
+                    bus.answer(*node, *peer, &pong)?;
+                }
+                bus.lead(*node, *peer, *peer);
+            }
+            Deed::ToldFail { node, subject } => {
+                let teller = self.others(n, *node).into_iter().find(|other| other != subject);
+                let teller = teller.ok_or_else(|| Trouble::Impossible("no other node runs".into()))?;
+                if self.master_of(n, *node).is_some() && self.master_of(n + 1, *node).is_none() {
+                    // The replica takes over without an election, by votes that it still has.
+                    time::allow_failover(self, *node)?;
+                }
+                self.stage.bus.fail(*node, *subject, teller)?;
+            }
+            Deed::Connects { node, to } => self.connect(n, *node, *to)?,
+            Deed::HasAllData { .. } | Deed::Copies { .. } | Deed::SentOn { to: None, .. } | Deed::Nothing => {
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles the step in which a node connects to a new peer. Real nodes have connected already,
+    /// and have sent a MEET if one was needed. A PING must be sent again.
+    fn connect(&self, n: usize, node: usize, to: usize) -> Result<(), Trouble> {
+        let is_first = |l: &Letter| !l.reply && !l.is_routine && (l.from, l.to, l.kind) == (node, to, 0);
+        if let Some(letter) = self.stage.world.letters(self.states[n + 1]).into_iter().find(is_first) {
+            let message = self.stage.bus.ping(node, to)?;
+            self.stage.bus.put_back(&letter, message);
+        }
+        Ok(())
+    }
+
+    fn courier(&self, ends: (usize, usize, usize), is_late: bool) -> Result<usize, Trouble> {
+        let is_it = |c: &Courier| (c.from, c.to, c.key) == ends && c.is_late == is_late;
+        let at = self.couriers.iter().position(is_it);
+        at.ok_or_else(|| Trouble::Differs("no request of such a MIGRATE is under way".into()))
+    }
+
+    /// Delivers a message that was on its way.
+    fn receive(&mut self, n: usize, letter: &Letter, gossip: &[usize], stays: bool) -> Result<(), Trouble> {
+        let mut message = if letter.is_routine {
+            let at = self.parked.iter().position(|(parked, _)| parked == letter);
+            let at = at.ok_or_else(|| Trouble::Differs("no old heartbeat is under way".into()))?;
+            if stays { self.parked[at].1.clone() } else { self.parked.remove(at).1 }
+        } else {
+            let message = self.stage.bus.take(letter)?;
+            if stays {
+                self.stage.bus.put_back(letter, message.clone());
+            }
+            message
+        };
+        let wanted: Vec<NodeId> = gossip.iter().map(|&node| self.stage.ids[node]).collect();
+        if !names_only(&mut message, &wanted) {
+            return Err(Trouble::Differs(format!(
+                "the heartbeat of {} names other nodes",
+                self.name(letter.from)
+            )));
+        }
+        let (from, to) = (letter.from, letter.to);
+        if letter.reply {
+            return Ok(self.stage.bus.answer(to, from, &message)?);
+        }
+        let answer = self.stage.bus.deliver(from, to, &message)?;
+        let is_awaited = |l: &Letter| l.reply && !l.is_routine && (l.from, l.to) == (to, from);
+        if let Some(answer) = answer
+            && self.stage.world.letters(self.states[n + 1]).iter().any(is_awaited)
+        {
+            self.stage.bus.keep_answer(from, to, answer);
+        }
+        Ok(())
+    }
+
+    /// Records the contents of each nodes.conf, if the story contains a power failure. After it, a
+    /// node may start with an old file.
+    fn remember_files(&mut self, step: usize) {
+        if !self.deeds.iter().any(|deed| matches!(deed, Deed::Crashes { power: true, .. })) {
+            return;
+        }
+        let slots = self.stage.world.scenario().slots;
+        for node in 0..self.files.len() {
+            let text = std::fs::read_to_string(self.stage.file(node)).unwrap_or_default();
+            if let Ok(saved) = parse(&text, slots) {
+                self.files[node].push((step, saved, text));
+            }
+        }
+    }
+
+    /// Starts a node again. After a power failure, its nodes.conf has the contents that were last
+    /// forced to disk. A node for which the world describes an older file starts from the file of
+    /// the model.
+    fn start(&mut self, node: usize, saved: &Saved) -> Result<(), Trouble> {
+        if std::mem::take(&mut self.unplugged[node]) {
+            let wanted = comparable(saved.clone(), self.stage.world.scenario().slots);
+            let found = self.files[node].iter().rev().find(|(_, known, _)| *known == wanted);
+            let Some((_, _, text)) = found else {
+                let why = format!("{} never had the nodes.conf with which it is to start", self.name(node));
+                return Err(Trouble::Differs(why));
+            };
+            std::fs::write(self.stage.file(node), text)?;
+        } else if self.stage.world.scenario().nodes[node].disk.is_some() {
+            self.stage.replace_file(node, saved)?;
+        }
+        Ok(self.stage.cluster.nodes[node].restart()?)
+    }
+
+    /// Returns the final view of each node, line by line, with the names of the story.
+    pub(super) fn views(&self) -> Vec<(String, String)> {
+        let mut all = Vec::new();
+        for (n, node) in self.stage.cluster.nodes.iter().enumerate() {
+            let view = node.ask("CLUSTER NODES").ok().and_then(|view| view.text()).unwrap_or_default();
+            for line in view.lines() {
+                // The address is left out, because it differs in each replay.
+                let line: Vec<&str> =
+                    line.split(' ').enumerate().filter(|(n, _)| *n != 1).map(|(_, word)| word).collect();
+                let ids = self.stage.ids.iter().enumerate();
+                let line = ids.fold(line.join(" "), |text, (n, id)| text.replace(id.as_str(), self.name(n)));
+                all.push((self.name(n).to_string(), line));
+            }
+        }
+        all
+    }
+
+    /// Returns the other nodes that run in a state.
+    pub(super) fn others(&self, n: usize, node: usize) -> Vec<usize> {
+        let runs = |other: &usize| *other != node && self.stage.world.is_up(self.states[n], *other);
+        (0..self.stage.ids.len()).filter(runs).collect()
+    }
+}
+
+/// Returns the name of a type of message in a story.
+fn named(kind: u16) -> String {
+    match kind_name(kind) {
+        "auth-req" => "a request for votes".into(),
+        "auth-ack" => "a vote".into(),
+        "mfstart" => "the wish to replace it".into(),
+        other => format!("a message of the type {}", other.to_uppercase()),
+    }
+}

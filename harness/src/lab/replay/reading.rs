@@ -1,0 +1,150 @@
+//! Reads the states of real nodes, and compares them with those of a world.
+
+use std::io;
+
+use slotproof_model::check::properties::Copy;
+use slotproof_model::check::scenario::Scenario;
+use slotproof_model::check::world::{World, WorldState};
+use slotproof_model::{
+    Address, Epoch, Flags, NodeId, NodeState, Saved, SavedNode, Slot, SlotSet, nodes_conf,
+};
+
+use crate::admin::resp::Value;
+use crate::lab::cluster::Node;
+
+/// Reduces a node's state to the part that both a world and CLUSTER NODES contain.
+pub(super) fn comparable(mut saved: Saved, slots: u16) -> Saved {
+    const SHOWN: Flags = Flags::MASTER.with(Flags::REPLICA).with(Flags::PFAIL).with(Flags::FAIL);
+    saved.last_vote_epoch = Epoch::ZERO;
+    let me = saved.me;
+    if saved.nodes.iter().any(|node| node.id == me && node.flags.any(Flags::REPLICA)) {
+        // A replica knows the open slots of its master, and does not show them.
+        saved.migrating.clear();
+        saved.importing.clear();
+    }
+    for node in &mut saved.nodes {
+        let mut own = SlotSet::new(slots);
+        node.slots.iter().filter(|slot| slot.index() < usize::from(slots)).for_each(|slot| {
+            own.insert(slot);
+        });
+        (node.slots, node.address, node.hostname) = (own, Address::default(), None);
+        node.flags = Flags(node.flags.0 & SHOWN.0);
+    }
+    saved
+}
+
+/// Reads the state of a real node.
+pub(super) fn read(node: &Node, slots: u16) -> io::Result<Saved> {
+    let text = node.ask("CLUSTER NODES")?.text().unwrap_or_default();
+    let epoch = node.info("cluster_current_epoch")?;
+    parse(&format!("{text}vars currentEpoch {epoch} lastVoteEpoch 0\n"), slots)
+}
+
+/// Reads the state from the text of a nodes.conf.
+pub(super) fn parse(text: &str, slots: u16) -> io::Result<Saved> {
+    let loaded = nodes_conf::parse(text.as_bytes()).map_err(io::Error::other)?;
+    let saved = loaded.map(|loaded| loaded.saved).ok_or_else(|| io::Error::other("nodes.conf is empty"))?;
+    Ok(comparable(saved, slots))
+}
+
+/// The names of the nodes in a world, for messages.
+pub(super) struct Names<'a> {
+    pub(super) scenario: &'a Scenario,
+    pub(super) ids: &'a [NodeId],
+}
+
+impl Names<'_> {
+    fn of(&self, id: &NodeId) -> String {
+        let position = self.ids.iter().position(|known| known == id);
+        position.map_or_else(|| id.to_string(), |n| self.scenario.nodes[n].name.clone())
+    }
+
+    /// Describes all differences between the found and the expected state of a node.
+    pub(super) fn differences(&self, expected: &Saved, found: &Saved) -> Vec<String> {
+        let me = self.of(&expected.me);
+        let mut all = Vec::new();
+        for node in &expected.nodes {
+            match found.nodes.iter().find(|n| n.id == node.id) {
+                None => all.push(format!("{me} does not know {}", self.of(&node.id))),
+                Some(shown) => self.compare(&me, node, shown, &mut all),
+            }
+        }
+        let is_extra = |n: &&SavedNode| expected.nodes.iter().all(|known| known.id != n.id);
+        all.extend(found.nodes.iter().filter(is_extra).map(|n| format!("{me} knows {}", self.of(&n.id))));
+        let mut say = |what: &str, is: String, expected: String| {
+            if is != expected {
+                all.push(format!("{me}: {what} is {is}, and not {expected}"));
+            }
+        };
+        say("current epoch", found.current_epoch.to_string(), expected.current_epoch.to_string());
+        let open = |slots: &std::collections::BTreeMap<Slot, NodeId>| {
+            let all: Vec<String> =
+                slots.iter().map(|(slot, n)| format!("slot {slot}: {}", self.of(n))).collect();
+            if all.is_empty() { "none".to_string() } else { all.join(", ") }
+        };
+        say("migrating", open(&found.migrating), open(&expected.migrating));
+        say("importing", open(&found.importing), open(&expected.importing));
+        all
+    }
+
+    fn compare(&self, me: &str, expected: &SavedNode, shown: &SavedNode, all: &mut Vec<String>) {
+        let whose =
+            if self.of(&expected.id) == me { String::new() } else { format!("{}'s ", self.of(&expected.id)) };
+        let mut say = |what: &str, is: String, expected: String| {
+            if is != expected {
+                all.push(format!("{me}: {whose}{what} is {is}, and not {expected}"));
+            }
+        };
+        let role = |n: &SavedNode| match &n.master {
+            Some(master) => format!("replica of {}", self.of(master)),
+            None if n.flags.any(Flags::REPLICA) => "replica".into(),
+            None => "master".into(),
+        };
+        say("role", role(shown), role(expected));
+        say("epoch", shown.config_epoch.to_string(), expected.config_epoch.to_string());
+        say("slots", format!("{:?}", shown.slots), format!("{:?}", expected.slots));
+        let status = |n: &SavedNode| match (n.flags.any(Flags::FAIL), n.flags.any(Flags::PFAIL)) {
+            (true, _) => "FAIL".to_string(),
+            (_, true) => "PFAIL".to_string(),
+            _ => "up".to_string(),
+        };
+        say("status", status(shown), status(expected));
+    }
+}
+
+/// Extends the name of a key by a hash tag, so that the key is in this slot.
+pub(super) fn key_name(name: &str, slot: u16) -> String {
+    let in_slot = |tag: &u32| u16::from(slotproof_model::key_slot(format!("{{{tag}}}").as_bytes())) == slot;
+    let tag = (0..).find(in_slot).unwrap_or_default();
+    format!("{name}{{{tag}}}")
+}
+
+/// Returns a digest of a key's value at a node, or `None` if the node has no such key. It does not
+/// matter which node owns the slot.
+pub(super) fn digest(node: &Node, key: &str, slot: u16) -> io::Result<Option<String>> {
+    let Value::Array(keys) = node.ask(&format!("CLUSTER GETKEYSINSLOT {slot} 100"))? else { return Ok(None) };
+    if keys.iter().all(|found| found.text().as_deref() != Some(key)) {
+        return Ok(None);
+    }
+    match node.ask(&format!("DEBUG DIGEST-VALUE {key}"))? {
+        Value::Array(all) => Ok(all.first().and_then(Value::text)),
+        _ => Ok(None),
+    }
+}
+
+/// Rates the copy of a key, given the digest of its latest value.
+pub(super) fn worth(found: Option<&String>, latest: Option<&String>, expected: Option<Copy>) -> Option<Copy> {
+    match (found, expected) {
+        (None, _) => None,
+        (Some(value), _) if Some(value) == latest => Some(Copy::Latest),
+        // The other kinds of old values cannot be told apart here.
+        (Some(_), Some(other)) if other != Copy::Latest => Some(other),
+        (Some(_), _) => Some(Copy::Old),
+    }
+}
+
+/// Returns the states of the world's nodes in the form in which real nodes show them.
+pub(super) fn expected(world: &World, state: &WorldState) -> Vec<Saved> {
+    let slots = world.scenario().slots;
+    world.node_states(state).iter().map(|(node, _)| comparable(NodeState::saved(node), slots)).collect()
+}

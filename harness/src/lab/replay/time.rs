@@ -1,0 +1,242 @@
+//! Controls time in a live replay. Nodes have a very long node timeout, so that nothing happens by
+//! itself. If the story needs a timeout, one node gets a short node timeout for a while.
+
+use std::io;
+use std::time::Duration;
+
+use slotproof_model::check::world::Deed;
+use slotproof_model::{ManualFailover, Timer};
+
+use super::Trouble;
+use super::bus::kind_name;
+use super::player::Player;
+use super::stage::LONG_PATIENCE;
+use crate::lab::cluster::Node;
+
+const NODE_TIMEOUT: &str = "cluster-node-timeout";
+const NO_FAILOVER: &str = "cluster-replica-no-failover";
+/// The node timeout of a node that shall suspect another one, in milliseconds.
+const HASTY: &str = "300";
+/// The node timeout of a replica whose election shall fail, in milliseconds. Its time for votes is
+/// then two seconds.
+const ELECTION: &str = "1000";
+/// Slightly more than the time for votes, and than the time until the next election.
+const VOTES: Duration = Duration::from_millis(2_200);
+/// Slightly more than the time for which a forgotten node is not learned again.
+const BLACKLIST: Duration = Duration::from_secs(61);
+/// Slightly more than the time limit of a manual failover.
+const MANUAL: Duration = Duration::from_millis(5_200);
+/// Slightly more than the time between two runs of a node's cron.
+const CRON: Duration = Duration::from_millis(150);
+/// The log messages of servers when a replica starts to wait before it asks for votes.
+const DELAYED: [&str; 2] = ["Start of election delayed", "I ask for votes soon"];
+
+/// Waits for a fixed time.
+fn pass(time: Duration) {
+    std::thread::sleep(time);
+}
+
+/// Makes a timer of a node run out.
+pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -> Result<(), Trouble> {
+    let stage = &player.stage;
+    match timer {
+        Timer::StartupDelay | Timer::RejoinDelay => {
+            if stage.world.node_states(player.states[n + 1])[node].0.state_ok() {
+                stage.is_ok(node)?;
+            }
+        }
+        Timer::ElectionDelay => {
+            if elects_again(&player.deeds[n + 1..], node) {
+                hurry(player, n, node)?;
+            }
+            allow_failover(player, node)?;
+        }
+        Timer::ElectionTimeout if elects_again(&player.deeds[n..], node) => pass(VOTES),
+        Timer::ElectionRetry if is_delayed_again(&player.deeds[n..], node) => {
+            pass(VOTES);
+            plans_election(player, node)?;
+            let next = player.deeds[n..].iter().position(|deed| is(deed, node, Timer::ElectionDelay));
+            if !elects_again(&player.deeds[n + next.unwrap_or(0) + 1..], node) {
+                calm_down(player, node)?;
+            }
+        }
+        Timer::VoteExpires(_) if votes_later(&player.deeds[n..], node) => pass(VOTES),
+        Timer::BlacklistExpires(_) => pass(BLACKLIST),
+        Timer::ManualFailoverEnds => pass(MANUAL),
+        Timer::HandshakeExpires(_) => {
+            return Err(Trouble::Impossible("a handshake that runs out is not brought about".into()));
+        }
+        // These timers change nothing that a node shows, and nothing in the story depends on them.
+        Timer::ElectionTimeout
+        | Timer::ElectionRetry
+        | Timer::VoteExpires(_)
+        | Timer::ReportExpires { .. }
+        | Timer::PongOverdue(_)
+        | Timer::AskForVotesAgain
+        | Timer::ReplicaMigration => {}
+    }
+    Ok(())
+}
+
+/// Allows a replica to replace its failed master.
+pub(super) fn allow_failover(player: &Player<'_>, node: usize) -> io::Result<()> {
+    player.stage.set(node, NO_FAILOVER, "no")
+}
+
+/// Allows a replica to replace its failed master, if it asks for votes in this step without a delay.
+/// Under the rules of Redis it does so while a manual failover still waits for the master.
+pub(super) fn allow_prompt_election(player: &Player<'_>, n: usize) -> io::Result<()> {
+    let [before, after] = [n, n + 1].map(|at| player.stage.world.node_states(player.states[at]));
+    for (node, ((before, _), (after, _))) in before.iter().zip(&after).enumerate() {
+        let asks = after.election().epoch > before.election().epoch;
+        if asks && matches!(after.manual_failover(), ManualFailover::Asked | ManualFailover::CatchingUp(_)) {
+            allow_failover(player, node)?;
+        }
+    }
+    Ok(())
+}
+
+/// Waits until a replica has planned its next election. The story decides when it goes on.
+fn plans_election(player: &Player<'_>, node: usize) -> Result<(), Trouble> {
+    let stage = &player.stage;
+    let before = delays(&stage.cluster.nodes[node])?;
+    allow_failover(player, node)?;
+    wait("the replica begins a new election", || Ok(delays(&stage.cluster.nodes[node])? > before))?;
+    Ok(stage.set(node, NO_FAILOVER, "yes")?)
+}
+
+/// Lets a node plan its election directly after its start, if it gets a vote before it asks for
+/// votes. A replica drops the votes that it has when it plans an election.
+pub(super) fn starts(player: &Player<'_>, n: usize, node: usize) -> Result<(), Trouble> {
+    let rest = &player.deeds[n + 1..];
+    let is_vote = |deed: &Deed| matches!(deed, Deed::Receives { letter, .. } if letter.to == node && kind_name(letter.kind) == "auth-ack");
+    let (vote, asks) =
+        (rest.iter().position(is_vote), rest.iter().position(|deed| is(deed, node, Timer::ElectionDelay)));
+    match (vote, asks) {
+        (Some(vote), Some(asks)) if vote < asks => plans_election(player, node),
+        _ => Ok(()),
+    }
+}
+
+/// Prevents a replica that has asked for votes from starting its next election by itself. This is
+/// needed if the story lets the current election fail.
+pub(super) fn goes_on(player: &Player<'_>, n: usize, deed: &Deed) -> Result<(), Trouble> {
+    if let Deed::Timer { node, timer: Timer::ElectionDelay } = deed
+        && elects_again(&player.deeds[n + 1..], *node)
+    {
+        player.stage.set(*node, NO_FAILOVER, "yes")?;
+    }
+    Ok(())
+}
+
+/// Prepares a master that is about to be asked for its vote. If it must vote again later about the
+/// same failed master, it gets a short node timeout, so that it may do so soon.
+pub(super) fn votes(player: &Player<'_>, n: usize, node: usize) -> Result<(), Trouble> {
+    let expires =
+        |deed: &Deed| matches!(deed, Deed::Timer { node: at, timer: Timer::VoteExpires(_) } if *at == node);
+    if let Some(at) = player.deeds[n..].iter().position(expires)
+        && votes_later(&player.deeds[n + at..], node)
+    {
+        hurry(player, n, node)?;
+    }
+    Ok(())
+}
+
+/// Whether a master is asked for a vote in these steps.
+fn votes_later(deeds: &[Deed], node: usize) -> bool {
+    deeds.iter().any(|deed| {
+        matches!(deed, Deed::Receives { letter, .. } if letter.to == node && kind_name(letter.kind) == "auth-req")
+    })
+}
+
+/// Makes a node suspect another one. For a moment it has a short node timeout, and hears from all
+/// nodes except the suspected one.
+pub(super) fn suspects(player: &Player<'_>, n: usize, node: usize, peer: usize) -> Result<(), Trouble> {
+    let stage = &player.stage;
+    let others = player.others(n, node).into_iter().filter(|other| *other != peer).collect();
+    stage.bus.assure(node, others);
+    stage.set(node, NODE_TIMEOUT, HASTY)?;
+    let id = stage.ids[peer].to_string();
+    let is_suspected = || {
+        let view = stage.cluster.nodes[node].view()?;
+        let fails = |flags: &str| flags.split(',').any(|flag| matches!(flag, "fail" | "fail?"));
+        Ok(view.iter().any(|seen| seen.id == id && fails(&seen.flags)))
+    };
+    wait("the node suspects the other one", is_suspected)?;
+    calm_down(player, node)?;
+    // The node may have closed a silent connection, which it opens again in its next cron run.
+    pass(CRON);
+    Ok(stage.bus.is_connected(node, peer)?)
+}
+
+/// Gives a node a short node timeout, so that elections run out soon. Meanwhile it hears from all
+/// other nodes, so that it suspects none.
+fn hurry(player: &Player<'_>, n: usize, node: usize) -> io::Result<()> {
+    player.stage.bus.assure(node, player.others(n, node));
+    player.stage.set(node, NODE_TIMEOUT, ELECTION)
+}
+
+/// Gives a node its long node timeout again.
+pub(super) fn calm_down(player: &Player<'_>, node: usize) -> io::Result<()> {
+    player.stage.set(node, NODE_TIMEOUT, player.stage.calm)?;
+    player.stage.bus.assure(node, Vec::new());
+    Ok(())
+}
+
+/// Prepares a node that takes back the FAIL of a master with slots in this step, which it does only
+/// after two node timeouts. Returns that node, which has to [`calm_down`] after the step.
+pub(super) fn forgives(player: &Player<'_>, n: usize) -> io::Result<Option<usize>> {
+    let world = player.stage.world;
+    let [before, after] = [n, n + 1].map(|at| world.node_states(player.states[at]));
+    let node = (0..before.len()).filter(|&node| world.is_up(player.states[n], node)).find(|&node| {
+        let mut failed = before[node].0.peers().iter().filter(|peer| peer.is_fail() && peer.is_voting());
+        failed.any(|peer| after[node].0.peer(&peer.id).is_some_and(|now| !now.is_fail()))
+    });
+    let node = node.filter(|&node| world.is_up(player.states[n + 1], node));
+    if let Some(node) = node {
+        hurry(player, n, node)?;
+        pass(VOTES);
+    }
+    Ok(node)
+}
+
+fn is(deed: &Deed, node: usize, timer: Timer) -> bool {
+    *deed == Deed::Timer { node, timer }
+}
+
+/// Whether a replica waits once more before it asks for votes.
+fn is_delayed_again(deeds: &[Deed], node: usize) -> bool {
+    deeds.iter().any(|deed| is(deed, node, Timer::ElectionDelay))
+}
+
+/// Whether the current election runs out, and another one follows.
+fn elects_again(deeds: &[Deed], node: usize) -> bool {
+    let over = deeds.iter().position(|deed| is(deed, node, Timer::ElectionRetry));
+    over.is_some_and(|at| is_delayed_again(&deeds[at..], node))
+}
+
+/// Counts how often a replica has started to wait before it asks for votes.
+fn delays(node: &Node) -> io::Result<usize> {
+    let mut all = 0;
+    for entry in std::fs::read_dir(&node.dir)? {
+        let path = entry?.path();
+        if path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log-")) {
+            let log = std::fs::read(path)?;
+            let log = String::from_utf8_lossy(&log);
+            all += log.lines().filter(|line| DELAYED.iter().any(|text| line.contains(text))).count();
+        }
+    }
+    Ok(all)
+}
+
+/// Checks a condition again and again until it is true.
+pub(super) fn wait(what: &str, mut fact: impl FnMut() -> io::Result<bool>) -> Result<(), Trouble> {
+    let until = std::time::Instant::now() + LONG_PATIENCE;
+    while !fact()? {
+        if std::time::Instant::now() > until {
+            return Err(Trouble::Differs(format!("waited in vain: {what}")));
+        }
+        std::thread::park_timeout(Duration::from_millis(5));
+    }
+    Ok(())
+}

@@ -1,0 +1,209 @@
+//! The faults: each is chosen at random, injected, and undone.
+
+use std::fmt;
+use std::io;
+use std::path::Path;
+use std::sync::LazyLock;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use clap::ValueEnum;
+use clap::builder::PossibleValue;
+use slotproof_model::NodeId;
+
+use super::{Strain, finished, with_role};
+use crate::lab::cluster::{Cluster, Node, wait_for};
+use crate::lab::gate::{Gate, Passage};
+use crate::lab::random::Random;
+use crate::lab::takeover::{Takeover, kill_master};
+
+/// The greatest number of bus connections that one fault cuts or delays.
+const MAX_LINKS: u64 = 4;
+
+/// What goes wrong in a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum Fault {
+    /// A master is killed (`kill -9`), and started again later.
+    MasterKilled,
+    /// A replica is killed, and started again later.
+    ReplicaKilled,
+    /// A master is paused (SIGSTOP) for a random time, which may be longer than the node timeout.
+    Paused,
+    /// An operator lets a replica replace its master.
+    RolesChanged,
+    /// Single connections of the bus are cut. Other connections between the same nodes may still
+    /// work.
+    LinksCut,
+    /// Messages on single connections of the bus are delayed.
+    LinksDelayed,
+    /// A node can write neither `nodes.conf` nor its append-only file for a while.
+    DiskFull,
+    /// For a while no node receives messages from others, so no master has a majority.
+    BusCut,
+    /// A master loses its only replica, and a replica of another master takes its place.
+    ReplicaLost,
+    /// An operator raises the config epochs of masters.
+    EpochsRaised,
+    /// An operator removes the owners of some slots at a node by mistake, and repairs the cluster.
+    SlotsDropped,
+    /// An operator removes a replica, and adds it as a new node.
+    ReplicaReplaced,
+}
+
+/// A fault of any family. [`Fault`] cannot grow, because programs match on all its variants.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum AnyFault {
+    /// A failure of a node, of a connection or of a disk, or an action of an operator.
+    Basic(Fault),
+    /// A fault that strains a node, or takes its place.
+    Strain(Strain),
+}
+
+impl fmt::Debug for AnyFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Basic(fault) => fault.fmt(f),
+            Self::Strain(strain) => strain.fmt(f),
+        }
+    }
+}
+
+impl ValueEnum for AnyFault {
+    fn value_variants<'a>() -> &'a [Self] {
+        static ALL: LazyLock<Vec<AnyFault>> = LazyLock::new(|| {
+            let basic = Fault::value_variants().iter().copied().map(AnyFault::Basic);
+            basic.chain(Strain::value_variants().iter().copied().map(AnyFault::Strain)).collect()
+        });
+        &ALL
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        match self {
+            Self::Basic(fault) => fault.to_possible_value(),
+            Self::Strain(strain) => strain.to_possible_value(),
+        }
+    }
+}
+
+/// The consequences of a fault.
+#[derive(Debug, Default)]
+pub(super) struct Struck {
+    /// What clients have noticed of a killed master.
+    pub(super) takeover: Option<Takeover>,
+    /// The master that an operator has replaced. No acknowledged write may be lost there.
+    pub(super) handed_over: Option<usize>,
+    /// A master that has lost its data files, and a time at which it was down. It goes on with the data
+    /// of its replica, so it may lose what a failover may lose.
+    pub(super) emptied: Option<(usize, Instant)>,
+    /// Whether the source of the move was killed while its replica stood still.
+    pub(super) has_stale_source: bool,
+    /// A key that was written with success, and its value.
+    pub(super) written: Option<(String, String)>,
+    /// What went wrong beside the history of the clients, one sentence each.
+    pub(super) violations: Vec<String>,
+}
+
+/// The parameters of a fault.
+pub(super) struct Striker<'a> {
+    pub(super) tool: &'a Path,
+    pub(super) cluster: &'a mut Cluster,
+    pub(super) gates: &'a [Gate],
+    pub(super) random: &'a mut Random,
+    pub(super) node_timeout_ms: u64,
+    /// The positions of the source and of the target, if slots move.
+    pub(super) moving: &'a [usize],
+}
+
+impl Striker<'_> {
+    /// Injects a fault, and undoes it.
+    pub(super) fn strike(&mut self, fault: AnyFault) -> io::Result<Struck> {
+        self.wait(300);
+        let mut struck = Struck::default();
+        let fault = match fault {
+            AnyFault::Basic(fault) => fault,
+            AnyFault::Strain(strain) => return self.strain(strain, &mut struck).map(|()| struck),
+        };
+        match fault {
+            Fault::MasterKilled => {
+                let victim = self.one_of(with_role(self.cluster, true)?);
+                struck.takeover = Some(kill_master(self.cluster, victim)?);
+                self.wait(self.node_timeout_ms);
+                self.cluster.nodes[victim].restart()?;
+            }
+            Fault::ReplicaKilled => {
+                let victim = self.one_of(with_role(self.cluster, false)?);
+                self.cluster.nodes[victim].kill();
+                self.wait(2 * self.node_timeout_ms);
+                self.cluster.nodes[victim].restart()?;
+            }
+            Fault::Paused => {
+                let victim = self.one_of(with_role(self.cluster, true)?);
+                self.cluster.nodes[victim].pause()?;
+                self.wait(3 * self.node_timeout_ms);
+                self.cluster.nodes[victim].resume()?;
+            }
+            Fault::RolesChanged => struck.handed_over = Some(self.change_roles()?),
+            Fault::LinksCut => self.disturb_links(Passage::Cut)?,
+            Fault::LinksDelayed => self.disturb_links(Passage::Held)?,
+            Fault::DiskFull => {
+                let victim = self.random.below(self.cluster.nodes.len() as u64) as usize;
+                self.cluster.nodes[victim].fill_disk()?;
+                self.wait(3 * self.node_timeout_ms);
+                self.cluster.nodes[victim].free_disk()?;
+            }
+            Fault::BusCut => {
+                self.gates.iter().for_each(|gate| gate.set(Passage::Cut));
+                self.wait(3 * self.node_timeout_ms);
+                self.gates.iter().for_each(|gate| gate.set(Passage::Open));
+            }
+            Fault::ReplicaLost => self.lose_replica()?,
+            Fault::EpochsRaised => self.raise_epochs()?,
+            Fault::SlotsDropped => self.drop_slots()?,
+            Fault::ReplicaReplaced => self.replace_replica()?,
+        }
+        Ok(struck)
+    }
+
+    /// Waits for a random time.
+    pub(super) fn wait(&mut self, most_ms: u64) {
+        thread::park_timeout(Duration::from_millis(100 + self.random.below(most_ms)));
+    }
+
+    pub(super) fn one_of(&mut self, nodes: Vec<usize>) -> usize {
+        nodes[self.random.below(nodes.len() as u64) as usize]
+    }
+
+    /// Lets a replica replace its master, and returns the position of the former master.
+    fn change_roles(&mut self) -> io::Result<usize> {
+        let replica = self.one_of(with_role(self.cluster, false)?);
+        let node = &self.cluster.nodes[replica];
+        let (id, view) = (node.id()?, node.view()?);
+        let master = view.iter().find(|seen| seen.id == id).map(|seen| seen.master.clone());
+        let ids = self.cluster.nodes.iter().map(Node::id).collect::<io::Result<Vec<_>>>()?;
+        let master = ids.iter().position(|id| Some(id) == master.as_ref());
+        // On a busy machine the time limit of a failover (five seconds) may be too short, so it is
+        // repeated.
+        let words = ["cluster".into(), "failover".into(), node.address()];
+        wait_for("the replica replaces its master", || Ok(finished(self.tool, &words).is_ok()))?;
+        master.ok_or_else(|| io::Error::other("a replica has no master"))
+    }
+
+    /// Cuts or delays some random connections for a random time, which may be longer than the node
+    /// timeout.
+    fn disturb_links(&mut self, passage: Passage) -> io::Result<()> {
+        let nodes = self.cluster.nodes.len() as u64;
+        let mut links: Vec<(usize, NodeId)> = Vec::new();
+        for _ in 0..=self.random.below(MAX_LINKS) {
+            let (from, to) = (self.random.below(nodes), self.random.below(nodes - 1));
+            // A node has no connection to itself.
+            let to = if to >= from { to + 1 } else { to };
+            let peer = self.cluster.nodes[from as usize].id()?;
+            links.push((to as usize, peer.parse().map_err(io::Error::other)?));
+        }
+        links.iter().for_each(|(to, peer)| self.gates[*to].set_for(*peer, passage));
+        self.wait(3 * self.node_timeout_ms);
+        links.iter().for_each(|(to, peer)| self.gates[*to].unset_for(peer));
+        Ok(())
+    }
+}

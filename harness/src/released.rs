@@ -1,0 +1,11 @@
+//! The released paths of modules that have moved. Code of this repository does not use them.
+
+#[doc(hidden)]
+pub use crate::admin::{audit, manager, planner, reshard, resp};
+#[doc(hidden)]
+pub use crate::lab::{
+    bench, client, cluster, conform, demo, gate, history, load, ports, random, replay, roles, takeover,
+    tools, torture,
+};
+#[doc(hidden)]
+pub use crate::report::{browse, check, picture};
