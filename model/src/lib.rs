@@ -15,6 +15,7 @@
 //! | [`Effects`] | what the shell has to do, in order | the step |
 //! | [`RouteTable`] | which node serves a client's request; routing reads nothing else | [`NodeState::route_table`], after [`Effect::RoutesChanged`] |
 //! | [`migrate::Transfer`] | which keys MIGRATE deletes, when it does so, and what it answers | the shell, one for each MIGRATE |
+//! | [`shard`] | whose data is newer, who copies whom, and who may join after a start | the shell, which moves the data |
 //! | [`wire`], [`nodes_conf`], [`view`] | messages as bytes, nodes.conf as text, what CLUSTER NODES, SLOTS, SHARDS and INFO show | |
 //!
 //! A step reads only the state, the configuration, its input and the keyspace. So equal inputs lead
@@ -71,8 +72,8 @@
 //!   The shell then writes the state after the step ([`NodeState::saved`], [`nodes_conf::render`]).
 //!   With `fsync` the file and its directory are durable before any later effect is executed.
 //!   Otherwise a node could forget a vote or a claim that it has sent. The file is replaced as a
-//!   whole, by a rename. One process has one nodes.conf, which it locks. A new node is saved before
-//!   anything else happens.
+//!   whole, and may have a durable copy: [`shard::conf`] says which of both counts at a start. One
+//!   process has one nodes.conf, which it locks. A new node is saved before anything else happens.
 //! - **No promise that is not saved.** If nodes.conf can't be written, the shell ends the node, or
 //!   it takes steps by [`NodeState::step_and_save`]. That function then refuses commands and takes
 //!   back new epochs.
@@ -118,8 +119,8 @@
 //!   [`Body::ManualFailoverStart`]. Before a message for which [`NodeState::is_ahead_of_me`] holds, a
 //!   master gets its exact offset.
 //! - **Start.** Before a node with a nodes.conf gets [`Input::Start`], the shell asks the peers that
-//!   [`Saved::witnesses`] names. It waits, or copies the data of a replica, as [`Saved::admission`]
-//!   says. It gives no data to a replica meanwhile.
+//!   a [`shard::Inquiry`] names. It waits, or copies the data of a replica, as that decides. It gives
+//!   no data to a replica meanwhile ([`shard::Wait`]).
 //! - **Bounds.** The shell limits the size of a message, and the bytes that wait to be sent on a
 //!   connection. The core limits the size of the table of nodes.
 #![forbid(unsafe_code)]
@@ -141,6 +142,7 @@ mod note;
 mod protocol;
 mod route;
 mod rules;
+pub mod shard;
 mod state;
 mod text;
 mod types;

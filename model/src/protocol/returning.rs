@@ -63,7 +63,8 @@ pub enum Busy {
 }
 
 /// Another reason why a starting node does not know whether a peer has newer data that it can copy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub enum Gap {
     /// The peer runs, and refuses a question: it is full, runs a script, or wants a password.
@@ -94,7 +95,8 @@ impl Gap {
 }
 
 /// Why a node should not join.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Objection {
     /// Another node with its name runs.
     SecondNode(Address),
@@ -120,7 +122,8 @@ pub enum Objection {
 }
 
 /// What a node does at its start.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Admission {
     /// It joins the cluster.
     Join,

@@ -6,7 +6,8 @@ use core::str::FromStr;
 
 /// How far data goes in the life of a shard. Data with later writes has the greater value. The default
 /// is the value of no data.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Progress {
     /// The number of a history of writes. A later history has a greater number.
     pub history: u64,
@@ -15,7 +16,8 @@ pub struct Progress {
 }
 
 /// What a node has reported about the files from which it would start. The default promises nothing.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct FileReport {
     /// The operating system has these writes. They survive the end of the process.
     pub written: Progress,

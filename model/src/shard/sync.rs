@@ -1,0 +1,135 @@
+//! Both sides of PSYNC, and what a replica says about its data.
+//!
+//! Redis has these rules in `slaveTryPartialResynchronization`, `masterTryPartialResynchronization` and
+//! `replicationGetSlaveOffset` (replication.c).
+
+use super::history::Mismatch;
+use super::lineage::{Lineage, Link, Stream};
+use super::origin::{Origin, ReplicaData, Start};
+use crate::protocol::election::Validity;
+
+/// Why a server gives its data to no replica now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum NoSync {
+    /// It is a replica that is not connected with its master.
+    NoLink,
+    /// It lacks a write of its master.
+    LacksWrite,
+}
+
+/// Why a replica needs a dump.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum FullSync {
+    /// Its data is not a part of this history.
+    History(Mismatch),
+    /// The backlog does not have the byte that it asks for.
+    Backlog,
+}
+
+impl Lineage {
+    /// Returns the arguments of this replica's PSYNC: an id, and the first byte that it does not have.
+    /// `offset` is that of its stream. It asks for a dump with `?` and -1.
+    pub fn request(&self, offset: u64) -> (&str, i64) {
+        match self.resumes() && !self.wants_dump {
+            true => (self.history.id(), i64::try_from(offset).unwrap_or(i64::MAX).saturating_add(1)),
+            false => ("?", -1),
+        }
+    }
+
+    /// Returns why this server refuses SYNC and PSYNC, if it does.
+    pub fn sync_refusal(&self) -> Option<NoSync> {
+        match self.following {
+            Some(following) if following.link != Link::Up => Some(NoSync::NoLink),
+            _ => self.lacks_write.then_some(NoSync::LacksWrite),
+        }
+    }
+
+    /// Judges the arguments of a replica's PSYNC. Returns the offset after which the replica gets the
+    /// stream, or why it needs a dump.
+    pub fn continuation(&self, stream: &Stream, id: &[u8], offset: i64) -> Result<u64, FullSync> {
+        self.history.check(id, offset).map_err(FullSync::History)?;
+        let has = offset.checked_sub(1).and_then(|before| u64::try_from(before).ok());
+        let is_kept =
+            |at: &u64| stream.backlog_start.is_some_and(|start| (start..=stream.offset).contains(at));
+        has.filter(is_kept).ok_or(FullSync::Backlog)
+    }
+
+    /// Whether this is a replica whose stream can continue where it ended.
+    pub(super) fn resumes(&self) -> bool {
+        self.following.is_some_and(|following| following.resumes)
+    }
+
+    /// Whether a dump arrives that belongs to the history of the old data. Clients may use the old data
+    /// while it is loaded.
+    pub fn loads_same_history(&self) -> bool {
+        self.following.is_some_and(|following| following.link == Link::Dump { is_same_history: true })
+    }
+
+    /// Whether the data lacks a write that this replica could not apply. Such a replica acknowledges
+    /// nothing, and refuses each command that would promote it.
+    pub fn lacks_write(&self) -> bool {
+        self.lacks_write
+    }
+
+    /// Returns the offset that this node announces on the bus, if its stream has `offset`.
+    ///
+    /// It is 0 if a replica has only a part of the data or of the writes, or data of another history than
+    /// its master. Then it ranks last in an election, and peers do not send clients to it. A replica that
+    /// has only fallen behind keeps its offset until it drops its data for the dump.
+    pub fn announced_offset(&self, offset: u64) -> u64 {
+        let is_incomplete = self.following.is_some_and(|it| {
+            let differs = it.link == Link::Dump { is_same_history: false };
+            differs || self.lacks_write || !it.resumes || it.is_of_other_shard
+        });
+        if is_incomplete { 0 } else { offset }
+    }
+
+    /// Whether this replica may not be elected ([`crate::Input::Replicated`]). `silent_ms` is the time since
+    /// the stream of its master last brought something. Data that no master has confirmed since this
+    /// server became a replica counts as infinitely old.
+    pub fn is_outdated(&self, validity: Validity, silent_ms: u64) -> bool {
+        self.following.is_some_and(|it| {
+            let age_ms = if it.was_up { silent_ms } else { u64::MAX };
+            it.is_of_other_shard || self.lacks_write || validity.is_outdated(age_ms)
+        })
+    }
+
+    /// Returns the offset after the last write of a master that this server has, if its stream has `offset`.
+    /// Later bytes of the stream have changed no data.
+    pub fn last_write(&self, offset: u64) -> u64 {
+        // The writes of a transaction count when it is complete.
+        self.last_write.min(offset)
+    }
+
+    /// Returns the history to which the data belongs, and the offset up to which it has the writes.
+    /// `None` means that this is not known, or that the data is not that of this shard.
+    pub fn place(&self, offset: u64) -> Option<(&str, u64)> {
+        match (self.following, &self.origin) {
+            (Some(following), _) if !following.resumes || following.is_of_other_shard => None,
+            (_, Origin::At { id, offset }) if self.history.is_first() => Some((id, *offset)),
+            (None, _) if self.history.is_first() => None,
+            (None, _) => Some((self.history.id(), offset)),
+            (Some(_), _) => Some((self.history.id(), self.last_write(offset))),
+        }
+    }
+
+    /// Returns what INFO tells of the data of this replica. `None` means that it is a master, or has no data
+    /// of its shard.
+    pub fn replica_data(&self, offset: u64, has_keys: bool) -> Option<ReplicaData<'_>> {
+        let (id, offset) = self.following.and(self.place(offset))?;
+        let history = &self.history;
+        let second = u64::try_from(history.second_offset()).ok().map(|end| (history.second_id(), end));
+        Some(ReplicaData { id, offset, second, has_keys })
+    }
+
+    /// Whether this replica saves its data before it takes a dump that contains `start`. It does so if it
+    /// has writes that its master has not loaded. It was down or cut off then, so the master could not copy
+    /// them. If the save fails, it keeps its data.
+    pub fn saves_before_dump(&self, offset: u64, has_keys: bool, start: &Start) -> bool {
+        self.replica_data(offset, has_keys).is_some_and(|data| start.lacks(&data))
+    }
+}
