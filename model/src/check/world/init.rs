@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::reduce::symmetry::Symmetry;
+use super::shell::{ALL_DATA, In};
 use super::state::{Cell, Disk, Label, Life, OperatorCell, Rest, Shape, WorldState};
-use super::store::contents::{ALL_DATA, Contents, In};
+use super::store::contents::Contents;
 use super::verdict::tried::Tried;
 use super::{World, node_id};
 use crate::check::scenario::{

@@ -16,6 +16,7 @@
 mod events;
 mod init;
 mod reduce;
+mod shell;
 mod state;
 mod store;
 mod story;
@@ -32,10 +33,11 @@ use super::questions::Question;
 use super::scenario::{Account, Client, FaultKind, MAX_NODES, Scenario, ScenarioError, ScriptStep};
 use crate::input::Timer;
 
+pub(crate) use shell::node_id;
+use shell::{In, Outcome, Pick, Sent};
 pub use state::WorldState;
 use state::{Life, OperatorPhase, Rest, Shape};
-pub(crate) use store::contents::node_id;
-use store::contents::{Contents, In, Outcome, Pick, Sent};
+use store::contents::Contents;
 use store::edit::{Bound, Next, Only, Removal};
 use store::successors::{Events, Hop, Memory};
 pub use story::deeds::{Deed, Letter};

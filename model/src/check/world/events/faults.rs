@@ -3,8 +3,8 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::{Account, FaultKind, link_bit};
+use crate::check::world::shell::In;
 use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Rest, Stage};
-use crate::check::world::store::contents::In;
 use crate::check::world::store::edit::{Bound, Next, Only, Removal};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};

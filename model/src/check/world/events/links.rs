@@ -8,8 +8,8 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::{MAX_NODES, link_bit};
+use crate::check::world::shell::{In, Sent};
 use crate::check::world::state::{Life, Rest};
-use crate::check::world::store::contents::{In, Sent};
 use crate::check::world::store::edit::{Next, Only, Removal};
 use crate::check::world::store::messages::{Item, What};
 use crate::check::world::store::successors::{Events, HeartbeatLink};

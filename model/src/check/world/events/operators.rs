@@ -3,8 +3,8 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::{FaultKind, Refusal, ScriptStep};
+use crate::check::world::shell::{In, node_id};
 use crate::check::world::state::{Label, Life, OperatorPhase, Rest, Stage, TransferCell};
-use crate::check::world::store::contents::{In, node_id};
 use crate::check::world::store::edit::{Bound, Next};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};

@@ -1,8 +1,8 @@
 //! The steps in which a replica gets data from the server at the address of its master.
 
 use crate::check::explore::StepKind;
+use crate::check::world::shell::In;
 use crate::check::world::state::Rest;
-use crate::check::world::store::contents::In;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::protocol::manual_failover::ManualFailover;

@@ -8,8 +8,8 @@ use std::collections::HashSet;
 
 use crate::check::explore::{Counterexample, Property, Report};
 use crate::check::scenario::FaultKind;
+use crate::check::world::shell::In;
 use crate::check::world::state::Rest;
-use crate::check::world::store::contents::In;
 use crate::check::world::{World, WorldState};
 use crate::input::Timer;
 use crate::protocol::election::Stage;

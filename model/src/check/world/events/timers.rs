@@ -2,8 +2,8 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::{FaultKind, MESSAGE_MILLIS};
+use crate::check::world::shell::{In, Outcome, Sent, node_id, position_of};
 use crate::check::world::state::{Life, Rest};
-use crate::check::world::store::contents::{In, Outcome, Sent, node_id, position_of};
 use crate::check::world::store::edit::{Next, Only};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};

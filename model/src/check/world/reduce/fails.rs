@@ -4,8 +4,8 @@
 //! messages, and no number: there may always be another one.
 
 use crate::check::explore::StepKind;
+use crate::check::world::shell::{In, Sent};
 use crate::check::world::state::{Life, Rest};
-use crate::check::world::store::contents::{In, Sent};
 use crate::check::world::store::edit::{Next, Removal};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};

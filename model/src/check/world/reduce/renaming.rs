@@ -11,7 +11,7 @@ use crate::types::address::Address;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
 
-use crate::check::world::store::contents::{HeaderContent, node_id};
+use crate::check::world::shell::{HeaderContent, node_id};
 
 /// One way in which nodes change places.
 pub(crate) struct Renaming {

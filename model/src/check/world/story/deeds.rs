@@ -4,8 +4,8 @@
 use crate::check::properties::Copy;
 use crate::check::scenario::{FaultKind, ScriptStep};
 use crate::check::world::events::links::{is_reply, source, target};
+use crate::check::world::shell::Pick;
 use crate::check::world::state::{Op, Stage, TransferCell, WorldState};
-use crate::check::world::store::contents::Pick;
 use crate::check::world::store::messages::{Item, What};
 use crate::check::world::verdict::judge::copy;
 use crate::check::world::{Move, Step, World};

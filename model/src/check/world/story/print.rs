@@ -3,8 +3,8 @@
 use std::fmt::{Display, Write};
 
 use crate::check::scenario::{FaultKind, ScriptStep};
+use crate::check::world::shell::Pick;
 use crate::check::world::state::{Disk, Label, Life, Op, OperatorPhase, Rest, WorldState};
-use crate::check::world::store::contents::Pick;
 use crate::check::world::store::messages::What;
 use crate::check::world::{Move, World};
 use crate::input::{Input, Timer};

@@ -4,8 +4,8 @@
 use crate::check::properties::voters_among;
 use crate::check::scenario::ScriptStep;
 use crate::check::world::World;
+use crate::check::world::shell::{OF_ELECTIONS, Taken, position_of};
 use crate::check::world::state::{KeyCell, Label, Rest};
-use crate::check::world::store::contents::{OF_ELECTIONS, Taken, position_of};
 use crate::effect::{Effect, To};
 use crate::input::Input;
 use crate::message::Body;

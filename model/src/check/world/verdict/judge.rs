@@ -8,10 +8,9 @@ use crate::check::properties::{self as named, Cluster, Copy, KeyView, NodeStep, 
 use crate::check::questions::Asks;
 use crate::check::scenario::ScriptStep;
 use crate::check::world::events::links::{is_reply, source, target};
+use crate::check::world::shell::{In, OF_ELECTIONS, Outcome, S5_APPLIES, S10_APPLIES, Taken, WRONG};
 use crate::check::world::state::{Actor, Label, Life, Rest, WorldState};
-use crate::check::world::store::contents::{
-    Facts, In, OF_ELECTIONS, Outcome, S5_APPLIES, S10_APPLIES, Taken, WRONG,
-};
+use crate::check::world::store::contents::Facts;
 use crate::check::world::store::messages::What;
 use crate::check::world::{Move, Step, World};
 use crate::state::NodeState;

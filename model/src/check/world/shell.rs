@@ -1,0 +1,447 @@
+//! The shell of a node in a world. It makes the inputs of the protocol core and executes its
+//! effects, as `node/src/cluster` does for a real node.
+
+use std::sync::Arc;
+
+use super::state::{Actor, FULL_DISK};
+use super::store::contents::Contents;
+use super::verdict::ballots::{Ballot, ballot};
+use crate::check::properties::{
+    NodeStep, s4_epoch_monotone, s5_applies, s9_no_stale_owner_serve, s15_promise_kept,
+};
+use crate::check::scenario::address_of;
+use crate::config::{Config, Keyspace};
+use crate::effect::{Effect, Effects, Reply, To};
+use crate::input::{Dice, Input, Link, Receipt, Timer};
+use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
+use crate::protocol::command::Command;
+use crate::state::NodeState;
+use crate::types::address::{Address, Flags};
+use crate::types::id::{Epoch, NODE_ID_LEN, NodeId};
+use crate::types::slot::{Slot, SlotSet};
+
+/// Returns the protocol name of the node at a position. Names have the order of the positions.
+pub(crate) fn node_id(position: usize) -> NodeId {
+    let mut name = [b'0'; NODE_ID_LEN];
+    let mut rest = position;
+    for digit in name.iter_mut().rev() {
+        *digit += (rest % 10) as u8;
+        rest /= 10;
+    }
+    NodeId::parse(&name).expect("forty digits")
+}
+
+/// Returns the placeholder with this number: the name that the core gives to a node in handshake.
+fn placeholder(n: u8) -> NodeId {
+    NodeId::parse(format!("{}{n:04}", "h".repeat(36)).as_bytes()).expect("letters and digits")
+}
+
+pub(crate) fn placeholder_number(id: &NodeId) -> Option<u8> {
+    id.as_str().strip_prefix(&"h".repeat(36))?.parse().ok()
+}
+
+pub(crate) fn position_of(id: &NodeId) -> Option<u8> {
+    id.as_str().parse().ok()
+}
+
+pub(crate) fn by_ip(address: &Address) -> Option<u8> {
+    address.ip.strip_prefix("10.0.0.")?.parse::<u8>().ok().map(|n| n - 1)
+}
+
+/// The header and the gossip of a heartbeat, without the fields that no receiver reads.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct HeaderContent {
+    pub(crate) header: Header,
+    /// Gossip entries of which each heartbeat contains one or none.
+    pub(crate) picks: Vec<GossipEntry>,
+    /// Gossip entries that each heartbeat contains: those of PFAIL nodes.
+    pub(crate) always: Vec<GossipEntry>,
+}
+
+/// The nodes that the gossip of a heartbeat names: the position of one of [`HeaderContent::picks`],
+/// or with `gossip_sets` a set of them as bits. An `Option` would make each step larger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Pick(pub(crate) u8);
+
+impl Pick {
+    /// The heartbeat names none of them.
+    pub(crate) const NONE: Self = Self(u8::MAX);
+
+    fn is_none(self) -> bool {
+        self == Self::NONE
+    }
+}
+
+/// An input of a node, as a small key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum In {
+    /// A heartbeat with this header.
+    Header { header: u32, reply: bool, pick: Pick, expired: bool },
+    /// FAIL or UPDATE.
+    Message(u32),
+    /// A FAIL about the node at this position; the sender does not matter.
+    Fail(u8),
+    /// The MEET or PING of a handshake, with the sender's placeholder.
+    HandshakeRequest(u32, u8),
+    /// The PONG on a placeholder's connection.
+    Answer(u32, u8),
+    /// A PONG with this header that another node sends on the connection to the node at this
+    /// position.
+    WrongName(u32, u8),
+    /// The connection to a node in handshake has been opened.
+    LinkUp(u8),
+    /// A timer, by its position in [`Facts::timers`](super::store::contents::Facts::timers).
+    Timer(u8),
+    /// The PONG of the node at this position is overdue.
+    Overdue(u8),
+    /// The command with this number.
+    Command(u16),
+    /// The node starts with this `nodes.conf`.
+    Restart(u32),
+    /// The work that the node does before its event loop sleeps.
+    BeforeSleep,
+    /// The node is a replica, and has all data of its master.
+    HasAllData,
+    /// The node's master has told it which slots it has.
+    MasterSlots(u32),
+}
+
+/// The replication offset of a master that has stopped all writes, and of a replica that has all of
+/// its data. Worlds use no other offset but 0.
+pub(crate) const ALL_DATA: u64 = 1;
+
+impl In {
+    /// Returns the input as one number, which is a key of the tables.
+    pub(crate) fn packed(self) -> u64 {
+        let (kind, id, of) = match self {
+            Self::Header { header, reply, pick, expired } => {
+                (0, header, u64::from(pick.0) | u64::from(reply) << 8 | u64::from(expired) << 9)
+            }
+            Self::Message(id) => (1, id, 0),
+            Self::HandshakeRequest(id, of) => (2, id, of.into()),
+            Self::Answer(id, of) => (3, id, of.into()),
+            Self::LinkUp(of) => (4, 0, of.into()),
+            Self::Timer(n) => (5, 0, n.into()),
+            Self::Overdue(peer) => (6, 0, peer.into()),
+            Self::Command(n) => (7, 0, n.into()),
+            Self::Restart(saved) => (8, saved, 0),
+            Self::BeforeSleep => (9, 0, 0),
+            Self::WrongName(header, peer) => (10, header, peer.into()),
+            Self::Fail(subject) => (11, 0, subject.into()),
+            Self::HasAllData => (12, 0, 0),
+            Self::MasterSlots(id) => (13, id, 0),
+        };
+        u64::from(id) << 32 | kind << 16 | of
+    }
+
+    /// Returns the number of the command, if this packed input is one.
+    pub(crate) fn command_of(packed: u64) -> Option<u16> {
+        let number = packed as u16;
+        (packed == Self::Command(number).packed()).then_some(number)
+    }
+}
+
+/// Properties that can be judged by one node's step alone, as bits of [`Outcome::wrong`].
+pub(crate) const WRONG: [(&str, u8); 3] = [("S4", 1), ("S9", 4), ("S15", 8)];
+/// The bit of [`Outcome::wrong`] for steps that S5 has to judge, with the states of all nodes.
+pub(crate) const S5_APPLIES: u8 = 2;
+/// The bit that says that S10 has to judge this step, because it deletes the keys of a slot.
+pub(crate) const S10_APPLIES: u8 = 16;
+/// Properties of elections, as bits. Whether a step violates them depends on all votes so far.
+pub(crate) const OF_ELECTIONS: [(&str, u8); 2] = [("S2", 32), ("S3", 64)];
+
+/// The result of a node's step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Outcome {
+    pub(crate) to: u32,
+    /// Whether the new content has an epoch that is greater than the world allows.
+    pub(crate) epoch_beyond: bool,
+    pub(crate) persist: Option<bool>,
+    /// The state had to be saved, but the disk is full.
+    pub(crate) unsaved: bool,
+    /// The messages that the step sent, in order. PINGs and PONGs that come and go at any time are
+    /// steps of their own, and not listed. A broadcast PONG is listed, because later messages
+    /// cannot overtake it.
+    pub(crate) sent: Vec<Sent>,
+    /// The slots whose keys are deleted, as bits.
+    pub(crate) drops: u64,
+    pub(crate) flushes: bool,
+    /// The nodes that left the table, or whose connection is closed, as bits.
+    pub(crate) closed: u8,
+    /// The reason, if the node refused a command.
+    pub(crate) refused: Option<Box<str>>,
+    /// The violated properties of [`WRONG`], and the bits [`S5_APPLIES`] and [`S10_APPLIES`].
+    pub(crate) wrong: u8,
+    /// What the step did in an election.
+    pub(crate) ballot: Option<Ballot>,
+    /// The node was a master, and is a replica.
+    pub(crate) demotes: bool,
+}
+
+/// A step of a node with all details, which the properties of steps read.
+pub(crate) struct Taken {
+    pub(crate) before: Arc<NodeState>,
+    /// `None` for a restart from disk.
+    pub(crate) input: Option<Input>,
+    pub(crate) after: NodeState,
+    pub(crate) effects: Effects,
+    unsaved: bool,
+    asked_by: Option<(u8, u8)>,
+}
+
+impl Taken {
+    /// Returns the step in the form that the properties take.
+    pub(crate) fn as_step<'a>(&'a self, name: &'a str, config: &'a Config) -> NodeStep<'a> {
+        let Self { before, input, after, effects, .. } = self;
+        NodeStep { name, config, before, input: input.as_ref(), after, effects }
+    }
+}
+
+/// A message that a step sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sent {
+    Message {
+        to: u8,
+        id: u32,
+    },
+    HandshakeRequest {
+        to: u8,
+        id: u32,
+        placeholder: u8,
+    },
+    Answer {
+        to: u8,
+        id: u32,
+        placeholder: u8,
+    },
+    /// A PONG that answers no PING. It travels on the sender's own connection.
+    Pong {
+        to: u8,
+        header: u32,
+    },
+}
+
+/// The keys of a node, as bits.
+struct Mask<'a> {
+    slots: &'a [u16],
+    mask: u8,
+}
+
+impl Keyspace for Mask<'_> {
+    fn keys_in_slot(&self, slot: Slot) -> u64 {
+        let here = |k: usize| self.mask >> k & 1 == 1 && self.slots[k] == u16::from(slot);
+        (0..self.slots.len()).filter(|&k| here(k)).count() as u64
+    }
+
+    fn total_keys(&self) -> u64 {
+        self.mask.count_ones().into()
+    }
+}
+
+impl Contents {
+    /// Returns whether a heartbeat's pick names the candidate at this position.
+    pub(crate) fn is_picked(&self, pick: Pick, candidate: usize) -> bool {
+        if self.gossip_sets {
+            !pick.is_none() && pick.0 >> candidate & 1 == 1
+        } else {
+            usize::from(pick.0) == candidate
+        }
+    }
+
+    /// Takes the step with the protocol core.
+    pub(crate) fn take(&self, actor: Actor, key: In) -> Taken {
+        let Actor { at, state, mask } = actor;
+        let config = &self.configs[at];
+        let keys = Mask { slots: &self.key_slots, mask: mask & !FULL_DISK };
+        let before = Arc::clone(&self.facts(state).state);
+        let mut after = match key {
+            In::Restart(saved) => {
+                let mut started = NodeState::from_saved(self.saved.get(saved), config);
+                started.outdated = self.starts_outdated && started.myself().is_replica();
+                started
+            }
+            _ => NodeState::clone(&before),
+        };
+        let input = self.input(actor, key);
+        let mut effects = Effects::new();
+        let mut unsaved = false;
+        after.step_and_save(config, input.clone(), &keys, &mut effects, |_, _| {
+            unsaved = mask & FULL_DISK != 0;
+            if unsaved { Err("the disk is full".into()) } else { Ok(()) }
+        });
+        let asked_by = match (&input, key) {
+            (Input::Receive { message, .. }, In::HandshakeRequest(_, of)) => {
+                position_of(&message.header.sender).map(|from| (from, of))
+            }
+            _ => None,
+        };
+        let input = (!matches!(key, In::Restart(_))).then_some(input);
+        Taken { before, input, after, effects, unsaved, asked_by }
+    }
+
+    pub(crate) fn compute(&self, actor: Actor, key: In) -> Outcome {
+        let taken = self.take(actor, key);
+        let step = taken.as_step("", &self.configs[actor.at]);
+        let violated = [s4_epoch_monotone(&step), s9_no_stale_owner_serve(&step), s15_promise_kept(&step)];
+        let to_judge = if s5_applies(&step) { S5_APPLIES } else { 0 };
+        let mut outcome = Outcome {
+            to: 0,
+            epoch_beyond: false,
+            persist: None,
+            unsaved: taken.unsaved,
+            sent: Vec::new(),
+            drops: 0,
+            flushes: false,
+            closed: 0,
+            refused: None,
+            wrong: WRONG
+                .iter()
+                .zip(&violated)
+                .fold(to_judge, |w, ((_, bit), v)| if v.is_some() { w | bit } else { w }),
+            ballot: ballot(&taken),
+            demotes: taken.before.is_master() && !taken.after.is_master(),
+        };
+        for effect in &taken.effects.0 {
+            match effect {
+                Effect::Persist { fsync } => outcome.persist = Some(*fsync),
+                Effect::Send { to, message } => {
+                    outcome.sent.extend(self.sent(&taken.after, *to, message, taken.asked_by));
+                }
+                Effect::DropKeys(slot) => {
+                    outcome.drops |= 1 << slot.index();
+                    outcome.wrong |= S10_APPLIES;
+                }
+                Effect::FlushAll => outcome.flushes = true,
+                Effect::Disconnect(id) | Effect::Removed(id) => {
+                    outcome.closed |= position_of(id).map_or(0, |i| 1 << i);
+                }
+                Effect::Reply(Reply::Error(text)) => outcome.refused = Some(text.clone()),
+                _ => {}
+            }
+        }
+        outcome.to = self.intern(taken.after);
+        outcome.epoch_beyond = self.facts(outcome.to).epoch_beyond;
+        outcome
+    }
+
+    fn sent(&self, node: &NodeState, to: To, message: &Message, asked_by: Option<(u8, u8)>) -> Option<Sent> {
+        if let (To::Outbound(id), Body::Heartbeat { kind: Heartbeat::Pong, .. }) = (to, &message.body) {
+            let content = self.header_content(node, message.header.clone());
+            return Some(Sent::Pong { to: position_of(&id)?, header: self.headers.id(content) });
+        }
+        let beat = matches!(message.body, Body::Heartbeat { .. });
+        let mut message = message.clone();
+        message.header.flags = Flags(message.header.flags.0 & Flags::MASTER.with(Flags::REPLICA).0);
+        message.header.state_ok = false;
+        if !beat {
+            // Of the header of other messages, receivers read only the epochs; of a request for
+            // votes, also the slots.
+            if !matches!(message.body, Body::AuthRequest) {
+                message.header.slots = SlotSet::new(node.slot_count());
+            }
+            message.header.flags = Flags::NONE;
+        }
+        match to {
+            To::SameLink => {
+                let (to, placeholder) = asked_by?;
+                Some(Sent::Answer { to, id: self.messages.id(message), placeholder })
+            }
+            To::Outbound(id) => match (placeholder_number(&id), position_of(&id)) {
+                (Some(placeholder), _) => {
+                    let to = by_ip(&node.peer(&id)?.address)?;
+                    Some(Sent::HandshakeRequest { to, id: self.messages.id(message), placeholder })
+                }
+                (None, Some(to)) if !beat => Some(Sent::Message { to, id: self.messages.id(message) }),
+                _ => None,
+            },
+        }
+    }
+
+    fn input(&self, Actor { at, state, .. }: Actor, key: In) -> Input {
+        let receive = |link: Link, message: Message, expired: bool| {
+            let from = position_of(&message.header.sender).map_or(0, usize::from);
+            let receipt = Receipt {
+                from_ip: address_of(from).0.into(),
+                local_ip: address_of(at).0.into(),
+                fail_expired: expired,
+                // Within the node timeout gossip has spread every epoch.
+                import_is_old: false,
+                name_is_in_use: false,
+                pong_news: Vec::new(),
+            };
+            Input::Receive { link, message: Box::new(message), receipt, dice: Dice::Least }
+        };
+        match key {
+            In::Header { header, reply, pick, expired } => {
+                let content = self.headers.get(header);
+                let sender = content.header.sender;
+                let picked = content.picks.iter().enumerate().filter(|(n, _)| self.is_picked(pick, *n));
+                let mut gossip: Vec<GossipEntry> = picked.map(|(_, entry)| entry.clone()).collect();
+                gossip.extend(content.always.iter().cloned());
+                let kind = if reply { Heartbeat::Pong } else { Heartbeat::Ping };
+                let body = Body::Heartbeat { kind, gossip, hostname: None };
+                let link = if reply { Link::Outbound(sender) } else { Link::Inbound(Some(sender)) };
+                receive(link, Message { header: content.header.clone(), body }, expired)
+            }
+            In::Message(id) | In::HandshakeRequest(id, _) => {
+                let message = self.messages.get(id).clone();
+                receive(Link::Inbound(Some(message.header.sender)), message, true)
+            }
+            In::Fail(subject) => {
+                // The sender is any node that the receiver knows. Its epochs are zero, so they
+                // teach nothing.
+                let node = &self.facts(state).state;
+                let known = node.peers().iter().find(|p| p.id != node.me() && !p.in_handshake());
+                let mut header = self.headers.get(self.facts(state).header).header.clone();
+                header.sender = known.map_or(node.me(), |p| p.id);
+                (header.current_epoch, header.config_epoch) = (Epoch::ZERO, Epoch::ZERO);
+                let message = Message { header, body: Body::Fail(node_id(subject.into())) };
+                receive(Link::Inbound(Some(message.header.sender)), message, true)
+            }
+            In::Answer(id, of) => {
+                receive(Link::Outbound(placeholder(of)), self.messages.get(id).clone(), true)
+            }
+            In::WrongName(header, peer) => {
+                let header = self.headers.get(header).header.clone();
+                let body = Body::Heartbeat { kind: Heartbeat::Pong, gossip: Vec::new(), hostname: None };
+                receive(Link::Outbound(node_id(peer.into())), Message { header, body }, true)
+            }
+            In::LinkUp(of) => Input::LinkUp { peer: placeholder(of), dice: Dice::Least },
+            In::Timer(n) => Input::Timer(self.facts(state).timers[usize::from(n)]),
+            In::Overdue(peer) => Input::Timer(Timer::PongOverdue(node_id(peer.into()))),
+            In::Command(n) => self.commands[usize::from(n)].clone(),
+            In::Restart(_) => Input::Start,
+            In::BeforeSleep => Input::BeforeSleep,
+            In::MasterSlots(id) => Input::MasterSlots(Box::new(self.own_slots.get(id).clone())),
+            In::HasAllData => Input::Replicated { offset: ALL_DATA, outdated: false },
+        }
+    }
+
+    /// Returns what the master at this position tells its replicas before it executes a command, or
+    /// `None` if they need not know of the command first.
+    pub(crate) fn told_before(&self, at: usize, state: u32, command: &Command) -> Option<In> {
+        let told = self.facts(state).state.own_slots_before(command, &self.configs[at].rules)?;
+        Some(In::MasterSlots(self.own_slots.id(told)))
+    }
+
+    /// Returns what a heartbeat of this node with this header can carry.
+    pub(crate) fn header_content(&self, state: &NodeState, mut header: Header) -> HeaderContent {
+        let rules = &self.configs[position_of(&state.me()).map_or(0, usize::from)].rules;
+        let candidates = state.gossip_candidates(rules).filter(|_| self.gossip);
+        header.flags = Flags(header.flags.0 & Flags::MASTER.with(Flags::REPLICA).with(Flags::NOFAILOVER).0);
+        header.state_ok = false;
+        header.offset = if header.paused { ALL_DATA } else { 0 };
+        HeaderContent {
+            header,
+            picks: candidates.filter_map(|id| state.gossip_entry(&id)).collect(),
+            always: state.gossip_pfail(rules).collect(),
+        }
+    }
+}
+
+impl Outcome {
+    /// Returns whether the step changes the node, its keys or its connections, or sends a message.
+    pub(crate) fn changes(&self, from: u32) -> bool {
+        self.to != from || !self.sent.is_empty() || self.drops != 0 || self.closed != 0
+    }
+}
