@@ -1,6 +1,6 @@
 //! The built-in worlds as tables, with the counts of the ledger.
 
-use slotproof_model::check::scenario::{Budgets, Expect, Family, Faults, Scenario};
+use slotproof_model::check::scenario::{Expect, Family, Scenario};
 
 use crate::counterexamples::links;
 use crate::pages::{grouped, table};
@@ -161,56 +161,19 @@ fn line(world: &World) -> [String; 9] {
     ]
 }
 
-/// The events of a world beside messages: operators, clients and faults. A new fault budget needs a
-/// line here.
+/// The events of a world beside messages: operators, clients and faults.
 fn moves(s: &Scenario) -> String {
-    let Faults {
-        crashes,
-        power_failures,
-        absences,
-        deaths,
-        pauses,
-        cuts_out,
-        cuts_in,
-        resets,
-        early_pfail,
-        lost_replies,
-        handshake_timeouts,
-        lost_pings,
-        election_timeouts,
-        more_elections,
-        link_cuts,
-        full_disks,
-        nodes: _,
-    } = &s.faults;
     let of_operators: usize = s.operators.iter().map(|o| usize::from(o.deaths)).sum();
-    let budget = |b: &Budgets| b.0.iter().map(|spec| usize::from(spec.times)).sum::<usize>();
     let counts = [
         (s.operators.len(), "operator", "operators"),
         (s.operators.iter().map(|o| o.script.len()).sum(), "line of a script", "lines of scripts"),
         (of_operators, "death of an operator", "deaths of an operator"),
         (s.clients + s.client_kinds.iter().map(|c| c.count).sum::<usize>(), "client", "clients"),
         (s.keys.len(), "key", "keys"),
-        (budget(crashes), "crash", "crashes"),
-        (budget(power_failures), "power failure", "power failures"),
-        (budget(full_disks), "full disk", "full disks"),
-        (budget(absences), "absence", "absences"),
-        (budget(deaths), "death", "deaths"),
-        (budget(pauses), "pause", "pauses"),
-        (budget(cuts_out), "cut out", "cuts out"),
-        (budget(cuts_in), "cut in", "cuts in"),
-        (budget(link_cuts), "cut of a link", "cuts of links"),
-        (budget(lost_pings), "PING lost", "PINGs lost"),
-        (budget(election_timeouts), "election out of time", "elections out of time"),
-        (budget(more_elections), "election repeated", "elections repeated"),
-        (budget(resets), "connection lost", "connections lost"),
-        (budget(early_pfail), "early PFAIL", "early PFAILs"),
-        (budget(lost_replies), "MIGRATE reply lost", "MIGRATE replies lost"),
-        (budget(handshake_timeouts), "handshake timed out", "handshakes timed out"),
     ];
     let told = counts.iter().filter(|(n, ..)| *n > 0).map(|(n, one, many)| match n {
         1 => format!("1 {one}"),
         n => format!("{n} {many}"),
     });
-    told.collect::<Vec<String>>().join(", ")
+    told.chain(s.faults.in_words()).collect::<Vec<String>>().join(", ")
 }

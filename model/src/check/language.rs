@@ -4,6 +4,8 @@
 mod mistakes;
 mod versions;
 
+use super::scenario::FaultKind;
+
 pub(super) use mistakes::{line_of, mistake};
 pub(super) use versions::RENAMED_KEYS;
 pub use versions::{VERSION, current_name};
@@ -13,6 +15,7 @@ const SOURCE: &str = concat!(
     include_str!("scenario.rs"),
     include_str!("scenario/clients.rs"),
     include_str!("scenario/faults.rs"),
+    include_str!("scenario/kinds.rs"),
     include_str!("scenario/node.rs"),
     include_str!("scenario/script.rs"),
     include_str!("questions/mod.rs"),
@@ -132,6 +135,14 @@ pub fn keys() -> Vec<Key> {
             .split_once(&head)
             .and_then(|(_, rest)| rest.split_once("\n}"))
             .map_or("", |(body, _)| body);
+        if owner == "Faults" {
+            keys.extend(FaultKind::ALL.iter().map(|kind| Key {
+                table,
+                name: kind.key().into(),
+                kind: "Budgets".into(),
+                text: kind.row().text.concat().trim().into(),
+            }));
+        }
         keys.extend(fields(table, body));
     }
     keys

@@ -8,6 +8,7 @@ mod changed;
 mod clients;
 mod faults;
 mod file;
+mod kinds;
 mod node;
 mod script;
 mod smaller;
@@ -28,8 +29,10 @@ pub(crate) use bounds::MESSAGE_MILLIS;
 pub use built_in::BUILT_IN;
 pub(crate) use clients::Client;
 pub use clients::{ClientSpec, Does, Follows};
-pub(crate) use faults::{Account, FaultKind, link_bit};
-pub use faults::{BudgetSpec, Budgets, Faults, MAX_BUDGETS};
+pub(crate) use faults::{Account, link_bit};
+pub use faults::{BudgetSpec, Budgets, MAX_BUDGETS};
+pub use kinds::Faults;
+pub(crate) use kinds::{FaultKind, Incident, Suspicion};
 pub use node::{Belief, DiskSpec, ElectionSpec, FailoverPart, NodeSpec};
 pub use script::{Refusal, ScriptStep};
 
@@ -511,11 +514,6 @@ impl Scenario {
         if self.slots == 0 || self.slots > 64 {
             return wrong(format!("`slots = {}`: a world has 1 to 64 slots", self.slots));
         }
-        if !self.faults.lost_pings.is_empty()
-            && (self.stale_headers > 0 || !self.also_with.is_empty() || self.options.queues.is_some())
-        {
-            return wrong("`lost_pings` wants `stale_headers = 0` and no `queues`".into());
-        }
         let is_held_up =
             [&self.faults.pauses, &self.faults.cuts_in, &self.faults.cuts_out, &self.faults.link_cuts];
         if self.options.known_failures && is_held_up.iter().any(|budget| !budget.is_empty()) {
@@ -526,9 +524,6 @@ impl Scenario {
         }
         if self.options.late_failures && !self.options.known_failures {
             return wrong("the option `late_failures` wants `known_failures = true`".into());
-        }
-        if !self.faults.absences.is_empty() && !self.options.known_failures {
-            return wrong("`absences` wants `known_failures = true` in [options]".into());
         }
         let recycled = self.nodes.iter().flat_map(|n| &n.believes).any(|b| b.address_of.is_some());
         let broken = !self.faults.resets.is_empty() || !self.faults.lost_pings.is_empty();
@@ -583,7 +578,7 @@ impl Scenario {
         self.check_split_votes()?;
         self.forgotten.iter().try_for_each(|n| self.position(n).map(drop))?;
         self.accounts()?;
-        if !self.faults.nodes.is_empty() && self.faults.kinds().iter().all(|(.., all)| all.0.is_empty()) {
+        if !self.faults.nodes.is_empty() && self.faults.kinds().all(|(_, all)| all.0.is_empty()) {
             return wrong(
                 "`nodes` of [faults] says where faults strike, but there is none: add one, like `crashes = 1`"
                     .into(),

@@ -172,6 +172,10 @@ pub fn live(
             Err(e) => Trouble::from(e).at(0),
         };
     }
+    let mut numbered = (1..).zip(&path.steps);
+    if let Some((step, why)) = numbered.find_map(|(n, step)| Some((n, world.cannot_replay(&step.action)?))) {
+        return Verdict::Impossible { step, why };
+    }
     let stage = match Stage::start(world, &path.start, setup) {
         Ok(stage) => stage,
         Err(trouble) => return trouble.at(0),

@@ -70,12 +70,11 @@ impl Condition {
     /// Returns an event that the condition asks about, and that the scenario has no fault for.
     pub(crate) fn impossible_fault(&self, scenario: &Scenario) -> Option<&'static str> {
         let faults = &scenario.faults;
-        let ends = [&faults.crashes, &faults.power_failures, &faults.absences, &faults.deaths];
-        let may_be_down = ends.iter().any(|b| !b.is_empty()) || scenario.nodes.iter().any(|n| n.down);
+        let may_be_down = faults.end_nodes() || scenario.nodes.iter().any(|n| n.down);
         let is_suspicion = |belief: &Belief| belief.flag.is_some();
         let suspects = |node: &NodeSpec| node.mutation.is_some() || node.believes.iter().any(is_suspicion);
         let may_suspect = may_be_down
-            || faults.is_any_given()
+            || faults.given().next().is_some()
             || scenario.mutation.is_some()
             || scenario.nodes.iter().any(suspects);
         let events: [(&[Fact], bool, &str); 4] = [

@@ -22,10 +22,8 @@ impl Scenario {
         let knows_failures = |by: &NodeSpec| {
             by.down || self.nodes.iter().all(|node| !node.down || !by.does_know(node) || is_fail(node, by))
         };
-        let kinds = self.faults.kinds();
-        let mut others = kinds.iter().filter(|(_, kind, _)| *kind != FaultKind::MoreElections);
         let is_sound = self.operators.is_empty()
-            && others.all(|(.., budgets)| budgets.is_empty())
+            && self.faults.given().all(|kind| kind == FaultKind::MoreElections)
             && self.nodes.iter().all(|node| node.election.is_none() && knows_failures(node));
         if is_sound || !self.options.votes_split_again {
             return Ok(());
@@ -38,7 +36,7 @@ impl Scenario {
     }
 
     /// Returns whether a replica may wait for its master or for votes in a manual failover.
-    fn has_manual_failover(&self) -> bool {
+    pub(super) fn has_manual_failover(&self) -> bool {
         let scripts =
             self.operators.iter().flat_map(|o| [&o.script].into_iter().chain(&o.resume).chain(&o.recover));
         let begins = |step: ScriptStep| {
@@ -78,12 +76,10 @@ impl Scenario {
         ];
         let left_out = reductions.into_iter().filter(|(is_set, ..)| *is_set);
         all.extend(left_out.map(|(_, what, key)| format!("{what}; remove `{key}` to try them")));
-        if self.has_manual_failover() && self.faults.election_timeouts.is_empty() {
-            all.push(
-                "a manual failover that runs out of time because a running node is slow; add `--sweep \
-                 election_timeouts=0..1` to try it"
-                    .into(),
-            );
+        for (kind, _) in self.faults.kinds().filter(|(_, budgets)| budgets.is_empty()) {
+            if let Some((_, what)) = kind.row().not_tried.filter(|(matters, _)| matters(self)) {
+                all.push(format!("{what}; add `--sweep {}=0..1` to try it", kind.key()));
+            }
         }
         // If no run repeats an election, a greater number of them changes nothing.
         let elections = self.faults.more_elections.0.as_slice();

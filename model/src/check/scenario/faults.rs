@@ -6,61 +6,7 @@ use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-use super::{Scenario, ScenarioError};
-
-/// Fault budgets. Each says how often one kind of fault may happen. A budget is a number, or a
-/// table that also says where the fault may happen (see `times`), or a list of such tables.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Faults {
-    /// Crashes of a node's process. The node restarts with what it had written to disk.
-    pub crashes: Budgets,
-    /// Power failures of a node. The node restarts with what it had made durable with fsync.
-    pub power_failures: Budgets,
-    /// Crashes after which the node stays away until the cluster has come to rest without it: all nodes
-    /// have noticed its end, all elections and their timers are over, and no operator has anything to
-    /// do. Then it restarts with what it had written to disk. `crashes` include these runs, and make a much larger
-    /// world. Only with the option `known_failures`.
-    pub absences: Budgets,
-    /// Crashes after which the node never starts again.
-    pub deaths: Budgets,
-    /// Pauses of a node. The node always resumes.
-    pub pauses: Budgets,
-    /// Cuts of everything that a node sends. Each cut is healed in the end.
-    pub cuts_out: Budgets,
-    /// Cuts of everything that is sent to a node. Each cut is healed in the end.
-    pub cuts_in: Budgets,
-    /// Cuts of what one node sends to another. Each cut is healed in the end.
-    pub link_cuts: Budgets,
-    /// Lost connections. The link `A -> B` is the connection that A opened to B.
-    pub resets: Budgets,
-    /// Healthy peers that are marked PFAIL. With the link `A -> B`, A marks B.
-    pub early_pfail: Budgets,
-    /// Replies to MIGRATE that are lost or arrive too late. The link `A -> B` leads from the source
-    /// to the target.
-    pub lost_replies: Budgets,
-    /// Handshakes that time out. With the link `A -> B`, it is the handshake that A began with B.
-    pub handshake_timeouts: Budgets,
-    /// PINGs or PONGs that are lost while their connection stays open. The node sends no further
-    /// PING until it opens the connection again. With the link `A -> B`, it is a PING of A. This
-    /// needs `stale_headers = 0`, because a stale header does not say which PING it was.
-    pub lost_pings: Budgets,
-    /// Elections whose time for votes ends before all votes have arrived, and manual failovers whose
-    /// time ends although they could go on.
-    pub election_timeouts: Budgets,
-    /// Elections that a replica may begin after one without a majority. Without this budget their
-    /// number has no limit. A replica that never wins then cuts the search off by `epoch`. With 0
-    /// there is one election. When the budget is spent, a property can be violated because no replica
-    /// asks for votes again. The verdict says so.
-    pub more_elections: Budgets,
-    /// Disks that become full. The node cannot save its `nodes.conf` until there is room again. It
-    /// goes on and refuses commands whose result it cannot save. That is what Slotproof does, also
-    /// under the rules `redis_7_0`. Redis ends the process instead: `crashes` and `deaths` show
-    /// this.
-    pub full_disks: Budgets,
-    /// The nodes that a fault may strike if its budget has no `nodes`. The default is all nodes.
-    pub nodes: Vec<String>,
-}
+use super::{FaultKind, Faults, Scenario, ScenarioError};
 
 /// The budgets of one kind of fault. A file gives them as a number, a table, or a list of tables.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -80,27 +26,6 @@ pub struct BudgetSpec {
     pub links: Option<Vec<String>>,
 }
 
-/// A kind of fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum FaultKind {
-    Crash,
-    Power,
-    Absence,
-    Death,
-    Pause,
-    CutOut,
-    CutIn,
-    LinkCut,
-    Reset,
-    EarlyPfail,
-    LostReply,
-    HandshakeTimeout,
-    LostPing,
-    FullDisk,
-    ElectionTimeout,
-    MoreElections,
-}
-
 /// The greatest number of fault budgets in one world, all kinds together.
 pub const MAX_BUDGETS: usize = 16;
 
@@ -114,6 +39,11 @@ impl Budgets {
     /// Whether the fault never happens.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.iter().all(|budget| budget.times == 0)
+    }
+
+    /// Returns how often the fault may happen, in all places together.
+    pub(super) fn times(&self) -> usize {
+        self.0.iter().map(|budget| usize::from(budget.times)).sum()
     }
 }
 
@@ -167,46 +97,29 @@ pub(crate) fn link_bit(from: usize, to: usize) -> u64 {
     1 << (from * super::MAX_NODES + to)
 }
 
-impl FaultKind {
-    /// Returns the key of `[faults]` that gives this kind of fault a budget.
-    pub(crate) fn key(self) -> &'static str {
-        let none = Faults::default();
-        none.kinds().into_iter().find(|(_, kind, _)| *kind == self).map_or("", |(key, ..)| key)
-    }
-
-    /// Whether this kind of fault strikes links. The others strike nodes.
-    fn is_of_links(self) -> bool {
-        use FaultKind::{EarlyPfail, HandshakeTimeout, LinkCut, LostPing, LostReply, Reset};
-        matches!(self, LinkCut | Reset | EarlyPfail | LostReply | HandshakeTimeout | LostPing)
-    }
-}
-
 impl Faults {
-    /// Returns the budgets, each with its key and its kind of fault.
-    pub(super) fn kinds(&self) -> [(&'static str, FaultKind, &Budgets); 16] {
-        [
-            ("crashes", FaultKind::Crash, &self.crashes),
-            ("power_failures", FaultKind::Power, &self.power_failures),
-            ("absences", FaultKind::Absence, &self.absences),
-            ("deaths", FaultKind::Death, &self.deaths),
-            ("pauses", FaultKind::Pause, &self.pauses),
-            ("cuts_out", FaultKind::CutOut, &self.cuts_out),
-            ("cuts_in", FaultKind::CutIn, &self.cuts_in),
-            ("link_cuts", FaultKind::LinkCut, &self.link_cuts),
-            ("resets", FaultKind::Reset, &self.resets),
-            ("early_pfail", FaultKind::EarlyPfail, &self.early_pfail),
-            ("lost_replies", FaultKind::LostReply, &self.lost_replies),
-            ("handshake_timeouts", FaultKind::HandshakeTimeout, &self.handshake_timeouts),
-            ("lost_pings", FaultKind::LostPing, &self.lost_pings),
-            ("full_disks", FaultKind::FullDisk, &self.full_disks),
-            ("election_timeouts", FaultKind::ElectionTimeout, &self.election_timeouts),
-            ("more_elections", FaultKind::MoreElections, &self.more_elections),
-        ]
+    /// Returns the budgets of each kind of fault.
+    pub(super) fn kinds(&self) -> impl Iterator<Item = (FaultKind, &Budgets)> {
+        FaultKind::ALL.iter().map(|&kind| (kind, self.of(kind)))
     }
 
-    /// Whether there is a budget of any kind.
-    pub(crate) fn is_any_given(&self) -> bool {
-        self.kinds().iter().any(|(.., budgets)| !budgets.is_empty())
+    /// Returns the kinds of faults that may happen.
+    pub(crate) fn given(&self) -> impl Iterator<Item = FaultKind> {
+        self.kinds().filter(|(_, budgets)| !budgets.is_empty()).map(|(kind, _)| kind)
+    }
+
+    /// Whether a fault may end the process of a node.
+    pub(crate) fn end_nodes(&self) -> bool {
+        self.given().any(|kind| kind.row().end.is_some())
+    }
+
+    /// Names each kind of fault that may happen, with its number: `2 crashes`, `1 pause`.
+    pub fn in_words(&self) -> Vec<String> {
+        let words = |kind: FaultKind| {
+            let times = self.of(kind).times();
+            format!("{times} {}", kind.row().names[usize::from(times > 1)])
+        };
+        self.given().map(words).collect()
     }
 }
 
@@ -216,17 +129,18 @@ impl Scenario {
         let anyone = self.nodes_as_bits(&self.faults.nodes)?;
         let anyone = if self.faults.nodes.is_empty() { u8::MAX } else { anyone };
         let mut all = Vec::new();
-        for (name, kind, budgets) in self.faults.kinds() {
+        for (kind, budgets) in self.faults.kinds() {
             for spec in &budgets.0 {
-                let account = self.account(name, kind, spec, anyone)?;
+                let account = self.account(kind, spec, anyone)?;
                 // Without a budget the number of elections has no limit, so 0 is a budget too.
                 let counts = spec.times > 0 || kind == FaultKind::MoreElections;
                 all.extend(counts.then_some((account, spec.times)));
             }
         }
-        if self.options.split_before_sleep && all.iter().any(|(a, _)| a.kind == FaultKind::FullDisk) {
-            let why = "a command whose result can't be saved is refused: not with split_before_sleep";
-            return Err(ScenarioError(format!("`full_disks`: {why}")));
+        for kind in self.faults.given() {
+            if let Some((_, what)) = kind.row().wants.filter(|(is_met, _)| !is_met(self)) {
+                return Err(ScenarioError(format!("`{}` wants {what}", kind.key())));
+            }
         }
         if all.len() > MAX_BUDGETS {
             return Err(ScenarioError(format!("{} fault budgets: at most {MAX_BUDGETS}", all.len())));
@@ -234,15 +148,9 @@ impl Scenario {
         Ok(all)
     }
 
-    fn account(
-        &self,
-        name: &str,
-        kind: FaultKind,
-        spec: &BudgetSpec,
-        anyone: u8,
-    ) -> Result<Account, ScenarioError> {
-        let wrong = |why: &str| Err(ScenarioError(format!("`{name}`: {why}")));
-        match (kind.is_of_links(), &spec.nodes, &spec.links) {
+    fn account(&self, kind: FaultKind, spec: &BudgetSpec, anyone: u8) -> Result<Account, ScenarioError> {
+        let wrong = |why: &str| Err(ScenarioError(format!("`{}`: {why}", kind.key())));
+        match (kind.row().is_of_links, &spec.nodes, &spec.links) {
             (true, Some(_), _) => wrong("it strikes links: links = [\"A -> B\"] says which"),
             (false, _, Some(_)) => wrong("it strikes nodes: nodes = [\"A\"] says which"),
             (true, None, links) => {

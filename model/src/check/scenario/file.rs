@@ -78,7 +78,7 @@ impl<'a> File<'a> {
         }
         // Version 1 allowed a key at any node, and `nodes` of [faults] without a fault.
         scenario.keys.iter_mut().for_each(|key| key.misplaced = true);
-        if scenario.faults.kinds().iter().all(|(.., budgets)| budgets.0.is_empty()) {
+        if scenario.faults.kinds().all(|(_, budgets)| budgets.0.is_empty()) {
             scenario.faults.nodes.clear();
         }
         // It also allowed a property about something that the world lacks. Such a property is left

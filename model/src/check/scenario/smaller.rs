@@ -1,6 +1,6 @@
 //! Advice for a world that is too large to be explored to its end.
 
-use super::{BUILT_IN, Budgets, Family, Scenario};
+use super::{BUILT_IN, Budgets, Family, FaultKind, Scenario};
 
 /// The greatest distance at which two scenarios are called similar.
 const MAX_DISTANCE: usize = 2;
@@ -16,9 +16,7 @@ impl Scenario {
             changed.check().is_ok()
         };
         let of_detection = self.family == Family::FailureDetection;
-        let fails = [&faults.crashes, &faults.power_failures, &faults.absences, &faults.deaths]
-            .iter()
-            .any(|b| !b.is_empty());
+        let fails = faults.end_nodes();
         let strikes_any = |b: &&Budgets| b.0.iter().any(|spec| spec.times > 0 && spec.nodes.is_none());
         let of_nodes =
             [&faults.crashes, &faults.power_failures, &faults.absences, &faults.deaths, &faults.pauses];
@@ -87,7 +85,6 @@ impl Scenario {
     /// Counts the parts of the world, and the faults of each kind. A node that is dead from the start
     /// counts like one that dies.
     fn counts(&self) -> Vec<usize> {
-        let times = |budgets: &Budgets| budgets.0.iter().map(|spec| usize::from(spec.times)).sum::<usize>();
         let replicas = self.nodes.iter().filter(|n| n.replica_of.is_some()).count();
         let mut counts = vec![
             self.nodes.len() - replicas,
@@ -96,11 +93,11 @@ impl Scenario {
             self.clients + self.client_kinds.iter().map(|client| client.count).sum::<usize>(),
             self.operators.len(),
         ];
-        for (key, _, budgets) in self.faults.kinds() {
-            counts.push(match key {
-                "more_elections" => 0,
-                "deaths" => times(budgets) + self.nodes.iter().filter(|n| n.down).count(),
-                _ => times(budgets),
+        for (kind, budgets) in self.faults.kinds() {
+            counts.push(match kind {
+                FaultKind::MoreElections => 0,
+                FaultKind::Death => budgets.times() + self.nodes.iter().filter(|n| n.down).count(),
+                _ => budgets.times(),
             });
         }
         counts

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::kinds::End;
 use super::{Belief, ElectionSpec, FailoverPart, NodeSpec, Scenario, ScenarioError};
 
 impl Scenario {
@@ -267,9 +268,7 @@ impl Scenario {
 
     /// Whether a node may start again.
     pub(super) fn restarts(&self) -> bool {
-        [&self.faults.crashes, &self.faults.power_failures, &self.faults.absences]
-            .iter()
-            .any(|it| !it.is_empty())
+        self.faults.given().any(|kind| kind.row().end == Some(End::Restarts))
     }
 
     /// Returns why no run tries something, if the reason is that a slot has no owner at the start.

@@ -30,7 +30,7 @@ use stateright::{Model, Property};
 
 use super::explore::{Explorable, Pair, Parts, StepKind, Successor, Taken, Visit};
 use super::questions::Question;
-use super::scenario::{Account, Client, FaultKind, MAX_NODES, Scenario, ScenarioError, ScriptStep};
+use super::scenario::{Account, Client, FaultKind, Incident, MAX_NODES, Scenario, ScenarioError, ScriptStep};
 use crate::input::Timer;
 
 pub(crate) use shell::node_id;
@@ -189,48 +189,13 @@ pub(crate) enum Move {
     RedirectedAgain {
         client: u8,
     },
-    Crash {
-        node: u8,
-        /// `Crash`, `Power`, `Absence` or `Death`.
-        kind: FaultKind,
-    },
+    /// A fault strikes, or has a later step. The table of the kinds of faults has its words.
+    Fault(Incident),
     Restart {
         node: u8,
     },
     WriteBack {
         node: u8,
-    },
-    DiskFills {
-        node: u8,
-    },
-    DiskHasRoom {
-        node: u8,
-    },
-    Pause {
-        node: u8,
-    },
-    Resume {
-        node: u8,
-    },
-    Cut {
-        node: u8,
-        out: bool,
-    },
-    Heal {
-        node: u8,
-        out: bool,
-    },
-    CutLink {
-        from: u8,
-        to: u8,
-    },
-    HealLink {
-        from: u8,
-        to: u8,
-    },
-    Reset {
-        from: u8,
-        to: u8,
     },
     Resync {
         node: u8,
@@ -250,16 +215,6 @@ pub(crate) enum Move {
     LoseFail {
         node: u8,
         subject: u8,
-    },
-    /// A PING is lost, or its PONG.
-    LosePing {
-        from: u8,
-        to: u8,
-    },
-    /// A connection whose PING was not answered is opened again.
-    Redial {
-        from: u8,
-        to: u8,
     },
     /// A node that looks for `peer` receives a PONG of the node `there`.
     WrongName {

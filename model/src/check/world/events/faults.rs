@@ -11,13 +11,15 @@ use crate::check::world::{Move, World};
 use crate::protocol::returning::{Admission, Busy, Return, Witness};
 use crate::types::files::{FileReport, Progress};
 
+/// The step in which a fault that lasts for a while is over: the second one in its row.
+pub(crate) const OVER: u8 = 1;
+
 impl World {
     pub(crate) fn fault_moves(&self, s: &Rest, steps: &mut Events<'_>) {
         if !self.shape.faults {
             return;
         }
         for node in 0..self.shape.nodes {
-            let at = node as u8;
             match s.nodes[node].life {
                 Life::Up => {
                     for kind in [FaultKind::Crash, FaultKind::Power, FaultKind::Absence, FaultKind::Death] {
@@ -30,11 +32,11 @@ impl World {
                     let room = s.nodes[node].disk == Disk::Free;
                     for mut next in self.spend_on_node(s, FaultKind::FullDisk, node).filter(|_| room) {
                         next.nodes[node].disk = Disk::Full;
-                        steps.add(Move::DiskFills { node: at }, StepKind::Fault, &mut next);
+                        steps.add(Move::Fault(FaultKind::FullDisk.at(node)), StepKind::Fault, &mut next);
                     }
                     for mut next in self.spend_on_node(s, FaultKind::Pause, node) {
                         next.nodes[node].life = Life::Paused;
-                        let doing = (Move::Pause { node: at }, StepKind::Fault);
+                        let doing = (Move::Fault(FaultKind::Pause.at(node)), StepKind::Fault);
                         self.finish_step(next, &[node], &[], doing, steps);
                     }
                 }
@@ -42,7 +44,7 @@ impl World {
                     let mut next = s.next();
                     next.nodes[node].life = Life::Up;
                     next.nodes[node].suspectable_after_pause = self.others(node) & self.suspectable;
-                    steps.add(Move::Resume { node: at }, StepKind::Fair, &mut next);
+                    steps.add(Move::Fault(FaultKind::Pause.at(node).then(OVER)), StepKind::Fair, &mut next);
                 }
                 Life::Down | Life::Absent => self.restart(s, node, steps),
                 Life::Dead => {}
@@ -130,7 +132,7 @@ impl World {
             }
             !lost
         });
-        let what = Move::Crash { node: node as u8, kind };
+        let what = Move::Fault(kind.at(node));
         if base.stray_requests() > self.scenario.options.stray_capacity.into() {
             return steps.cut(what, StepKind::Fault, Bound::AbandonedRequests, &base);
         }
@@ -219,7 +221,7 @@ impl World {
             cell.saved = self.contents.saved_of(self.contents.facts(old.state));
             cell.synced = cell.saved;
         }
-        steps.add(Move::DiskHasRoom { node: node as u8 }, StepKind::Fair, &mut next);
+        steps.add(Move::Fault(FaultKind::FullDisk.at(node).then(OVER)), StepKind::Fair, &mut next);
     }
 
     fn cuts(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
@@ -230,13 +232,13 @@ impl World {
             if cut {
                 let mut next = s.next();
                 *field(&mut next, out) ^= bit;
-                steps.add(Move::Heal { node: node as u8, out }, StepKind::Fair, &mut next);
+                steps.add(Move::Fault(kind.at(node).then(OVER)), StepKind::Fair, &mut next);
                 continue;
             }
             for mut next in self.spend_on_node(s, kind, node) {
                 *field(&mut next, out) ^= bit;
                 let actors: Vec<usize> = (0..self.shape.nodes).collect();
-                let doing = (Move::Cut { node: node as u8, out }, StepKind::Fault);
+                let doing = (Move::Fault(kind.at(node)), StepKind::Fault);
                 self.finish_step(next, &actors, &[], doing, steps);
             }
         }
@@ -249,16 +251,16 @@ impl World {
         }
         for from in 0..self.shape.nodes {
             for to in (0..self.shape.nodes).filter(|&to| to != from) {
-                let (bit, ends) = (link_bit(from, to), (from as u8, to as u8));
+                let (bit, cut) = (link_bit(from, to), FaultKind::LinkCut.on(from, to));
                 if s.cut_links & bit != 0 {
                     let mut next = s.next();
                     next.cut_links ^= bit;
-                    steps.add(Move::HealLink { from: ends.0, to: ends.1 }, StepKind::Fair, &mut next);
+                    steps.add(Move::Fault(cut.then(OVER)), StepKind::Fair, &mut next);
                     continue;
                 }
                 for mut next in self.spend_on_link(s, FaultKind::LinkCut, from, to) {
                     next.cut_links |= bit;
-                    let doing = (Move::CutLink { from: ends.0, to: ends.1 }, StepKind::Fault);
+                    let doing = (Move::Fault(cut), StepKind::Fault);
                     self.finish_step(next, &[from, to], &[], doing, steps);
                 }
             }
@@ -274,7 +276,7 @@ impl World {
                     next.only(Only::EitherBusy(both));
                     both.into_iter().for_each(|l| next.remove(Removal::Behind(l, 0)));
                     next.set_ping_lost(from, to, false);
-                    let what = Move::Reset { from: from as u8, to: to as u8 };
+                    let what = Move::Fault(FaultKind::Reset.on(from, to));
                     steps.add(what, StepKind::Fault, &mut next);
                 }
             }

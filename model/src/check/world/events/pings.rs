@@ -1,6 +1,7 @@
 //! Lost PINGs on a connection that stays open (hazard H39 in `docs/hazards.md`). From then on the
 //! connection carries neither PING nor PONG, until its owner closes it.
 
+use super::faults::OVER;
 use crate::check::explore::StepKind;
 use crate::check::scenario::FaultKind;
 use crate::check::world::state::{Life, Rest};
@@ -16,7 +17,7 @@ impl World {
     pub(crate) fn unanswered(&self, s: &Rest, steps: &mut Events<'_>) {
         for from in (0..self.shape.nodes).filter(|&n| s.runs(n)) {
             for to in (0..self.shape.nodes).filter(|&to| to != from) {
-                let (at, there) = (from as u8, to as u8);
+                let loss = FaultKind::LostPing.on(from, to);
                 let mut next = s.next();
                 if s.ping_lost(from, to) {
                     let rules = &self.contents.configs[from].rules;
@@ -24,11 +25,11 @@ impl World {
                     let kind = if drops { StepKind::Fair } else { StepKind::Neither };
                     next.set_ping_lost(from, to, false);
                     self.connection(from, to).into_iter().for_each(|l| next.remove(Removal::Behind(l, 0)));
-                    steps.add(Move::Redial { from: at, to: there }, kind, &mut next);
+                    steps.add(Move::Fault(loss.then(OVER)), kind, &mut next);
                 } else if self.pings(s, from, to) {
                     for mut next in self.spend_on_link(s, FaultKind::LostPing, from, to) {
                         next.set_ping_lost(from, to, true);
-                        steps.add(Move::LosePing { from: at, to: there }, StepKind::Fault, &mut next);
+                        steps.add(Move::Fault(loss), StepKind::Fault, &mut next);
                     }
                 }
             }

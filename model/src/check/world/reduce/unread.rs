@@ -6,7 +6,7 @@
 //! - A node reads its disk only when it starts. So a disk from which no start can follow is taken
 //!   to be up to date. This happens if the option `keep_unread_disks` is off.
 
-use crate::check::scenario::{FaultKind, link_bit};
+use crate::check::scenario::{FaultKind, Suspicion, link_bit};
 use crate::check::world::World;
 use crate::check::world::state::{Life, Rest};
 
@@ -14,7 +14,6 @@ impl World {
     /// Returns the peers that a node suspects or may still suspect, as bits. A node marks a peer
     /// FAIL only if it has marked it PFAIL before, and reads the reports only then.
     pub(crate) fn may_suspect(&self, s: &Rest, node: usize) -> u8 {
-        use FaultKind::{Absence, Crash, CutIn, CutOut, Death, EarlyPfail, LinkCut, Pause, Power};
         let cuts = s.cut_in | s.cut_out;
         let (mut away, mut dazed) = (cuts, cuts);
         for (peer, cell) in s.nodes[..self.shape.nodes].iter().enumerate() {
@@ -24,20 +23,13 @@ impl World {
         }
         let (mut doubts, mut apart) = (0, s.cut_links);
         for (account, left) in self.accounts.iter().zip(s.budgets) {
-            match account.kind {
+            match account.kind.row().suspicion {
                 _ if left == 0 => {}
-                Crash | Power | Absence | Death => away |= account.nodes,
-                Pause | CutIn | CutOut => (away, dazed) = (away | account.nodes, dazed | account.nodes),
-                EarlyPfail => doubts |= account.links,
-                LinkCut => apart |= account.links,
-                // A lost PING can keep a PFAIL, but never causes one.
-                FaultKind::Reset
-                | FaultKind::LostReply
-                | FaultKind::HandshakeTimeout
-                | FaultKind::LostPing
-                | FaultKind::ElectionTimeout
-                | FaultKind::MoreElections
-                | FaultKind::FullDisk => {}
+                Suspicion::None => {}
+                Suspicion::OfNode => away |= account.nodes,
+                Suspicion::OfAndByNode => (away, dazed) = (away | account.nodes, dazed | account.nodes),
+                Suspicion::OfPeer => doubts |= account.links,
+                Suspicion::OfEachOther => apart |= account.links,
             }
         }
         // A node that is paused or cut off may suspect all others, because it cannot hear them.

@@ -2,7 +2,8 @@
 //! make the same happen between real nodes.
 
 use crate::check::properties::Copy;
-use crate::check::scenario::{FaultKind, ScriptStep};
+use crate::check::scenario::{FaultKind, Incident, ScriptStep};
+use crate::check::world::events::faults::OVER;
 use crate::check::world::events::links::{is_reply, source, target};
 use crate::check::world::shell::Pick;
 use crate::check::world::state::{Op, Stage, TransferCell, WorldState};
@@ -153,21 +154,11 @@ impl World {
             Move::Client { op, key, node, .. } => self.request(s, n(node), n(key), op, false),
             Move::FollowsRedirect { client, op } => self.request_again(s, client, op),
             Move::RedirectedAgain { client } => self.request_again(s, client, None),
-            Move::Crash { node, kind } => Deed::Crashes {
-                node: n(node),
-                power: kind == FaultKind::Power,
-                for_good: kind == FaultKind::Death,
-            },
+            Move::Fault(incident) => deed_of_fault(incident).unwrap_or(Deed::Nothing),
             Move::Restart { node } => {
                 let saved = self.contents.saved.get(s.nodes[n(node)].saved).clone();
                 Deed::Starts { node: n(node), saved: Box::new(saved) }
             }
-            Move::DiskFills { node } => Deed::Disk { node: n(node), full: true },
-            Move::DiskHasRoom { node } => Deed::Disk { node: n(node), full: false },
-            Move::Pause { node } => Deed::Pause { node: n(node), goes_on: false },
-            Move::Resume { node } => Deed::Pause { node: n(node), goes_on: true },
-            Move::Reset { from, to } | Move::Redial { from, to } => Deed::Breaks { from: n(from), to: n(to) },
-            Move::LosePing { from, to } => Deed::LosesPing { from: n(from), to: n(to) },
             Move::WrongName { node, peer, there } => {
                 Deed::WrongName { node: n(node), peer: n(peer), there: n(there) }
             }
@@ -180,12 +171,15 @@ impl World {
             | Move::OperatorReturns { .. }
             | Move::OperatorRecovers { .. }
             | Move::WriteBack { .. }
-            | Move::Cut { .. }
-            | Move::Heal { .. }
-            | Move::CutLink { .. }
-            | Move::HealLink { .. }
             | Move::LoseFail { .. } => Deed::Nothing,
         }
+    }
+
+    /// Returns why real nodes cannot be made to take a step, if no [`Deed`] describes it.
+    pub fn cannot_replay(&self, step: &Step) -> Option<String> {
+        let Move::Fault(incident) = step.what else { return None };
+        let why = || format!("a live replay cannot bring about the fault `{}`", incident.kind.key());
+        deed_of_fault(incident).is_none().then(why)
     }
 
     /// Returns the messages under way, in order on each connection.
@@ -280,4 +274,21 @@ impl World {
         let header = self.contents.facts(s.nodes[from].state).header;
         !self.contents.beats(s.actor(to), header, false, from).is_empty()
     }
+}
+
+/// Returns what the step of a fault means for the nodes, if a live replay can bring it about.
+fn deed_of_fault(Incident { kind, event, node, peer }: Incident) -> Option<Deed> {
+    let (node, peer, is_over) = (usize::from(node), usize::from(peer), event == OVER);
+    Some(match kind {
+        FaultKind::Crash | FaultKind::Power | FaultKind::Absence | FaultKind::Death => {
+            Deed::Crashes { node, power: kind == FaultKind::Power, for_good: kind == FaultKind::Death }
+        }
+        FaultKind::FullDisk => Deed::Disk { node, full: !is_over },
+        FaultKind::Pause => Deed::Pause { node, goes_on: is_over },
+        FaultKind::LostPing if !is_over => Deed::LosesPing { from: node, to: peer },
+        FaultKind::LostPing | FaultKind::Reset => Deed::Breaks { from: node, to: peer },
+        // A replay delivers each message itself, so it needs no cut.
+        FaultKind::CutOut | FaultKind::CutIn | FaultKind::LinkCut => Deed::Nothing,
+        _ => return None,
+    })
 }

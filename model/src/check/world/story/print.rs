@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write};
 
-use crate::check::scenario::{FaultKind, ScriptStep};
+use crate::check::scenario::ScriptStep;
 use crate::check::world::shell::Pick;
 use crate::check::world::state::{Disk, Label, Life, Op, OperatorPhase, Rest, WorldState};
 use crate::check::world::store::messages::What;
@@ -192,54 +192,15 @@ impl World {
                 let to = self.told_to_ask(s, ask.to, ask.key, request);
                 format!("{who} follows its {word} to {}, and is sent on -> {to}", n(ask.to))
             }
-            Move::Crash { node, kind } => {
-                let how = match kind {
-                    FaultKind::Power => " (power)",
-                    FaultKind::Absence => ", for longer than the node timeout",
-                    FaultKind::Death => ", for good",
-                    _ => "",
-                };
-                format!("{} crashes{how}", n(node))
-            }
+            Move::Fault(incident) => incident.in_words(n),
             Move::Restart { node } => format!("{} starts from its nodes.conf", n(node)),
-            Move::DiskFills { node } => format!("the disk of {} is full", n(node)),
-            Move::DiskHasRoom { node } => format!("there is room again on the disk of {}", n(node)),
             Move::WriteBack { node } => format!("what {} wrote becomes durable", n(node)),
-            Move::Pause { node } => format!("{} is paused", n(node)),
-            Move::Resume { node } => format!("{} resumes", n(node)),
-            Move::Cut { node, out } => {
-                if out {
-                    format!("what {} sends is held up", n(node))
-                } else {
-                    format!("what is sent to {} is held up", n(node))
-                }
-            }
-            Move::Heal { node, out } => {
-                format!(
-                    "{} {} is heard again",
-                    if out { "what" } else { "what is sent to" },
-                    if out { format!("{} sends", n(node)) } else { n(node).to_string() }
-                )
-            }
-            Move::CutLink { from, to } => format!("what {} sends to {} is held up", n(from), n(to)),
-            Move::HealLink { from, to } => format!("what {} sends to {} is heard again", n(from), n(to)),
-            Move::Reset { from, to } => format!("{}'s connection to {} breaks", n(from), n(to)),
             Move::Fail { node, subject, stays } => {
                 let stays = if stays { "; one like it follows" } else { "" };
                 format!("{} receives a FAIL about {}{stays}", n(node), n(subject))
             }
             Move::LoseFail { node, subject } => {
                 format!("the FAILs about {} to {} are lost", n(subject), n(node))
-            }
-            Move::LosePing { from, to } => {
-                format!("the PING of {} to {} is lost, or its PONG", n(from), n(to))
-            }
-            Move::Redial { from, to } => {
-                format!(
-                    "{} drops its connection to {}, whose PONG never came, and opens it again",
-                    n(from),
-                    n(to)
-                )
             }
             Move::WrongName { node, peer, there } => {
                 format!("{} hears a PONG of {} where it looks for {}", n(node), n(there), n(peer))

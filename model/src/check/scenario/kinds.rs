@@ -1,0 +1,272 @@
+//! The table of the kinds of faults. A row gives a kind its key in `[faults]`, its documentation,
+//! and the words of its steps. Parsing, budgets, counterexamples and advice follow from the row.
+//!
+//! A new kind needs a row here, its steps in a file of `world/events`, and their call in
+//! `world/events/faults.rs`. A live replay refuses its steps until `world/story/deeds.rs` says how
+//! real nodes take them.
+
+use serde::Deserialize;
+
+use super::{Budgets, Scenario};
+
+/// Defines [`Faults`] and [`FaultKind`] from the rows of the table.
+macro_rules! kinds {
+    ($($(#[doc = $doc:literal])* $key:ident: $kind:ident = $row:expr;)*) => {
+        /// Fault budgets. Each says how often one kind of fault may happen. A budget is a number, or a
+        /// table that also says where the fault may happen (see `times`), or a list of such tables.
+        /// Later releases add kinds, so build it with `..Faults::default()`.
+        #[derive(Clone, Debug, Default, Deserialize)]
+        #[serde(deny_unknown_fields, default)]
+        pub struct Faults {
+            $($(#[doc = $doc])* pub $key: Budgets,)*
+            /// The nodes that a fault may strike if its budget has no `nodes`. The default is all nodes.
+            pub nodes: Vec<String>,
+        }
+
+        /// A kind of fault.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        pub(crate) enum FaultKind {
+            $($kind,)*
+        }
+
+        impl FaultKind {
+            pub(crate) const ALL: &[Self] = &[$(Self::$kind,)*];
+        }
+
+        static TABLE: &[Row] = &[$(Row { key: stringify!($key), text: &[$($doc,)*], ..$row },)*];
+
+        impl Faults {
+            /// Returns the budgets of one kind.
+            pub(crate) fn of(&self, kind: FaultKind) -> &Budgets {
+                match kind {
+                    $(FaultKind::$kind => &self.$key,)*
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    /// Crashes of a node's process. The node restarts with what it had written to disk.
+    crashes: Crash = of_nodes("crash", "crashes").steps(&["{node} crashes"]).ends_node(End::Restarts);
+
+    /// Power failures of a node. The node restarts with what it had made durable with fsync.
+    power_failures: Power = of_nodes("power failure", "power failures")
+        .steps(&["{node} crashes (power)"])
+        .ends_node(End::Restarts);
+
+    /// Crashes after which the node stays away until the cluster has come to rest without it: all nodes
+    /// have noticed its end, all elections and their timers are over, and no operator has anything to
+    /// do. Then it restarts with what it had written to disk. `crashes` include these runs, and make a much larger
+    /// world. Only with the option `known_failures`.
+    absences: Absence = of_nodes("absence", "absences")
+        .steps(&["{node} crashes, for longer than the node timeout"])
+        .ends_node(End::Restarts)
+        .wants(|s| s.options.known_failures, "`known_failures = true` in [options]");
+
+    /// Crashes after which the node never starts again.
+    deaths: Death = of_nodes("death", "deaths").steps(&["{node} crashes, for good"]).ends_node(End::ForGood);
+
+    /// Pauses of a node. The node always resumes.
+    pauses: Pause = of_nodes("pause", "pauses")
+        .steps(&["{node} is paused", "{node} resumes"])
+        .causes(Suspicion::OfAndByNode);
+
+    /// Cuts of everything that a node sends. Each cut is healed in the end.
+    cuts_out: CutOut = of_nodes("cut out", "cuts out")
+        .steps(&["what {node} sends is held up", "what {node} sends is heard again"])
+        .causes(Suspicion::OfAndByNode);
+
+    /// Cuts of everything that is sent to a node. Each cut is healed in the end.
+    cuts_in: CutIn = of_nodes("cut in", "cuts in")
+        .steps(&["what is sent to {node} is held up", "what is sent to {node} is heard again"])
+        .causes(Suspicion::OfAndByNode);
+
+    /// Cuts of what one node sends to another. Each cut is healed in the end.
+    link_cuts: LinkCut = of_links("cut of a link", "cuts of links")
+        .steps(&["what {node} sends to {peer} is held up", "what {node} sends to {peer} is heard again"])
+        .causes(Suspicion::OfEachOther);
+
+    /// Lost connections. The link `A -> B` is the connection that A opened to B.
+    resets: Reset = of_links("connection lost", "connections lost")
+        .steps(&["{node}'s connection to {peer} breaks"]);
+
+    /// Healthy peers that are marked PFAIL. With the link `A -> B`, A marks B.
+    early_pfail: EarlyPfail = of_links("early PFAIL", "early PFAILs").causes(Suspicion::OfPeer);
+
+    /// Replies to MIGRATE that are lost or arrive too late. The link `A -> B` leads from the source
+    /// to the target.
+    lost_replies: LostReply = of_links("MIGRATE reply lost", "MIGRATE replies lost");
+
+    /// Handshakes that time out. With the link `A -> B`, it is the handshake that A began with B.
+    handshake_timeouts: HandshakeTimeout = of_links("handshake timed out", "handshakes timed out");
+
+    /// PINGs or PONGs that are lost while their connection stays open. The node sends no further
+    /// PING until it opens the connection again. With the link `A -> B`, it is a PING of A. This
+    /// needs `stale_headers = 0`, because a stale header does not say which PING it was.
+    lost_pings: LostPing = of_links("PING lost", "PINGs lost")
+        .steps(&[
+            "the PING of {node} to {peer} is lost, or its PONG",
+            "{node} drops its connection to {peer}, whose PONG never came, and opens it again",
+        ])
+        .wants(
+            |s| s.stale_headers == 0 && s.also_with.is_empty() && s.options.queues.is_none(),
+            "`stale_headers = 0` and no `queues`",
+        );
+
+    /// Elections whose time for votes ends before all votes have arrived, and manual failovers whose
+    /// time ends although they could go on.
+    election_timeouts: ElectionTimeout = of_nodes("election out of time", "elections out of time")
+        .not_tried(
+            Scenario::has_manual_failover,
+            "a manual failover that runs out of time because a running node is slow",
+        );
+
+    /// Elections that a replica may begin after one without a majority. Without this budget their
+    /// number has no limit. A replica that never wins then cuts the search off by `epoch`. With 0
+    /// there is one election. When the budget is spent, a property can be violated because no replica
+    /// asks for votes again. The verdict says so.
+    more_elections: MoreElections = of_nodes("election repeated", "elections repeated");
+
+    /// Disks that become full. The node cannot save its `nodes.conf` until there is room again. It
+    /// goes on and refuses commands whose result it cannot save. That is what Slotproof does, also
+    /// under the rules `redis_7_0`. Redis ends the process instead: `crashes` and `deaths` show
+    /// this.
+    full_disks: FullDisk = of_nodes("full disk", "full disks")
+        .steps(&["the disk of {node} is full", "there is room again on the disk of {node}"])
+        .wants(
+            |s| !s.options.split_before_sleep,
+            "no `split_before_sleep`, because a command whose result can't be saved is refused",
+        );
+}
+
+/// A test of a scenario, and a text about it.
+type Clause = (fn(&Scenario) -> bool, &'static str);
+
+/// What the table says about a kind of fault.
+pub(crate) struct Row {
+    /// Its key in `[faults]`.
+    pub(crate) key: &'static str,
+    /// The lines of its documentation.
+    pub(crate) text: &'static [&'static str],
+    /// Its name in the singular and in the plural.
+    pub(crate) names: [&'static str; 2],
+    /// Whether it strikes links. Otherwise it strikes nodes.
+    pub(crate) is_of_links: bool,
+    /// The words of the step in which it strikes, and of the later steps that belong to it. A fault
+    /// without them only pays for a step that can also happen by itself.
+    pub(crate) steps: &'static [&'static str],
+    pub(crate) suspicion: Suspicion,
+    /// How it ends the process of a node, if it does.
+    pub(crate) end: Option<End>,
+    /// What a scenario with this budget must fulfil. The text follows "`key` wants".
+    pub(crate) wants: Option<Clause>,
+    /// When a verdict says that a world without this budget has not tried something, and what.
+    pub(crate) not_tried: Option<Clause>,
+}
+
+/// The nodes that a fault can make others suspect. Failure reports about all other nodes are never
+/// read, so a world may drop them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Suspicion {
+    None,
+    /// All nodes may suspect the node.
+    OfNode,
+    /// All nodes may suspect the node, and it may suspect them.
+    OfAndByNode,
+    /// The first node of the link may suspect the second.
+    OfPeer,
+    /// Both nodes of the link may suspect each other.
+    OfEachOther,
+}
+
+/// What follows the end of a node's process.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum End {
+    Restarts,
+    ForGood,
+}
+
+const fn of_nodes(one: &'static str, many: &'static str) -> Row {
+    Row {
+        key: "",
+        text: &[],
+        names: [one, many],
+        is_of_links: false,
+        steps: &[],
+        suspicion: Suspicion::None,
+        end: None,
+        wants: None,
+        not_tried: None,
+    }
+}
+
+const fn of_links(one: &'static str, many: &'static str) -> Row {
+    Row { is_of_links: true, ..of_nodes(one, many) }
+}
+
+impl Row {
+    const fn steps(self, steps: &'static [&'static str]) -> Self {
+        Self { steps, ..self }
+    }
+
+    const fn causes(self, suspicion: Suspicion) -> Self {
+        Self { suspicion, ..self }
+    }
+
+    const fn ends_node(self, end: End) -> Self {
+        Self { end: Some(end), suspicion: Suspicion::OfNode, ..self }
+    }
+
+    const fn wants(self, is_met: fn(&Scenario) -> bool, what: &'static str) -> Self {
+        Self { wants: Some((is_met, what)), ..self }
+    }
+
+    const fn not_tried(self, matters: fn(&Scenario) -> bool, what: &'static str) -> Self {
+        Self { not_tried: Some((matters, what)), ..self }
+    }
+}
+
+impl FaultKind {
+    pub(crate) fn row(self) -> &'static Row {
+        &TABLE[self as usize]
+    }
+
+    /// Returns the key of `[faults]` that gives this kind of fault a budget.
+    pub(crate) fn key(self) -> &'static str {
+        self.row().key
+    }
+
+    /// Returns the step in which this fault strikes a node.
+    pub(crate) fn at(self, node: usize) -> Incident {
+        self.on(node, node)
+    }
+
+    /// Returns the step in which this fault strikes the link from a node to a peer.
+    pub(crate) fn on(self, node: usize, peer: usize) -> Incident {
+        Incident { kind: self, event: 0, node: node as u8, peer: peer as u8 }
+    }
+}
+
+/// A step that belongs to a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Incident {
+    pub(crate) kind: FaultKind,
+    /// The position of the step in [`Row::steps`].
+    pub(crate) event: u8,
+    pub(crate) node: u8,
+    pub(crate) peer: u8,
+}
+
+impl Incident {
+    /// Returns another step of this fault, by its position in [`Row::steps`].
+    pub(crate) fn then(self, event: u8) -> Self {
+        Self { event, ..self }
+    }
+
+    /// Describes the step. `name` returns the name of the node at a position.
+    pub(crate) fn in_words<'a>(self, name: impl Fn(u8) -> &'a str) -> String {
+        let words = self.kind.row().steps[usize::from(self.event)];
+        words.replace("{node}", name(self.node)).replace("{peer}", name(self.peer))
+    }
+}
