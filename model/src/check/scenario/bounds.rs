@@ -37,16 +37,18 @@ impl Scenario {
 
     /// Returns whether a replica may wait for its master or for votes in a manual failover.
     pub(super) fn has_manual_failover(&self) -> bool {
+        self.nodes.iter().any(|node| node.manual_failover.is_some())
+            || self.commands().any(|it| matches!(it, Command::Failover(how) if how != Failover::Takeover))
+    }
+
+    /// Returns the CLUSTER commands in all scripts.
+    pub(super) fn commands(&self) -> impl Iterator<Item = Command> {
         let scripts =
             self.operators.iter().flat_map(|o| [&o.script].into_iter().chain(&o.resume).chain(&o.recover));
-        let begins = |step: ScriptStep| {
-            let ScriptStep::Command { input: Input::Command { command, .. }, .. } = step else {
-                return false;
-            };
-            matches!(command, Command::Failover(how) if how != Failover::Takeover)
-        };
-        self.nodes.iter().any(|node| node.manual_failover.is_some())
-            || scripts.filter_map(|script| self.script(script).ok()).flatten().any(begins)
+        scripts.filter_map(|script| self.script(script).ok()).flatten().filter_map(|step| match step {
+            ScriptStep::Command { input: Input::Command { command, .. }, .. } => Some(command),
+            _ => None,
+        })
     }
 
     /// Returns what no run of this world tries because of a bound. Each entry also says how to try

@@ -159,6 +159,8 @@ pub(crate) struct Row {
     pub(crate) suspicion: Suspicion,
     /// How it ends the process of a node, if it does.
     pub(crate) end: Option<End>,
+    /// Whether a state has a bit for each node that says that this fault has struck it.
+    pub(crate) marks: bool,
     /// What a scenario with this budget must fulfil. The text follows "`key` wants".
     pub(crate) wants: Option<Clause>,
     /// When a verdict says that a world without this budget has not tried something, and what.
@@ -196,6 +198,7 @@ const fn of_nodes(one: &'static str, many: &'static str) -> Row {
         steps: &[],
         suspicion: Suspicion::None,
         end: None,
+        marks: false,
         wants: None,
         not_tried: None,
     }
@@ -218,6 +221,10 @@ impl Row {
         Self { end: Some(end), suspicion: Suspicion::OfNode, ..self }
     }
 
+    const fn marks(self) -> Self {
+        Self { marks: true, ..self }
+    }
+
     const fn wants(self, is_met: fn(&Scenario) -> bool, what: &'static str) -> Self {
         Self { wants: Some((is_met, what)), ..self }
     }
@@ -235,6 +242,12 @@ impl FaultKind {
     /// Returns the key of `[faults]` that gives this kind of fault a budget.
     pub(crate) fn key(self) -> &'static str {
         self.row().key
+    }
+
+    /// Returns the bit with which this kind marks a node: see [`Row::marks`].
+    pub(crate) fn mark(self) -> u8 {
+        debug_assert!(self.row().marks, "the row of {self:?} asks for no mark");
+        1 << TABLE[..self as usize].iter().filter(|row| row.marks).count()
     }
 
     /// Returns the step in which this fault strikes a node.

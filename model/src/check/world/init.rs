@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::reduce::symmetry::Symmetry;
 use super::shell::{ALL_DATA, In};
-use super::state::{Cell, Disk, Label, Life, OperatorCell, Rest, Shape, WorldState};
+use super::state::{Cell, Label, Life, OperatorCell, Rest, Shape, WorldState};
 use super::store::contents::Contents;
 use super::verdict::tried::Tried;
 use super::{World, node_id};
@@ -72,6 +72,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         operators: scenario.operators.len(),
         disks: has(FaultKind::Crash) || has(FaultKind::Absence) || has(FaultKind::Power),
         full_disks: has(FaultKind::FullDisk),
+        marks: accounts.iter().any(|(a, _)| a.kind.row().marks),
         faults: !accounts.is_empty() || scenario.nodes.iter().any(|n| n.down),
         budgets: accounts.len(),
         lost_replies: bits(&mut accounts.iter().map(|(a, _)| a.kind == FaultKind::LostReply)),
@@ -172,8 +173,7 @@ fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>,
         };
         let life = if spec.down { Life::Dead } else { Life::Up };
         let state = world.contents.intern(node);
-        first.nodes[i] =
-            Cell { state, saved, synced: saved, life, suspectable_after_pause: 0, disk: Disk::Free };
+        first.nodes[i] = Cell { state, saved, synced: saved, life, ..Cell::default() };
     }
     for (i, spec) in scenario.nodes.iter().enumerate().filter(|(_, spec)| spec.has_report) {
         let Some(master) = spec.replica_of.as_deref().map(|name| scenario.position(name)).transpose()? else {

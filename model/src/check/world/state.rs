@@ -3,7 +3,9 @@
 
 use core::ops::{Deref, DerefMut};
 
-use super::super::scenario::{MAX_BUDGETS, MAX_CLIENTS, MAX_KEYS, MAX_NODES, MAX_OPERATORS, link_bit};
+use super::super::scenario::{
+    FaultKind, MAX_BUDGETS, MAX_CLIENTS, MAX_KEYS, MAX_NODES, MAX_OPERATORS, link_bit,
+};
 use super::store::edit::{Edit, Next};
 use super::store::few::Few;
 use super::store::messages::{Bytes, Messages, number};
@@ -54,6 +56,8 @@ pub(crate) struct Cell {
     /// them.
     pub(crate) suspectable_after_pause: u8,
     pub(crate) disk: Disk,
+    /// The faults that have marked this node, as bits of [`FaultKind::mark`].
+    pub(crate) marks: u8,
 }
 
 /// A node that takes a step. The step depends only on these values and on its input.
@@ -234,6 +238,8 @@ pub(crate) struct Shape {
     /// Whether disks may become full.
     pub(crate) full_disks: bool,
     pub(crate) faults: bool,
+    /// Whether a fault may mark nodes.
+    pub(crate) marks: bool,
     /// Whether FAILs on their way are kept as bits (option `fail_bits`).
     pub(crate) fails: bool,
     /// Whether PINGs may be lost.
@@ -273,6 +279,7 @@ impl WorldState {
             operators: MAX_OPERATORS,
             disks: true,
             full_disks: true,
+            marks: true,
             faults: true,
             budgets: MAX_BUDGETS,
             lost_replies: 0,
@@ -311,6 +318,9 @@ impl Rest {
         }
         if shape.full_disks {
             self.nodes[..shape.nodes].iter().for_each(|c| out.push(c.disk as u8));
+        }
+        if shape.marks {
+            self.nodes[..shape.nodes].iter().for_each(|c| out.push(c.marks));
         }
         if shape.pings {
             out.extend_from_slice(&self.lost_pings.to_le_bytes()[..LINK_BYTES]);
@@ -381,6 +391,9 @@ impl Rest {
             for cell in &mut state.nodes[..shape.nodes] {
                 cell.disk = [Disk::Free, Disk::Full, Disk::Behind][usize::from(r.byte())];
             }
+        }
+        if shape.marks {
+            state.nodes[..shape.nodes].iter_mut().for_each(|c| c.marks = r.byte());
         }
         if shape.pings {
             state.lost_pings = pairs_of_nodes(&mut r);
@@ -468,6 +481,16 @@ impl Rest {
             let lost = self.budgets.iter_mut().enumerate().filter(|(n, _)| shape.lost_replies >> n & 1 == 1);
             lost.for_each(|(_, left)| *left = 0);
         }
+    }
+
+    /// Returns whether a fault of this kind has marked a node.
+    pub(crate) fn has_mark(&self, kind: FaultKind, node: usize) -> bool {
+        self.nodes[node].marks & kind.mark() != 0
+    }
+
+    pub(crate) fn set_mark(&mut self, kind: FaultKind, node: usize, is_set: bool) {
+        let marks = &mut self.nodes[node].marks;
+        *marks = if is_set { *marks | kind.mark() } else { *marks & !kind.mark() };
     }
 
     /// Returns whether the last PING from one node to another is lost, or its PONG.

@@ -2,7 +2,7 @@
 //! limit them.
 
 use crate::check::explore::StepKind;
-use crate::check::scenario::{Account, FaultKind, link_bit};
+use crate::check::scenario::{Account, FaultKind, Incident, link_bit};
 use crate::check::world::shell::In;
 use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Rest, Stage};
 use crate::check::world::store::edit::{Bound, Next, Only, Removal};
@@ -54,6 +54,12 @@ impl World {
         }
         self.link_cuts(s, steps);
         self.resets(s, steps);
+    }
+
+    /// Returns the node that handles an input in the step of a fault, with that input. Properties of
+    /// steps judge this node.
+    pub(crate) fn input_of_fault(&self, _: &Rest, _: Incident) -> Option<(usize, In)> {
+        None
     }
 
     /// Returns the world with a fault at a node paid for, once for each budget that can pay.

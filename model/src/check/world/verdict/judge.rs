@@ -346,6 +346,7 @@ impl World {
                     _ => return None,
                 }
             }
+            Move::Fault(incident) => self.input_of_fault(s, incident)?,
             Move::Restart { node } => (usize::from(node), In::Restart(s.nodes[usize::from(node)].saved)),
             _ => return None,
         };
