@@ -8,6 +8,7 @@
 use serde::Deserialize;
 
 use super::{Budgets, Scenario};
+use crate::protocol::command::Command;
 
 /// Defines [`Faults`] and [`FaultKind`] from the rows of the table.
 macro_rules! kinds {
@@ -137,6 +138,21 @@ kinds! {
         .wants(
             |s| !s.options.split_before_sleep,
             "no `split_before_sleep`, because a command whose result can't be saved is refused",
+        );
+
+    /// New, empty nodes that get the address of a node that is down, at any moment. The old node never
+    /// starts again. The new one answers PINGs with its own name, and a replica may copy its data. It
+    /// joins no cluster, so no script may have a MEET.
+    taken_addresses: TakenAddress = of_nodes("address taken", "addresses taken")
+        .steps(&[
+            "a new, empty node gets the address of {node}",
+            "{node} hears a PONG of the new node at the address of {peer}",
+            "{node} finds the new node at the address of its master {peer}, and takes over its data",
+        ])
+        .marks()
+        .wants(
+            |s| !s.options.known_failures && !s.commands().any(|it| matches!(it, Command::Meet { .. })),
+            "no MEET, and no `known_failures`: the question is whether nodes notice the failure",
         );
 }
 

@@ -54,12 +54,16 @@ impl World {
         }
         self.link_cuts(s, steps);
         self.resets(s, steps);
+        self.taken_addresses(s, steps);
     }
 
     /// Returns the node that handles an input in the step of a fault, with that input. Properties of
     /// steps judge this node.
-    pub(crate) fn input_of_fault(&self, _: &Rest, _: Incident) -> Option<(usize, In)> {
-        None
+    pub(crate) fn input_of_fault(&self, _: &Rest, incident: Incident) -> Option<(usize, In)> {
+        match incident.kind {
+            FaultKind::TakenAddress => self.pong_of_new_node(incident),
+            _ => None,
+        }
     }
 
     /// Returns the world with a fault at a node paid for, once for each budget that can pay.

@@ -2,6 +2,7 @@
 //! files decide which behaviours a verdict covers.
 
 pub(super) mod absence;
+pub(super) mod addresses;
 pub(super) mod clients;
 pub(super) mod faults;
 pub(super) mod links;
