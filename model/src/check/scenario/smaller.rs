@@ -77,7 +77,8 @@ impl Scenario {
             is_other.then(|| differences.sum::<usize>())
         };
         let all = BUILT_IN.iter().filter_map(|(name, _)| Some((distance(name)?, *name)));
-        all.min_by_key(|(distance, _)| *distance)
+        // Of equally similar worlds, the one with the shortest name is usually the plainest.
+        all.min_by_key(|(distance, name)| (*distance, name.len()))
             .filter(|(distance, _)| *distance <= MAX_DISTANCE)
             .map(|(_, name)| name)
     }
