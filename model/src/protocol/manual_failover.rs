@@ -22,6 +22,7 @@ use crate::protocol::command::Failover;
 use crate::protocol::election::repeats_requests;
 use crate::protocol::step::{StepContext, mutation};
 use crate::rules::Rules;
+pub use crate::state::ManualFailover;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 
@@ -29,23 +30,6 @@ use crate::types::id::NodeId;
 /// it, without `-ERR `.
 pub const BEING_REPLACED: &str =
     "A replica is about to replace this master, so its slots can't change now. Try again in a few seconds";
-
-/// The part that a node plays in a manual failover (cluster.c, the fields `mf_*`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum ManualFailover {
-    /// There is none.
-    #[default]
-    None,
-    /// This node, a replica, has asked its master to stop all writes.
-    Asked,
-    /// The master has stopped them at this offset. This node waits until it has all data.
-    CatchingUp(u64),
-    /// This node may replace its master, whatever state the master is in.
-    Ready,
-    /// This node, a master, has stopped all writes, so that this replica can replace it.
-    Stopped(NodeId),
-}
 
 impl NodeState {
     /// The part that this node plays in a manual failover.

@@ -23,21 +23,7 @@ use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply};
 use crate::input::Input;
 use crate::protocol::step::mutation;
-use crate::state::NodeState;
-use crate::types::id::{Epoch, NodeId};
-use crate::types::slot::Slot;
-
-/// What a step has promised without a command. It is noted so that the promise can be taken back.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Promise {
-    /// My config epoch and current epoch, as they were before I took a greater config epoch.
-    pub(crate) epochs: Option<(Epoch, Epoch)>,
-    /// Slots that I kept by taking that epoch, each with the node that I imported it from.
-    pub(crate) kept: Vec<(Slot, NodeId)>,
-    /// The number of effects and the state, as they were before I asked for votes, voted or was
-    /// elected.
-    pub(crate) whole: Option<(usize, Box<NodeState>)>,
-}
+use crate::state::{NodeState, Promise};
 
 impl NodeState {
     /// Notes that this step is about to raise this node's own config epoch.
@@ -122,7 +108,7 @@ impl NodeState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Command, Dice, Effects, NoKeys};
+    use crate::{Command, Dice, Effects, NoKeys, NodeId};
 
     const FULL: &str = "No space left on device";
 

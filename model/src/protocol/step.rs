@@ -3,8 +3,7 @@
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects};
 use crate::input::{Arrival, Delay, Input, Timer};
-use crate::protocol::saving::Promise;
-use crate::state::NodeState;
+use crate::state::{NodeState, Promise};
 
 /// Whether a seeded fault is set. Without the feature `check` there are no seeded faults, and this
 /// is always `false`.

@@ -5,12 +5,10 @@
 //! after the entry has changed. The last part covers all other values. The digest shows whether a
 //! replay differs from its trace. It is no protection against an attacker.
 
-use crate::protocol::election::Election;
-use crate::protocol::manual_failover::ManualFailover;
 use crate::types::id::{NodeId, mix64};
 use crate::types::slot::Slot;
 
-use super::{NodeState, Peer};
+use super::{Election, ManualFailover, NodeState, Peer};
 
 /// The kinds of facts about a slot.
 #[derive(Clone, Copy)]
@@ -218,7 +216,7 @@ impl Hash {
 
 #[cfg(test)]
 mod tests {
-    use crate::protocol::manual_failover::ManualFailover;
+    use crate::state::{ManualFailover, Stage};
     use crate::{Config, Dice, Effects, Epoch, Flags, Input, NoKeys, NodeId, NodeState, Peer, Rejoin, Slot};
 
     fn state() -> (NodeState, NodeId) {
@@ -248,7 +246,7 @@ mod tests {
             ("todo.fsync", |s, _| s.todo.fsync = true),
             ("todo.update_state", |s, _| s.todo.update_state = true),
             ("blacklist", |s, o| s.blacklist.extend([o])),
-            ("election.stage", |s, _| s.election.stage = crate::protocol::election::Stage::Asking),
+            ("election.stage", |s, _| s.election.stage = Stage::Asking),
             ("election.epoch", |s, _| s.election.epoch = Epoch(9)),
             ("election.votes", |s, o| s.election.votes = vec![o]),
             ("election.rank", |s, _| s.election.rank = 1),

@@ -5,6 +5,7 @@
 //! needs (time stamps, connections) is here. Every primitive updates the digest ([`digest`]).
 
 mod digest;
+mod failover;
 mod peer;
 #[cfg(feature = "serde")]
 mod raw;
@@ -13,15 +14,13 @@ mod slots;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use failover::{Election, ManualFailover, Stage};
 pub use peer::{Peer, Report};
 pub use saved::{Saved, SavedNode};
 
 use crate::config::Config;
 use crate::effect::{Effect, Effects};
 use crate::input::{Dice, Timer};
-use crate::protocol::election::Election;
-use crate::protocol::manual_failover::ManualFailover;
-use crate::protocol::saving::Promise;
 use crate::types::address::Flags;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
@@ -147,6 +146,18 @@ pub(crate) struct Scratch {
     pub(crate) announces_slots: bool,
     /// A replica of my shard that has become a master, as I have learned in this step.
     pub(crate) successor: Option<NodeId>,
+}
+
+/// What a step has promised without a command. It is noted so that the promise can be taken back.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Promise {
+    /// My config epoch and current epoch, as they were before I took a greater config epoch.
+    pub(crate) epochs: Option<(Epoch, Epoch)>,
+    /// Slots that I kept by taking that epoch, each with the node that I imported it from.
+    pub(crate) kept: Vec<(Slot, NodeId)>,
+    /// The number of effects and the state, as they were before I asked for votes, voted or was
+    /// elected.
+    pub(crate) whole: Option<(usize, Box<NodeState>)>,
 }
 
 impl PartialEq for Scratch {

@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-use super::{NO_OWNER, NodeState, Peer, Rejoin, Scratch, Todo};
-use crate::protocol::election::Election;
-use crate::protocol::manual_failover::ManualFailover;
+use super::{Election, ManualFailover, NO_OWNER, NodeState, Peer, Rejoin, Scratch, Todo};
 use crate::types::address::Flags;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{SLOTS, Slot, SlotSet};
