@@ -8,6 +8,7 @@
 use crate::types::id::{NodeId, mix64};
 use crate::types::slot::Slot;
 
+use super::value::Digested;
 use super::{Election, ManualFailover, NodeState, Peer};
 
 /// The kinds of facts about a slot.
@@ -58,9 +59,25 @@ impl NodeState {
     /// Returns the digest of this state. It only hashes the entries that have changed since the
     /// last call, and adds up those of the others. Its time does not depend on the number of slots.
     pub fn digest(&mut self) -> u64 {
-        let (tables, mut h) = self.common_digest(Some(self.master_reports));
+        self.digest_of_format(u32::MAX)
+    }
+
+    /// Returns the digest that traces of this format record. It leaves out the fields that later
+    /// formats have added.
+    pub fn digest_of_format(&mut self, format: u32) -> u64 {
+        if format <= 3 {
+            return self.digest_of_format_3();
+        }
+        let (mut all, mut h) = self.common_digest(Some(self.master_reports));
         self.hash_failover(&mut h);
-        tables ^ h.end()
+        // A field with its default value adds nothing.
+        for (domain, field) in (64..).zip(self.added_fields()).filter(|(_, field)| field.since <= format) {
+            let Some(value) = field.value else { continue };
+            let mut part = Hash::new(domain);
+            value.add_to(&mut part);
+            all ^= part.end();
+        }
+        all ^ h.end()
     }
 
     /// Returns the digest that traces of format 3 record. It leaves out all state of failovers.
@@ -95,9 +112,7 @@ impl NodeState {
             self.todo.update_state,
         ];
         h.word(bits.iter().chain(&master_reports).fold(0, |w, &b| w << 1 | u64::from(b)));
-        for id in &self.blacklist {
-            h.id(id);
-        }
+        self.blacklist.add_to(&mut h);
         (all, h)
     }
 
@@ -119,17 +134,10 @@ impl NodeState {
         };
         h.word(part);
         h.word(of);
-        for node in [self.orphan, self.voted_for] {
-            h.word(u64::from(node.is_some()));
-            node.iter().for_each(|id| h.id(id));
-        }
-        for id in &self.voted_about {
-            h.id(id);
-        }
-        for (id, offset) in &self.false_offsets {
-            h.id(id);
-            h.word(*offset);
-        }
+        self.orphan.add_to(h);
+        self.voted_for.add_to(h);
+        self.voted_about.add_to(h);
+        self.false_offsets.add_to(h);
     }
 
     /// Computes the digest of the slots from the beginning, for a state that was read from outside.
@@ -183,14 +191,14 @@ fn peer_digest(p: &Peer) -> u64 {
 }
 
 /// A small streaming hash of words.
-struct Hash(u64);
+pub(crate) struct Hash(u64);
 
 impl Hash {
     fn new(domain: u64) -> Self {
         Self(mix64(domain.wrapping_mul(0x9e37_79b9_7f4a_7c15)))
     }
 
-    fn word(&mut self, w: u64) {
+    pub(super) fn word(&mut self, w: u64) {
         self.0 = mix64(self.0.rotate_left(5) ^ w).wrapping_add(0x9e37_79b9_7f4a_7c15);
     }
 
@@ -203,7 +211,7 @@ impl Hash {
         }
     }
 
-    fn id(&mut self, id: &NodeId) {
+    pub(super) fn id(&mut self, id: &NodeId) {
         for chunk in id.as_bytes().as_chunks::<8>().0 {
             self.word(u64::from_le_bytes(*chunk));
         }

@@ -3,22 +3,29 @@
 //! The node table is sorted by name, and the slot table refers to it by position, so that equal
 //! states are equal bit for bit. A world stores each state only once. Nothing that only a shell
 //! needs (time stamps, connections) is here. Every primitive updates the digest ([`digest`]).
+//!
+//! `fields.rs` lists the fields, and says how to add one.
+
+#[macro_use]
+mod node_state;
 
 mod digest;
 mod failover;
+mod fields;
 mod peer;
 #[cfg(feature = "serde")]
 mod raw;
 mod saved;
 mod slots;
+pub(crate) mod value;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use failover::{Election, ManualFailover, Stage};
+pub use fields::NodeState;
 pub use peer::{Peer, Report};
 pub use saved::{Saved, SavedNode};
 
-use crate::config::Config;
 use crate::effect::{Effect, Effects};
 use crate::input::{Dice, Timer};
 use crate::types::address::Flags;
@@ -27,87 +34,6 @@ use crate::types::slot::{Slot, SlotSet};
 
 /// "No node" in the slot table.
 pub(crate) const NO_OWNER: u16 = u16::MAX;
-
-/// Everything a node knows of its cluster.
-#[derive(Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "serde", serde(try_from = "raw::RawState"))]
-pub struct NodeState {
-    pub(crate) me: NodeId,
-    pub(crate) current_epoch: Epoch,
-    pub(crate) last_vote_epoch: Epoch,
-    /// The cluster state as I see it: ok, or fail.
-    pub(crate) state_ok: bool,
-    /// The number of masters with slots, as of the last count.
-    pub(crate) size: u32,
-    /// All nodes that I know, and myself, sorted by name.
-    pub(crate) peers: Vec<Peer>,
-    /// For each slot the position of its owner in `peers`, or [`NO_OWNER`].
-    pub(crate) owners: Box<[u16]>,
-    pub(crate) not_claiming: SlotSet,
-    pub(crate) migrating: BTreeMap<Slot, NodeId>,
-    pub(crate) importing: BTreeMap<Slot, NodeId>,
-    /// Slots of mine that I have imported, each with its source. A slot is removed once I have
-    /// outbid the source.
-    pub(crate) recent_imports: BTreeMap<Slot, NodeId>,
-    /// Slots without an owner, each with the master that has left it
-    /// ([`NodeState::has_left_slots`]).
-    pub(crate) former_owners: BTreeMap<Slot, NodeId>,
-    pub(crate) blacklist: BTreeSet<NodeId>,
-    pub(crate) election: Election,
-    /// Masters about whose replicas I have voted, within two node timeouts.
-    pub(crate) voted_about: BTreeSet<NodeId>,
-    /// The replica that I have voted for in the current epoch, if it may ask for this vote again.
-    pub(crate) voted_for: Option<NodeId>,
-    /// Whether I am a replica whose data is too old to replace its master.
-    pub(crate) outdated: bool,
-    /// Whether I am a replica whose master reports its slots in the stream of its data.
-    pub(crate) master_reports: bool,
-    /// Replicas of my shard that have announced more data than the master has written, each with
-    /// that offset.
-    pub(crate) false_offsets: BTreeMap<NodeId, u64>,
-    pub(crate) manual: ManualFailover,
-    /// The master without replicas that this replica will move to.
-    pub(crate) orphan: Option<NodeId>,
-    /// Whether the first cluster state update has happened.
-    pub(crate) started: bool,
-    /// Whether the first two seconds after the start are not over yet.
-    pub(crate) startup_hold: bool,
-    /// Whether I was in the minority, and the delay after that.
-    pub(crate) rejoin: Rejoin,
-    /// Work put off to the end of the step.
-    pub(crate) todo: Todo,
-    #[cfg_attr(feature = "serde", serde(skip))]
-    pub(crate) scratch: Scratch,
-}
-
-clone_in_place!(NodeState {
-    me,
-    current_epoch,
-    last_vote_epoch,
-    state_ok,
-    size,
-    peers,
-    not_claiming,
-    migrating,
-    importing,
-    recent_imports,
-    former_owners,
-    blacklist,
-    election,
-    voted_about,
-    voted_for,
-    outdated,
-    master_reports,
-    false_offsets,
-    manual,
-    orphan,
-    started,
-    startup_hold,
-    rejoin,
-    todo,
-    scratch
-} but owners by follow_owners);
 
 /// Whether a node is or was in the minority. After that it keeps the cluster state at fail for a
 /// while.
@@ -173,42 +99,6 @@ impl core::hash::Hash for Scratch {
 }
 
 impl NodeState {
-    /// A new node: a master named `me` that knows no other node (`clusterInit` without a
-    /// nodes.conf; the shell saves it with fsync at once).
-    pub fn new(me: NodeId, config: &Config) -> Self {
-        let mut myself =
-            Peer::new(me, config.announce.clone(), Flags::MYSELF.with(Flags::MASTER), config.slots);
-        myself.hostname.clone_from(&config.hostname);
-        Self {
-            me,
-            current_epoch: Epoch::ZERO,
-            last_vote_epoch: Epoch::ZERO,
-            state_ok: false,
-            size: u32::from(config.rules.size_starts_at_one),
-            peers: vec![myself],
-            owners: vec![NO_OWNER; usize::from(config.slots)].into_boxed_slice(),
-            not_claiming: SlotSet::new(config.slots),
-            migrating: BTreeMap::new(),
-            importing: BTreeMap::new(),
-            recent_imports: BTreeMap::new(),
-            former_owners: BTreeMap::new(),
-            blacklist: BTreeSet::new(),
-            election: Election::default(),
-            voted_about: BTreeSet::new(),
-            voted_for: None,
-            outdated: false,
-            master_reports: false,
-            false_offsets: BTreeMap::new(),
-            manual: ManualFailover::None,
-            orphan: None,
-            started: false,
-            startup_hold: false,
-            rejoin: Rejoin::No,
-            todo: Todo::default(),
-            scratch: Scratch::default(),
-        }
-    }
-
     /// My name.
     pub fn me(&self) -> NodeId {
         self.me

@@ -1,5 +1,6 @@
 //! One entry of the node table.
 
+use crate::config::Config;
 use crate::types::address::{Address, Flags};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::SlotSet;
@@ -75,6 +76,12 @@ impl Peer {
             reports: Vec::new(),
             digest: PeerDigest::default(),
         }
+    }
+
+    /// Creates a new node's entry about itself.
+    pub(super) fn myself(me: NodeId, config: &Config) -> Self {
+        let myself = Self::new(me, config.announce.clone(), Flags::MYSELF.with(Flags::MASTER), config.slots);
+        Self { hostname: config.hostname.clone(), ..myself }
     }
 
     /// Whether it is a master.

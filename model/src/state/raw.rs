@@ -1,84 +1,55 @@
 //! A node's state, as it was read from a trace. Because it comes from outside, this module checks
 //! everything that the rest of the crate relies on. Only then it becomes a [`NodeState`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 
-use serde::Deserialize;
-
-use super::{Election, ManualFailover, NO_OWNER, NodeState, Peer, Rejoin, Scratch, Todo};
+use super::fields::RawState;
+use super::{NO_OWNER, NodeState, Peer};
 use crate::types::address::Flags;
-use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{SLOTS, Slot, SlotSet};
 
-/// The fields of [`NodeState`], in the same order.
-#[derive(Deserialize)]
-pub(super) struct RawState {
-    me: NodeId,
-    current_epoch: Epoch,
-    last_vote_epoch: Epoch,
-    state_ok: bool,
-    size: u32,
-    peers: Vec<Peer>,
-    owners: Box<[u16]>,
-    not_claiming: SlotSet,
-    migrating: BTreeMap<Slot, NodeId>,
-    importing: BTreeMap<Slot, NodeId>,
-    recent_imports: BTreeMap<Slot, NodeId>,
-    former_owners: BTreeMap<Slot, NodeId>,
-    blacklist: BTreeSet<NodeId>,
-    election: Election,
-    voted_about: BTreeSet<NodeId>,
-    voted_for: Option<NodeId>,
-    outdated: bool,
-    master_reports: bool,
-    false_offsets: BTreeMap<NodeId, u64>,
-    manual: ManualFailover,
-    orphan: Option<NodeId>,
-    started: bool,
-    startup_hold: bool,
-    rejoin: Rejoin,
-    todo: Todo,
+impl NodeState {
+    /// Reads a state in the layout that this format of traces gives it, from format 15 on. The fields
+    /// that later formats have added get their default values. `Deserialize` reads the current layout.
+    ///
+    /// # Errors
+    /// If the state can't be read, or is not consistent.
+    pub fn deserialize_format<'de, D: Deserializer<'de>, const FORMAT: u32>(
+        from: D,
+    ) -> Result<Self, D::Error> {
+        struct Fields<const FORMAT: u32>;
+        impl<'de, const FORMAT: u32> Visitor<'de> for Fields<FORMAT> {
+            type Value = RawState;
+
+            fn expecting(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+                write!(f, "a node state of format {FORMAT}")
+            }
+
+            fn visit_seq<A: SeqAccess<'de>>(self, fields: A) -> Result<RawState, A::Error> {
+                RawState::read::<A, FORMAT>(fields)
+            }
+        }
+        let raw = from.deserialize_tuple(RawState::FIELDS, Fields::<FORMAT>)?;
+        raw.try_into().map_err(D::Error::custom)
+    }
+}
+
+pub(super) fn next_field<'de, A: SeqAccess<'de>, T: Deserialize<'de>>(fields: &mut A) -> Result<T, A::Error> {
+    fields.next_element()?.ok_or_else(|| A::Error::custom("a node state that ends too early"))
 }
 
 impl TryFrom<RawState> for NodeState {
     type Error = String;
 
     fn try_from(raw: RawState) -> Result<Self, String> {
-        raw.check()?;
-        let mut state = Self {
-            me: raw.me,
-            current_epoch: raw.current_epoch,
-            last_vote_epoch: raw.last_vote_epoch,
-            state_ok: raw.state_ok,
-            size: raw.size,
-            peers: raw.peers,
-            owners: raw.owners,
-            not_claiming: raw.not_claiming,
-            migrating: raw.migrating,
-            importing: raw.importing,
-            recent_imports: raw.recent_imports,
-            former_owners: raw.former_owners,
-            blacklist: raw.blacklist,
-            election: raw.election,
-            voted_about: raw.voted_about,
-            voted_for: raw.voted_for,
-            outdated: raw.outdated,
-            master_reports: raw.master_reports,
-            false_offsets: raw.false_offsets,
-            manual: raw.manual,
-            orphan: raw.orphan,
-            started: raw.started,
-            startup_hold: raw.startup_hold,
-            rejoin: raw.rejoin,
-            todo: raw.todo,
-            scratch: Scratch::default(),
-        };
+        let mut state = raw.unchecked();
+        state.check()?;
         state.rebuild_digest();
         Ok(state)
     }
 }
 
-impl RawState {
+impl NodeState {
     fn check(&self) -> Result<(), String> {
         self.check_capacity()?;
         if !self.peers.is_sorted_by(|a, b| a.id < b.id) {
@@ -153,7 +124,7 @@ impl RawState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Address, Config, Keyspace, Report};
+    use crate::{Address, Config, Epoch, Keyspace, NodeId, Report};
 
     const SLOT_COUNT: u16 = 70;
 
@@ -206,6 +177,18 @@ mod tests {
         assert_eq!(again.digest(), state.digest());
     }
 
+    #[test]
+    fn an_earlier_format_is_read_without_the_fields_of_later_ones() {
+        let state = state();
+        let bytes = bytes(&state);
+        let read =
+            |bytes| NodeState::deserialize_format::<_, 15>(&mut postcard::Deserializer::from_bytes(bytes));
+        let mut old = read(&bytes).expect("consistent");
+        assert_eq!(old, state);
+        assert_eq!(old.digest_of_format(15), old.digest());
+        assert!(read(&bytes[..bytes.len() / 2]).is_err());
+    }
+
     type Change = fn(&mut NodeState);
 
     #[test]
@@ -247,7 +230,7 @@ mod tests {
             let mut bad = state();
             change(&mut bad);
             assert!(read(&bytes(&bad)).is_err(), "{says}");
-            let error = raw(bad).check().expect_err(says);
+            let error = bad.check().expect_err(says);
             assert!(error.contains(says), "{error}");
         }
     }
@@ -278,36 +261,6 @@ mod tests {
                     read.digest();
                 }
             }
-        }
-    }
-
-    fn raw(state: NodeState) -> RawState {
-        RawState {
-            me: state.me,
-            current_epoch: state.current_epoch,
-            last_vote_epoch: state.last_vote_epoch,
-            state_ok: state.state_ok,
-            size: state.size,
-            peers: state.peers,
-            owners: state.owners,
-            not_claiming: state.not_claiming,
-            migrating: state.migrating,
-            importing: state.importing,
-            recent_imports: state.recent_imports,
-            former_owners: state.former_owners,
-            blacklist: state.blacklist,
-            election: state.election,
-            voted_about: state.voted_about,
-            voted_for: state.voted_for,
-            outdated: state.outdated,
-            master_reports: state.master_reports,
-            false_offsets: state.false_offsets,
-            manual: state.manual,
-            orphan: state.orphan,
-            started: state.started,
-            startup_hold: state.startup_hold,
-            rejoin: state.rejoin,
-            todo: state.todo,
         }
     }
 }

@@ -30,6 +30,15 @@ impl NodeState {
         }
     }
 
+    /// Computes the slot table from the slots of the nodes.
+    #[cfg(feature = "check")]
+    pub(super) fn rebuild_owners(&mut self) {
+        self.owners.fill(NO_OWNER);
+        for (i, peer) in (0..).zip(&self.peers) {
+            peer.slots.iter().for_each(|slot| self.owners[slot.index()] = i);
+        }
+    }
+
     /// Whether a slot has no owner, or its owner has stopped claiming it.
     pub(crate) fn unclaimed(&self, slot: Slot) -> bool {
         self.owner_index(slot).is_none() || self.not_claiming.contains(slot)

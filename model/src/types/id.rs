@@ -69,9 +69,11 @@ impl fmt::Display for NodeId {
     }
 }
 
+/// Writes the beginning of the name, or with `{:-?}` all of it. That flag reaches the names inside
+/// other values, and changes nothing else.
 impl fmt::Debug for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.short())
+        f.write_str(if f.sign_minus() { self.as_str() } else { self.short() })
     }
 }
 

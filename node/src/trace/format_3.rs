@@ -138,19 +138,20 @@ struct State {
 }
 
 impl State {
-    /// Writes the state in the current layout and reads it back. Only this reader can make a
+    /// Writes the state in the layout of format 15 and reads it back. Only this reader can make a
     /// `NodeState` of its parts, and it checks them.
     fn checked(self) -> postcard::Result<model::NodeState> {
         let former_owners = BTreeMap::<Slot, NodeId>::new();
         let (voted_about, voted_for) = (BTreeSet::<NodeId>::new(), None::<NodeId>);
         let (outdated, master_reports) = (false, false);
         let (false_offsets, orphan) = (BTreeMap::<NodeId, u64>::new(), None::<NodeId>);
-        let current = (
+        let format_15 = (
             (self.tables, self.open, former_owners, self.blacklist),
             (Election::default(), voted_about, voted_for, outdated, master_reports, false_offsets),
             (ManualFailover::None, orphan, self.phase),
         );
-        postcard::from_bytes(&postcard::to_stdvec(&current)?)
+        let bytes = postcard::to_stdvec(&format_15)?;
+        model::NodeState::deserialize_format::<_, 15>(&mut postcard::Deserializer::from_bytes(&bytes))
     }
 }
 

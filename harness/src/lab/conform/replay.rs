@@ -68,7 +68,7 @@ impl Replay {
     /// Starts a replay before the first record.
     pub fn new(name: String, beginning: Beginning) -> Self {
         let mut state = beginning.state;
-        let digest = digest_in(beginning.version, &mut state);
+        let digest = state.digest_of_format(beginning.version);
         Self {
             name,
             version: beginning.version,
@@ -317,7 +317,7 @@ impl Replay {
         if self.encoded != effects {
             return Err(self.other_effects(&out, effects, &input));
         }
-        let now = digest_in(self.version, &mut self.state);
+        let now = self.state.digest_of_format(self.version);
         if now != digest {
             let (model, trace) =
                 (format!("digest {now:016x}, {:?}", self.state), format!("digest {digest:016x}"));
@@ -403,11 +403,6 @@ impl Replay {
         }
         Ok(Replayed::Sent(frame))
     }
-}
-
-/// Returns the digest of a state as a format records it.
-fn digest_in(version: u32, state: &mut NodeState) -> u64 {
-    if version == format_3::VERSION { state.digest_of_format_3() } else { state.digest() }
 }
 
 /// Returns the hash of a message's frame. `frame` is a buffer that is overwritten.

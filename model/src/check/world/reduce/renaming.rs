@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::check::scenario::{MAX_NODES, Scenario, address_of};
 use crate::message::{Body, GossipEntry, Header, Message};
-use crate::protocol::manual_failover::ManualFailover;
-use crate::state::{NodeState, Peer, Report};
+use crate::state::NodeState;
+use crate::state::value::Renaming as _;
 use crate::types::address::Address;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
@@ -58,80 +58,16 @@ impl Renaming {
         Some(Self { to, from, slots, epochs, names, places })
     }
 
-    fn name(&self, id: NodeId) -> NodeId {
-        self.names.get(&id).copied().unwrap_or(id)
-    }
-
-    fn epoch(&self, epoch: Epoch) -> Epoch {
-        self.epochs.get(&epoch).copied().unwrap_or(epoch)
-    }
-
-    fn address(&self, address: &Address) -> Address {
-        self.places.get(&address.ip).unwrap_or(address).clone()
-    }
-
-    fn slots(&self, slots: &SlotSet, capacity: u16) -> SlotSet {
-        let mut renamed = SlotSet::new(capacity);
-        for slot in slots.iter() {
-            renamed.insert(self.slots[slot.index()]);
-        }
-        renamed
-    }
-
     /// Returns the state of a node after the change.
     pub(crate) fn node(&self, s: &NodeState) -> NodeState {
-        let count = s.slot_count();
-        let mut peers: Vec<Peer> = s.peers().iter().map(|p| self.peer(p, count)).collect();
-        peers.sort_unstable_by_key(|p| p.id);
-        let mut renamed = s.clone();
-        renamed.owners.iter_mut().for_each(|o| *o = crate::state::NO_OWNER);
-        for (i, p) in (0u16..).zip(&peers) {
-            for slot in p.slots.iter() {
-                renamed.owners[slot.index()] = i;
-            }
-        }
-        renamed.me = self.name(s.me);
-        renamed.peers = peers;
-        renamed.not_claiming = self.slots(&s.not_claiming, count);
-        let open = |map: &BTreeMap<Slot, NodeId>| {
-            map.iter().map(|(slot, id)| (self.slots[slot.index()], self.name(*id))).collect()
-        };
-        renamed.migrating = open(&s.migrating);
-        renamed.importing = open(&s.importing);
-        renamed.recent_imports = open(&s.recent_imports);
-        renamed.former_owners = open(&s.former_owners);
-        renamed.blacklist = s.blacklist.iter().map(|id| self.name(*id)).collect();
-        renamed.voted_about = s.voted_about.iter().map(|id| self.name(*id)).collect();
-        renamed.voted_for = s.voted_for.map(|id| self.name(id));
-        renamed.election.votes = s.election.votes.iter().map(|id| self.name(*id)).collect();
-        renamed.election.votes.sort_unstable();
-        if let ManualFailover::Stopped(replica) = s.manual {
-            renamed.manual = ManualFailover::Stopped(self.name(replica));
-        }
-        renamed.orphan = s.orphan.map(|id| self.name(id));
-        renamed.rebuild_digest();
-        renamed
-    }
-
-    fn peer(&self, p: &Peer, slots: u16) -> Peer {
-        let mut reports: Vec<Report> =
-            p.reports.iter().map(|r| Report { reporter: self.name(r.reporter), ..*r }).collect();
-        reports.sort_unstable();
-        let mut renamed = p.clone();
-        renamed.id = self.name(p.id);
-        renamed.address = self.address(&p.address);
-        renamed.master = p.master.map(|m| self.name(m));
-        renamed.config_epoch = self.epoch(p.config_epoch);
-        renamed.slots = self.slots(&p.slots, slots);
-        renamed.reports = reports;
-        renamed
+        s.renamed(self)
     }
 
     fn header(&self, h: &Header) -> Header {
         Header {
             sender: self.name(h.sender),
-            config_epoch: self.epoch(h.config_epoch),
-            slots: self.slots(&h.slots, self.slots.len() as u16),
+            config_epoch: self.config_epoch(h.config_epoch),
+            slots: self.slots(&h.slots),
             master: h.master.map(|m| self.name(m)),
             address: self.address(&h.address),
             ..h.clone()
@@ -164,8 +100,8 @@ impl Renaming {
             Body::Fail(id) => Body::Fail(self.name(*id)),
             Body::Update { node, config_epoch, slots } => Body::Update {
                 node: self.name(*node),
-                config_epoch: self.epoch(*config_epoch),
-                slots: self.slots(slots, self.slots.len() as u16),
+                config_epoch: self.config_epoch(*config_epoch),
+                slots: self.slots(slots),
             },
             Body::Heartbeat { kind, gossip, hostname } => {
                 Body::Heartbeat { kind: *kind, gossip: self.entries(gossip), hostname: hostname.clone() }
@@ -173,5 +109,31 @@ impl Renaming {
             other => other.clone(),
         };
         Message { header: self.header(&m.header), body }
+    }
+}
+
+impl crate::state::value::Renaming for Renaming {
+    fn name(&self, id: NodeId) -> NodeId {
+        self.names.get(&id).copied().unwrap_or(id)
+    }
+
+    fn address(&self, address: &Address) -> Address {
+        self.places.get(&address.ip).unwrap_or(address).clone()
+    }
+
+    fn slot(&self, slot: Slot) -> Slot {
+        self.slots[slot.index()]
+    }
+
+    fn slots(&self, slots: &SlotSet) -> SlotSet {
+        let mut renamed = SlotSet::new(self.slots.len() as u16);
+        for slot in slots.iter() {
+            renamed.insert(self.slot(slot));
+        }
+        renamed
+    }
+
+    fn config_epoch(&self, epoch: Epoch) -> Epoch {
+        self.epochs.get(&epoch).copied().unwrap_or(epoch)
     }
 }

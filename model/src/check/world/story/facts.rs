@@ -231,7 +231,18 @@ impl World {
             Rejoin::InMinority => list.condition("", "in a minority"),
             Rejoin::Waiting => list.condition("", "waiting before its cluster state is ok"),
         }
+        for field in state.added_fields() {
+            if let Some(value) = field.value {
+                list.condition(field.name.replace('_', " "), self.with_names(value));
+            }
+        }
         list.0
+    }
+
+    /// Writes a value with the names that the scenario gives to the nodes.
+    fn with_names(&self, value: &dyn fmt::Debug) -> String {
+        let ids = (0..self.shape.nodes).map(crate::check::world::node_id);
+        ids.fold(format!("{value:-?}"), |text, id| text.replace(id.as_str(), &self.named(&id)))
     }
 
     /// Adds what a node has recorded of itself and of others, and its current epoch.
