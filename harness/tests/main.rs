@@ -16,6 +16,7 @@ mod mixed;
 mod operate;
 mod planned;
 mod planned_repair;
+mod prompt;
 mod recycled;
 mod redis_cli;
 mod released;

@@ -201,3 +201,30 @@ fn renamed_items_of_the_libraries_work_under_their_old_names() {
     assert_eq!(slotproof_model::fault::Fault::FailForever, Mutation::FailForever);
     assert_eq!(slotproof::client::Detours::default().moved, 0);
 }
+
+fn crc32(bytes: &[u8]) -> u32 {
+    let shift = |crc: u32, _| (crc >> 1) ^ (0xedb8_8320 * (crc & 1));
+    !bytes.iter().fold(!0, |crc, &byte| (0..8).fold(crc ^ u32::from(byte), shift))
+}
+
+/// Format 16 differs from format 15 only in its number.
+#[test]
+fn rules_without_names_are_read_from_formats_15_and_16() {
+    let bytes = fs::read(released("58f4022/traces/hardened/a.trace")).unwrap();
+    let first = &records(&bytes)[0][8..];
+    let (_, config) = postcard::take_from_bytes::<(u32, u64, u64)>(first).unwrap();
+    // The record of a changed configuration: its time, the number of its variant, and the data.
+    let changed = [&[0, 9], config].concat();
+    for format in [15, 16] {
+        let framed = [[&[format], &first[1..]].concat(), changed.clone()].map(|data| {
+            [&(data.len() as u32).to_le_bytes()[..], &crc32(&data).to_le_bytes(), &data].concat()
+        });
+        let trace = framed.concat();
+        let (beginning, mut reader) = TraceReader::new(&trace[..]).unwrap();
+        let rules = beginning.config.rules;
+        assert_eq!(beginning.version, u32::from(format));
+        assert!(!rules.elections_wait && rules.votes_repeat() && rules.setslot_fsyncs, "{rules:?}");
+        assert!(rules.not_claiming && !rules.unanswered_ping_needs_silence, "{rules:?}");
+        assert_eq!(reader.next().unwrap().unwrap().what, trace::Event::Config(Box::new(beginning.config)));
+    }
+}

@@ -141,7 +141,7 @@ pub mod migrate;
 mod note;
 mod protocol;
 mod route;
-mod rules;
+pub mod rules;
 pub mod shard;
 mod state;
 mod text;

@@ -5,6 +5,7 @@
 //! state in which the node began. A record consists of its length, its CRC-32 (4 bytes each,
 //! little-endian) and the data in postcard format. So a reader can name the record that is damaged.
 
+mod format_16;
 mod format_3;
 
 use std::fs::File;
@@ -16,10 +17,11 @@ use slotproof_model::{Config, Effect, Input, NodeId, NodeState, Slot, wire};
 
 /// The version of the format. It rises when the layout of a record changes, and when a step of the
 /// protocol changes. So a reader knows whether the steps of a trace are those of its own model.
-pub const VERSION: u32 = 16;
+/// A new switch changes neither, because a trace names its switches.
+pub const VERSION: u32 = 17;
 
-/// The earlier formats that can be read, each with the release that writes it. Format 15 has the
-/// layout of the current one.
+/// The formats of releases, each with the release that writes it. Format 16 is read too. No release
+/// writes it, and it has the layout of format 15.
 const EARLIER: [(u32, &str); 2] = [(3, "e9cefd9"), (15, "58f4022")];
 
 /// Returns the release that writes an earlier format, or `None` for any other number.
@@ -267,12 +269,10 @@ impl<R: Read> TraceReader<R> {
         // Every format begins with its number. Nothing else is known about a later one.
         let beginning: Beginning = match postcard::from_bytes(&bytes).map_err(unreadable)? {
             3 => format_3::beginning(&bytes).map_err(unreadable)?,
-            15..=VERSION => postcard::from_bytes(&bytes).map_err(unreadable)?,
+            15 | 16 => format_16::beginning(&bytes).map_err(unreadable)?,
+            VERSION => postcard::from_bytes(&bytes).map_err(unreadable)?,
             other => {
-                let earlier = EARLIER.map(|(format, _)| format.to_string()).join(", ");
-                return Err(
-                    reader.error(format!("format {other}; this program reads {earlier} and {VERSION}"))
-                );
+                return Err(reader.error(format!("format {other}; this program reads 3 and 15 to {VERSION}")));
             }
         };
         reader.version = beginning.version;
@@ -294,7 +294,11 @@ impl<R: Read> TraceReader<R> {
     }
 
     fn decode(&self, bytes: &[u8]) -> postcard::Result<Record> {
-        if self.version == 3 { format_3::record(bytes) } else { postcard::from_bytes(bytes) }
+        match self.version {
+            3 => format_3::record(bytes),
+            15 | 16 => format_16::record(bytes),
+            _ => postcard::from_bytes(bytes),
+        }
     }
 
     fn cut_off(&mut self) -> TraceError {

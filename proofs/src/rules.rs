@@ -1,13 +1,13 @@
 //! The rules of the protocol as a page: each with its source, switches, worlds and seeded faults.
 
-use slotproof_model::Rules;
-use slotproof_model::check::cards::{Card, cards, switches};
+use slotproof_model::check::cards::{Card, cards};
 use slotproof_model::check::scenario::BUILT_IN;
+use slotproof_model::rules::{Need, Rules, Switch};
 
 use crate::Row;
 use crate::built_in;
 use crate::counterexamples::links;
-use crate::pages::table;
+use crate::pages::{read, table};
 use crate::seeded::Caught;
 
 /// Rules without a counterexample, each with the reason and with the test that compares it with
@@ -32,8 +32,7 @@ pub const NOT_SHOWN: [(&str, &str); 3] = [
 
 /// The value of a switch in a set of rules.
 pub fn value(rules: &Rules, switch: &str) -> bool {
-    let table = serde_json::to_value(rules).expect("rules can be written");
-    table[switch].as_bool().unwrap_or_else(|| panic!("no switch {switch}"))
+    Rules::switch(switch).unwrap_or_else(|| panic!("no switch {switch}")).is_on(rules)
 }
 
 /// The values that a switch has in a world: for the whole world, and for each node with rules of
@@ -124,20 +123,72 @@ fn link(world: &str) -> String {
     format!("[`{world}`](worlds.md#{world})")
 }
 
-/// Returns a table of all switches, with their values and with the worlds that show the other
-/// value.
+fn on_or_off(switch: &Switch, rules: &Rules) -> String {
+    if switch.is_on(rules) { "on" } else { "off" }.to_string()
+}
+
+/// Returns a table with a heading for each subject of these switches.
+fn by_subject<const N: usize>(
+    switches: &[&Switch],
+    columns: [&str; N],
+    line: impl Fn(&Switch) -> [String; N],
+) -> String {
+    let subjects = switches.chunk_by(|a, b| a.subject == b.subject);
+    let part = |rows: &[&Switch]| {
+        format!("### {}\n\n{}\n", rows[0].subject, table(columns, rows.iter().map(|switch| line(switch))))
+    };
+    subjects.map(part).collect()
+}
+
+/// Returns tables of all switches, with their values and with the worlds that show the other value.
 pub fn of_switches() -> String {
-    let lines = switches().into_iter().map(|switch| {
-        let on = |rules: &Rules| if value(rules, &switch.name) { "on" } else { "off" }.to_string();
-        let rules = cards().into_iter().filter(|card| card.switches.contains(&switch.name));
+    let all = cards();
+    let line = |switch: &Switch| {
+        let rules = all.iter().filter(|card| card.switches.iter().any(|name| name == switch.name));
         let rules: Vec<String> = rules.map(|card| format!("`{}`", card.name)).collect();
-        let worlds: Vec<String> = worlds_with_other_value(&switch.name).iter().map(|w| link(w)).collect();
-        let (redis, hardened) = (on(&Rules::redis_7_0()), on(&Rules::hardened()));
+        let worlds: Vec<String> = worlds_with_other_value(switch.name).iter().map(|w| link(w)).collect();
+        let [redis, hardened] = [Rules::redis_7_0(), Rules::hardened()].map(|set| on_or_off(switch, &set));
         // The anchor is the target of links to this switch.
         let name = format!("`{0}` <a id=\"{0}\"></a>", switch.name);
-        [name, switch.text, redis, hardened, rules.join(", "), worlds.join(", ")]
-    });
-    let columns =
-        ["switch", "if it is on", "redis_7_0", "hardened", "used by", "worlds with the other value"];
-    table(columns, lines)
+        let versions = switch.changed_in().join(", ");
+        [name, switch.text().into(), redis, hardened, versions, rules.join(", "), worlds.join(", ")]
+    };
+    let columns = [
+        "switch",
+        "if it is on",
+        "redis_7_0",
+        "hardened",
+        "not as in redis_7_0",
+        "used by",
+        "worlds with the other value",
+    ];
+    by_subject(&Rules::SWITCHES.iter().collect::<Vec<_>>(), columns, line)
+}
+
+/// Returns tables of the switches in which the hardened rules differ from those of Redis 7.0.
+///
+/// # Panics
+/// If one has no evidence, or names a hazard that `docs/hazards.md` does not have.
+pub fn of_hardened() -> String {
+    let page = read("docs/hazards.md");
+    let hazard = |id: &&str| {
+        let mut headings = page.lines().filter_map(|line| line.strip_prefix("## "));
+        let heading =
+            headings.find(|h| h.starts_with(&format!("{id} "))).unwrap_or_else(|| panic!("no {id}"));
+        let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
+        format!("[{id}](hazards.md#{})", kept.collect::<String>().to_lowercase().replace(' ', "-"))
+    };
+    let line = |switch: &Switch| {
+        let (hazards, witness) = match switch.need {
+            Some(Need::World { hazards, world, violated, .. }) => {
+                (hazards.iter().map(hazard).collect(), format!("{}: {violated}", link(world)))
+            }
+            Some(Need::Speed { test, .. }) => (Vec::new(), format!("only speed: test `{test}`")),
+            _ => panic!("{} has no evidence", switch.name),
+        };
+        let name = format!("[`{0}`](rules.md#{0})", switch.name);
+        [name, on_or_off(switch, &Rules::hardened()), switch.text().into(), hazards.join(", "), witness]
+    };
+    let differing: Vec<&Switch> = Rules::hardened().differences(Rules::redis_7_0()).collect();
+    by_subject(&differing, ["switch", "hardened", "if it is on", "hazard", "witness"], line)
 }

@@ -155,6 +155,9 @@ ledger! {
         hardened_two_masters: ("hardened-two-masters", 0, 46_948, 42, ""),
         failover_import: ("failover-import", 0, 46, 12, "L2 11"),
         failover_lost_votes: ("failover-lost-votes", 1, 17_637, 36, ""),
+        hardened_three_failovers: ("hardened-three-failovers", 0, 135, 31, ""),
+        hardened_foreign_data: ("hardened-foreign-data", 0, 73_477, 34, ""),
+        hardened_stopped_master: ("hardened-stopped-master", 0, 750, 18, ""),
         hardened_lost_vote: ("hardened-lost-vote", 0, 93, 11, ""),
         failover_replaced_reporter: ("failover-replaced-reporter", 0, 92_284, 20, "S5 3"),
         failover_forgotten_voter: ("failover-forgotten-voter", 0, 17_932, 21, "S3 4"),
@@ -224,6 +227,10 @@ ledger! {
         hardened_power_2_slots: ("hardened-power-2-slots", 0, 100_712, 34, "S7 8"),
         hardened_stale_header: ("hardened-stale-header", 1, 18_040, 16, ""),
         hardened_new_epoch: ("hardened-new-epoch", 1, 117_628, 18, ""),
+        hardened_late_header: ("hardened-late-header", 1, 5_491, 17, ""),
+        hardened_late_epoch: ("hardened-late-epoch", 0, 66, 8, ""),
+        hardened_misplaced_key: ("hardened-misplaced-key", 0, 4, 4, ""),
+        hardened_lost_keys: ("hardened-lost-keys", 0, 107, 10, ""),
         hardened_old_data: ("hardened-old-data", 0, 334, 12, "S10 3, S6 4"),
         mixed_without_importing_source: ("mixed-without-importing-source", 1, 2_392, 13, "L1 6, L2 6, S9 1"),
         mixed_without_importing_target: ("mixed-without-importing-target", 1, 4_444, 15, ""),
@@ -393,7 +400,7 @@ fn links_to_counterexamples_lead_somewhere() {
         counterexamples::broken_links("see [a](counterexamples/no-such-world) and [b](x.md)"),
         ["counterexamples/no-such-world"]
     );
-    for page in ["hazards", "findings", "worlds", "rules"] {
+    for page in ["hazards", "findings", "hardened", "worlds", "rules"] {
         let text = pages::read(&format!("docs/{page}.md"));
         assert_eq!(counterexamples::broken_links(&text), [""; 0], "docs/{page}.md");
     }

@@ -1,9 +1,14 @@
 //! Claim: each rule leads to its proof. The worlds, switches and seeded faults on its card exist,
-//! and for each switch there is a world with its other value.
+//! and for each switch there is a world with its other value. The hardened rules need each
+//! switch that they change.
 
 use slotproof_model::check::cards::{cards, faults, switches};
-use slotproof_model::check::scenario::BUILT_IN;
-use slotproof_proofs::rules::{NOT_SHOWN, entry, worlds_with_other_value};
+use slotproof_model::check::explore::Explorer;
+use slotproof_model::check::scenario::{BUILT_IN, Expect};
+use slotproof_model::check::world::World;
+use slotproof_model::rules::{Coverage, KnownBug, Need, Product, Rules, Version};
+use slotproof_proofs::rules::{NOT_SHOWN, entry, of_hardened, worlds_with_other_value};
+use slotproof_proofs::{built_in, pages};
 
 use crate::faults::CAUGHT;
 use crate::ledger::LEDGER;
@@ -82,4 +87,132 @@ fn every_switch_is_run_with_both_values() {
             "{name}: no card that names it names a world with its other value"
         );
     }
+}
+
+/// Whether a world violates a property or a `[[never]]` if one switch has the value of Redis 7.0.
+fn fails_without(switch: &str, name: &str, violated: &str) -> bool {
+    let mut scenario = built_in(name);
+    assert_eq!(scenario.rules_of(None).expect("rules"), Rules::hardened(), "{name}");
+    assert!(scenario.nodes.iter().all(|node| node.rules.is_none()) && scenario.mutation.is_none(), "{name}");
+    let is_promised = scenario.expect.get(violated) == Some(&Expect::Holds);
+    let of_redis = Rules::switch(switch).expect("a switch").is_on(&Rules::redis_7_0());
+    scenario.switches.insert(switch.into(), of_redis);
+    let world = World::new(scenario).expect("a world");
+    // The ledger shows that the unchanged world is as it expects.
+    let is_denied = world.questions().iter().any(|q| q.name == violated && q.expected == Some(false));
+    assert!(is_promised || is_denied, "{name} does not expect that {violated} holds");
+    assert!(LEDGER.iter().any(|row| row.0 == name), "{name} is not in the ledger");
+    let property = world.all_properties().into_iter().filter(|property| property.name() == violated);
+    let report = World::explored(Explorer::new(&world).properties(property).stop_at_violation(), 1);
+    report.counterexample(violated).is_some()
+}
+
+#[test]
+fn the_hardened_rules_need_each_switch_that_they_change() {
+    let tests = ["prompt", "failover"].map(|file| pages::read(&format!("harness/tests/{file}.rs"))).concat();
+    let mut wrong = Vec::new();
+    for switch in Rules::SWITCHES {
+        let is_changed = switch.is_on(&Rules::hardened()) != switch.is_on(&Rules::redis_7_0());
+        let is_right = match switch.need {
+            Some(Need::World { world, violated, .. }) => fails_without(switch.name, world, violated),
+            Some(Need::Speed { test, .. }) => is_changed && tests.contains(&format!("#[test]\nfn {test}(")),
+            _ => !is_changed,
+        };
+        wrong.extend((!is_right).then_some(switch.name));
+    }
+    assert_eq!(wrong, [""; 0], "the table has no evidence for these switches, or a false one");
+}
+
+#[test]
+fn a_world_that_does_not_need_a_switch_is_no_witness() {
+    assert!(!fails_without("meet_once", "hardened-lost-vote", "L4"));
+}
+
+#[test]
+fn tables_of_the_hardened_rules_are_current() {
+    pages::compare("docs/hardened.md", &[("hardened", of_hardened())]);
+}
+
+#[test]
+fn elections_wait_decides_the_seven_switches_that_have_no_value() {
+    for rules in [Rules::redis_7_0(), Rules::hardened()] {
+        let flipped = Rules { elections_wait: !rules.elections_wait, ..rules };
+        let group: Vec<_> = flipped.differences(rules).filter(|s| s.name != "elections_wait").collect();
+        assert_eq!(group.len(), 7);
+        for switch in group {
+            assert_eq!(switch.is_on(&flipped), !flipped.elections_wait, "{}", switch.name);
+            let mut alone = rules;
+            switch.set(&mut alone, !switch.is_on(&rules));
+            assert_eq!(alone.differences(rules).map(|s| s.name).collect::<Vec<_>>(), [switch.name]);
+        }
+    }
+}
+
+#[test]
+fn rules_are_written_and_read_by_names() {
+    let rules = Rules { votes_repeat: Some(false), ..Rules::hardened() };
+    let json = serde_json::to_value(rules).expect("JSON");
+    assert!(json["elections_wait"] == false && json.get("ranks_are_unique").is_none(), "{json}");
+    assert_eq!(serde_json::from_value::<Rules>(json).expect("rules"), rules);
+    let read = serde_json::from_str::<Rules>;
+    assert_eq!(
+        read(r#"{"meet_once":false}"#).expect("rules"),
+        Rules { meet_once: false, ..Rules::redis_7_0() }
+    );
+    assert!(read(r#"{"meet_twice":true}"#).is_err_and(|e| e.to_string().contains("meet_twice")));
+}
+
+#[test]
+fn servers_have_the_switches_of_their_versions() {
+    use Product::{Redis, Valkey};
+    let changed = |product, version| {
+        let differences = Rules::of(product, version).rules.differences(Rules::redis_7_0());
+        differences.map(|switch| switch.name).collect::<Vec<_>>()
+    };
+    assert_eq!(changed(Redis, [7, 0, 15]), [""; 0]);
+    assert_eq!(changed(Redis, [7, 0, 12]), ["not_claiming"]);
+    assert_eq!(changed(Redis, [7, 0, 2]), ["not_claiming", "migrating_tryagain"]);
+    assert_eq!(changed(Redis, [7, 2, 2]), ["forget_tolerates_blacklisted", "lost_keys_stay_deleted"]);
+    let counts =
+        [(Redis, [7, 4, 0]), (Valkey, [7, 2, 5]), (Valkey, [8, 0, 0])].map(|(p, v)| changed(p, v).len());
+    assert_eq!(counts, [9, 5, 14]);
+    for (product, version, coverage) in [
+        (Redis, [7, 0, 15], Coverage::Exact),
+        (Redis, [6, 2, 0], Coverage::Partial),
+        (Redis, [8, 6, 9], Coverage::Partial),
+        (Redis, [8, 8, 0], Coverage::Newer),
+        (Valkey, [9, 1, 2], Coverage::Partial),
+        (Valkey, [9, 2, 0], Coverage::Newer),
+    ] {
+        assert_eq!(Rules::of(product, version).coverage, coverage, "{product:?} {version:?}");
+    }
+}
+
+#[test]
+fn the_page_of_each_bug_names_its_product_and_versions() {
+    let hazards = pages::read("docs/hazards.md");
+    for bug in KnownBug::ALL {
+        let heading = format!("{} ", bug.hazard);
+        let page = hazards.split("\n## ").find(|page| page.starts_with(&heading)).expect("a page");
+        let line = page.lines().find(|line| line.starts_with("- **Affected**")).expect("the versions");
+        assert!(line.contains(&format!("{:?}", bug.product)), "{bug}: {line}");
+        let named = |[a, b, c]: Version| {
+            let text = if c == 0 { format!("{a}.{b}") } else { format!("{a}.{b}.{c}") };
+            a > 0 && line.contains(&text)
+        };
+        let every = bug.until.is_none() && bug.from == [0, 0, 0];
+        assert!(every || named(bug.from) || bug.until.is_some_and(named), "{bug}: {line}");
+    }
+}
+
+#[test]
+fn versions_have_the_bugs_of_their_range() {
+    let of =
+        |product: Product, version| product.known_bugs(version).map(|bug| bug.hazard).collect::<Vec<_>>();
+    assert_eq!(of(Product::Redis, [7, 0, 15]), ["H35", "H38", "H40d", "H45", "H46", "H50"]);
+    assert_eq!(of(Product::Redis, [7, 0, 12]), ["H10", "H35", "H38", "H40d", "H46", "H50"]);
+    assert_eq!(of(Product::Valkey, [8, 0, 4]), ["H33", "H36"]);
+    assert_eq!(of(Product::Valkey, [8, 0, 5]), ["H36"]);
+    assert_eq!(of(Product::Valkey, [9, 0, 4]), [""; 0]);
+    assert_eq!(of(Product::Valkey, [9, 1, 2]), ["H26"], "no version is known to fix it");
 }

@@ -14,6 +14,7 @@ use slotproof_model::check::cards::{self, Card};
 use slotproof_model::check::language;
 use slotproof_model::check::questions;
 use slotproof_model::check::scenario::{BUILT_IN, Expect, Scenario};
+use slotproof_model::rules::Need;
 
 use super::out;
 use evidence::troubles;
@@ -27,7 +28,7 @@ const REDIS: &str = "\
 The rules of Redis 7.0.15, with their known problems. Worlds have these rules, unless they name others.
 A Slotproof node follows them if its directive `cluster-rules` is `redis_7_0`.";
 const HARDENED: &str = "\
-The rules of Redis 7.0.15, with fixes for known problems. docs/findings.md says which faults they prevent.
+The rules of Redis 7.0.15, with fixes for known problems. docs/hardened.md says which faults they prevent.
 A Slotproof node follows them by default. It can share a cluster with nodes of Redis.";
 
 /// The greatest number of similar words that are suggested for an unknown one.
@@ -228,8 +229,7 @@ fn rule_set(word: &str) -> Option<String> {
 
 /// Whether a switch is on in a set of rules.
 fn is_on(set: &str, switch: &str) -> bool {
-    let rules = Rules::named(set).and_then(|rules| serde_json::to_value(rules).ok());
-    rules.is_some_and(|rules| rules[switch] == true)
+    Rules::named(set).zip(Rules::switch(switch)).is_some_and(|(rules, switch)| switch.is_on(&rules))
 }
 
 /// Returns the name that a scenario file has for a seeded fault: `no_bump` for `NoBump`.
@@ -250,6 +250,15 @@ fn switch(word: &str) -> Option<String> {
     let mut text = format!("{}, a switch of the rules\n\n{}\n\n", item.name, item.text);
     for set in Rules::NAMES {
         text.push_str(&format!("- {set}: {}\n", if is_on(set, &item.name) { "on" } else { "off" }));
+    }
+    let row = Rules::switch(&item.name)?;
+    text.extend(row.changed_in().iter().map(|versions| format!("- not as in redis_7_0: {versions}\n")));
+    match row.need {
+        Some(Need::World { world, violated, .. }) => {
+            text.push_str(&format!("- with the value of redis_7_0, the world {world} fails: {violated}\n"));
+        }
+        Some(Need::Speed { .. }) => text.push_str("- the value of hardened only saves time\n"),
+        _ => {}
     }
     for card in cards::cards().iter().filter(|card| card.switches.contains(&item.name)) {
         text.push_str(&format!("\n{}", in_words(card)));

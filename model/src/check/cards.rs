@@ -8,8 +8,10 @@
 //! - worlds that show the rule;
 //! - the seeded faults that break the rule, each with a property that catches it.
 
+use crate::rules::{Rules, Switch};
+
 /// The source files that contain rules: the path of each in `model/src`, and its text.
-const SOURCES: [(&str, &str); 20] = [
+const SOURCES: &[(&str, &str)] = &[
     ("protocol/receive", include_str!("../protocol/receive.rs")),
     ("protocol/gossip", include_str!("../protocol/gossip.rs")),
     ("protocol/failure", include_str!("../protocol/failure.rs")),
@@ -29,10 +31,8 @@ const SOURCES: [(&str, &str); 20] = [
     ("protocol/returning", include_str!("../protocol/returning.rs")),
     ("protocol/saving", include_str!("../protocol/saving.rs")),
     ("protocol/step", include_str!("../protocol/step.rs")),
-    ("rules", RULES),
 ];
 
-const RULES: &str = include_str!("../rules.rs");
 const FAULTS: &str = include_str!("../mutation.rs");
 
 /// A rule, as its card describes it.
@@ -65,7 +65,7 @@ fn part(file: &'static str) -> &'static str {
     file.strip_prefix("protocol/").unwrap_or(file)
 }
 
-/// A switch of [`crate::Rules`] or a [`crate::mutation::Mutation`], with its comment.
+/// A switch of [`Rules`] or a [`crate::mutation::Mutation`], with its comment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
     /// Its name in the code.
@@ -76,12 +76,13 @@ pub struct Item {
 
 /// Returns the cards of all rules, file by file.
 pub fn cards() -> Vec<Card> {
-    SOURCES.into_iter().flat_map(|(file, text)| cards_in(file, text)).collect()
+    SOURCES.iter().flat_map(|(file, text)| cards_in(file, text)).collect()
 }
 
 /// Returns the switches of the rules.
 pub fn switches() -> Vec<Item> {
-    items(body(RULES, "pub struct Rules {"), |line| line.strip_prefix("pub ")?.strip_suffix(": bool,"))
+    let item = |switch: &Switch| Item { name: switch.name.into(), text: switch.text().into() };
+    Rules::SWITCHES.iter().map(item).collect()
 }
 
 /// Returns the seeded faults.

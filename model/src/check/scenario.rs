@@ -685,21 +685,22 @@ impl Scenario {
     /// of the scenario are applied to them.
     pub fn rules_of(&self, name: Option<&str>) -> Result<Rules, ScenarioError> {
         let name = name.unwrap_or(&self.rules);
-        let rules = Rules::named(name).ok_or_else(|| {
+        let mut rules = Rules::named(name).ok_or_else(|| {
             ScenarioError(format!("no rules {name:?}; there are {}", Rules::NAMES.join(", ")))
         })?;
-        let mut table = toml::Table::try_from(rules).map_err(|e| ScenarioError(e.to_string()))?;
-        for (switch, on) in &self.switches {
-            if table.insert(switch.clone(), (*on).into()).is_none() {
-                let known: Vec<&str> = table.keys().map(String::as_str).filter(|k| k != switch).collect();
-                let near = nearest(switch, known.iter().copied());
+        for (name, on) in &self.switches {
+            let Some(switch) = Rules::switch(name) else {
+                let mut known: Vec<&str> = Rules::SWITCHES.iter().map(|switch| switch.name).collect();
+                known.sort_unstable();
+                let near = nearest(name, known.iter().copied());
                 return Err(ScenarioError(format!(
-                    "no switch {switch:?}{near}; there are {}",
+                    "no switch {name:?}{near}; there are {}",
                     known.join(", ")
                 )));
-            }
+            };
+            switch.set(&mut rules, *on);
         }
-        table.try_into().map_err(|e| ScenarioError(e.to_string()))
+        Ok(rules)
     }
 }
 

@@ -6,7 +6,8 @@
 //!
 //! - **Source**: `clusterHandleSlaveFailover` (7.0:3575), `clusterGetSlaveRank` (7.0:3450),
 //!   `clusterSendFailoverAuthIfNeeded` (7.0:3335), `clusterFailoverReplaceYourMaster` (7.0:3537)
-//! - **Switches**: `old_votes_count`, `elections_wait`, `votes_wait_after_takeover`, `votes_are_durable`
+//! - **Switches**: `old_votes_count`, `elections_wait`, `elections_start_at_once`,
+//!   `ranks_are_unique`, `vote_requests_repeat`, `votes_wait_after_takeover`, `votes_are_durable`
 //! - **Worlds**: `failover`, `failover-force`, `failover-late-votes`, `hardened-late-votes`,
 //!   `failover-there-and-back`, `failover-two-masters`, `hardened-two-masters`,
 //!   `failover-two-replicas`, `failover-both-replicas`, `failover-power-loss-two-replicas`,
@@ -23,25 +24,20 @@ pub use crate::state::{Election, Stage};
 use crate::state::{ManualFailover, NodeState};
 use crate::types::id::{Epoch, NodeId};
 
-/// Whether a replica repeats a request that was not answered: for votes, or to stop all writes.
-pub(crate) fn repeats_requests(rules: &crate::rules::Rules) -> bool {
-    !rules.elections_wait
-}
-
 impl Election {
     /// Returns how long the replica waits before it asks for votes.
     pub(crate) fn delay(&self, rules: &crate::rules::Rules) -> Delay {
-        match rules.elections_wait {
-            true => Delay::Election { rank: self.rank },
-            false => Delay::PromptElection { rank: self.rank },
+        match rules.elections_start_at_once() {
+            true => Delay::PromptElection { rank: self.rank },
+            false => Delay::Election { rank: self.rank },
         }
     }
 
     /// Returns how much longer the replica waits, because its rank has grown by `ranks` meanwhile.
     fn further_delay(ranks: u16, rules: &crate::rules::Rules) -> Delay {
-        match rules.elections_wait {
-            true => Delay::Ranks(ranks),
-            false => Delay::PromptRanks(ranks),
+        match rules.elections_start_at_once() {
+            true => Delay::PromptRanks(ranks),
+            false => Delay::Ranks(ranks),
         }
     }
 }
@@ -171,7 +167,7 @@ impl NodeState {
     }
 
     /// Returns how many replicas ask for votes before this one. These are the replicas of the same
-    /// master with newer data, unless the master has refused their offset. Without `elections_wait`,
+    /// master with newer data, unless the master has refused their offset. With `ranks_are_unique`,
     /// names decide between replicas with equal data, and replicas that are FAIL do not count. Each
     /// other FAIL master with a smaller name counts too: its replica goes first, so that two candidates
     /// do not split the votes of one epoch.
@@ -179,7 +175,7 @@ impl NodeState {
         let me = self.myself();
         let siblings = self.siblings(master).filter(|p| !p.flags.any(crate::Flags::NOFAILOVER));
         let siblings = siblings.filter(|p| !self.is_false_offset(&p.id, p.offset));
-        if cx.config.rules.elections_wait {
+        if !cx.config.rules.ranks_are_unique() {
             return siblings.filter(|p| p.offset > me.offset).count() as u16;
         }
         let first = siblings.filter(|p| !p.is_fail() && (p.offset, me.id) > (me.offset, p.id)).count();
@@ -250,7 +246,7 @@ impl NodeState {
     }
 
     fn repeat_requests_later(&mut self, cx: &mut StepContext<'_>) {
-        if repeats_requests(&cx.config.rules) {
+        if cx.config.rules.vote_requests_repeat() {
             self.election.repeats = true;
             self.arm(Timer::AskForVotesAgain, Delay::AskAgain, cx.out);
         }
@@ -281,11 +277,11 @@ impl NodeState {
 
     /// Handles a replica's request for this node's vote. If it is refused, the log says why. The
     /// replica gets no answer, except for an UPDATE under `denial_sends_update`. With
-    /// `elections_wait` off, a replica may ask again in the same epoch, because the vote was lost.
+    /// `votes_repeat`, a replica may ask again in the same epoch, because the vote was lost.
     /// It then gets the vote again.
     ///
     /// - **Source**: `clusterSendFailoverAuthIfNeeded` (7.0:3335)
-    /// - **Switches**: `denial_sends_update`, `elections_wait`
+    /// - **Switches**: `denial_sends_update`, `votes_repeat`
     /// - **Worlds**: `failover-old-epoch`, `hardened-old-epoch`, `hardened-lost-vote`
     pub(crate) fn vote_asked(&mut self, candidate: &NodeId, header: &Header, cx: &mut StepContext<'_>) {
         if !self.myself().is_voting() {
@@ -308,7 +304,7 @@ impl NodeState {
         };
         self.promises_all(cx.out);
         self.last_vote_epoch = self.current_epoch;
-        self.voted_for = repeats_requests(&cx.config.rules).then_some(*candidate);
+        self.voted_for = cx.config.rules.votes_repeat().then_some(*candidate);
         self.voted_about.insert(master);
         self.arm(Timer::VoteExpires(master), Delay::VoteValidity, cx.out);
         if cx.config.rules.votes_are_durable && !mutation!(cx.config, VoteIsNotDurable) {

@@ -10,6 +10,26 @@ use crate::state::{NodeState, Peer, Report};
 use crate::types::address::Flags;
 use crate::types::id::NodeId;
 
+impl Rules {
+    /// Whether my connection to a peer is stuck, and has to be opened again. `unanswered` says that
+    /// its PING has had no answer for half the node timeout. `silent` says that nothing has been
+    /// heard from the peer for that time, on any connection.
+    ///
+    /// - **Source**: `clusterCron` (7.0:4151)
+    /// - **Switches**: `unanswered_ping_needs_silence`
+    /// - **Worlds**: `fd-2-lost-ping`, `fd-3-lost-ping`, `hardened-lost-ping`
+    pub const fn drops_connection(&self, unanswered: bool, silent: bool) -> bool {
+        unanswered && (silent || !self.unanswered_ping_needs_silence)
+    }
+
+    /// Whether a failed connection to a peer starts the wait for an answer, so that the peer can be
+    /// suspected. Without `refused_connections_count` it does so only if the connection could not
+    /// even be `begun`.
+    pub const fn failed_connection_counts(&self, begun: bool) -> bool {
+        !begun || self.refused_connections_count()
+    }
+}
+
 impl Peer {
     /// Whether this peer is suspected if it does not answer. A peer loses its address if another node
     /// answers there. It gets no PING from then on, so the shell has to treat it as one that does not
@@ -27,11 +47,13 @@ impl Peer {
 
 impl NodeState {
     /// Marks a peer PFAIL, because it has not answered a PING in time. PFAIL is only the opinion of
-    /// this node, so nodes.conf is not written because of it.
+    /// this node, so nodes.conf is not written because of it. Switches decide when the wait for the
+    /// answer begins, and when the masters hear of the suspicion.
     ///
     /// - **Source**: `clusterCron` (7.0:4202)
-    /// - **Switches**: `single_voter_fails_at_once`
-    /// - **Worlds**: `fd-3-pause`, `fd-one-voter`, `fd-restart-size`
+    /// - **Switches**: `single_voter_fails_at_once`, `refused_connections_count`,
+    ///   `suspicions_are_announced`
+    /// - **Worlds**: `fd-3-pause`, `fd-one-voter`, `fd-restart-size`, `hardened-slotless`
     pub(crate) fn pong_overdue(&mut self, id: &NodeId, cx: &mut StepContext<'_>) {
         let is_news = |p: &Peer| p.owes_answers(&cx.config.rules) && !p.is_pfail() && !p.is_fail();
         let Some(i) = self.index(id).filter(|&i| is_news(&self.peers[i])) else { return };
@@ -46,9 +68,9 @@ impl NodeState {
     /// The masters that get a heartbeat as soon as this node suspects a peer. Each heartbeat names
     /// the suspected peer. The peer can only be replaced after a majority has reported it. Under
     /// the rules of Redis this list is empty: the masters learn of the suspicion from the next
-    /// regular heartbeat.
+    /// regular heartbeat (switch `suspicions_are_announced`).
     pub fn told_of_suspicion<'a>(&'a self, rules: &Rules) -> impl Iterator<Item = NodeId> + use<'a> {
-        let at_once = !rules.elections_wait;
+        let at_once = rules.suspicions_are_announced();
         let hears =
             move |p: &&Peer| at_once && p.id != self.me && p.is_voting() && !p.is_pfail() && !p.is_fail();
         self.peers.iter().filter(hears).map(|p| p.id)

@@ -7,11 +7,11 @@
 //! - **Source**: the command FAILOVER (7.0:5784), `clusterHandleManualFailover` (7.0:3914),
 //!   `manualFailoverCheckTimeout` (7.0:3905), `resetManualFailover` (7.0:3892), the message MFSTART
 //!   (7.0:2584)
-//! - **Switches**: `votes_wait_after_takeover`, `elections_wait`, `new_shard_needs_data`,
+//! - **Switches**: `votes_wait_after_takeover`, `pause_requests_repeat`, `new_shard_needs_data`,
 //!   `old_votes_count`
 //! - **Worlds**: `failover-manual`, `failover-there-and-back`, `hardened-there-and-back`,
 //!   `failover-force`, `failover-takeover`, `failover-plain`, `failover-twice`, `failover-pending`,
-//!   `hardened-pending`
+//!   `hardened-pending`, `hardened-three-failovers`
 //! - **Seeded faults**: `StartsBehind` (S6)
 
 use crate::effect::{Effect, To};
@@ -19,7 +19,6 @@ use crate::input::{Delay, Dice, Timer};
 use crate::message::{Body, Header, Heartbeat, Message};
 use crate::note::Note;
 use crate::protocol::command::Failover;
-use crate::protocol::election::repeats_requests;
 use crate::protocol::step::{StepContext, mutation};
 use crate::rules::Rules;
 pub use crate::state::ManualFailover;
@@ -53,7 +52,7 @@ impl NodeState {
     pub fn failover_partner(&self, rules: &Rules) -> Option<NodeId> {
         match self.manual {
             ManualFailover::Stopped(replica) => Some(replica),
-            ManualFailover::Asked if repeats_requests(rules) => self.myself().master,
+            ManualFailover::Asked if rules.pause_requests_repeat() => self.myself().master,
             _ => None,
         }
     }

@@ -10,11 +10,12 @@ use std::io;
 
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
+use slotproof_model::rules::{Product, Version};
+
 use super::health::Health;
 use super::info::{Info, refusal};
 use super::survey::Survey;
 use super::{counted, failed};
-use crate::admin::audit::versions::{Product, Version};
 use crate::admin::reshard::Peer;
 use crate::admin::resp::Value;
 

@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use slotproof_model::rules::{Product, Version};
+
 use super::limits::{MAX_FIELDS, MAX_TEXT};
-use crate::admin::audit::versions::{Product, Version, version};
+use crate::admin::audit::versions::version;
 use crate::admin::reshard::{Peer, short};
 use crate::admin::resp::Value;
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Serialize;
-use slotproof_model::Rules;
+use slotproof_model::rules::{Coverage, Product, Rules, parse_version};
 
-use crate::admin::audit::versions::{Product, Version, version};
+use crate::admin::audit::versions::version;
 use crate::admin::reshard::short;
 
 /// The program that a node runs.
@@ -32,6 +32,8 @@ pub struct RulesUsed {
     pub switches: BTreeMap<&'static str, bool>,
     /// Whether these are the rules of the server's version. Otherwise they only stand in for them.
     pub exact: bool,
+    /// Whether the server is newer than all versions that the table of switches was compared with.
+    pub newer_than_known: bool,
 }
 
 impl fmt::Display for RulesUsed {
@@ -41,6 +43,9 @@ impl fmt::Display for RulesUsed {
             0 => f.write_str(".")?,
             1 => f.write_str(" with 1 switch changed.")?,
             n => write!(f, " with {n} switches changed.")?,
+        }
+        if self.newer_than_known {
+            f.write_str(" This version is newer than the table of rules.")?;
         }
         if self.exact {
             return Ok(());
@@ -53,40 +58,8 @@ impl fmt::Display for RulesUsed {
 
 /// The parts of [`Server::name`] that say what kind of server it is.
 const SLOTPROOF: &str = "slotproof ";
-const REDIS_7_0: &str = "redis 7.0.";
 const UNKNOWN_RULES: &str = ", cluster-rules unknown";
 const UNKNOWN_SERVER: &str = "an unknown server";
-
-/// Switches of the rules that a version of Redis or Valkey has changed, as `Rules` describes them.
-/// A change holds for the named version and all later ones.
-const CHANGES: [(Product, Version, &str, bool); 23] = {
-    use Product::{Redis, Valkey};
-    [
-        (Redis, [7, 2, 0], "lost_keys_stay_deleted", true),
-        (Redis, [7, 2, 0], "forget_tolerates_blacklisted", true),
-        (Redis, [7, 2, 3], "reset_clears_blacklist", true),
-        (Redis, [7, 2, 4], "del_slot_clears_not_claiming", true),
-        (Redis, [7, 2, 5], "single_voter_fails_at_once", true),
-        (Redis, [7, 2, 5], "size_starts_at_one", false),
-        (Redis, [7, 4, 0], "gossip_excludes_receiver", true),
-        (Redis, [7, 4, 0], "gossip_ignores_myself", true),
-        (Redis, [7, 4, 0], "demotion_unbinds_slots", false),
-        (Valkey, [7, 2, 5], "lost_keys_stay_deleted", true),
-        (Valkey, [7, 2, 5], "forget_tolerates_blacklisted", true),
-        (Valkey, [7, 2, 5], "reset_clears_blacklist", true),
-        (Valkey, [7, 2, 5], "del_slot_clears_not_claiming", true),
-        (Valkey, [7, 2, 5], "size_starts_at_one", false),
-        (Valkey, [8, 0, 0], "single_voter_fails_at_once", true),
-        (Valkey, [8, 0, 0], "demotion_unbinds_slots", false),
-        (Valkey, [8, 0, 0], "importing_ignores_claims", false),
-        (Valkey, [8, 0, 0], "replica_header_raises_epoch", false),
-        (Valkey, [8, 0, 0], "update_answers_replicas", false),
-        (Valkey, [8, 0, 0], "slotless_masters_report", false),
-        (Valkey, [8, 0, 0], "meet_once", false),
-        (Valkey, [8, 0, 0], "replicas_know_open_slots", true),
-        (Valkey, [8, 0, 0], "new_shard_needs_data", true),
-    ]
-};
 
 impl Server {
     /// Creates the server from its fields of INFO and the value of its directive `cluster-rules`,
@@ -103,13 +76,21 @@ impl Server {
             return Self { name: UNKNOWN_SERVER.into(), rules: "redis_7_0", switches: vec![] };
         };
         let [a, b, c] = version;
-        let changed = CHANGES.iter().filter(|(of, since, ..)| *of == product && *since <= version);
-        let mut switches: Vec<(&str, bool)> = changed.map(|(.., switch, on)| (*switch, *on)).collect();
-        if product == Product::Redis && version < [7, 0, 13] {
-            switches.push(("not_claiming", false));
-        }
+        let rules = Rules::of(product, version).rules;
+        let changed = rules.differences(Rules::redis_7_0());
+        let switches = changed.map(|switch| (switch.name, switch.is_on(&rules))).collect();
         let name = format!("{product:?}").to_lowercase();
         Self { name: format!("{name} {a}.{b}.{c}"), rules: "redis_7_0", switches }
+    }
+
+    /// Returns how well the switches describe it, if it is Redis or Valkey.
+    fn coverage(&self) -> Option<Coverage> {
+        let (product, version) = match self.name.split_once(' ')? {
+            ("redis", version) => (Product::Redis, version),
+            ("valkey", version) => (Product::Valkey, version),
+            _ => return None,
+        };
+        Some(Rules::of(product, parse_version(version)?).coverage)
     }
 
     /// Whether it could follow the hardened rules, but does not.
@@ -134,12 +115,14 @@ impl Server {
     /// Describes its rules in a world that has these switches. The model has the rules of Slotproof and
     /// of Redis 7.0. Of other versions it has only some changes.
     pub(super) fn judged_with(&self, switches: &[(&'static str, bool)]) -> RulesUsed {
-        let is_modelled = self.is_slotproof() && !self.hides_rules() || self.name.starts_with(REDIS_7_0);
+        let is_modelled =
+            self.is_slotproof() && !self.hides_rules() || self.coverage() == Some(Coverage::Exact);
         RulesUsed {
             server: self.name.clone(),
             rules: self.rules,
             switches: switches.iter().copied().collect(),
             exact: is_modelled && switches == self.switches,
+            newer_than_known: self.coverage() == Some(Coverage::Newer),
         }
     }
 }
@@ -166,10 +149,9 @@ mod tests {
         let own = of(&[("redis_version", "7.0.15"), ("slotproof_version", "0.1.0")], Some("redis"));
         assert!(own.can_be_hardened());
         assert!(!redis.can_be_hardened());
-        let rules = Rules::default();
-        let table = serde_json::to_value(rules).expect("switches");
-        for (.., switch, on) in CHANGES {
-            assert_eq!(table[switch], !on, "{switch} is changed");
-        }
+        assert_eq!(redis.judged_with(&[]).to_string(), "Rules for redis 7.0.15: redis_7_0.");
+        assert!(!valkey.judged_with(&valkey.switches).newer_than_known);
+        let future = of(&[("redis_version", "99.0.0")], None);
+        assert!(future.judged_with(&future.switches).to_string().contains("newer than the table"));
     }
 }

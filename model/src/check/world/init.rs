@@ -15,7 +15,7 @@ use crate::check::scenario::{
 use crate::config::{Config, NoKeys};
 use crate::effect::Effects;
 use crate::input::Input;
-use crate::protocol::election::{self, Election, Stage};
+use crate::protocol::election::{Election, Stage};
 use crate::protocol::manual_failover::ManualFailover;
 use crate::state::{NodeState, Peer, Rejoin, Saved, SavedNode};
 use crate::types::address::{Address, Flags};
@@ -343,7 +343,7 @@ fn believes(
             stage,
             epoch: Epoch(election.epoch),
             votes: votes.into_iter().collect(),
-            repeats: stage == Stage::Asking && election::repeats_requests(&config.rules),
+            repeats: stage == Stage::Asking && config.rules.vote_requests_repeat(),
             ..Election::default()
         };
     }

@@ -1,0 +1,237 @@
+//! The table of switches. Everything else that lists switches is made from it.
+//!
+//! A row has a comment, a name, and the values under `redis_7_0` and `hardened`. The comment says
+//! what happens if the switch is on; its line numbers are those of `src/cluster.c` in Redis 7.0.15.
+//! The value `group` leaves the decision to `elections_wait`. Two more parts may follow:
+//! - `changed`: the versions of servers that do not have the value of Redis 7.0.15;
+//! - `needed`: why the hardened rules differ. It names the hazards, a world, and what that world
+//!   violates without the switch. If the switch only saves time, it names a test with real nodes.
+//!
+//! The value under `redis_7_0` never changes: a trace that does not name a switch means that value.
+
+use super::switch::{Need, Switch};
+use super::versions::{redis, redis_before, valkey};
+
+switches! {
+    "Members and connections" {
+        /// A node sends MEET to a new peer only once. If it is off, it sends MEET on each new
+        /// connection until it hears from the peer (2673; valkey #461).
+        meet_once: on off, changed [valkey(8, 0, 0)], needed world(&["H40c"], "hardened-meet", "L2");
+        /// The gossip in a heartbeat does not name the receiver (redis #13046).
+        gossip_excludes_receiver: off off, changed [redis(7, 4, 0)];
+        /// A node ignores gossip about itself. If it is off, such gossip can refresh the PONG time
+        /// that the node has recorded for itself.
+        gossip_ignores_myself: off off, changed [redis(7, 4, 0)];
+        /// CLUSTER FORGET answers `+OK` if the node is unknown but on the blacklist.
+        forget_tolerates_blacklisted: off off, changed [redis(7, 2, 0), valkey(7, 2, 5)];
+        /// CLUSTER RESET empties the blacklist.
+        reset_clears_blacklist: off off, changed [redis(7, 2, 3), valkey(7, 2, 5)];
+        /// A message on the connection to a peer counts as a message of that peer, whatever name
+        /// its header has. So epochs of another node can be recorded for the peer
+        /// (`getNodeFromLinkAndMsg`, 2106, since 7.0). If it is off, only the name counts.
+        link_names_sender: on off, needed world(&[], "hardened-moved", "L2");
+        /// A node drops a connection on which a PING has been unanswered for half the node timeout,
+        /// but only if it hears nothing else from the peer either (`clusterCron`, 4151). If it is
+        /// off, it drops the connection in any case, so PFAIL does not stay forever.
+        unanswered_ping_needs_silence: on off, needed world(&["H39"], "hardened-lost-ping", "L6");
+    }
+
+    "Failure detection" {
+        /// Failure reports of all masters count, and each master counts itself. If it is off, only
+        /// masters with slots count (1505, 1653).
+        slotless_masters_report: on off, changed [valkey(8, 0, 0)],
+            needed world(&["H38"], "hardened-slotless", "S5");
+        /// A node counts the masters with slots whenever it looks for a majority of failure
+        /// reports. If it is off, it uses its last count. After a start that is 1, for two seconds
+        /// (`cluster->size`, 1505).
+        majority_is_counted: off on, needed world(&["H41"], "hardened-restart", "S5");
+        /// Before the first count, the number of masters with slots (`cluster->size`) is 1. If it
+        /// is off, it is 0.
+        size_starts_at_one: on on, changed [redis(7, 2, 5), valkey(7, 2, 5)];
+        /// If a node is the only master with slots, it marks a suspected peer as FAIL at once
+        /// (redis #12824).
+        single_voter_fails_at_once: off off, changed [redis(7, 2, 5), valkey(8, 0, 0)];
+        /// A master that was forgotten, or that has become a replica, counts as a voter until
+        /// another node has its slots. Its replicas follow that node.
+        former_owners_count: off on, needed world(&["H35"], "hardened-forgotten-reporter", "S5");
+        /// A peer that has lost its address to another node can be suspected, and gossip names it
+        /// then (Valkey since 8.1, in another form, valkey #1191). If it is off, such a master is
+        /// never replaced.
+        peers_without_address_fail: off on, needed world(&["H55"], "hardened-taken-address-lost-fail", "L4");
+    }
+
+    "Claims and epochs" {
+        /// A node gets the slots that it claims at any epoch, if their recorded owner has stopped
+        /// claiming them (`owner_not_claiming_slot`, redis #12344).
+        not_claiming: on on, changed [redis_before(7, 0, 13)];
+        /// When a slot loses its owner, the node also forgets that the owner had stopped claiming
+        /// it (`clusterDelSlot`, redis #12564).
+        del_slot_clears_not_claiming: off off, changed [redis(7, 2, 4), valkey(7, 2, 5)];
+        /// A node reads the slots in every heartbeat, also in an old one. A heartbeat is old if its
+        /// config epoch is less than the one that is recorded for its sender
+        /// (`clusterProcessPacket`, 2120). If it is off, an old heartbeat neither takes a slot nor
+        /// gives one up. That relies on `setslot_fsyncs`: the epoch of a node never goes back.
+        old_headers_move_slots: on off, needed world(&["H45"], "hardened-late-header", "S6");
+        /// Any message raises the config epoch recorded for its sender, though only heartbeats
+        /// bring the slots that belong to it (2227). If it is off, a node records a new epoch only
+        /// together with its slots.
+        any_message_raises_epoch: on off, needed world(&["H30", "H46"], "hardened-late-epoch", "S6");
+        /// A packet of a replica raises the config epoch that is recorded for the replica (2120).
+        replica_header_raises_epoch: on on, changed [valkey(8, 0, 0)];
+        /// A node also answers the outdated claim of a replica with an UPDATE, and not only that of
+        /// a master (2120).
+        update_answers_replicas: on on, changed [valkey(8, 0, 0)];
+        /// A master that becomes a replica loses all its recorded slots at once (2120, step "role";
+        /// changed by redis #13055).
+        demotion_unbinds_slots: on on, changed [redis(7, 4, 0), valkey(8, 0, 0)];
+        /// A master gives up its slots if its replica has taken them over at the same epoch. If it
+        /// is off, the names decide which of the two raises its epoch and wins
+        /// (`clusterHandleConfigEpochCollision`, 1389).
+        replaced_master_yields: off on, needed world(&["H31"], "hardened-equal-takeover", "S6m");
+    }
+
+    "Which master a replica follows" {
+        /// If SETSLOT NODE gives the last slot of a master to another node, the master follows that
+        /// node (5428, since 7.0-rc3).
+        setslot_last_slot_follows: on on;
+        /// A master that loses its last slot to a packet follows the claiming node even if replica
+        /// migration is not allowed. That is so if all slots in the packet came from this master
+        /// (1964).
+        follow_if_all_slots_came: on on;
+        /// If the master of a replica has become a replica itself, the replica follows its master's
+        /// master (1964, since 7.0-rc3).
+        follow_masters_master: on on;
+        /// A replica follows its master's master after any heartbeat, but only if that one has
+        /// slots. If it is off, the replica does so only after a heartbeat that changes slots, and
+        /// even if that master has none.
+        any_heartbeat_moves_replicas: off on, needed world(&["H35"], "hardened-late-heartbeat", "S11");
+        /// A node that begins to follow another master tells all nodes at once. Until they know it,
+        /// they refuse their votes, and the master does not stop its writes for a failover.
+        new_replicas_announce: off on, needed speed("a_new_replica_announces_itself");
+        /// A master that has stopped all writes for a replica follows that replica, whichever node
+        /// takes its last slot. If it is off, it may join the shard of another master.
+        stopped_master_stays_in_shard: off on,
+            needed world(&["H54"], "hardened-source-leaves", "the former source follows the target");
+        /// A replica asks the server at the address of its master for its name, and copies no data
+        /// of another node.
+        replicas_check_name: off on, needed world(&["H56"], "hardened-taken-address-data", "S6");
+    }
+
+    "Slot migration" {
+        /// While a node imports a slot, no packet changes the owner of the slot there
+        /// (`clusterUpdateSlotsConfigWith`, 1867). If it is off, the node accepts a new owner, and
+        /// continues the import from there.
+        importing_ignores_claims: on off, changed [valkey(8, 0, 0)],
+            needed world(&["H43"], "hardened-import", "L2");
+        /// SETSLOT NODE raises the config epoch of the new owner only if that node imports the slot
+        /// (5428). If it is off, the new owner always raises its epoch, so every node accepts its
+        /// claim.
+        setslot_bumps_only_if_importing: on off, needed world(&["H09"], "hardened-without-importing", "S9");
+        /// A node keeps a slot that it has imported, even if it had not heard of the newest epoch
+        /// of the source. At the end of the import it takes an epoch above the recorded ones of the
+        /// source and of the former owner. If the source then claims the slot at a greater epoch,
+        /// the node takes an even greater one, once for each import.
+        target_outbids_source: off on, needed world(&[], "hardened-ring", "S10");
+        /// A node that gives a slot away answers TRYAGAIN if only some of the keys in a request
+        /// exist there. If it is off, it answers ASK (6656, redis #9526).
+        migrating_tryagain: on on, changed [redis_before(7, 0, 3)];
+        /// A master reports its open slots to its replicas, in the stream of its data. A replica
+        /// that replaces it continues the migrations, and so does the other node of each migration.
+        /// Valkey does so in another form.
+        replicas_know_open_slots: off on, changed [valkey(8, 0, 0)],
+            needed world(&["H05", "H11"], "hardened-target", "S6m");
+        /// A master that has stopped all writes, so that a replica can replace it, refuses commands
+        /// that change its slots. The replica would not hear of the change in time.
+        stopped_master_keeps_slots: off on, needed world(&["H05"], "hardened-stopped-master", "S12");
+        /// A node that has replicas confirms a migrated key when one of them has the key too, and
+        /// the source keeps its copy until then. The source answers ASK when one of its own
+        /// replicas knows too that the key is not there. A wait that takes too long ends in an
+        /// error.
+        imports_reach_replicas: off on, needed world(&["H47", "H48"], "hardened-old-copy", "S6m");
+        /// A node that has replicas takes slots by SETSLOT NODE when one of them knows that they
+        /// come (Valkey since 8.0, in another form). It waits only with `imports_reach_replicas`,
+        /// and a wait that takes too long ends in an error.
+        new_slots_reach_replicas: off on, needed world(&["H49"], "hardened-unheard-owner", "S12");
+    }
+
+    "Elections" {
+        /// Votes for an earlier election count until the node asks for votes again, even if it has
+        /// won that election (`failover_auth_count`, 3575). If it is off, only votes for the epoch
+        /// of the current request count. A manual failover then ends an election that is lost, and
+        /// its requests skip the voters' check of FAIL only when the failover is ready.
+        old_votes_count: on off, needed world(&["H28"], "hardened-late-votes", "S3");
+        /// A master gives no second vote about the same failed master within two node timeouts,
+        /// although it has heard that the first winner has taken over (3335). If it is off, it may
+        /// vote again as soon as it has heard of that.
+        votes_wait_after_takeover: on off,
+            needed world(&[], "hardened-three-failovers", "a failover is lost");
+        /// If a master refuses its vote because the replica claims slots at an outdated epoch, it
+        /// sends the replica an UPDATE about the owner.
+        denial_sends_update: off on, needed world(&["H33"], "hardened-old-epoch", "L4");
+        /// If a replica takes its failed master for a node without slots, other nodes tell it by an
+        /// UPDATE which slots the master has. Otherwise the replica never asks for votes.
+        replicas_learn_masters_slots: off on, needed world(&["H35"], "hardened-new-master-dies", "L4");
+        /// A node that joins another shard does not replace its new master before it has the data
+        /// of that master, unless an operator forces it to (in another form in Valkey, valkey
+        /// #885). If it is off, the offset and the age of its former data count.
+        new_shard_needs_data: off on, changed [valkey(8, 0, 0)],
+            needed world(&["H50"], "hardened-foreign-data", "S6m");
+    }
+
+    "Delays and repetitions in a failover" {
+        /// The seven switches below are off, as in Redis, unless they have values of their own. If
+        /// it is off, they are on. It decides nothing else.
+        elections_wait: on off, needed world(&["H34"], "hardened-lost-vote", "L4");
+        /// A connection that a peer refuses starts the wait for its answer. If it is off, the wait
+        /// starts only with the next PING that is due, up to half a node timeout later.
+        refused_connections_count: group group, needed speed("a_refused_connection_starts_the_wait");
+        /// A node that begins to suspect a peer sends a heartbeat to all masters with slots at
+        /// once. If it is off, they learn of it from the next regular heartbeat, up to half a node
+        /// timeout later.
+        suspicions_are_announced: group group, needed speed("a_suspicion_is_announced_at_once");
+        /// A replica asks for votes 10 to 20 ms after its master is FAIL, and half a second later
+        /// for each rank. If it is off, it waits for half a second, a random time of up to that
+        /// much, and one second for each rank (3575).
+        elections_start_at_once: group group, needed speed("an_election_starts_at_once");
+        /// No two candidates have the same rank. Names decide between replicas with equal data,
+        /// replicas that are FAIL do not count, and each failed master with a smaller name counts
+        /// as one rank. If it is off, only replicas of the same master with newer data count
+        /// (3450), so candidates can split the votes again and again.
+        ranks_are_unique: group group, needed world(&["H34"], "hardened-two-masters", "L4");
+        /// A candidate repeats its request every 300 ms to the nodes whose votes have not arrived.
+        /// If it is off, it asks once in each election.
+        vote_requests_repeat: group group, needed world(&[], "hardened-lost-vote", "L4");
+        /// A master that has voted for a replica sends this vote again if the replica asks again in
+        /// the same epoch. If it is off, it refuses, and a lost vote stays lost.
+        votes_repeat: group group, needed world(&[], "hardened-lost-vote", "L4");
+        /// In a manual failover a replica repeats MFSTART, the request to stop all writes, until
+        /// its master answers. If it is off, a request that is lost or comes too early costs five
+        /// seconds and another CLUSTER FAILOVER.
+        pause_requests_repeat: group group,
+            needed speed("a_failover_that_the_master_has_not_heard_of_is_tried_again");
+    }
+
+    "Files and restarts" {
+        /// What SETSLOT did is durable before the command is answered, if other nodes can't restore
+        /// it. In Redis it is durable only if the command raises the config epoch.
+        setslot_fsyncs: off on, needed world(&["H21"], "hardened-power-loss-after-takeover", "S6");
+        /// A master makes its vote durable before it sends it (Redis since 3.2.12 and 4.0.9). If it
+        /// is off, the master can vote twice in one epoch, with a power failure in between (H27).
+        votes_are_durable: on on;
+        /// A master that starts with keys of a slot that it does not own takes the slot if it has
+        /// no owner, and imports it from the owner if it has one (`verifyClusterConfigWithData`,
+        /// 4547). If it is off, a restart changes no slot, and the keys stay on the node until an
+        /// operator decides.
+        restart_opens_slots: on off, needed world(&["H16", "H44"], "hardened-misplaced-key", "L5");
+        /// If a master deletes the keys of a slot that it has lost, it also deletes them in its
+        /// append-only file and at its replicas (`delKeysInSlot`, redis #11084). If it is off, they
+        /// are back after a restart.
+        lost_keys_stay_deleted: off on, changed [redis(7, 2, 0), valkey(7, 2, 5)],
+            needed world(&["H16"], "hardened-lost-keys", "S7");
+        /// A node that starts from its files first asks its peers what they know of it. If its
+        /// replica has newer data, it copies that data. With an old nodes.conf it stays out until
+        /// it is replaced, and also with less data than it has reported to be in its files. It
+        /// waits for the end of a manual failover too.
+        start_asks_peers: off on, needed world(&["H40e", "H51"], "liar-old-data-hardened", "S6");
+    }
+}
