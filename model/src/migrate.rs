@@ -9,105 +9,7 @@
 //! an attempt, writes them all, and then hands in the replies one by one, or the failure that came
 //! instead.
 
-use crate::rules::Rules;
-use crate::state::NodeState;
-
-/// Whether a node may do something that relies on the place of a key or of a slot. `replicas`
-/// replicas could replace it ([`Replicas`]), and `informed` of them know of the place too. If none
-/// does, the node could fail, and its replica would go on with another place. This is asked when:
-///
-/// - The target of a migration confirms that a key has arrived. The source deletes its copy then.
-/// - The source answers ASK, because it does not have the key. A client may write the key at the
-///   target then.
-/// - SETSLOT NODE gives a slot to the node (rule `own_slots_before`).
-///
-/// - **Source**: none, Redis has no such rule. It waits for no replica.
-/// - **Switches**: `imports_reach_replicas`
-/// - **Worlds**: `failover-moved-key`, `hardened-moved-key`, `failover-old-copy`,
-///   `hardened-old-copy`
-pub const fn may_confirm(rules: &Rules, replicas: usize, informed: usize) -> bool {
-    !rules.imports_reach_replicas || replicas == 0 || informed > 0
-}
-
-/// How long ASK waits for a replica before it becomes the error TRYAGAIN, in milliseconds.
-pub const ASK_WAIT_MILLIS: u64 = 500;
-
-/// Returns how long an import or SETSLOT NODE waits for a replica before it fails, in milliseconds.
-///
-/// The source of an import stands still meanwhile, so the time is a fraction of the node timeout. It
-/// grows by 100 ms for each megabyte, because a large key would otherwise fail at every attempt.
-pub fn wait_millis(node_timeout_ms: u64, imported_bytes: u64) -> u64 {
-    (node_timeout_ms / 4).clamp(500, 2_000).saturating_add(imported_bytes / 10_000)
-}
-
-/// A replica in the table of nodes of its master.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListedReplica {
-    ip: Box<str>,
-    port: u16,
-    is_fail: bool,
-}
-
-impl NodeState {
-    /// Returns the nodes that follow this one, as far as it knows.
-    pub fn listed_replicas(&self) -> Vec<ListedReplica> {
-        let mine = self.peers().iter().filter(|peer| peer.master == Some(self.me()));
-        mine.map(|p| ListedReplica { ip: p.address.ip.clone(), port: p.address.port, is_fail: p.is_fail() })
-            .collect()
-    }
-}
-
-/// A connection that takes the replication stream of a master. One that has ended counts for another
-/// node timeout, unless the bus has named its replica: the bus may be that much slower than the stream.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stream {
-    ip: String,
-    port: u16,
-    is_informed: bool,
-}
-
-impl Stream {
-    /// Describes a connection by the address that it has announced, and by whether it has
-    /// acknowledged the write in question.
-    pub fn new(ip: String, port: u16, is_informed: bool) -> Self {
-        Self { ip, port, is_informed }
-    }
-
-    /// Returns the replica that has the address of this stream.
-    pub fn entry<'l>(&self, listed: &'l [ListedReplica]) -> Option<&'l ListedReplica> {
-        listed.iter().find(|it| *it.ip == self.ip && it.port == self.port)
-    }
-}
-
-/// The numbers that [`may_confirm`] takes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Replicas {
-    /// How many replicas the master has to take into account.
-    pub awaited: usize,
-    /// How many replicas have the write.
-    pub informed: usize,
-}
-
-impl Replicas {
-    /// Counts the replicas of a master.
-    ///
-    /// A world waits for the replicas that run. A real master can't see that, so it waits for each
-    /// replica in its table until the cluster has marked it FAIL: also for one that is silent, is not
-    /// connected, or takes a dump. It also waits for a stream that it can't find in its table, which may
-    /// be that of a new replica. Such a stream may also be that of a backup tool, so it informs no one
-    /// while a replica of the table is connected.
-    pub fn count(listed: &[ListedReplica], streams: &[Stream]) -> Self {
-        let entry = |stream: &Stream| stream.entry(listed);
-        let is_listed = |stream: &Stream| entry(stream).is_some_and(|it| !it.is_fail);
-        let counts = |stream: &&Stream| entry(stream).is_some() || !streams.iter().any(is_listed);
-        let unlisted = streams.iter().filter(|stream| entry(stream).is_none()).count();
-        Self {
-            awaited: listed.iter().filter(|it| !it.is_fail).count().max(unlisted),
-            informed: streams.iter().filter(counts).filter(|stream| stream.is_informed).count(),
-        }
-    }
-}
+pub use crate::shard::confirmation::may_confirm;
 
 /// One run of MIGRATE, from the first attempt to the answer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -277,34 +179,6 @@ mod tests {
 
     const TIME_UP: Failure = Failure::Read { timed_out: true };
     const BROKEN: Failure = Failure::Read { timed_out: false };
-
-    /// Returns whether a master confirms. Each replica is a port and whether it is FAIL. Each stream is
-    /// a port and whether it has the write.
-    fn confirms(listed: &[(u16, bool)], streams: &[(u16, bool)]) -> bool {
-        let replica = |&(port, is_fail): &(u16, bool)| ListedReplica { ip: "::1".into(), port, is_fail };
-        let listed: Vec<_> = listed.iter().map(replica).collect();
-        let streams: Vec<_> =
-            streams.iter().map(|&(port, has)| Stream::new("::1".into(), port, has)).collect();
-        let Replicas { awaited, informed } = Replicas::count(&listed, &streams);
-        may_confirm(&Rules::hardened(), awaited, informed)
-    }
-
-    #[test]
-    fn a_replica_is_awaited_until_it_is_fail() {
-        assert!(confirms(&[], &[]));
-        assert!(!confirms(&[(1, false)], &[]), "it is not connected");
-        assert!(!confirms(&[(1, false)], &[(1, false)]));
-        assert!(confirms(&[(1, false), (2, false)], &[(1, false), (2, true)]));
-        assert!(confirms(&[(1, true)], &[(1, false)]), "its connection may outlast it");
-        assert!(!confirms(&[(1, true), (2, false)], &[(1, false)]));
-    }
-
-    #[test]
-    fn an_unlisted_stream_does_not_speak_for_a_connected_replica() {
-        assert!(!confirms(&[(1, false)], &[(1, false), (9, true)]));
-        assert!(confirms(&[(1, false)], &[(9, true)]), "the replica may be behind a NAT");
-        assert!(!confirms(&[], &[(9, false)]), "the bus may not have named a new replica yet");
-    }
 
     #[test]
     fn each_key_goes_when_its_own_reply_is_fine() {

@@ -4,6 +4,7 @@
 mod any_input;
 #[cfg(feature = "check")]
 mod check;
+mod confirmation;
 mod pair;
 mod redis_server;
 mod route;

@@ -27,6 +27,7 @@ const SOURCES: &[(&str, &str)] = &[
     ("protocol/operator", include_str!("../protocol/operator.rs")),
     ("protocol/publish", include_str!("../protocol/publish.rs")),
     ("migrate", include_str!("../migrate.rs")),
+    ("shard/confirmation", include_str!("../shard/confirmation.rs")),
     ("route", include_str!("../route.rs")),
     ("protocol/returning", include_str!("../protocol/returning.rs")),
     ("protocol/saving", include_str!("../protocol/saving.rs")),
@@ -62,7 +63,7 @@ impl Card {
 }
 
 fn part(file: &'static str) -> &'static str {
-    file.strip_prefix("protocol/").unwrap_or(file)
+    file.split_once('/').map_or(file, |(_, part)| part)
 }
 
 /// A switch of [`Rules`] or a [`crate::mutation::Mutation`], with its comment.

@@ -11,6 +11,7 @@
 //! | [`Inquiry`] | whom a starting node asks, what each answer counts as, and whether the node joins |
 //! | [`Wait`] | who is served while a node has not joined |
 //! | [`check_name`] | whether a server is the master whose data a replica wants |
+//! | [`confirmation`] | which replies wait for a replica, and what their time limit does |
 //! | [`conf`] | which nodes.conf counts at a start |
 //!
 //! [`Lineage`] and [`Inquiry`] have a state, which only their functions `step` change. The other parts
@@ -37,6 +38,7 @@
 //! ```
 
 pub mod conf;
+pub mod confirmation;
 mod files;
 mod history;
 mod inquiry;

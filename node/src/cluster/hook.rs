@@ -4,13 +4,14 @@ use std::io::Read;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use slotproof_model::{Command, Input, NodeId, OwnSlots, Slot, migrate, wire};
+use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
+use slotproof_model::{Command, Input, NodeId, OwnSlots, Slot, wire};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
 
 use super::bus::{during_script, tasks as bus};
 use super::settings::core_config;
-use super::{cannot_save, show};
+use super::{Cluster, cannot_save, show};
 use crate::config::key;
 use crate::engine::{Call, ClusterHook, Server};
 use crate::resp::Args;
@@ -29,6 +30,13 @@ fn is_from_node(stream: TcpStream) -> bool {
 /// Whether the arguments of CLUSTER are a command for the core. The others only show its state.
 fn asks_for_change(args: Args<'_>) -> bool {
     Command::parse(&args.from(1).iter().collect::<Vec<_>>()).is_ok()
+}
+
+impl Cluster {
+    /// Decides over a reply that relies on a replica.
+    pub(super) fn decide_reply(&self, wait: &Wait) -> Verdict {
+        confirmation::decide(&self.config, wait)
+    }
 }
 
 /// A handle on the node.
@@ -136,7 +144,7 @@ impl ClusterHook for Hook {
         core.myself().master.and_then(|id| core.peer(&id)).map_or(0, |master| master.address.cport)
     }
 
-    fn listed_replicas(&self) -> Vec<migrate::ListedReplica> {
+    fn listed_replicas(&self) -> Vec<ListedReplica> {
         self.node.borrow().core.listed_replicas()
     }
 
@@ -196,8 +204,8 @@ impl ClusterHook for Hook {
         told.is_some()
     }
 
-    fn may_confirm(&self, replicas: usize, informed: usize) -> bool {
-        migrate::may_confirm(&self.node.borrow().config.rules, replicas, informed)
+    fn decide_reply(&self, wait: &Wait) -> Verdict {
+        self.node.borrow().decide_reply(wait)
     }
 
     fn serve_bus(&mut self, server: &mut Server<'_>) -> bool {

@@ -1,7 +1,7 @@
 //! The subcommands of CLUSTER. Those that change something are inputs of the core. The others show
 //! the state of the core.
 
-use slotproof_model::migrate::{Replicas, may_confirm};
+use slotproof_model::shard::confirmation::{Phase, Replica, Subject, Verdict, Wait};
 use slotproof_model::view::{Endpoint, View};
 use slotproof_model::{Command, CommandError, Failover, Input, NodeId, Reply as Answer};
 
@@ -63,9 +63,10 @@ fn refusal(cluster: &Cluster, call: &Call<'_>, command: &Command) -> Option<Stri
         Command::SetSlot { .. }
             if call.session().in_exec && core.own_slots_before(command, rules).is_some() =>
         {
-            let replicas = Replicas::count(&core.listed_replicas(), &call.control.streams(i64::MAX));
+            let replicas = Replica::all(&core.listed_replicas(), &call.control.streams(i64::MAX));
             let text = "SETSLOT NODE has to wait for a replica, so it can't run in a transaction or a script";
-            (!may_confirm(rules, replicas.awaited, 0)).then(|| text.to_owned())
+            let verdict = cluster.decide_reply(&Wait::new(Subject::SetSlot, Phase::CannotWait, replicas));
+            (verdict != Verdict::Send).then(|| text.to_owned())
         }
         _ => None,
     }

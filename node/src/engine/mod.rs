@@ -31,7 +31,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use slotproof_model::migrate::ListedReplica;
+use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
 use slotproof_model::{NodeId, RouteTable, Slot};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::Notify;
@@ -284,8 +284,12 @@ pub trait ClusterHook {
         false
     }
 
-    /// Whether this node may do something that relies on the place of a key or of a slot.
-    /// `replicas` replicas follow this server, and `informed` of them know of the place too.
+    /// Decides over a reply that relies on a replica. By default no reply waits.
+    fn decide_reply(&self, wait: &Wait) -> Verdict {
+        confirmation::decide(&slotproof_model::Config::default(), wait)
+    }
+
+    /// The engine does not call this. It asks [`Self::decide_reply`].
     fn may_confirm(&self, replicas: usize, informed: usize) -> bool {
         let _ = (replicas, informed);
         true

@@ -1,17 +1,9 @@
-//! Answers and requests that wait for a replica, because they rely on the place of a key or of a
-//! slot while the slot moves:
-//!
-//! - The answer to keys that another node has sent with MIGRATE. The source deletes its copies
-//!   after it. Otherwise the only copies could be lost with this server.
-//! - ASK. The client may write the key at the target after it. Otherwise an old copy could come
-//!   back with the replica that replaces this server.
-//! - SETSLOT NODE, if it gives slots to this server. Otherwise a replica could replace this server
-//!   without these slots.
-//!
-//! A wait that reaches its time limit ends in an error, after which the client can try again.
-//! [`slotproof_model::migrate`] decides which replicas count. Here are only the offsets and the clock.
+//! Replies and requests that wait for a replica while a slot moves: the answer to imported keys, ASK,
+//! and SETSLOT NODE. [`confirmation`] decides over them. Here are only the offsets, the clock and the
+//! texts of the errors.
 
-use slotproof_model::migrate::{self, Replicas, Stream};
+use slotproof_model::shard::confirmation::{self, Phase, Replica, Stream, Subject, Verdict, Wait};
+use slotproof_model::{Config, Rules};
 
 use super::Stage;
 use crate::config::key;
@@ -25,6 +17,9 @@ const IMPORT_UNCONFIRMED: &str =
     "-NOREPLICAS No replica of this node has confirmed the imported keys in time";
 /// The error of SETSLOT NODE.
 const SLOT_UNCONFIRMED: &str = "-NOREPLICAS No replica of this node has confirmed the new slots in time";
+
+/// The offset of a step that is not in the stream yet. No replica has it.
+const UNSENT: i64 = i64::MAX;
 
 /// The greatest number of streams that are remembered until the bus names their replicas.
 const MAX_NEWCOMERS: usize = 64;
@@ -60,6 +55,12 @@ struct HeldAnswer {
     until_ms: i64,
 }
 
+impl HeldAnswer {
+    fn subject(&self) -> Subject {
+        if self.imports.is_some() { Subject::Import } else { Subject::Ask }
+    }
+}
+
 /// Imported keys that are not confirmed yet.
 #[derive(Debug, Default)]
 struct Imports {
@@ -67,8 +68,7 @@ struct Imports {
     new_keys: Vec<(Box<[u8]>, u64)>,
     /// The size of all payloads, in bytes.
     bytes: usize,
-    /// Whether a transaction or a script has imported keys. No error can replace its reply, because
-    /// its other writes stay.
+    /// Whether a transaction or a script has imported keys.
     is_nested: bool,
 }
 
@@ -91,9 +91,9 @@ pub(crate) enum SetSlotStep {
 }
 
 impl super::Replication {
-    /// Whether no answer to an imported key waits for a replica.
+    /// Whether a MIGRATE need not wait for the answers to imported keys.
     pub(crate) fn imports_are_confirmed(&self) -> bool {
-        self.answers.held.iter().all(|answer| answer.imports.is_none())
+        confirmation::may_migrate(self.answers.held.iter().filter(|answer| answer.imports.is_some()).count())
     }
 
     /// Returns a value that changes when a replica may lack an earlier announcement: a later report
@@ -122,7 +122,7 @@ impl Call<'_> {
     /// caught up since. The source then need not stand still for another wait.
     pub(crate) fn import_refusal(&mut self) -> Option<&'static str> {
         let offset = self.control.replication.answers.overdue?;
-        if self.control.replication.master.is_some() || self.server().is_known(offset) {
+        if self.server().verdict(Subject::Import, Phase::CannotWait, offset) == Verdict::Send {
             self.control.replication.answers.overdue = None;
             return None;
         }
@@ -134,7 +134,9 @@ impl Call<'_> {
     pub(crate) fn answer_import(&mut self, key: &[u8], bytes: usize, is_new: bool) {
         let from = self.reply.pending().len();
         self.reply.ok();
-        if self.session().repeats || self.server().is_known(i64::MAX) {
+        if self.session().repeats
+            || self.server().verdict(Subject::Import, Phase::Due, UNSENT) == Verdict::Send
+        {
             return;
         }
         let (session, imports) =
@@ -146,7 +148,7 @@ impl Call<'_> {
             return;
         }
         session.outbox.note_promise(from..self.reply.pending().len(), IMPORT_UNCONFIRMED);
-        if is_new {
+        if confirmation::takes_back(!is_new, false) {
             imports.new_keys.push((key.into(), self.data.dbs[0].watch(key)));
         }
     }
@@ -181,20 +183,21 @@ impl Server<'_> {
             if connected.contains(address) {
                 *seen_ms = now;
             }
-            let is_listed = Stream::new(address.0.clone(), address.1, false).entry(&listed).is_some();
-            !is_listed && now - *seen_ms <= node_timeout
+            Stream::new(address.0.clone(), address.1, false).is_remembered(
+                &listed,
+                now - *seen_ms,
+                node_timeout,
+            )
         });
     }
 
     /// Writes the error `ask`, which then waits for a replica.
     pub(crate) fn answer_ask(&mut self, client: Place, reply: &mut Reply, ask: &str) {
-        // A replica that answers a READONLY client knows itself that the key is gone.
-        if self.control.replication.master.is_some() || self.is_known(i64::MAX) {
-            return reply.error(ask);
-        }
-        // A running script may have deleted the key, and its writes are not in the stream yet.
-        if self.control.scripts.run.is_some() {
-            return reply.error(ASK_UNCONFIRMED);
+        let phase = if self.control.scripts.run.is_some() { Phase::CannotWait } else { Phase::Due };
+        match self.verdict(Subject::Ask, phase, UNSENT) {
+            Verdict::Send => return reply.error(ask),
+            Verdict::Hold => {}
+            _ => return reply.error(ASK_UNCONFIRMED),
         }
         let (from, session) = (reply.pending().len(), &mut self.control.clients[client]);
         reply.error(ask);
@@ -216,13 +219,13 @@ impl Server<'_> {
         let wait = session.outbox.await_replica(from);
         let imports = is_import.then(|| std::mem::take(&mut self.control.replication.answers.imports));
         let until_ms = match &imports {
-            Some(imports) => self.end_of_wait(imports.bytes),
-            None => self.data.now_ms.saturating_add_unsigned(migrate::ASK_WAIT_MILLIS),
+            Some(imports) => self.end_of_wait(Subject::Import, imports.bytes),
+            None => self.end_of_wait(Subject::Ask, 0),
         };
         let offset = self.control.replication_offset();
         let answer = HeldAnswer { client: Some((client, wait)), imports, offset, until_ms };
-        if self.is_known(offset) {
-            return self.confirm(answer);
+        if self.verdict(answer.subject(), Phase::Held, offset) == Verdict::Send {
+            return self.execute(answer, Verdict::Send);
         }
         self.control.replication.answers.held.push(answer);
         self.control.replication.asks = true;
@@ -230,32 +233,52 @@ impl Server<'_> {
     }
 
     /// Returns when a wait for a replica fails that begins now, as Unix time in milliseconds.
-    fn end_of_wait(&self, imported_bytes: usize) -> i64 {
+    fn end_of_wait(&self, subject: Subject, imported_bytes: usize) -> i64 {
         let node_timeout = self.control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs();
-        self.data.now_ms.saturating_add_unsigned(migrate::wait_millis(node_timeout, imported_bytes as u64))
+        let limit_ms = confirmation::time_limit_ms(subject, node_timeout, imported_bytes as u64);
+        self.data.now_ms.saturating_add_unsigned(limit_ms)
     }
 
-    /// Sends the answers that need not wait any longer. If this server follows a master by now, its
-    /// keys are replaced by that master's data. Then there is no answer: the source of imported
-    /// keys keeps its copies, and a client asks the new master.
+    /// Sends the answers that need not wait any longer. A command may be running.
     pub(super) fn send_answers(&mut self) {
+        self.settle_answers(false);
+    }
+
+    /// Ends the answers with an error whose time is over. No command may be running.
+    pub(super) fn fail_late_answers(&mut self) {
+        self.settle_answers(true);
+    }
+
+    /// Asks for a verdict on each held answer, and executes it. `is_idle` says that no command runs.
+    /// Only then may an answer be replaced, or a key be deleted.
+    fn settle_answers(&mut self, is_idle: bool) {
         self.wake_informed();
-        let is_replaced = self.control.replication.master.is_some();
-        // The offsets grow, so no later answer is confirmed either.
-        let mut is_stuck = false;
+        let may_write =
+            is_idle && self.paused().is_none() && !self.control.stopping && self.control.loading.is_none();
+        let (mut ended, mut is_stuck) = (Vec::new(), false);
         for answer in std::mem::take(&mut self.control.replication.answers.held) {
-            if is_replaced {
-                answer.client.inspect(|(client, _)| self.control.clients[*client].kill());
-                self.keep_keys(answer.imports);
-                continue;
-            }
-            is_stuck = is_stuck || !self.is_known(answer.offset);
-            if is_stuck || answer.client.is_none() {
+            let phase = match answer.client {
+                None => Phase::Abandoned,
+                Some(_) if is_idle && answer.until_ms <= self.data.now_ms => Phase::Overdue,
+                Some(_) => Phase::Held,
+            };
+            // The offsets grow, so no answer behind one that waits is confirmed.
+            let verdict = if is_stuck && phase == Phase::Held {
+                Verdict::Hold
+            } else {
+                let mut wait = self.wait(answer.subject(), phase, answer.offset);
+                wait.may_write = may_write;
+                wait.is_nested = answer.imports.as_ref().is_some_and(|imports| imports.is_nested);
+                self.decide(&wait)
+            };
+            if verdict == Verdict::Hold {
+                is_stuck |= phase == Phase::Held;
                 self.control.replication.answers.held.push(answer);
             } else {
-                self.confirm(answer);
+                ended.push((answer, verdict));
             }
         }
+        ended.into_iter().for_each(|(answer, verdict)| self.execute(answer, verdict));
         if self.control.replication.imports_are_confirmed() {
             for client in std::mem::take(&mut self.control.replication.answers.after_imports) {
                 // The client may have gone.
@@ -264,51 +287,33 @@ impl Server<'_> {
         }
     }
 
-    fn confirm(&mut self, answer: HeldAnswer) {
-        if let Some((client, wait)) = answer.client {
-            self.control.clients[client].outbox.end_replica_wait(wait);
+    /// Ends the wait of an answer.
+    fn execute(&mut self, HeldAnswer { client, imports, offset, .. }: HeldAnswer, verdict: Verdict) {
+        if let Some((client, wait)) = client {
+            let session = &mut self.control.clients[client];
+            match verdict {
+                Verdict::Send => session.outbox.end_replica_wait(wait),
+                Verdict::Refuse => session.outbox.fail_replica_wait(wait),
+                _ => session.kill(),
+            }
         }
-        self.keep_keys(answer.imports);
-    }
-
-    fn keep_keys(&mut self, imports: Option<Imports>) {
-        imports.iter().flat_map(|it| &it.new_keys).for_each(|(key, _)| self.keyspace().unwatch(key));
-    }
-
-    /// Ends the answers with an error whose time is over. No command may be running.
-    pub(super) fn fail_late_answers(&mut self) {
-        let now = self.data.now_ms;
-        // The error of an import leaves only when its keys are deleted.
-        let may_write = self.paused().is_none() && !self.control.stopping && self.control.loading.is_none();
-        let is_over = |answer: &mut HeldAnswer| {
-            (answer.until_ms <= now || answer.client.is_none()) && (may_write || answer.imports.is_none())
-        };
-        let late: Vec<_> = self.control.replication.answers.held.extract_if(.., is_over).collect();
-        for HeldAnswer { client, imports, offset, .. } in late {
-            match client {
-                Some((client, _)) if imports.as_ref().is_some_and(|it| it.is_nested) => {
-                    self.control.clients[client].kill();
-                }
-                Some((client, wait)) => self.control.clients[client].outbox.fail_replica_wait(wait),
-                None => {}
-            }
-            if let Some(imports) = imports {
-                self.control.replication.answers.overdue = Some(offset);
-                self.take_back(imports);
-            }
+        let Some(imports) = imports else { return };
+        if matches!(verdict, Verdict::Refuse | Verdict::Abort) {
+            self.control.replication.answers.overdue = Some(offset);
+            self.take_back(imports);
+        } else {
+            imports.new_keys.iter().for_each(|(key, _)| self.keyspace().unwatch(key));
         }
     }
 
-    /// Deletes imported keys that the source keeps. Otherwise the next attempt would get BUSYKEY, and
-    /// a key that a client deletes at the source would come back here. A key that has changed since
-    /// the import has a value that the source lacks, so it stays.
+    /// Deletes the keys of an import that has failed.
     fn take_back(&mut self, imports: Imports) {
         let now = self.data.now_ms;
         for (key, version) in imports.new_keys {
             let db = self.keyspace();
-            let is_unchanged = db.version(&key) == Some(version);
+            let has_changed = db.version(&key) != Some(version);
             db.unwatch(&key);
-            if is_unchanged && db.delete_replaced(&key, now) {
+            if confirmation::takes_back(false, has_changed) && db.delete_replaced(&key, now) {
                 db.note(crate::data::EventKind::Generic, "del", &key);
                 self.propagate_dropped_key(0, &key);
             }
@@ -335,16 +340,24 @@ impl Server<'_> {
         let replication = &mut self.control.replication;
         let earlier = replication.answers.announcements.extract_if(.., |it| it.client == client).next();
         let stamp = replication.report_stamp();
-        let is_known = earlier.is_some_and(|it| it.stamp == stamp && self.is_known(it.offset));
         // A queued SETSLOT can't wait. It fails when it runs, if it would have to.
-        if is_known || self.control.clients[client].multi.is_some() || self.is_known(i64::MAX) {
+        if self.control.clients[client].multi.is_some() {
             return SetSlotStep::Runs;
         }
-        let until_ms = earlier.map_or_else(|| self.end_of_wait(0), |it| it.until_ms);
-        if until_ms <= self.data.now_ms {
-            // The next report takes the announcement back.
-            self.control.replication.joined = true;
-            return SetSlotStep::Fails(SLOT_UNCONFIRMED);
+        let (phase, until_ms) = match earlier {
+            None => (Phase::Due, self.end_of_wait(Subject::SetSlot, 0)),
+            Some(it) if it.until_ms <= self.data.now_ms => (Phase::Overdue, it.until_ms),
+            Some(it) => (Phase::Held, it.until_ms),
+        };
+        let announced = earlier.filter(|it| it.stamp == stamp).map_or(UNSENT, |it| it.offset);
+        match self.verdict(Subject::SetSlot, phase, announced) {
+            Verdict::Send => return SetSlotStep::Runs,
+            Verdict::Hold => {}
+            _ => {
+                // The next report takes the announcement back.
+                self.control.replication.joined = true;
+                return SetSlotStep::Fails(SLOT_UNCONFIRMED);
+            }
         }
         if self.with_cluster(|cluster, server| cluster.tell_new_slots(server, args)) != Some(true) {
             return SetSlotStep::Runs;
@@ -369,13 +382,11 @@ impl Server<'_> {
         }
     }
 
-    /// Lets a client wait before its MIGRATE until all imported keys are confirmed. Two servers
-    /// that send each other keys would both stand still otherwise: neither answers during its own
-    /// MIGRATE.
+    /// Lets a client wait before its MIGRATE until all imported keys are confirmed.
     pub(crate) fn postpones_migrate(&mut self, client: Place) -> bool {
         let waits = !self.control.replication.imports_are_confirmed();
         if waits {
-            let until_ms = Some(self.end_of_wait(0));
+            let until_ms = Some(self.end_of_wait(Subject::Import, 0));
             self.control.clients[client].blocked = Some(Blocked { why: Waiting::Imports, until_ms });
             let after = &mut self.control.replication.answers.after_imports;
             // A client can wait several times until there are no such answers.
@@ -386,11 +397,32 @@ impl Server<'_> {
         waits
     }
 
-    /// Whether a replica has the stream up to this offset, or there is none to wait for.
+    /// Whether a SETSLOT may run whose announcement ends at this offset.
     pub(crate) fn is_known(&self, offset: i64) -> bool {
-        // The hook is absent while a CLUSTER command runs.
-        let Some(cluster) = &self.control.cluster else { return !self.control.cluster_enabled() };
-        let replicas = Replicas::count(&cluster.listed_replicas(), &self.control.streams(offset));
-        cluster.may_confirm(replicas.awaited, replicas.informed)
+        self.verdict(Subject::SetSlot, Phase::Held, offset) == Verdict::Send
+    }
+
+    fn verdict(&self, subject: Subject, phase: Phase, offset: i64) -> Verdict {
+        self.decide(&self.wait(subject, phase, offset))
+    }
+
+    /// Describes a reply that relies on the stream up to `offset`.
+    fn wait(&self, subject: Subject, phase: Phase, offset: i64) -> Wait {
+        let replicas = match &self.control.cluster {
+            Some(cluster) => Replica::all(&cluster.listed_replicas(), &self.control.streams(offset)),
+            // The hook is absent while a CLUSTER command runs.
+            None if self.control.cluster_enabled() => vec![Replica::UNKNOWN],
+            None => Vec::new(),
+        };
+        let mut wait = Wait::new(subject, phase, replicas);
+        wait.is_replica = self.control.replication.master.is_some();
+        wait
+    }
+
+    fn decide(&self, wait: &Wait) -> Verdict {
+        match &self.control.cluster {
+            Some(cluster) => cluster.decide_reply(wait),
+            None => confirmation::decide(&Config { rules: Rules::hardened(), ..Config::default() }, wait),
+        }
     }
 }

@@ -8,6 +8,7 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::Client;
+use crate::check::world::events::held_replies::Reply;
 use crate::check::world::state::{Label, Life, Op, PendingRedirect, Rest};
 use crate::check::world::store::edit::Next;
 use crate::check::world::store::successors::Events;
@@ -91,7 +92,7 @@ impl World {
         who: &Client,
     ) -> Option<PendingRedirect> {
         let (to, moved) = match route {
-            Route::Ask(_, to) if who.follows_ask && self.may_confirm(s, at, key) => (to, false),
+            Route::Ask(_, to) if who.follows_ask && self.may_reply(s, at, Reply::Ask(key)) => (to, false),
             Route::Moved(_, to) if who.follows_moved => (to, true),
             _ => return None,
         };

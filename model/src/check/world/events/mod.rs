@@ -5,6 +5,7 @@ pub(super) mod absence;
 pub(super) mod addresses;
 pub(super) mod clients;
 pub(super) mod faults;
+pub(super) mod held_replies;
 pub(super) mod links;
 pub(super) mod operators;
 pub(super) mod pings;

@@ -3,15 +3,17 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::{FaultKind, Refusal, ScriptStep};
-use crate::check::world::shell::{In, node_id};
+use crate::check::world::events::held_replies::Reply;
+use crate::check::world::shell::In;
 use crate::check::world::state::{Label, Life, OperatorPhase, Rest, Stage, TransferCell};
 use crate::check::world::store::edit::{Bound, Next};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::input::Input;
-use crate::migrate::{AfterFailure, AfterReply, Failure, Transfer, may_confirm};
+use crate::migrate::{AfterFailure, AfterReply, Failure, Transfer};
 use crate::protocol::command::Command;
 use crate::route::{RequestKind, Route};
+use crate::shard::confirmation::{Phase, Verdict, may_migrate};
 use crate::types::id::NodeId;
 
 impl World {
@@ -44,7 +46,11 @@ impl World {
             Some(ScriptStep::Wait(_)) => self.tried.step_waits(self.command_number(who, at).into()),
             Some(ScriptStep::Command { at: node, refusal, .. }) => {
                 let number = self.command_number(who, at);
-                if !s.runs(*node) || !self.replicas_know(s, who) {
+                if !s.runs(*node) {
+                    return;
+                }
+                let held = self.told_before(s, who).map(|(_, announcement)| Reply::SetSlot(announcement));
+                if held.is_some_and(|reply| !self.may_reply(s, *node, reply)) {
                     return;
                 }
                 let outcome = self.contents.step(s.actor(*node), In::Command(number));
@@ -60,9 +66,8 @@ impl World {
             }
             Some(ScriptStep::Move { from, to, slot, replace, .. }) => {
                 let (from, to) = (*from, *to);
-                // A node answers for the keys that it has imported before it sends others away.
-                let answers = s.transfers.iter().any(|t| t.unconfirmed && usize::from(t.to) == from);
-                if !s.runs(from) || self.holds_writes(s, from) || answers {
+                let held = s.transfers.iter().filter(|t| t.unconfirmed && usize::from(t.to) == from);
+                if !s.runs(from) || self.holds_writes(s, from) || !may_migrate(held.count()) {
                     return;
                 }
                 let in_slot = |k: &usize| self.scenario.keys[*k].slot == *slot;
@@ -109,18 +114,6 @@ impl World {
                 }
             }
         }
-    }
-
-    /// Whether the next command of an operator may run: see [`may_confirm`].
-    fn replicas_know(&self, s: &Rest, who: usize) -> bool {
-        let Some((master, told)) = self.told_before(s, who) else { return true };
-        let knows = |&replica: &usize| {
-            let state = s.nodes[replica].state;
-            let follows = self.contents.facts(state).replica_of.map(usize::from) == Some(master);
-            follows && !self.contents.step(s.actor(replica), told).changes(state)
-        };
-        let informed = self.replicas_of(s, master).filter(knows).count();
-        may_confirm(&self.contents.configs[master].rules, self.replicas_of(s, master).count(), informed)
     }
 
     /// Returns the master that gets slots by the next command of an operator, and what it tells its
@@ -271,14 +264,15 @@ impl World {
                         next.transfers.remove(n);
                         steps.add(Move::Restore { transfer: what }, StepKind::Neither, &mut next);
                     } else {
-                        let unconfirmed = taken && !self.may_confirm(&next, to, key);
+                        let unconfirmed =
+                            taken && self.verdict(&next, to, Reply::Import(key), Phase::Due) != Verdict::Send;
                         let stage = if taken { Stage::Taken } else { Stage::Refused };
                         next.transfers[n] = TransferCell { stage, unconfirmed, ..t };
                         steps.add(Move::Restore { transfer: what }, StepKind::Fair, &mut next);
                     }
                 }
             }
-            Stage::Taken if t.unconfirmed && !(s.runs(to) && self.may_confirm(s, to, key)) => {}
+            Stage::Taken if t.unconfirmed && !(s.runs(to) && self.import_verdict(s, t) == Verdict::Send) => {}
             Stage::Taken | Stage::Refused => {
                 let refused = if t.stage == Stage::Refused { Err("refused") } else { Ok(()) };
                 let mut transfer = Transfer::new(1, false, false)
@@ -287,8 +281,8 @@ impl World {
                 let mut next = s.next();
                 if let AfterReply::Delete(_) = transfer.on_reply(refused) {
                     let latest = |node: usize| s.keys[key].memory[node] == Label::Latest;
-                    next.keys[key].confirmed |=
-                        self.excuses && latest(from) && self.replicas_of(s, from).any(latest);
+                    let is_replicated = || self.listed_replicas(s, from).any(|n| s.runs(n) && latest(n));
+                    next.keys[key].confirmed |= self.excuses && latest(from) && is_replicated();
                     self.put(&mut next, from, key, Label::None);
                 }
                 let answer = transfer.finish();
@@ -308,23 +302,9 @@ impl World {
         }
     }
 
-    /// Whether a node may give an answer that relies on whether it has the key: see
-    /// [`may_confirm`].
-    pub(crate) fn may_confirm(&self, s: &Rest, node: usize, key: usize) -> bool {
-        if self.contents.facts(s.nodes[node].state).replica_of.is_some() {
-            return false;
-        }
-        let copies = &s.keys[key].memory;
-        let informed = self.replicas_of(s, node).filter(|&replica| copies[replica] == copies[node]).count();
-        may_confirm(&self.contents.configs[node].rules, self.replicas_of(s, node).count(), informed)
-    }
-
-    /// Returns the running replicas of a node, as the node itself knows them.
-    fn replicas_of(&self, s: &Rest, master: usize) -> impl Iterator<Item = usize> {
-        let state = &self.contents.facts(s.nodes[master].state).state;
-        let follows =
-            move |node| state.peer(&node_id(node)).is_some_and(|peer| peer.master == Some(state.me()));
-        (0..self.shape.nodes).filter(move |&node| s.runs(node) && follows(node))
+    /// Returns what the target of a MIGRATE does with the answer that it holds.
+    fn import_verdict(&self, s: &Rest, t: TransferCell) -> Verdict {
+        self.verdict(s, t.to.into(), Reply::Import(t.key.into()), Phase::Held)
     }
 
     /// Ends an attempt of MIGRATE whose time is over or whose connection broke. The target may
@@ -335,8 +315,7 @@ impl World {
         let (from, to) = (usize::from(t.from), usize::from(t.to));
         // If the target cannot be reached, only the timeout ends the attempt. A refused connection
         // has the same result.
-        // A target that follows a master by now has lost the key before it has confirmed it.
-        let is_replaced = t.unconfirmed && self.contents.facts(s.nodes[to].state).replica_of.is_some();
+        let is_replaced = t.unconfirmed && self.import_verdict(s, t) == Verdict::Disconnect;
         let away = is_replaced || s.nodes[to].life != Life::Up || !self.open_both(s, from, to);
         if !away {
             for next in self.spend_on_link(s, FaultKind::LostReply, from, to) {

@@ -1,0 +1,274 @@
+//! Replies that wait for a replica, because they rely on the place of a key or of a slot. A master holds
+//! three replies until a replica has the step:
+//!
+//! - The target of a migration confirms that a key has arrived. The source deletes its copy then.
+//! - The source answers ASK, because it does not have the key. A client may write the key at the
+//!   target then.
+//! - SETSLOT NODE gives a slot to the node (rule `own_slots_before`).
+//!
+//! The master waits for each replica that it has not marked FAIL, and one of them is enough. **At the time
+//! limit the reply becomes an error**, and a target deletes the keys that it has not confirmed. A master
+//! that is replaced meanwhile closes the connection.
+//!
+//! - **Source**: none, Redis has no such rule. It waits for no replica.
+//! - **Switches**: `imports_reach_replicas`
+//! - **Worlds**: `failover-moved-key`, `hardened-moved-key`, `failover-old-copy`,
+//!   `hardened-old-copy`
+
+use crate::config::Config;
+use crate::rules::Rules;
+use crate::state::NodeState;
+
+/// A reply that relies on a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Subject {
+    /// The OK for keys that MIGRATE has sent. The source deletes its copies after it, so the only
+    /// copies could be lost with the target.
+    Import,
+    /// ASK. The client may write the key at the target after it, so an old copy could come back with
+    /// the replica of the source.
+    Ask,
+    /// SETSLOT NODE, if it gives slots to this node. A replica could replace the node without them.
+    /// Here the whole command waits, not only its reply.
+    SetSlot,
+}
+
+/// The moment at which the shell asks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Phase {
+    /// The reply is due, and has not waited yet.
+    Due,
+    /// The reply is due, but cannot wait. It is SETSLOT within a transaction or a script, or ASK while
+    /// a script runs, whose writes are not in the stream yet. Or it is an import, and an earlier one has
+    /// failed: then [`Wait::replicas`] describes that one, and the source need not stand still again.
+    CannotWait,
+    /// The reply waits, and its time is not over.
+    Held,
+    /// The time of the reply is over: see [`time_limit_ms`].
+    Overdue,
+    /// The client of the reply has gone.
+    Abandoned,
+}
+
+/// All that [`decide`] reads of a reply and of its node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Wait {
+    /// The reply.
+    pub subject: Subject,
+    /// The moment.
+    pub phase: Phase,
+    /// The replicas of the node, and whether they have the step that the reply relies on.
+    pub replicas: Vec<Replica>,
+    /// Whether the node follows a master.
+    pub is_replica: bool,
+    /// Whether the node may delete keys now. It may not while it has stopped its writes.
+    pub may_write: bool,
+    /// Whether a transaction or a script has imported the keys. No error can replace its reply, because
+    /// its other writes stay.
+    pub is_nested: bool,
+}
+
+impl Wait {
+    /// Describes a plain reply of a master that may write.
+    pub const fn new(subject: Subject, phase: Phase, replicas: Vec<Replica>) -> Self {
+        Self { subject, phase, replicas, is_replica: false, may_write: true, is_nested: false }
+    }
+}
+
+/// What happens to a reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Verdict {
+    /// The reply leaves, or SETSLOT runs.
+    Send,
+    /// The reply waits.
+    Hold,
+    /// An error replaces the reply, and the client can try again. Imported keys are deleted first, as
+    /// far as [`takes_back`] says.
+    Refuse,
+    /// Like [`Self::Refuse`], but the connection is closed in place of the error.
+    Abort,
+    /// The connection is closed, and no key is deleted: the node was replaced, and gets the data of its
+    /// new master. The source of an import keeps its copies, and a client asks the new master.
+    Disconnect,
+}
+
+/// Decides over a reply. The shell asks when the reply is due, and again after each change until the
+/// verdict is no longer [`Verdict::Hold`]. Offsets, clocks and the texts of errors stay in the shell.
+pub fn decide(config: &Config, wait: &Wait) -> Verdict {
+    let (awaited, informed) = count(&wait.replicas);
+    let is_confirmed = may_confirm(&config.rules, awaited, informed);
+    let is_import = wait.subject == Subject::Import;
+    match wait.phase {
+        // A replica refuses SETSLOT and imports anyway. It answers ASK only to a READONLY client, and
+        // knows itself that the key is gone.
+        Phase::Due | Phase::CannotWait if wait.is_replica => Verdict::Send,
+        _ if wait.is_replica && wait.subject == Subject::SetSlot => Verdict::Send,
+        _ if wait.is_replica => Verdict::Disconnect,
+        Phase::Due | Phase::CannotWait | Phase::Held | Phase::Overdue if is_confirmed => Verdict::Send,
+        Phase::CannotWait => Verdict::Refuse,
+        Phase::Due | Phase::Held => Verdict::Hold,
+        // The error of an import leaves only when its keys are deleted.
+        Phase::Overdue | Phase::Abandoned if is_import && !wait.may_write => Verdict::Hold,
+        Phase::Overdue if !(is_import && wait.is_nested) => Verdict::Refuse,
+        Phase::Overdue | Phase::Abandoned => Verdict::Abort,
+    }
+}
+
+/// Whether a master may acknowledge a step of a move: it waits for no replica, or one replica has the
+/// step. `replicas` is the number of those that it waits for, and `informed` of those that have the step.
+pub const fn may_confirm(rules: &Rules, replicas: usize, informed: usize) -> bool {
+    !rules.imports_reach_replicas || replicas == 0 || informed > 0
+}
+
+/// Whether the target deletes a key of an import that has failed. The source keeps its copy, so the
+/// next attempt would get BUSYKEY, and a key that a client deletes at the source would come back here.
+/// A key stays if it has replaced another or has changed since, because the source may lack its value.
+pub const fn takes_back(has_replaced: bool, has_changed: bool) -> bool {
+    !has_replaced && !has_changed
+}
+
+/// Whether a node may begin a MIGRATE while it holds the replies to this number of imports. It answers
+/// nothing during its MIGRATE, so two nodes that send each other keys would both stand still.
+pub const fn may_migrate(held_imports: usize) -> bool {
+    held_imports == 0
+}
+
+/// Returns how long a reply waits before it is [`Phase::Overdue`], in milliseconds.
+///
+/// The source of an import stands still meanwhile, so the time is a fraction of the node timeout. It
+/// grows by 100 ms for each megabyte, because a large key would otherwise fail at every attempt.
+pub fn time_limit_ms(subject: Subject, node_timeout_ms: u64, imported_bytes: u64) -> u64 {
+    match subject {
+        Subject::Ask => 500,
+        Subject::Import | Subject::SetSlot => {
+            (node_timeout_ms / 4).clamp(500, 2_000).saturating_add(imported_bytes / 10_000)
+        }
+    }
+}
+
+/// A node or a connection that may be a replica, as its master sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Replica {
+    /// What the master's table of nodes says of it.
+    pub listing: Listing,
+    /// What its stream has acknowledged.
+    pub acknowledged: Acknowledged,
+}
+
+/// What a master's table of nodes says of a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Listing {
+    /// It follows this master.
+    Listed,
+    /// It follows this master, and is marked FAIL.
+    Failed,
+    /// No replica in the table has the address of this stream.
+    Unlisted,
+}
+
+/// Whether a replica has acknowledged the step that a reply relies on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Acknowledged {
+    /// It has no stream.
+    NoStream,
+    /// It has a stream, and has not acknowledged the step.
+    NotYet,
+    /// It has acknowledged the step.
+    Yes,
+}
+
+impl Replica {
+    /// Stands for the replicas of a master that cannot read its table at the moment. It confirms nothing.
+    pub const UNKNOWN: Self = Self::new(Listing::Listed, Acknowledged::NoStream);
+
+    /// Describes a replica.
+    pub const fn new(listing: Listing, acknowledged: Acknowledged) -> Self {
+        Self { listing, acknowledged }
+    }
+
+    /// Matches the replicas in a master's table with its streams, by their addresses.
+    pub fn all(listed: &[ListedReplica], streams: &[Stream]) -> Vec<Self> {
+        let of_table = listed.iter().map(|entry| {
+            let own = streams.iter().filter(|stream| stream.is_of(entry));
+            let acknowledged = own.map(|stream| stream.acknowledged).max().unwrap_or(Acknowledged::NoStream);
+            Self::new(if entry.is_fail { Listing::Failed } else { Listing::Listed }, acknowledged)
+        });
+        let unlisted = streams.iter().filter(|stream| !stream.is_listed(listed));
+        of_table.chain(unlisted.map(|stream| Self::new(Listing::Unlisted, stream.acknowledged))).collect()
+    }
+}
+
+/// Returns the number of replicas that a master waits for, and of those that have the step.
+///
+/// A master cannot see whether a replica runs. So it waits for each one in its table until that is
+/// marked FAIL: also for one that is silent, is not connected, or takes a dump. It also waits for a stream
+/// that is not in its table, which may be that of a new replica. Such a stream may be that of a backup
+/// tool too, so it confirms nothing while a replica of the table is connected.
+fn count(replicas: &[Replica]) -> (usize, usize) {
+    let is_connected =
+        |it: &Replica| it.listing == Listing::Listed && it.acknowledged != Acknowledged::NoStream;
+    let counts = |it: &&Replica| it.listing != Listing::Unlisted || !replicas.iter().any(is_connected);
+    let awaited = replicas.iter().filter(|it| it.listing != Listing::Failed).count();
+    (awaited, replicas.iter().filter(|it| it.acknowledged == Acknowledged::Yes).filter(counts).count())
+}
+
+/// A replica in the table of nodes of its master.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedReplica {
+    ip: Box<str>,
+    port: u16,
+    is_fail: bool,
+}
+
+impl NodeState {
+    /// Returns the nodes that follow this one, as far as it knows.
+    pub fn listed_replicas(&self) -> Vec<ListedReplica> {
+        let mine = self.peers().iter().filter(|peer| peer.master == Some(self.me()));
+        mine.map(|p| ListedReplica { ip: p.address.ip.clone(), port: p.address.port, is_fail: p.is_fail() })
+            .collect()
+    }
+}
+
+/// A connection that takes the replication stream of a master, or that [has taken it](Self::is_remembered).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stream {
+    ip: String,
+    port: u16,
+    acknowledged: Acknowledged,
+}
+
+impl Stream {
+    /// Describes a connection by the address that it has announced, and by whether it has
+    /// acknowledged the step in question.
+    pub fn new(ip: String, port: u16, is_informed: bool) -> Self {
+        Self { ip, port, acknowledged: if is_informed { Acknowledged::Yes } else { Acknowledged::NotYet } }
+    }
+
+    /// Whether a master still counts this stream, which ended `gone_ms` ago. Its replica can be elected
+    /// before the bus has named it, and the bus may be a node timeout slower than the stream.
+    pub fn is_remembered(&self, listed: &[ListedReplica], gone_ms: i64, node_timeout_ms: i64) -> bool {
+        !self.is_listed(listed) && gone_ms <= node_timeout_ms
+    }
+
+    fn is_listed(&self, listed: &[ListedReplica]) -> bool {
+        listed.iter().any(|entry| self.is_of(entry))
+    }
+
+    fn is_of(&self, entry: &ListedReplica) -> bool {
+        *entry.ip == self.ip && entry.port == self.port
+    }
+}
