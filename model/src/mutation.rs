@@ -79,4 +79,6 @@ pub enum Mutation {
     NeverAsksForVotes,
     /// A step keeps and announces its promises although they could not be saved (S15).
     PromisesUnsaved,
+    /// A reply that waits for a replica leaves without one when its time is over (S6m).
+    ConfirmsAtTimeLimit,
 }

@@ -82,6 +82,8 @@ seeded_faults! {
         // The master is up, so there is no excuse for a lost write.
         s6_when_a_manual_failover_does_not_wait_for_the_data: "starts-behind", "S6";
         s6m_when_a_manual_failover_does_not_wait_for_the_data: "starts-behind-s6m", "S6m";
+        s6m_when_an_import_is_confirmed_at_its_time_limit: "confirms-at-time-limit", "S6m";
+        s6m_when_ask_leaves_at_its_time_limit: "confirms-at-time-limit-ask", "S6m";
         s7_when_migrate_keeps_the_key: "migrate-keeps-key", "S7";
         // MIGRATE keeps the copy at the source, and after the abort clients see it.
         s8_when_migrate_keeps_the_key: "migrate-keeps-key-abort", "S8";
@@ -109,6 +111,8 @@ seeded_faults! {
         l7_when_forget_keeps_no_blacklist: "forgets-the-blacklist", "L7";
     }
     only_broken {
+        // The ledger has this world without the fault.
+        s6m_when_setslot_runs_at_its_time_limit: "confirms-at-time-limit-setslot", "S6m";
         s1_when_collisions_are_not_resolved: "no-collision-resolution-contend", "S1";
         // Without the fault S6 is violated too, in more steps (H12).
         s6_when_an_importing_node_serves_without_asking: "importing-serves-without-asking", "S6";

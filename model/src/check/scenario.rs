@@ -514,11 +514,12 @@ impl Scenario {
         if self.slots == 0 || self.slots > 64 {
             return wrong(format!("`slots = {}`: a world has 1 to 64 slots", self.slots));
         }
-        let is_held_up =
-            [&self.faults.pauses, &self.faults.cuts_in, &self.faults.cuts_out, &self.faults.link_cuts];
-        if self.options.known_failures && is_held_up.iter().any(|budget| !budget.is_empty()) {
+        let cuts = [&self.faults.cuts_in, &self.faults.cuts_out, &self.faults.link_cuts];
+        let has_long_pauses = !self.faults.pauses.is_empty() && !self.options.pauses_below_timeout;
+        if self.options.known_failures && (has_long_pauses || cuts.iter().any(|budget| !budget.is_empty())) {
             return wrong(
-                "the option `known_failures` is for nodes that are down, so it wants no pauses and no cuts"
+                "the option `known_failures` is for nodes that are down, so it wants no cuts, and pauses \
+                 only with `pauses_below_timeout = true`"
                     .into(),
             );
         }

@@ -13,9 +13,11 @@
 //! - **Source**: none, Redis has no such rule. It waits for no replica.
 //! - **Switches**: `imports_reach_replicas`
 //! - **Worlds**: `failover-moved-key`, `hardened-moved-key`, `failover-old-copy`,
-//!   `hardened-old-copy`
+//!   `hardened-old-copy`, `slow-replica-import`, `slow-replica-ask`, `slow-replica-setslot`
+//! - **Seeded faults**: `ConfirmsAtTimeLimit` (S6m)
 
 use crate::config::Config;
+use crate::protocol::step::mutation;
 use crate::rules::Rules;
 use crate::state::NodeState;
 
@@ -113,6 +115,7 @@ pub fn decide(config: &Config, wait: &Wait) -> Verdict {
         _ if wait.is_replica && wait.subject == Subject::SetSlot => Verdict::Send,
         _ if wait.is_replica => Verdict::Disconnect,
         Phase::Due | Phase::CannotWait | Phase::Held | Phase::Overdue if is_confirmed => Verdict::Send,
+        Phase::Overdue if mutation!(config, ConfirmsAtTimeLimit) => Verdict::Send,
         Phase::CannotWait => Verdict::Refuse,
         Phase::Due | Phase::Held => Verdict::Hold,
         // The error of an import leaves only when its keys are deleted.

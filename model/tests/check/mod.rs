@@ -7,6 +7,7 @@ mod language;
 mod questions;
 mod retrace;
 mod scenario;
+mod slow_replica;
 mod world;
 
 use slotproof_model::check::explore::{Explorer, Report};

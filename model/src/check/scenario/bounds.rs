@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{FaultKind, NodeSpec, Scenario, ScenarioError, ScriptStep};
 use crate::input::Input;
-use crate::protocol::command::{Command, Failover};
+use crate::protocol::command::{Command, Failover, SetSlot};
 
 /// The greatest time that a message takes in an election, in milliseconds. Only worlds with the
 /// option `votes_split_again` rely on it.
@@ -35,6 +35,35 @@ impl Scenario {
         ))
     }
 
+    /// Returns the steps of all scripts.
+    fn all_steps(&self) -> impl Iterator<Item = ScriptStep> {
+        let scripts =
+            self.operators.iter().flat_map(|o| [&o.script].into_iter().chain(&o.resume).chain(&o.recover));
+        scripts.filter_map(|script| self.script(script).ok()).flatten()
+    }
+
+    /// Returns whether a master may hold a reply for a replica that is never slow.
+    fn has_prompt_replica(&self) -> bool {
+        let accounts = self.accounts().unwrap_or_default();
+        let is_slow =
+            |n: usize| accounts.iter().any(|(a, _)| a.kind == FaultKind::Pause && a.nodes >> n & 1 == 1);
+        let has_held_replies = |master: &String| {
+            let Some(node) = self.nodes.iter().find(|node| node.name == *master) else { return false };
+            let is_it = |n: usize| self.nodes[n].name == *master;
+            let is_held = |step: ScriptStep| match step {
+                ScriptStep::Move { from, to, .. } => is_it(from) || is_it(to),
+                ScriptStep::Command { at, input: Input::Command { command, .. }, .. } => {
+                    is_it(at) && matches!(command, Command::SetSlot { action: SetSlot::Node(_), .. })
+                }
+                _ => false,
+            };
+            self.rules_of(node.rules.as_deref()).is_ok_and(|rules| rules.imports_reach_replicas)
+                && (!node.migrating.is_empty() || self.all_steps().any(is_held))
+        };
+        let mut nodes = self.nodes.iter().enumerate();
+        nodes.any(|(n, node)| !is_slow(n) && node.replica_of.as_ref().is_some_and(has_held_replies))
+    }
+
     /// Returns whether a replica may wait for its master or for votes in a manual failover.
     pub(super) fn has_manual_failover(&self) -> bool {
         self.nodes.iter().any(|node| node.manual_failover.is_some())
@@ -43,9 +72,7 @@ impl Scenario {
 
     /// Returns the CLUSTER commands in all scripts.
     pub(super) fn commands(&self) -> impl Iterator<Item = Command> {
-        let scripts =
-            self.operators.iter().flat_map(|o| [&o.script].into_iter().chain(&o.resume).chain(&o.recover));
-        scripts.filter_map(|script| self.script(script).ok()).flatten().filter_map(|step| match step {
+        self.all_steps().filter_map(|step| match step {
             ScriptStep::Command { input: Input::Command { command, .. }, .. } => Some(command),
             _ => None,
         })
@@ -82,6 +109,13 @@ impl Scenario {
             if let Some((_, what)) = kind.row().not_tried.filter(|(matters, _)| matters(self)) {
                 all.push(format!("{what}; add `--sweep {}=0..1` to try it", kind.key()));
             }
+        }
+        if self.has_prompt_replica() {
+            all.push(
+                "a slow replica, for which the time limit of a reply ends; give the replica a budget of \
+                 `pauses` to try it"
+                    .into(),
+            );
         }
         // If no run repeats an election, a greater number of them changes nothing.
         let elections = self.faults.more_elections.0.as_slice();

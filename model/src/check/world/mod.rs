@@ -156,6 +156,8 @@ pub(crate) enum Move {
     Answer {
         transfer: u8,
     },
+    /// The time limit of a reply ends that waits for a replica.
+    TimeLimit(events::held_replies::TimeLimit),
     BreaksOff {
         transfer: u8,
         timed_out: bool,

@@ -165,6 +165,8 @@ pub(crate) struct TransferCell {
     pub(crate) retried: bool,
     /// The target has the key, and waits for a replica before it answers.
     pub(crate) unconfirmed: bool,
+    /// The key has replaced another at the target. It is set only while a time limit can end the wait.
+    pub(crate) has_replaced: bool,
     pub(crate) stage: Stage,
 }
 
@@ -357,7 +359,7 @@ impl Rest {
                         | u8::from(t.replace) << 4
                         | t.operator.unwrap_or(NO_OPERATOR) << 5,
                 );
-                out.push(u8::from(t.retried) | u8::from(t.unconfirmed) << 1);
+                out.push(u8::from(t.retried) | u8::from(t.unconfirmed) << 1 | u8::from(t.has_replaced) << 2);
             }
         }
     }
@@ -455,6 +457,7 @@ impl Rest {
                     operator: Some(b >> 5).filter(|o| *o != NO_OPERATOR),
                     retried: flags & 1 == 1,
                     unconfirmed: flags & 2 == 2,
+                    has_replaced: flags & 4 == 4,
                 });
             }
         }

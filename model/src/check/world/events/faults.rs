@@ -43,7 +43,9 @@ impl World {
                 Life::Paused => {
                     let mut next = s.next();
                     next.nodes[node].life = Life::Up;
-                    next.nodes[node].suspectable_after_pause = self.others(node) & self.suspectable;
+                    if !self.scenario.options.known_failures {
+                        next.nodes[node].suspectable_after_pause = self.others(node) & self.suspectable;
+                    }
                     steps.add(Move::Fault(FaultKind::Pause.at(node).then(OVER)), StepKind::Fair, &mut next);
                 }
                 Life::Down | Life::Absent => self.restart(s, node, steps),

@@ -1,9 +1,16 @@
 //! Replies that wait for a replica. The world describes the replicas of a master, and
 //! [`confirmation::decide`] says what happens to the reply, as it does in a real node.
+//!
+//! A replica with a budget of `pauses` can be *slow*. Its master waits for it until it is marked FAIL.
+//! While it does not run, the time limit of each held reply may end. Any other replica answers in time if
+//! it runs, and counts as marked FAIL at once if it does not.
 
-use crate::check::world::World;
+use crate::check::explore::StepKind;
+use crate::check::scenario::FaultKind;
 use crate::check::world::shell::{In, node_id};
-use crate::check::world::state::Rest;
+use crate::check::world::state::{Label, Life, OperatorPhase, Rest};
+use crate::check::world::store::successors::Events;
+use crate::check::world::{Move, World};
 use crate::shard::confirmation::{self, Acknowledged, Listing, Phase, Replica, Subject, Verdict, Wait};
 
 /// A reply of a master, with the step that it relies on.
@@ -17,15 +24,31 @@ pub(crate) enum Reply {
     SetSlot(In),
 }
 
+/// What the end of a time limit does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum TimeLimit {
+    /// The target of a MIGRATE answers, and the source hears it. With `repeats`, the operator does not
+    /// take an error for a refusal, and sends the MIGRATE again.
+    Import { transfer: u8, is_confirmed: bool, repeats: bool },
+    /// The next command of this operator is refused. An operator that repeats it needs no step.
+    SetSlot { operator: u8 },
+}
+
 impl World {
     /// Returns what a master does with a reply.
     pub(crate) fn verdict(&self, s: &Rest, master: usize, reply: Reply, phase: Phase) -> Verdict {
-        let describe = |replica: usize| match s.runs(replica) {
-            false => Replica::new(Listing::Failed, Acknowledged::NoStream),
-            true if self.has_step(s, master, replica, reply) => {
-                Replica::new(Listing::Listed, Acknowledged::Yes)
-            }
-            true => Replica::new(Listing::Listed, Acknowledged::NotYet),
+        let state = &self.contents.facts(s.nodes[master].state).state;
+        let describe = |replica: usize| {
+            let is_fail = match self.can_be_slow(replica) {
+                true => state.peer(&node_id(replica)).is_some_and(|peer| peer.is_fail()),
+                false => !s.runs(replica),
+            };
+            // A replica may have been paused after its acknowledgement, or before it.
+            let has_answered = self.is_slow(s, replica) && phase != Phase::Overdue;
+            let is_heard = s.runs(replica) || has_answered && s.nodes[replica].life == Life::Paused;
+            let is_informed = is_heard && self.has_step(s, master, replica, reply);
+            let acknowledged = if is_informed { Acknowledged::Yes } else { Acknowledged::NotYet };
+            Replica::new(if is_fail { Listing::Failed } else { Listing::Listed }, acknowledged)
         };
         let subject = match reply {
             Reply::Import(_) => Subject::Import,
@@ -58,8 +81,77 @@ impl World {
         (0..self.shape.nodes).filter(move |&node| follows(node))
     }
 
-    /// Returns whether a reply may leave that is due now.
+    /// Returns whether a replica has a budget of pauses.
+    pub(crate) fn can_be_slow(&self, replica: usize) -> bool {
+        self.accounts.iter().any(|it| it.kind == FaultKind::Pause && it.nodes >> replica & 1 == 1)
+    }
+
+    /// Returns whether a replica may keep its master waiting beyond the time limit now.
+    fn is_slow(&self, s: &Rest, replica: usize) -> bool {
+        s.nodes[replica].life != Life::Up && self.can_be_slow(replica)
+    }
+
+    /// Returns what the time limit does to a reply, if it can end now.
+    fn at_time_limit(&self, s: &Rest, master: usize, reply: Reply) -> Option<Verdict> {
+        let can_end = s.runs(master) && self.listed_replicas(s, master).any(|it| self.is_slow(s, it));
+        can_end.then(|| self.verdict(s, master, reply, Phase::Overdue))
+    }
+
+    /// Returns whether a reply may leave that is due now, at once or at its time limit. An ASK that is
+    /// refused changes nothing, so it needs no step.
     pub(crate) fn may_reply(&self, s: &Rest, master: usize, reply: Reply) -> bool {
         self.verdict(s, master, reply, Phase::Due) == Verdict::Send
+            || self.at_time_limit(s, master, reply) == Some(Verdict::Send)
+    }
+
+    /// Returns whether the time limit can end a reply with an error now.
+    pub(crate) fn may_refuse(&self, s: &Rest, master: usize, reply: Reply) -> bool {
+        self.at_time_limit(s, master, reply) == Some(Verdict::Refuse)
+    }
+
+    /// Finds the steps in which the time limit ends for the held answer of the MIGRATE with this number.
+    pub(crate) fn import_is_overdue(&self, s: &Rest, n: usize, steps: &mut Events<'_>) {
+        let t = s.transfers[n];
+        let (to, key) = (usize::from(t.to), usize::from(t.key));
+        let mut add = |next, is_confirmed, repeats| {
+            let what = Move::TimeLimit(TimeLimit::Import { transfer: n as u8, is_confirmed, repeats });
+            self.finish_step(next, &[], &[], (what, StepKind::Fair), steps);
+        };
+        match self.at_time_limit(s, to, Reply::Import(key)) {
+            Some(Verdict::Send) if self.import_verdict(s, t) != Verdict::Send => {
+                add(self.answered(s, n, true), true, false);
+            }
+            Some(Verdict::Refuse) => {
+                let mut next = self.answered(s, n, false);
+                if confirmation::takes_back(t.has_replaced, s.keys[key].memory[to] != t.label) {
+                    self.put(&mut next, to, key, Label::None);
+                }
+                if let Some(who) = t.operator.map(usize::from) {
+                    let mut again = next.clone();
+                    again.operators[who] = s.operators[who];
+                    again.operators[who].phase = OperatorPhase::Works;
+                    add(again, false, true);
+                }
+                add(next, false, false);
+            }
+            _ => {}
+        }
+    }
+
+    /// Describes the end of a time limit. `s` is the state before it.
+    pub(crate) fn tell_time_limit(&self, s: &Rest, limit: TimeLimit) -> String {
+        match limit {
+            TimeLimit::Import { transfer, is_confirmed, repeats } => {
+                let t = s.transfers[usize::from(transfer)];
+                let (from, to, key) = (self.name(t.from), self.name(t.to), self.key(t.key));
+                let answer = if is_confirmed { "OK" } else { "NOREPLICAS" };
+                let again = if repeats { "; the operator will try again" } else { "" };
+                format!("no replica of {to} confirms {key} in time, and {from} hears {answer}{again}")
+            }
+            TimeLimit::SetSlot { operator } => {
+                let master = self.told_before(s, operator.into()).map_or("?", |(at, _)| self.name(at as u8));
+                format!("no replica of {master} confirms its new slot in time -> refused: NOREPLICAS")
+            }
+        }
     }
 }

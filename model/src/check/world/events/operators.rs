@@ -3,7 +3,7 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::{FaultKind, Refusal, ScriptStep};
-use crate::check::world::events::held_replies::Reply;
+use crate::check::world::events::held_replies::{Reply, TimeLimit};
 use crate::check::world::shell::In;
 use crate::check::world::state::{Label, Life, OperatorPhase, Rest, Stage, TransferCell};
 use crate::check::world::store::edit::{Bound, Next};
@@ -50,6 +50,12 @@ impl World {
                     return;
                 }
                 let held = self.told_before(s, who).map(|(_, announcement)| Reply::SetSlot(announcement));
+                if *refusal != Refusal::Waits && held.is_some_and(|reply| self.may_refuse(s, *node, reply)) {
+                    let mut next = s.next();
+                    self.refused(&mut next, who);
+                    let what = Move::TimeLimit(TimeLimit::SetSlot { operator: who as u8 });
+                    steps.add(what, StepKind::Fair, &mut next);
+                }
                 if held.is_some_and(|reply| !self.may_reply(s, *node, reply)) {
                     return;
                 }
@@ -89,7 +95,7 @@ impl World {
                     if route != Route::Serve {
                         let step = self.command_number(who, at).into();
                         self.tried.move_refused(step, || self.error(s, from as u8, route));
-                        self.migrate_refused(&mut next, who);
+                        self.refused(&mut next, who);
                         steps.add(what(Some(key as u8)), StepKind::Fair, &mut next);
                     } else if matches!(s.nodes[to].life, Life::Up | Life::Paused)
                         && self.open_both(s, from, to)
@@ -105,6 +111,7 @@ impl World {
                             operator,
                             retried: false,
                             unconfirmed: false,
+                            has_replaced: false,
                             stage,
                         };
                         next.transfers.push(cell);
@@ -128,11 +135,11 @@ impl World {
         Some((*at, self.contents.told_before(*at, s.nodes[*at].state, command)?))
     }
 
-    /// Lets an operator react to a MIGRATE that was refused.
-    fn migrate_refused(&self, s: &mut Rest, who: usize) {
+    /// Lets an operator react to a step that was refused.
+    fn refused(&self, s: &mut Rest, who: usize) {
         let at = usize::from(s.operators[who].at);
         let refusal = match &self.scripts[who][at] {
-            Some(ScriptStep::Move { refusal, .. }) => *refusal,
+            Some(ScriptStep::Move { refusal, .. } | ScriptStep::Command { refusal, .. }) => *refusal,
             _ => Refusal::Stops,
         };
         match refusal {
@@ -267,34 +274,22 @@ impl World {
                         let unconfirmed =
                             taken && self.verdict(&next, to, Reply::Import(key), Phase::Due) != Verdict::Send;
                         let stage = if taken { Stage::Taken } else { Stage::Refused };
-                        next.transfers[n] = TransferCell { stage, unconfirmed, ..t };
+                        let has_replaced = unconfirmed
+                            && s.keys[key].memory[to] != Label::None
+                            && self.listed_replicas(s, to).any(|replica| self.can_be_slow(replica));
+                        next.transfers[n] = TransferCell { stage, unconfirmed, has_replaced, ..t };
                         steps.add(Move::Restore { transfer: what }, StepKind::Fair, &mut next);
                     }
                 }
             }
             Stage::Taken if t.unconfirmed && !(s.runs(to) && self.import_verdict(s, t) == Verdict::Send) => {}
             Stage::Taken | Stage::Refused => {
-                let refused = if t.stage == Stage::Refused { Err("refused") } else { Ok(()) };
-                let mut transfer = Transfer::new(1, false, false)
-                    .with_mutation(self.contents.configs[usize::from(t.from)].mutation);
-                transfer.requests(false);
-                let mut next = s.next();
-                if let AfterReply::Delete(_) = transfer.on_reply(refused) {
-                    let latest = |node: usize| s.keys[key].memory[node] == Label::Latest;
-                    let is_replicated = || self.listed_replicas(s, from).any(|n| s.runs(n) && latest(n));
-                    next.keys[key].confirmed |= self.excuses && latest(from) && is_replicated();
-                    self.put(&mut next, from, key, Label::None);
-                }
-                let answer = transfer.finish();
-                next.transfers.remove(n);
-                if let Some(who) = t.operator {
-                    match answer {
-                        Ok(_) => next.operators[usize::from(who)].phase = OperatorPhase::Works,
-                        Err(_) => self.migrate_refused(&mut next, who.into()),
-                    }
-                }
+                let next = self.answered(s, n, t.stage == Stage::Taken);
                 self.finish_step(next, &[], &[], (Move::Answer { transfer: what }, StepKind::Fair), steps);
             }
+        }
+        if t.unconfirmed {
+            self.import_is_overdue(s, n, steps);
         }
         if t.stage != Stage::Orphaned {
             self.breaks_off(s, n, true, steps);
@@ -302,8 +297,31 @@ impl World {
         }
     }
 
+    /// Returns the world after the source of a MIGRATE has heard the answer.
+    pub(crate) fn answered(&self, s: &Rest, n: usize, is_ok: bool) -> Next {
+        let t = s.transfers[n];
+        let (from, key) = (usize::from(t.from), usize::from(t.key));
+        let mut transfer = Transfer::new(1, false, false).with_mutation(self.contents.configs[from].mutation);
+        transfer.requests(false);
+        let mut next = s.next();
+        if let AfterReply::Delete(_) = transfer.on_reply(if is_ok { Ok(()) } else { Err("refused") }) {
+            let latest = |node: usize| s.keys[key].memory[node] == Label::Latest;
+            let is_replicated = || self.listed_replicas(s, from).any(|n| s.runs(n) && latest(n));
+            next.keys[key].confirmed |= self.excuses && latest(from) && is_replicated();
+            self.put(&mut next, from, key, Label::None);
+        }
+        next.transfers.remove(n);
+        if let Some(who) = t.operator {
+            match transfer.finish() {
+                Ok(()) => next.operators[usize::from(who)].phase = OperatorPhase::Works,
+                Err(_) => self.refused(&mut next, who.into()),
+            }
+        }
+        next
+    }
+
     /// Returns what the target of a MIGRATE does with the answer that it holds.
-    fn import_verdict(&self, s: &Rest, t: TransferCell) -> Verdict {
+    pub(crate) fn import_verdict(&self, s: &Rest, t: TransferCell) -> Verdict {
         self.verdict(s, t.to.into(), Reply::Import(t.key.into()), Phase::Held)
     }
 
@@ -353,8 +371,13 @@ impl World {
         }
         match transfer.on_failure(Failure::Read { timed_out }) {
             AfterFailure::Retry => {
-                next.transfers[n] =
-                    TransferCell { stage: Stage::Sent, retried: true, unconfirmed: false, ..t };
+                next.transfers[n] = TransferCell {
+                    stage: Stage::Sent,
+                    retried: true,
+                    unconfirmed: false,
+                    has_replaced: false,
+                    ..t
+                };
                 steps.add(what, kind, &mut next);
             }
             AfterFailure::GiveUp(_) => {

@@ -4,6 +4,7 @@
 use crate::check::properties::Copy;
 use crate::check::scenario::{FaultKind, Incident, ScriptStep};
 use crate::check::world::events::faults::OVER;
+use crate::check::world::events::held_replies::TimeLimit;
 use crate::check::world::events::links::{is_reply, source, target};
 use crate::check::world::shell::Pick;
 use crate::check::world::state::{Op, Stage, TransferCell, WorldState};
@@ -143,7 +144,13 @@ impl World {
                 let (from, to, key) = ends(transfer(t));
                 Deed::Restores { from, to, key, is_late: transfer(t).stage == Stage::Orphaned }
             }
-            Move::Answer { transfer: t } => {
+            Move::TimeLimit(TimeLimit::SetSlot { operator }) => match self.command(s, operator) {
+                Deed::Command { at, text, .. } => {
+                    Deed::Command { at, text, refused: Some("NOREPLICAS".into()) }
+                }
+                other => other,
+            },
+            Move::Answer { transfer: t } | Move::TimeLimit(TimeLimit::Import { transfer: t, .. }) => {
                 let (from, to, key) = ends(transfer(t));
                 Deed::Answered { from, to, key }
             }

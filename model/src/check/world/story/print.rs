@@ -141,6 +141,7 @@ impl World {
                 let t = s.transfers[usize::from(transfer)];
                 format!("{} hears the answer about {}", n(t.from), self.key(t.key))
             }
+            Move::TimeLimit(limit) => self.tell_time_limit(s, limit),
             Move::BreaksOff { transfer, timed_out } => {
                 let t = s.transfers[usize::from(transfer)];
                 let why = if timed_out { "hears no answer in time" } else { "loses its connection" };
