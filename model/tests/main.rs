@@ -9,4 +9,5 @@ mod pair;
 mod redis_server;
 mod route;
 mod seeded;
+mod shard;
 mod vocabulary;

@@ -1,0 +1,6 @@
+//! The protocol of a shard, without a world.
+
+mod conf;
+mod inquiry;
+mod lineage;
+mod origin;
