@@ -7,3 +7,66 @@ pub(crate) mod engine {
     };
     pub use crate::replication::{Link, Master, Repeater, Replica, Replication, Stage};
 }
+
+pub(crate) mod replication {
+    use slotproof_model::shard;
+    pub use slotproof_model::shard::{Mismatch, Origin, ReplicaData, Start, info_field, progress};
+
+    use crate::replication::seed;
+
+    /// A [`shard::History`] that reads the clock and draws random bits by itself.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct History(pub(crate) shard::History);
+
+    /// Defines methods that only call those of the model.
+    macro_rules! same_as_model {
+        ($($name:ident($this:ty $(, $arg:ident: $type:ty)*) $(-> $result:ty)?;)*) => {$(
+            #[doc = concat!("See [`shard::History::", stringify!($name), "`].")]
+            pub fn $name(self: $this $(, $arg: $type)*) $(-> $result)? {
+                self.0.$name($($arg),*)
+            }
+        )*};
+    }
+
+    impl History {
+        same_as_model! {
+            id(&Self) -> &str;
+            time(&Self) -> Option<u64>;
+            second_id(&Self) -> &str;
+            second_offset(&Self) -> i64;
+            is_first(&Self) -> bool;
+            check(&Self, id: &[u8], offset: i64) -> Result<(), Mismatch>;
+            sign_as(&mut Self, name: String);
+            adopt(&mut Self, id: &str);
+            continue_as(&mut Self, id: &str, position: u64);
+            remember(&mut Self, id: &str, position: u64);
+            return_at(&mut Self, position: u64) -> bool;
+        }
+
+        /// Forgets all ids, as if the server had just started.
+        pub fn start_again(&mut self) {
+            self.0.start_again(seed());
+        }
+
+        /// Replaces the first id by one that comes after the history `loaded` of the files.
+        pub fn begin_after(&mut self, loaded: &str) {
+            self.0.begin_after(loaded, seed());
+        }
+
+        /// Begins a new history, which has nothing in common with the former one.
+        pub fn renew(&mut self) {
+            self.0.renew(seed());
+        }
+
+        /// Continues the history under a new id after `position`.
+        pub fn branch(&mut self, position: u64) {
+            self.0.branch(position, seed());
+        }
+    }
+
+    impl Default for History {
+        fn default() -> Self {
+            Self(shard::History::new(seed()))
+        }
+    }
+}

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
+use slotproof_model::shard::{self, ends_wait};
 use slotproof_model::{Command, Input, NodeId, OwnSlots, Slot, wire};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
@@ -14,6 +15,7 @@ use super::settings::core_config;
 use super::{Cluster, cannot_save, show};
 use crate::config::key;
 use crate::engine::{Call, ClusterHook, Server};
+use crate::replication::seed;
 use crate::resp::Args;
 use crate::trace::Event;
 
@@ -25,11 +27,6 @@ fn is_from_node(stream: TcpStream) -> bool {
     let mut head = [0; 8];
     let read = stream.into_std().and_then(|mut stream| stream.read_exact(&mut head));
     read.is_ok() && wire::frame_length(&head, usize::MAX).is_ok()
-}
-
-/// Whether the arguments of CLUSTER are a command for the core. The others only show its state.
-fn asks_for_change(args: Args<'_>) -> bool {
-    Command::parse(&args.from(1).iter().collect::<Vec<_>>()).is_ok()
 }
 
 impl Cluster {
@@ -53,8 +50,8 @@ impl Hook {
     /// so this happens only after the data is loaded.
     fn join(&mut self, server: &mut Server<'_>) -> Result<(), String> {
         let Some(shared) = server.control.this.upgrade() else { return Ok(()) };
-        server.control.replication.sign_as(self.node.borrow().core.me().to_string());
-        server.begin_history();
+        server.lineage_step(shard::Event::Named(self.node.borrow().core.me()));
+        server.lineage_step(shard::Event::Joins { has_keys: server.has_keys(), seed: seed() });
         self.node.borrow_mut().reports.own = server.file_report();
         self.node.borrow_mut().input(server, Input::Start, None);
         // At its start the node may have taken slots that had no owner.
@@ -75,9 +72,7 @@ impl Hook {
 
 impl ClusterHook for Hook {
     fn command(&mut self, call: &mut Call<'_>) {
-        if self.joined.is_none() && asks_for_change(call.args) {
-            // The node waits for a first other node, and an operator changes the cluster, for example
-            // because all addresses are new. Then none of those nodes may ever answer.
+        if self.joined.is_none() && ends_wait(&call.args.from(1).iter().collect::<Vec<_>>()) {
             call.control.log.warning("An operator changes the cluster, so I join it without asking a peer.");
             call.control.end_loading();
             if let Err(why) = self.loaded(&mut call.server()) {

@@ -18,6 +18,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use slotproof_model::shard::{self, conf};
 use slotproof_model::view::Statistics;
 use slotproof_model::{
     Body, Config, Dice, Effect, Effects, FileReport, Input, Link, ManualFailover, Message, NodeId, NodeState,
@@ -31,7 +32,7 @@ use crate::disk::is_full;
 use crate::engine::{Control, Server, Shared};
 use crate::observe::unix_micros;
 use crate::trace::{Event, TraceWriter, frame_hash};
-pub(crate) use admission::inquiry::Inquiry;
+pub(crate) use admission::inquiry::{Inquiry, limit};
 use bus::clocks::{Clocks, Millis, Shown};
 use bus::cron::Pacing;
 use bus::links::Links;
@@ -39,7 +40,7 @@ use files::persist::NodesConf;
 use files::reports::Reports;
 use hook::Hook;
 use recorded::Recorded;
-use settings::{Adjust, announces_saved_address, bus_port, core_config};
+use settings::{Adjust, announces_address, bus_port, core_config};
 use timers::Timers;
 
 /// A cluster node: the protocol core, and what the shell keeps for it.
@@ -129,9 +130,10 @@ impl Cluster {
             if let Some(durable) = file.overruled.take() {
                 admission::copied::refuse_old_backup(&loaded.saved, &durable, &path).map_err(StartError)?;
             }
-            if !announces_saved_address(server.control, &loaded.saved, &config) {
+            let announced = announces_address(server.control, &config).then_some(&config.announce);
+            if let Some(address) = conf::former_address(&loaded.saved, announced) {
                 let asks_peers = server.control.config.yes(key::CLUSTER_START_ASKS_PEERS);
-                admission::copied::refuse_second_node(&loaded.saved, &path, asks_peers)
+                admission::copied::refuse_second_node(&loaded.saved, address, &path, asks_peers)
                     .map_err(StartError)?;
             }
             file.keep(&bytes).map_err(busy)?;
@@ -236,7 +238,7 @@ impl Cluster {
             self.was_saved(result);
         }
         if self.core.me() != name {
-            server.control.replication.sign_as(self.core.me().to_string());
+            server.lineage_step(shard::Event::Named(self.core.me()));
         }
         let mut reply = None;
         for effect in out.0 {
@@ -304,7 +306,7 @@ impl Cluster {
             }
             Effect::FlushAll => server.flush_all(),
             Effect::Replicate(_) => server.follow(self.master_address()),
-            Effect::JoinedShard => server.control.replication.note_other_shard(),
+            Effect::JoinedShard => server.note_other_shard(),
             Effect::TellReplicas => server.propagate_slots(|| self.core.own_slots().to_string()),
             Effect::StopWrites(stop) => server.hold_writes(stop),
             Effect::Log(note) => self.log.notice(&note.to_string()),
@@ -571,10 +573,8 @@ impl Cluster {
         }
         let offset = server.control.cluster_offset();
         let validity = settings::validity(server.control);
-        let age = server.control.data_age_ms(server.data.now_ms);
-        let outdated = server.control.replication.has_data_of_other_shard()
-            || server.control.replication.unapplied_write().is_some()
-            || age.is_some_and(|age| validity.is_outdated(age.unsigned_abs()));
+        let silent_ms = server.control.data_age_ms(server.data.now_ms).map_or(0, i64::unsigned_abs);
+        let outdated = server.control.replication.lineage().is_outdated(validity, silent_ms);
         if self.core.myself().offset != offset || self.core.is_outdated() != outdated {
             self.input(server, Input::Replicated { offset, outdated }, None);
         }

@@ -1,6 +1,6 @@
 //! Reads the directives for the core and for the bus.
 
-use slotproof_model::{Address, Config, EndpointType, Rules, Saved, Validity};
+use slotproof_model::{Address, Config, EndpointType, Rules, Validity};
 
 use crate::config::{Key, key};
 use crate::engine::Control;
@@ -16,14 +16,9 @@ pub(super) fn bus_port(server: &Control) -> Option<u16> {
     }
 }
 
-/// Whether directives announce the address that nodes.conf has for this node. That address leads to
-/// this node then, for example through a proxy, which would accept a connection and not answer.
-pub(super) fn announces_saved_address(server: &Control, saved: &Saved, core: &Config) -> bool {
-    let announced = &core.announce;
-    let is_set = !announced.ip.is_empty() || server.config.int(key::CLUSTER_ANNOUNCE_BUS_PORT) != 0;
-    let is_same =
-        |old: &Address| old.cport == announced.cport && (announced.ip.is_empty() || old.ip == announced.ip);
-    is_set && saved.nodes.iter().any(|node| node.id == saved.me && is_same(&node.address))
+/// Whether directives set the IP address or the port of the bus that this node announces.
+pub(super) fn announces_address(server: &Control, core: &Config) -> bool {
+    !core.announce.ip.is_empty() || server.config.int(key::CLUSTER_ANNOUNCE_BUS_PORT) != 0
 }
 
 /// Returns how old the data of a replica may be in an election.

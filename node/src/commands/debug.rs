@@ -3,12 +3,15 @@
 
 use std::time::Duration;
 
+use slotproof_model::shard::Event;
+
 use super::{Spec, digest, wrong_subcommand};
 use crate::config::key;
 use crate::data::{Expiry, StrRef, ValueRef};
 use crate::engine::{Blocked, Call, Waiting};
 use crate::persistence::ReloadRules;
 use crate::rdb;
+use crate::replication::seed;
 use crate::resp::{Protocol, Reply, parse_f64, parse_i64};
 
 /// The commands of this family.
@@ -70,7 +73,7 @@ fn debug(call: &mut Call<'_>) {
         (b"reload", _) => reload_from_disk(call),
         (b"loadaof", 2) => load_aof(call),
         (b"change-repl-id", 2) => {
-            call.control.replication.rename();
+            call.server().lineage_step(Event::Renamed(seed()));
             call.reply.ok();
         }
         (b"replicate", 3..) => {

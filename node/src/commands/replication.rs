@@ -3,6 +3,8 @@
 
 use std::fmt::Write;
 
+use slotproof_model::shard::NoSync;
+
 use super::{Spec, text};
 use crate::config::key;
 use crate::engine::{Call, DumpContents, ReplyMode};
@@ -76,7 +78,7 @@ fn become_master(call: &mut Call<'_>) -> bool {
         call.reply.error("PSYNC FAILOVER can't be sent to a master.");
         return false;
     }
-    if !call.control.replication.history().id().eq_ignore_ascii_case(&id) {
+    if !call.control.replication.lineage().history().id().eq_ignore_ascii_case(&id) {
         call.reply.error("PSYNC FAILOVER replid must match my replid.");
         return false;
     }
@@ -99,10 +101,9 @@ fn synchronise(call: &mut Call<'_>, from: Option<(&[u8], i64)>) {
     if call.control.replication.fails_over() {
         return call.reply.error("-NOMASTERLINK Can't SYNC while failing over");
     }
-    if call.control.link().is_some_and(|link| link != Link::Connected) {
-        return call.reply.error("-NOMASTERLINK Can't SYNC while not connected with my master");
-    }
-    if let Some(text) = call.control.replication.incomplete_error() {
+    if let Some(why) = call.control.replication.lineage().sync_refusal() {
+        let lack = call.control.replication.incomplete_error().filter(|_| why == NoSync::LacksWrite);
+        let text = lack.as_deref().unwrap_or("Can't SYNC while not connected with my master");
         return call.reply.error(format!("-NOMASTERLINK {text}"));
     }
     if !call.reply.pending().is_empty() {
@@ -120,7 +121,7 @@ fn synchronise(call: &mut Call<'_>, from: Option<(&[u8], i64)>) {
     if let Some((id, offset)) = from {
         if call.server().continue_replica(client, id, offset).is_some() {
             call.control.stats.continued += 1;
-            let id = call.control.replication.history().id();
+            let id = call.control.replication.lineage().history().id();
             let answer = if handshake.psync2 { format!("CONTINUE {id}") } else { "CONTINUE".to_owned() };
             return call.reply.status(&answer);
         }
@@ -366,7 +367,7 @@ pub(super) fn section(call: &Call<'_>, out: &mut String) {
         let (state, offset) = (replica.stage.name(), replica.acknowledged);
         let _ = write!(out, "slave{i}:ip={ip},port={port},state={state},offset={offset},lag={lag}\r\n");
     }
-    let (history, backlog) = (replication.history(), replication.backlog());
+    let (history, backlog) = (replication.lineage().history(), replication.backlog());
     lines!(out,
         "master_failover_state": replication.failover_state(),
         "master_replid": history.id(),
@@ -395,7 +396,8 @@ fn master(call: &Call<'_>, out: &mut String) {
     );
     if control.cluster_enabled() {
         // Redis has no such fields. A master that starts reads them, to learn whether its files are old.
-        let (id, last_write) = control.replication.place().unwrap_or(("none", 0));
+        let (id, last_write) =
+            control.replication.lineage().place(control.replication.position()).unwrap_or(("none", 0));
         lines!(out, "slave_data_replid": id, "slave_last_write_offset": last_write);
     }
     if let Some(master) = master.filter(|_| link == Some(Link::Transfer)) {

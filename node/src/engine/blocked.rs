@@ -9,8 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Instant;
 
-use slotproof_model::{RequestKind, key_slot};
-
 use super::dispatch::{finish_reply, note_end};
 use super::{Call, Close, Command, Flag, Place, Server, Session};
 use crate::data::{Keyspace, ValueRef};
@@ -413,16 +411,11 @@ impl Server<'_> {
         for client in self.control.queues.places() {
             let session = &self.control.clients[client];
             let Some(Blocked { why: Waiting::Keys(wait), .. }) = &session.blocked else { continue };
-            // A migrating or importing slot is still served: its keys count as present.
-            // While the cluster is down, no write can end the wait.
-            let kind = RequestKind {
-                write: wait.command.has(Flag::Write) || !routes.state_ok(),
-                migrate: false,
-                shard_pubsub: false,
-                asking: true,
-                readonly: session.readonly,
-            };
-            let route = routes.route(kind, wait.keys.iter(), |key| key_slot(key), |_| true);
+            let route = routes.route_blocked(
+                wait.command.has(Flag::Write),
+                session.readonly,
+                wait.keys.iter().map(|key| &key[..]),
+            );
             if let Some(text) = routes.error_text(route, false) {
                 self.unblock(client, Unblocked::Refused(&format!("-{text}")));
             }

@@ -1,6 +1,5 @@
 //! Checks a request, runs its command and counts it.
 
-use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use slotproof_model::{RequestKind, Route, RouteTable, key_slot};
@@ -294,7 +293,7 @@ fn accept(
     if server.control.loading.is_some()
         && !repeats
         && is_refused_while_loading(server, client, command)
-        && let Some(text) = error_while_loading(server, command, args)
+        && let Some(text) = server.control.error_while_loading(command, args)
     {
         return refuse(server, client, reply, Some(command), text.as_bytes());
     }
@@ -307,18 +306,6 @@ fn accept(
         return refuse(server, client, reply, Some(command), "Command not allowed inside a transaction");
     }
     Some(command)
-}
-
-/// Returns the error for a command that may not run while data is loaded, or `None` for an exception.
-fn error_while_loading(server: &Server<'_>, command: &Command, args: Args<'_>) -> Option<Cow<'static, str>> {
-    let is_alone = server.control.loading.is_some_and(|loading| loading.is_alone);
-    match command.full_name.split('|').next() {
-        // A command for the core ends the wait, and SAVECONFIG is no reason for that.
-        Some("ping" | "cluster" | "dbsize") if is_alone && command.full_name != "cluster|saveconfig" => None,
-        // After any error but LOADING a replica would not try PSYNC again.
-        Some(name) if is_alone && name != "psync" => Some("-CLUSTERDOWN The cluster is down".into()),
-        _ => server.control.replication.error_while_loading(command, args),
-    }
 }
 
 /// Whether a command may not run while the data set is loaded. For EXEC this depends on the queued

@@ -252,7 +252,7 @@ pub trait ClusterHook {
         0
     }
 
-    /// Handles that the connection with this server's master has been established or has ended.
+    /// Is never called. [`Control::link`] tells the state of the connection with the master.
     fn link_changed(&mut self, server: &mut Server<'_>) {
         let _ = server;
     }

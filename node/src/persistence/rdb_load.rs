@@ -5,13 +5,14 @@
 
 use std::time::{Duration, Instant};
 
+use slotproof_model::shard::{Event, FilePlace, Origin, Start};
+
 use crate::config::key;
 use crate::data::{Expiry, Overdue, UseNote};
 use crate::engine::Server;
 use crate::observe::{Level, unix_micros};
 use crate::persistence::version;
 use crate::rdb::{BadFile, Item, RdbReader};
-use crate::replication::{Origin, Start};
 
 /// What was loaded so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -196,7 +197,7 @@ impl RdbLoad {
             }
             b"repl-stream-db" => self.db = number.and_then(|db| usize::try_from(db).ok()),
             _ if name == Origin::FIELD.as_bytes() && self.rules.resumes_stream => {
-                server.control.replication.origin = Origin::parse(value).unwrap_or_default();
+                server.lineage_step(Event::Loaded(FilePlace::Mark(Origin::parse(value).unwrap_or_default())));
             }
             _ if name == Start::FIELD.as_bytes() => self.start = Start::parse(value),
             b"redis-bits" | b"aof-preamble" | b"aof-base" | b"repl-id" | b"lua" => {}

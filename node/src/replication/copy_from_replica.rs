@@ -7,45 +7,32 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use slotproof_model::shard::{self, Event, Limit, Request, Service, Wait};
 use slotproof_model::{Address, NodeId};
 use tokio::time::{Instant, sleep};
 
 use super::full_sync::receive_dump;
 use super::link::{Answer, Wire, begin_sync};
-use super::{Replication, with_server};
+use super::{Replication, seed, with_server};
 use crate::config::key;
 use crate::engine::{Command, Control, Server, Shared};
 use crate::persistence::LOADING;
-use crate::replication::{Origin, ReplicaData, info_field};
 use crate::resp::Args;
 
-/// How long one attempt waits for the replica to connect. A replica tries that once a second.
-const PATIENCE: Duration = Duration::from_secs(3);
 /// At most this number of replicas may connect during one attempt.
 const MOST_LENDERS: usize = 64;
 /// How often a wait checks whether it is over.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// The answer to PING while the replica is expected. To a client it says that this server is not ready.
-/// A replica takes its first words for a demand of a password, and goes on with its handshake.
+/// The text of [`Service::NotReady`].
 const NOT_READY: &str = "-ERR operation not permitted while I wait for the data of my replica";
 
 /// The replica whose data is to be copied.
 #[derive(Debug)]
 pub(super) struct Lender {
-    /// Its replication id, and the offset that it asks for. It is recognised by these.
-    request: [String; 2],
-    /// The ids of the clients that have asked for that. Other replicas with the same data do so too.
+    wait: Wait,
+    /// The ids of the clients that were let in. Other replicas with the same data are let in too.
     clients: Vec<u64>,
-}
-
-impl Lender {
-    /// Describes the replica that has answered INFO with this text.
-    fn new(info: &str) -> Self {
-        let id = info_field(info, "master_replid").unwrap_or_default().to_owned();
-        let offset = info_field(info, "slave_repl_offset").and_then(|offset| offset.parse::<u64>().ok());
-        Self { request: [id, offset.unwrap_or(0).saturating_add(1).to_string()], clients: Vec::new() }
-    }
 }
 
 /// Why a node does not join its cluster.
@@ -64,6 +51,31 @@ impl Control {
         let stays_out = self.replication.stays_out.as_ref().filter(|_| self.loading.is_some());
         stays_out.map(|it| (it.kind, &it.reason[..]))
     }
+
+    /// Returns the error for a command that may not run while data is loaded, or `None` for an exception.
+    pub(crate) fn error_while_loading(&self, command: &Command, args: Args<'_>) -> Option<Cow<'static, str>> {
+        let request = match command.full_name {
+            "ping" => Request::Ping,
+            "dbsize" => Request::DbSize,
+            "cluster|myid" => Request::MyId,
+            "cluster|saveconfig" => Request::SaveConfig,
+            "psync" if args.len() > 2 => Request::Psync(&args[1], &args[2]),
+            name if name.split('|').next() == Some("cluster") => Request::Cluster,
+            _ => Request::Other,
+        };
+        let Replication { lender, stays_out, .. } = &self.replication;
+        let wait = match lender {
+            _ if self.loading.is_some_and(|loading| loading.is_alone) => &Wait::Alone,
+            Some(lender) if lender.clients.len() < MOST_LENDERS => &lender.wait,
+            _ => &Wait::Loading,
+        };
+        Some(match wait.serve(request) {
+            Service::Run => return None,
+            Service::ClusterDown => "-CLUSTERDOWN The cluster is down".into(),
+            Service::NotReady => NOT_READY.into(),
+            _ => stays_out.as_ref().map_or(LOADING.into(), |it| format!("-LOADING {}", it.reason).into()),
+        })
+    }
 }
 
 impl Replication {
@@ -71,22 +83,6 @@ impl Replication {
     pub(crate) fn set_stays_out(&mut self, why: Option<(&'static str, &str)>) {
         let line = |text: &str| text.replace(char::is_control, "?");
         self.stays_out = why.map(|(kind, reason)| StaysOut { kind, reason: line(reason) });
-    }
-
-    /// Returns the error for a command that may not run while data is loaded. `None` means that this
-    /// is CLUSTER MYID, or the PSYNC of the replica whose data is wanted. A replica with less data must
-    /// not connect, because its data would then count as fresh in an election.
-    pub(crate) fn error_while_loading(&self, command: &Command, args: Args<'_>) -> Option<Cow<'static, str>> {
-        match (self.lender.as_ref().filter(|lender| lender.clients.len() < MOST_LENDERS), command.full_name) {
-            (Some(_), "ping") => Some(NOT_READY.into()),
-            (Some(_), "cluster|myid") => None,
-            (Some(Lender { request: [id, offset], .. }), "psync") if args.is(1, id) && args.is(2, offset) => {
-                None
-            }
-            _ => Some(
-                self.stays_out.as_ref().map_or(LOADING.into(), |it| format!("-LOADING {}", it.reason).into()),
-            ),
-        }
     }
 }
 
@@ -109,7 +105,7 @@ impl Server<'_> {
 }
 
 /// Replaces the data of this master by that of the replica with a name and an address, which has
-/// answered INFO with the text `info`. Clients get an error meanwhile.
+/// given this answer. Clients get an error meanwhile.
 ///
 /// Returns whether it has succeeded; the log says why not. An error means that the old keys are gone
 /// from memory and the new ones could not be loaded. The files are as they were then.
@@ -117,11 +113,11 @@ pub(crate) async fn copy_from_replica(
     shared: &Shared,
     name: NodeId,
     address: &Address,
-    info: &str,
+    answer: &shard::Answer,
 ) -> Result<bool, String> {
     let had_keys = with_server(shared, |server| {
         server.control.begin_loading(0);
-        server.control.replication.lender = Some(Lender::new(info));
+        server.control.replication.lender = Some(Lender { wait: answer.wait(), clients: Vec::new() });
         server.has_keys()
     });
     let asked = tokio::select! {
@@ -132,20 +128,15 @@ pub(crate) async fn copy_from_replica(
     with_server(shared, |server| server.dismiss_lenders());
     let copied = match asked {
         Some((mut wire, Answer::Dump { id, position })) => {
-            receive_dump(shared, &mut wire, &id, position).await.ok().map(|db| (id, position, db))
+            receive_dump(shared, &mut wire, &id, position).await.ok()
         }
         _ => None,
     };
     let is_copied = copied.is_some();
     let has_keys = with_server(shared, |server| {
         server.control.begin_loading(0);
-        if let Some((id, offset, db)) = copied {
-            // From here on the server is as if it had started from a file of the replica.
-            server.control.replication.history.start_again();
-            let place =
-                ReplicaData::from_info(info).map(|it| Origin::At { id: it.id.to_owned(), offset: it.offset });
-            server.control.replication.origin = place.unwrap_or_default();
-            server.resume_as_master(&id, offset, db);
+        if let Some(db) = copied {
+            server.resume_with(Event::CopiedReplica { origin: answer.origin(), seed: seed() }, db);
             server.refresh_overdue();
         }
         server.has_keys()
@@ -172,7 +163,8 @@ async fn overruled(shared: &Shared) {
 
 /// Asks the replica for a dump, whenever a replica has connected that may be this one.
 async fn ask_for_dump(shared: &Shared, name: NodeId, address: &Address) -> Option<(Wire, Answer)> {
-    let (until, mut tried) = (Instant::now() + PATIENCE, 0);
+    let until = Instant::now() + crate::cluster::limit(Limit::ReplicaConnects);
+    let mut tried = 0;
     while Instant::now() < until {
         let connected = shared.borrow().control.replication.lender.as_ref()?.clients.len();
         if connected > std::mem::replace(&mut tried, connected)

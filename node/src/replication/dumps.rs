@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slotproof_model::shard::{FilePlace, Origin, Start};
 use tokio::sync::Notify;
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::{Instant, timeout};
@@ -20,7 +21,7 @@ use crate::persistence::dump::{Dump, DumpStep};
 use crate::persistence::rdb_load::delay;
 use crate::persistence::{FileReader, FileWriter, Replacement};
 use crate::rdb::RdbFile;
-use crate::replication::{Backlog, Origin, Start};
+use crate::replication::Backlog;
 
 /// How many bytes of a dump are made before the slowest replica has taken the earlier ones.
 const AHEAD: u64 = 128 * 1024;
@@ -189,21 +190,18 @@ impl Server<'_> {
             self.hand_over();
         }
         let replication = &self.control.replication;
+        let FilePlace::Stream { id, offset } = replication.lineage().snapshot_place(&self.stream()) else {
+            let mark = self.mark().filter(|_| self.control.cluster_enabled());
+            return Vec::from_iter(mark.map(|mark| (Origin::FIELD, mark)));
+        };
         let db = match &replication.master {
-            // No start may continue the stream after data that lacks some of it.
-            Some(master) if master.resumes && replication.unapplied_write().is_none() => {
-                master.selected(self.control)
-            }
-            None if replication.backlog.is_some() => self.control.propagation.selected().unwrap_or(0),
-            _ => {
-                let place = self.place_for_files().filter(|_| self.control.cluster_enabled());
-                return Vec::from_iter(place.map(|(id, offset)| (Origin::FIELD, Origin::mark(id, offset))));
-            }
+            Some(master) => master.selected(self.control),
+            None => self.control.propagation.selected().unwrap_or(0),
         };
         vec![
             ("repl-stream-db", db.to_string().into_bytes()),
-            ("repl-id", replication.history.id().into()),
-            ("repl-offset", replication.position().to_string().into_bytes()),
+            ("repl-id", id.into_bytes()),
+            ("repl-offset", offset.to_string().into_bytes()),
         ]
     }
 
@@ -286,7 +284,7 @@ impl Server<'_> {
             dump.pieces.push(&file.take());
             dump.pieces.push(dump.mark.as_bytes());
         } else {
-            let start = self.control.replication.start.as_ref().map(Start::text);
+            let start = self.control.replication.lineage().start().map(Start::text);
             let mut fields = vec![("aof-base", &b"0"[..])];
             fields.extend(start.as_deref().map(|text| (Start::FIELD, text)));
             dump.source = Some(self.start_dump(&fields, Arc::clone(&wake)));
@@ -325,7 +323,7 @@ impl Server<'_> {
         (replica.dump_taken, replica.taken_ms) = (0, now);
         let mut head = String::new();
         if !replica.is_old {
-            head = format!("+FULLRESYNC {} {}\r\n", replication.history.id(), dump.position);
+            head = format!("+FULLRESYNC {} {}\r\n", replication.lineage().history().id(), dump.position);
         }
         if !dump.is_collected {
             head += &format!("$EOF:{}\r\n", dump.mark);

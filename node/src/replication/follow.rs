@@ -4,9 +4,11 @@
 //! [`Server::follow`] is all that is needed to make a server a replica or a master. The task in
 //! [`super::link`] connects to the master and repeats its stream.
 
+use slotproof_model::shard::{Event, Outcome};
 use tokio::task::{AbortHandle, spawn_local};
 
 use super::link::keep_link;
+use super::seed;
 use crate::config::key;
 use crate::data::Overdue;
 use crate::engine::{Command, Control, Place, Server};
@@ -59,8 +61,6 @@ pub struct Master {
     pub down_since_ms: Option<i64>,
     /// The size of the dump that is received, in bytes; 0 if that is not known.
     pub dump_size: u64,
-    /// Whether the dump that is received belongs to the same history as the data of this server.
-    pub(super) is_same_history: bool,
     /// How many bytes of the dump have arrived.
     pub dump_read: u64,
     /// How many bytes of the stream have arrived. All before [`super::Replication::position`] have
@@ -70,10 +70,6 @@ pub struct Master {
     pub(super) client: Option<Place>,
     /// The database that was selected in the stream when the connection was last up.
     pub(super) db: usize,
-    /// Whether the stream can continue where it ended. It can not if a dump was incomplete.
-    pub(super) resumes: bool,
-    /// Whether the data of this server is still that of another shard.
-    pub(super) is_of_other_shard: bool,
     /// Whether the master has asked for the offset of this server.
     pub(super) ack_requested: bool,
     task: Option<AbortHandle>,
@@ -154,26 +150,19 @@ impl Server<'_> {
         // What this server has written as a master belongs to its stream. It needs no offsets of its
         // replicas any more, and must not write a request for them.
         self.control.replication.asks = false;
-        self.control.replication.start = None;
-        self.control.replication.unapplied.wants_dump = self.control.replication.unapplied_write().is_some();
         self.hand_over();
         let before = self.end_link();
         self.disconnect_waiting();
+        let is_at_file = self.lineage_step(Event::Follows) == Outcome::BackAtFile;
         let log = &self.control.log;
-        let (db, resumes, down_since_ms) = match &before {
-            Some(old) => (old.db, old.resumes, old.down_since_ms),
+        let (db, down_since_ms) = match &before {
+            Some(old) => (old.db, old.down_since_ms),
             None => {
                 log.notice(
                     "Before turning into a replica, using my own master parameters to synthesize a cached master: I \
                      may be able to synchronize with the new master with just a partial transfer.",
                 );
-                // A master that has written nothing since its start is still in the history of its
-                // file. The replica that has replaced it knows only that one.
-                let replication = &mut self.control.replication;
-                let position = replication.position();
-                replication.last_write = position;
-                let db = replication.loaded_db.take().filter(|_| replication.history.return_at(position));
-                (db.unwrap_or(0), true, None)
+                (if is_at_file { self.control.replication.loaded_db } else { 0 }, None)
             }
         };
         log.notice(&format!("Connecting to MASTER {host}:{port}"));
@@ -192,13 +181,10 @@ impl Server<'_> {
             stream_heard_ms: before.as_ref().and_then(|old| old.stream_heard_ms),
             down_since_ms,
             dump_size: 0,
-            is_same_history: false,
             dump_read: 0,
             read: self.control.replication.position(),
             client: None,
             db,
-            resumes,
-            is_of_other_shard: before.is_some_and(|old| old.is_of_other_shard),
             ack_requested: false,
             task,
         });
@@ -209,25 +195,19 @@ impl Server<'_> {
 
     fn stop_following(&mut self) {
         self.end_link();
-        self.forget_unapplied();
         self.control.log.role.set('M');
         if !self.control.cluster_enabled() {
             self.control.config.put(key::REPLICAOF, b"");
         }
-        let now = self.data.now_ms;
-        let replication = &mut self.control.replication;
-        let position = replication.position();
-        replication.history.branch(position);
-        replication.alone_since_ms = now;
-        let history = &replication.history;
+        self.lineage_step(Event::Promoted(seed()));
+        self.control.replication.alone_since_ms = self.data.now_ms;
+        let history = self.control.replication.lineage().history();
         self.control.log.warning(&format!(
             "Setting secondary replication ID to {}, valid up to offset: {}. New replication ID is {}",
             history.second_id(),
             history.second_offset(),
             history.id()
         ));
-        // The replicas have to learn the new id. They can continue the stream where they are.
-        self.disconnect_replicas();
         if self.control.replication.backlog.is_some() {
             self.propagate_to_replicas(true);
         }
@@ -299,19 +279,20 @@ impl Server<'_> {
         let peer = self.control.replication.master.as_ref().map(|m| format!("{}:{}", m.host, m.port))?;
         let client = self.register_repeater(peer);
         self.control.clients[client].db = db;
+        self.lineage_step(Event::LinkUp);
         let (now, replication) = (self.data.now_ms, &mut self.control.replication);
-        replication.begin_backlog();
         let position = replication.position();
         let master = replication.master.as_mut()?;
         (master.client, master.link) = (Some(client), Link::Connected);
         (master.heard_ms, master.down_since_ms) = (now, None);
-        (master.read, master.resumes, master.is_of_other_shard) = (position, true, false);
+        master.read = position;
         Some(client)
     }
 
     /// Notes that the connection with the master has ended. The stream can continue where it was.
     pub(super) fn link_down(&mut self) {
         let now = self.data.now_ms;
+        self.lineage_step(Event::LinkDown);
         let Some(master) = &mut self.control.replication.master else { return };
         let Some(client) = master.client.take() else { return };
         (master.link, master.down_since_ms) = (Link::Connect, Some(now));

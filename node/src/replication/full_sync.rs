@@ -17,6 +17,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slotproof_model::shard::{Event, Start};
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -29,7 +30,6 @@ use crate::observe::{Log, unix_micros};
 use crate::persistence::saving::run_save;
 use crate::persistence::{FileReader, FileWriter, Replacement};
 use crate::persistence::{LoadRules, LoadStep, RdbLoad};
-use crate::replication::{Backlog, ReplicaData, Start};
 
 /// This much may wait to be written to the disk, in bytes.
 const MOST_UNWRITTEN: usize = 16 << 20;
@@ -193,7 +193,7 @@ pub(super) async fn receive_dump(
     let (is_empty, way, is_same_history, is_delayed) = {
         let engine = shared.borrow();
         let way = engine.control.config.bytes(key::REPL_DISKLESS_LOAD).to_vec();
-        let is_same = engine.control.replication.master().is_some_and(|master| master.is_same_history);
+        let is_same = engine.control.replication.lineage().loads_same_history();
         let is_delayed = engine.control.config.int(key::KEY_LOAD_DELAY) != 0;
         (engine.data.dbs.iter().all(Keyspace::is_empty), way, is_same, is_delayed)
     };
@@ -256,7 +256,7 @@ pub(super) async fn receive_dump(
         log.notice("MASTER <-> REPLICA sync: Swapping active DB with loaded DB");
     }
     if beside || is_quick {
-        server.drop_old_stream();
+        server.lineage_step(Event::DataDropped);
     }
     server.take_over(&mut hidden, id, position);
     if let Some(file) = collected {
@@ -453,26 +453,11 @@ impl Server<'_> {
     /// Whether this replica has writes that its master has not loaded at its start.
     fn is_ahead_of(&self, start: &Start) -> bool {
         let replication = &self.control.replication;
-        let Some((id, offset)) = replication.place().filter(|_| replication.master.is_some()) else {
-            return false;
-        };
-        let history = &replication.history;
-        let second = u64::try_from(history.second_offset()).ok().map(|end| (history.second_id(), end));
-        start.lacks(&ReplicaData { id, offset, second, has_keys: self.has_keys() })
-    }
-
-    /// Ends the stream of the old data. The new data belongs to another history, so the replicas of
-    /// this server have to begin again.
-    fn drop_old_stream(&mut self) {
-        self.disconnect_replicas();
-        self.control.replication.end_backlog();
-        if let Some(master) = &mut self.control.replication.master {
-            master.resumes = false;
-        }
+        replication.lineage().saves_before_dump(replication.position(), self.has_keys(), start)
     }
 
     fn drop_old_data(&mut self) {
-        self.drop_old_stream();
+        self.lineage_step(Event::DataDropped);
         self.forget_save();
         self.data.dbs.iter_mut().for_each(|db| db.clear(true));
         self.flush_libraries();
@@ -488,12 +473,8 @@ impl Server<'_> {
         }
         self.control.scripts.libraries = std::mem::take(&mut hidden.libraries);
         self.control.end_loading();
-        let replication = &mut self.control.replication;
-        replication.history.adopt(id);
-        replication.last_write = position;
-        replication.backlog = Some(Backlog::new(position));
-        replication.rewrites_aof = true;
-        self.forget_unapplied();
+        self.lineage_step(Event::DumpLoaded { id: id.to_owned(), offset: position });
+        self.control.replication.rewrites_aof = true;
         self.refresh();
         self.restart_aof();
     }
@@ -510,17 +491,5 @@ impl Server<'_> {
             return;
         }
         self.replace_saved_file(&file.0);
-    }
-
-    /// Notes the id under which the master continues the stream. It may be new.
-    pub(super) fn continue_history(&mut self, id: &str) {
-        let replication = &mut self.control.replication;
-        if replication.history.id() != id {
-            let position = replication.position();
-            replication.history.continue_as(id, position);
-            self.control.log.warning(&format!("Master replication ID changed to {id}"));
-            // The replicas of this server have to learn the new id.
-            self.disconnect_replicas();
-        }
     }
 }

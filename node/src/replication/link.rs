@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
+use slotproof_model::shard::{self, Event, NameCheck, NameReply, Outcome};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::task::yield_now;
@@ -73,9 +74,6 @@ pub(super) async fn keep_link(shared: Shared, host: String, port: u16) {
             if let Some(master) = &mut server.control.replication.master {
                 master.link = Link::Connect;
             }
-            if before == Some(Link::Connected) {
-                server.with_cluster(|cluster, server| cluster.link_changed(server));
-            }
         });
         let text = match ended {
             Ended::AtOnce if hasty < AT_ONCE => {
@@ -122,19 +120,14 @@ async fn connect(shared: &Shared, host: &str, port: u16) -> Result<Infallible, E
             with_master(shared, |master| master.db)
         }
         Answer::Dump { id, position } => {
-            let is_same_history = shared.borrow().control.replication.history.id() == id;
+            shared.borrow_mut().server().lineage_step(Event::DumpBegins(id.clone()));
             with_master(shared, |master| {
-                (master.link, master.dump_size, master.dump_read) = (Link::Transfer, 0, 0);
-                master.is_same_history = is_same_history;
+                (master.link, master.dump_size, master.dump_read) = (Link::Transfer, 0, 0)
             });
             receive_dump(shared, &mut wire, &id, position).await?
         }
     };
-    let repeater = with_server(shared, |server| {
-        let repeater = Repeater::begin(server, db);
-        server.with_cluster(|cluster, server| cluster.link_changed(server));
-        repeater
-    });
+    let repeater = with_server(shared, |server| Repeater::begin(server, db));
     repeat_stream(shared, &mut wire, repeater.ok_or(Ended::Later)?).await
 }
 
@@ -359,22 +352,25 @@ async fn shake_hands(
     ask_for_stream(shared, wire).await
 }
 
-/// Judges the reply of a server to CLUSTER MYID. A node of Redis may hide its name: an operator can
-/// rename the command, or allow the user of its replicas only the commands for replication. Then the
-/// name has to come from its port of the bus, which is `bus`.
+/// Judges the reply of a server to CLUSTER MYID. `bus` is the address of the cluster bus of the node `name`.
 async fn check_name(log: &Log, name: NodeId, reply: &str, bus: (&str, u16)) -> Result<(), Ended> {
-    let is_hidden = ["-NOPERM", "-ERR unknown command"].iter().any(|start| reply.starts_with(start));
-    if is_hidden && probe::header_at(bus.0, bus.1).await.is_ok_and(|header| header.sender == name) {
-        log.notice(&format!(
-            "The server at the address of {name} does not tell its name, but its cluster bus does. It has \
-             answered CLUSTER MYID with: {reply}"
-        ));
-    } else if reply != name.as_str() {
+    let told = NameReply::parse(reply);
+    let mut check = shard::check_name(name, told, None);
+    if check == NameCheck::AskBus {
+        check = shard::check_name(name, told, Some(probe::shown(probe::header_at(bus.0, bus.1).await)));
+    }
+    if check != NameCheck::Accept {
         log.warning(&format!(
             "I keep my data, because the server at the address of {name} has not shown that it is that \
              node. It has answered CLUSTER MYID with: {reply}"
         ));
         return Err(Ended::Later);
+    }
+    if told == NameReply::Hidden {
+        log.notice(&format!(
+            "The server at the address of {name} does not tell its name, but its cluster bus does. It has \
+             answered CLUSTER MYID with: {reply}"
+        ));
     }
     Ok(())
 }
@@ -385,11 +381,8 @@ async fn ask_for_stream(shared: &Shared, wire: &mut Wire) -> Result<Answer, Ende
     let (id, offset, is_failover) = {
         let replication = &shared.borrow().control.replication;
         let is_failover = replication.failover.as_ref().is_some_and(|failover| failover.is_in_progress());
-        let resumes = replication.master.as_ref().is_some_and(|master| master.resumes);
-        match resumes && !replication.unapplied.wants_dump {
-            true => (replication.history.id().to_owned(), replication.position() as i64 + 1, is_failover),
-            false => ("?".to_owned(), -1, is_failover),
-        }
+        let (id, offset) = replication.lineage().request(replication.position());
+        (id.to_owned(), offset, is_failover)
     };
     if offset >= 0 {
         log.notice(&format!("Trying a partial resynchronization (request {id}:{offset})."));
@@ -426,12 +419,16 @@ async fn ask_for_stream(shared: &Shared, wire: &mut Wire) -> Result<Answer, Ende
                 Answer::Dump { id: id.to_owned(), position }
             })
         }
-        (Some("+CONTINUE"), id, None) if with_master(shared, |master| master.resumes) => {
-            log.notice("Successful partial resynchronization with master.");
-            if let Some(id) = id.filter(|id| is_id(id)) {
-                shared.borrow_mut().server().continue_history(id);
-            }
-            Some(Answer::Continue)
+        (Some("+CONTINUE"), id, None) => {
+            let id = id.filter(|id| is_id(id));
+            let outcome = shared.borrow_mut().server().lineage_step(Event::Continues(id.map(str::to_owned)));
+            (outcome != Outcome::Refused).then(|| {
+                log.notice("Successful partial resynchronization with master.");
+                if let Some(id) = id.filter(|_| outcome == Outcome::DisconnectReplicas) {
+                    log.warning(&format!("Master replication ID changed to {id}"));
+                }
+                Answer::Continue
+            })
         }
         _ => None,
     };
@@ -510,7 +507,7 @@ async fn repeat_stream(
             Err(why) => {
                 log.warning(&format!("Protocol error ({why}) from the master, at offset {offset}"));
                 log.warning("Closing the master connection and discarding the cached master.");
-                with_master(shared, |master| master.resumes = false);
+                shared.borrow_mut().server().lineage_step(Event::StreamBroken);
                 return Err(Ended::AtOnce);
             }
         };
@@ -525,7 +522,7 @@ async fn repeat_stream(
         if ack_requested || next_ack <= Instant::now() {
             next_ack = Instant::now() + Duration::from_secs(1);
             // An acknowledgement of any offset would count for `min-replicas-to-write`.
-            if shared.borrow().control.replication.unapplied_write().is_none() {
+            if !shared.borrow().control.replication.lineage().lacks_write() {
                 let mut request = Vec::new();
                 write_request(&mut request, ["REPLCONF", "ACK", &offset.to_string()].iter());
                 wire.offer(&request);

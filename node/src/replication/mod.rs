@@ -4,18 +4,18 @@
 //! There is one stream and one backlog of it. Each replica has a position in it, and its connection
 //! sends the bytes directly from the backlog. A server that follows a master passes on the master's
 //! bytes unchanged, so the offsets are the same on all servers.
+//!
+//! The sockets and the bytes are here. The decisions are in [`slotproof_model::shard`].
 
 mod backlog;
 mod copy_from_replica;
 mod dumps;
 mod failover;
-mod files;
 mod follow;
 mod full_sync;
 mod held_replies;
-mod history;
+mod lineage;
 mod link;
-mod origin;
 pub(crate) mod probe;
 mod repeater;
 mod replicas;
@@ -24,19 +24,19 @@ mod unapplied;
 
 use std::collections::VecDeque;
 
-use slotproof_model::Progress;
+use slotproof_model::shard::{Event, FilePlace, Outcome};
 
 use crate::config::{Config, key};
 use crate::engine::{Close, Control, Pause, Place, Server, Shared};
 use crate::persistence::StreamPosition;
 use crate::resp::OwnedArgs;
 
+pub use crate::released::replication::*;
 pub use backlog::Backlog;
 pub(crate) use copy_from_replica::copy_from_replica;
 pub use follow::{Link, Master};
 pub(crate) use held_replies::SetSlotStep;
-pub use history::{History, Mismatch};
-pub use origin::{Origin, ReplicaData, Start, info_field, progress};
+pub(crate) use lineage::seed;
 pub use repeater::Repeater;
 pub(crate) use replicas::MASTERDOWN;
 pub use replicas::{Replica, Stage};
@@ -47,6 +47,7 @@ use dumps::SharedDump;
 use failover::Failover;
 use full_sync::Loads;
 use held_replies::Answers;
+use lineage::Driven;
 use unapplied::Unapplied;
 
 /// A backlog is not smaller than this, in bytes (server.h `CONFIG_REPL_BACKLOG_MIN_SIZE`).
@@ -55,20 +56,11 @@ const LEAST_BACKLOG: i64 = 16 * 1024;
 /// What a server knows of its replicas and of its master.
 #[derive(Debug, Default)]
 pub struct Replication {
-    /// The database that the stream had selected when the loaded file was saved. It is present until
-    /// this master gets a replica or becomes one.
-    loaded_db: Option<usize>,
-    /// Where the data comes from that was loaded at the start.
-    pub(crate) origin: Origin,
-    /// With which data this master has joined the cluster. Absent once it has been a replica.
-    start: Option<Start>,
+    lineage: Driven,
+    /// The database that the stream had selected when the file was saved that this master has loaded.
+    loaded_db: usize,
     /// The replica whose data this master wants to copy, before it joins the cluster.
     lender: Option<Lender>,
-    history: History,
-    /// The offset after the last write of a master that this server has repeated or loaded.
-    last_write: u64,
-    /// The last result of [`Server::progress`], or the place of a later write of this master.
-    progress: Progress,
     /// The last part of the stream. Absent until a replica or a loaded file needs it.
     backlog: Option<Backlog>,
     /// The length of the stream while there is no backlog, in bytes.
@@ -126,23 +118,6 @@ impl Replication {
         self.alone_since_ms = now_ms;
     }
 
-    /// Notes that the data of this server belongs to another shard than its new master.
-    pub(crate) fn note_other_shard(&mut self) {
-        if let Some(master) = self.master.as_mut().filter(|master| master.link != Link::Connected) {
-            (master.is_of_other_shard, master.down_since_ms) = (true, None);
-        }
-    }
-
-    /// Whether this server has joined a shard, and has not got its data yet.
-    pub(crate) fn has_data_of_other_shard(&self) -> bool {
-        self.master.as_ref().is_some_and(|master| master.is_of_other_shard)
-    }
-
-    /// The ids under which the stream can be continued.
-    pub fn history(&self) -> &History {
-        &self.history
-    }
-
     /// Returns how many bytes the stream has had. This is the offset of its last byte.
     pub fn position(&self) -> u64 {
         self.backlog.as_ref().map_or(self.position, Backlog::end)
@@ -151,25 +126,7 @@ impl Replication {
     /// The offset after the last write of a master that this server has. Later bytes of the stream have
     /// changed no data.
     pub fn last_write(&self) -> u64 {
-        // The writes of a transaction count when it is complete.
-        self.last_write.min(self.position())
-    }
-
-    /// Returns the history to which the data belongs, and the offset up to which it has the writes.
-    /// `None` means that this is not known, or that the data is not that of this shard.
-    pub(crate) fn place(&self) -> Option<(&str, u64)> {
-        match (&self.master, &self.origin) {
-            (Some(master), _) if !master.resumes || master.is_of_other_shard => None,
-            (_, Origin::At { id, offset }) if self.history.is_first() => Some((id, *offset)),
-            (None, _) if self.history.is_first() => None,
-            (None, _) => Some((self.history.id(), self.position())),
-            (Some(_), _) => Some((self.history.id(), self.last_write())),
-        }
-    }
-
-    /// Sets the name of this cluster node, which becomes part of its replication ids.
-    pub(crate) fn sign_as(&mut self, name: String) {
-        self.history.sign_as(name);
+        self.lineage().last_write(self.position())
     }
 
     /// The part of the stream that is kept.
@@ -204,26 +161,11 @@ impl Replication {
         memory.saturating_sub(backlog_size(config))
     }
 
-    /// Gives the history another id, so that no replica can continue the stream (DEBUG
-    /// CHANGE-REPL-ID).
-    pub(crate) fn rename(&mut self) {
-        self.history.renew();
-    }
-
     /// Notes that the master has asked for the offset of this server.
     pub(crate) fn note_ack_request(&mut self) {
         if let Some(master) = &mut self.master {
             master.ack_requested = true;
         }
-    }
-
-    fn begin_backlog(&mut self) {
-        self.backlog.get_or_insert_with(|| Backlog::new(self.position));
-    }
-
-    fn end_backlog(&mut self) {
-        self.position = self.position();
-        self.backlog = None;
     }
 }
 
@@ -247,45 +189,19 @@ impl Control {
         i64::try_from(self.replication.position()).unwrap_or(i64::MAX)
     }
 
-    /// Returns the offset that this node reports to the cluster. It is 0 if the server has only a
-    /// part of the data or of the writes, or data of another history than its master. Then peers do not send clients
-    /// here (`replicationGetSlaveOffset` of Redis). A replica that has only fallen behind keeps its
-    /// offset until it drops its data for the dump.
+    /// Returns the offset that this node reports to the cluster. It is 0 if its data is not complete.
     pub fn cluster_offset(&self) -> u64 {
-        let is_incomplete = |master: &Master| {
-            let differs = master.link == Link::Transfer && !master.is_same_history;
-            let lacks_write = self.replication.unapplied_write().is_some();
-            differs || lacks_write || !master.resumes || master.is_of_other_shard
-        };
-        match self.replication.master.as_ref().is_some_and(is_incomplete) {
-            true => 0,
-            false => self.replication.position(),
-        }
+        self.replication.lineage().announced_offset(self.replication.position())
     }
 }
 
 impl Server<'_> {
-    fn has_keys(&self) -> bool {
-        self.data.dbs.iter().any(|db| !db.is_empty())
-    }
-
-    /// Returns where the data comes from, as long as this node has not joined the cluster.
-    pub(crate) fn origin(&self) -> Origin {
-        match &self.control.replication.origin {
-            // An earlier start without files has left an empty append-only file.
-            Origin::Unknown if !self.has_keys() => Origin::Empty,
-            origin => origin.clone(),
-        }
-    }
-
-    /// Notes that this node joins the cluster. As a master it begins a history after that of its files.
-    pub(crate) fn begin_history(&mut self) {
-        let origin = self.origin();
-        let replication = &mut self.control.replication;
-        replication.progress = origin.progress().unwrap_or_default();
-        if replication.master.is_none() {
-            replication.history.begin_after(origin.id());
-            replication.start = Some(Start { id: replication.history.id().to_owned(), origin });
+    /// Notes that the data of this server belongs to another shard than its new master.
+    pub(crate) fn note_other_shard(&mut self) {
+        if self.lineage_step(Event::JoinedShard) != Outcome::Refused
+            && let Some(master) = &mut self.control.replication.master
+        {
+            master.down_since_ms = None;
         }
     }
 
@@ -335,15 +251,12 @@ impl Server<'_> {
         }
     }
 
-    /// Begins to keep the stream. Earlier writes were not kept, so the stream gets a new id.
-    fn begin_stream(&mut self) {
-        if self.control.replication.backlog.is_some() {
+    /// Notes that this server accepts a replica. `with_stream` is false if that wants only a dump.
+    fn note_served(&mut self, with_stream: bool) {
+        if self.lineage_step(Event::Serves { with_stream, seed: seed() }) != Outcome::StreamBegins {
             return;
         }
-        self.control.replication.history.renew();
-        self.control.replication.begin_backlog();
-        self.propagate_to_replicas(true);
-        let history = &self.control.replication.history;
+        let history = self.control.replication.lineage().history();
         self.control.log.notice(&format!(
             "Replication backlog created, my new replication IDs are '{}' and '{}'",
             history.id(),
@@ -355,29 +268,19 @@ impl Server<'_> {
     /// continue there, and a master lets its replicas do so.
     pub(crate) fn resume_stream(&mut self, position: &StreamPosition) {
         let Ok(offset) = u64::try_from(position.offset) else { return };
-        let replication = &mut self.control.replication;
-        if replication.backlog.is_some() {
-            return;
-        }
-        replication.position = offset;
-        replication.origin = Origin::At { id: position.id.clone(), offset };
-        if let Some(master) = &mut replication.master {
-            (master.db, master.resumes) = (position.db.min(self.data.dbs.len() - 1), true);
-            replication.history.adopt(&position.id);
-            replication.last_write = offset;
-        } else {
-            self.resume_as_master(&position.id, offset, position.db);
-        }
+        self.resume_with(Event::Loaded(FilePlace::Stream { id: position.id.clone(), offset }), position.db);
     }
 
-    /// Lets replicas continue the history `id` at `offset`, where the database `db` is selected.
-    fn resume_as_master(&mut self, id: &str, offset: u64, db: usize) {
-        let replication = &mut self.control.replication;
-        replication.history.remember(id, offset);
-        replication.loaded_db = Some(db.min(self.data.dbs.len() - 1));
-        replication.begin_backlog();
-        replication.alone_since_ms = self.data.now_ms;
-        self.propagate_to_replicas(true);
+    /// Handles that data is loaded after which the stream continues, with the database `db` selected.
+    fn resume_with(&mut self, event: Event, db: usize) {
+        if self.lineage_step(event) == Outcome::Refused {
+            return;
+        }
+        let (db, replication) = (db.min(self.data.dbs.len() - 1), &mut self.control.replication);
+        match &mut replication.master {
+            Some(master) => master.db = db,
+            None => (replication.loaded_db, replication.alone_since_ms) = (db, self.data.now_ms),
+        }
     }
 
     /// Does the work that is due each second (replication.c `replicationCron`), and more often
@@ -418,8 +321,7 @@ impl Server<'_> {
         self.drop_idle_backlog();
     }
 
-    /// Frees the backlog if there has been no replica for `repl-backlog-ttl`. The stream gets a new
-    /// id, because later writes are not counted.
+    /// Frees the backlog if there has been no replica for `repl-backlog-ttl`.
     fn drop_idle_backlog(&mut self) {
         let (now, replication) = (self.data.now_ms, &mut self.control.replication);
         let limit = self.control.config.int(key::REPL_BACKLOG_TTL);
@@ -429,8 +331,7 @@ impl Server<'_> {
         if limit == 0 || !is_idle || replication.backlog.is_none() {
             return;
         }
-        replication.history.renew();
-        replication.end_backlog();
+        self.lineage_step(Event::DropsBacklog(seed()));
         self.propagate_to_replicas(false);
         self.control
             .log

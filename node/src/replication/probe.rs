@@ -4,16 +4,14 @@
 //! The PING has an unknown name, and changes nothing there.
 
 use std::io;
-use std::time::Duration;
 
+use slotproof_model::shard::{Bus, Limit};
 use slotproof_model::{
     Address, Body, Epoch, Flags, Header, Heartbeat, Message, NodeId, SLOTS, SlotSet, wire,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// How long a node may take to accept the connection and to answer.
-const TIMEOUT: Duration = Duration::from_millis(500);
 /// The greatest length of an answer, in bytes.
 const MAX_ANSWER: usize = 4 << 20;
 
@@ -28,7 +26,18 @@ pub(crate) async fn header_at(ip: &str, bus_port: u16) -> io::Result<Header> {
         stream.read_exact(&mut frame[8..]).await?;
         header_of(&frame)
     };
-    tokio::time::timeout(TIMEOUT, ask).await?
+    tokio::time::timeout(crate::cluster::limit(Limit::Answer), ask).await?
+}
+
+/// Returns the result of a question as the model takes it.
+pub(crate) fn shown(result: io::Result<Header>) -> Bus {
+    match result.map_err(|e| e.kind()) {
+        Ok(header) => Bus::Node { name: header.sender, master: header.master },
+        Err(io::ErrorKind::ConnectionRefused) => Bus::Closed,
+        // The time limit of a blocked read ends in this error.
+        Err(io::ErrorKind::WouldBlock) => Bus::Silent,
+        Err(_) => Bus::Unknown,
+    }
 }
 
 /// Returns the frame of the question.

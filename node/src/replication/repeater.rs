@@ -4,6 +4,8 @@
 
 use std::time::{Duration, Instant};
 
+use slotproof_model::shard::Event;
+
 use crate::engine::{Place, Server};
 use crate::resp::{Args, Limits, OwnedArgs, Parser};
 
@@ -90,8 +92,8 @@ impl Repeater {
             let Some(len) = self.parser.parse(bytes, &limits).map_err(|e| e.to_string())? else { break };
             let args = self.parser.args(bytes);
             if is_write(&args) {
-                let replication = &mut server.control.replication;
-                replication.last_write = replication.position() + (self.parsed + len) as u64;
+                let end = server.control.replication.position() + (self.parsed + len) as u64;
+                server.lineage_step(Event::Repeats(end));
             }
             if !args.is_empty() {
                 if bytes.first() != Some(&b'*') {

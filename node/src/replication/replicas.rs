@@ -3,11 +3,13 @@
 
 use std::net::SocketAddr;
 
+use slotproof_model::shard::{FullSync, Mismatch};
+
 use super::dumps::SharedDump;
 use super::{Link, Replication};
 use crate::config::key;
 use crate::engine::{Blocked, Close, Command, Control, Flag, Place, Server, Session, Unblocked, Waiting};
-use crate::replication::{Backlog, Mismatch};
+use crate::replication::Backlog;
 
 /// The stage of a replica's synchronization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -226,48 +228,19 @@ impl Server<'_> {
     pub(crate) fn continue_replica(&mut self, client: Place, id: &[u8], offset: i64) -> Option<u64> {
         // Earlier writes are part of the stream.
         self.hand_over();
-        let control = &mut *self.control;
-        let (log, replication) = (&control.log, &control.replication);
-        let name = control.clients[client].replica_name();
-        if let Err(mismatch) = replication.history.check(id, offset) {
-            let history = &replication.history;
-            log.notice(&match mismatch {
-                _ if id.first() == Some(&b'?') => format!("Full resync requested by replica {name}"),
-                Mismatch::Id => format!(
-                    "Partial resynchronization not accepted: Replication ID mismatch (Replica asked for '{}', my \
-                     replication IDs are '{}' and '{}')",
-                    String::from_utf8_lossy(&id[..id.len().min(64)]),
-                    history.id(),
-                    history.second_id(),
-                ),
-                Mismatch::Offset(most) => format!(
-                    "Partial resynchronization not accepted: Requested offset for second ID was {offset}, but I can \
-                     reply up to {most}"
-                ),
-            });
-            return None;
-        }
-        // A replica asks for the first byte that it does not have.
-        let position = offset.checked_sub(1).and_then(|before| u64::try_from(before).ok());
-        let backlog = replication.backlog.as_ref();
-        let kept =
-            backlog.zip(position).filter(|(backlog, at)| (backlog.start()..=backlog.end()).contains(at));
-        let Some((backlog, position)) = kept else {
-            log.notice(&format!(
-                "Unable to partial resync with replica {name} for lack of backlog (Replica request was: {offset})."
-            ));
-            if offset.checked_sub(1).is_some_and(|before| before > control.replication_offset()) {
-                log.warning(&format!(
-                    "Warning: replica {name} tried to PSYNC with an offset that is greater than the master \
-                     replication offset."
-                ));
+        let stream = self.stream();
+        let position = match self.control.replication.lineage().continuation(&stream, id, offset) {
+            Ok(position) => position,
+            Err(why) => {
+                self.log_full_sync(client, why, id, offset);
+                return None;
             }
-            return None;
         };
-        let bytes = backlog.end() - position;
+        self.note_served(true);
+        let (control, bytes) = (&mut *self.control, stream.offset - position);
+        let name = control.clients[client].replica_name();
         control.clients[client].replica =
             Some(Box::new(Replica::new(Stage::Online, position, self.data.now_ms)));
-        control.replication.loaded_db = None;
         control.replication.replicas.push(client);
         control.replication.joined = true;
         control.aof.renew_mark();
@@ -277,6 +250,35 @@ impl Server<'_> {
         ));
         self.note_newcomer(client);
         Some(bytes)
+    }
+
+    /// Logs why a replica that has asked for this id and offset needs a dump.
+    fn log_full_sync(&self, client: Place, why: FullSync, id: &[u8], offset: i64) {
+        let (log, history) = (&self.control.log, self.control.replication.lineage().history());
+        let name = self.control.clients[client].replica_name();
+        log.notice(&match why {
+            _ if id.first() == Some(&b'?') => format!("Full resync requested by replica {name}"),
+            FullSync::History(Mismatch::Id) => format!(
+                "Partial resynchronization not accepted: Replication ID mismatch (Replica asked for '{}', my \
+                 replication IDs are '{}' and '{}')",
+                String::from_utf8_lossy(&id[..id.len().min(64)]),
+                history.id(),
+                history.second_id(),
+            ),
+            FullSync::History(Mismatch::Offset(most)) => format!(
+                "Partial resynchronization not accepted: Requested offset for second ID was {offset}, but I can \
+                 reply up to {most}"
+            ),
+            _ => format!(
+                "Unable to partial resync with replica {name} for lack of backlog (Replica request was: {offset})."
+            ),
+        });
+        if why == FullSync::Backlog && offset.saturating_sub(1) > self.control.replication_offset() {
+            log.warning(&format!(
+                "Warning: replica {name} tried to PSYNC with an offset that is greater than the master \
+                 replication offset."
+            ));
+        }
     }
 
     /// Makes a client a replica, which gets a dump of all keys and then the stream. `is_old` says
@@ -294,12 +296,9 @@ impl Server<'_> {
         {
             stream.borrow().set_nodelay(false);
         }
-        self.control.replication.loaded_db = None;
         self.control.replication.replicas.push(client);
         self.note_newcomer(client);
-        if !only_dump {
-            self.begin_stream();
-        }
+        self.note_served(!only_dump);
         let (log, config) = (&self.control.log, &self.control.config);
         if self.control.replication.dump.is_some() {
             if !self.join_dump(client) {

@@ -11,6 +11,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use slotproof_model::shard::{Event, Outcome};
+
 use super::Replication;
 use crate::config::key;
 use crate::engine::{Control, Flag, Server};
@@ -24,9 +26,6 @@ const MAX_REASON: usize = 256;
 pub(super) struct Unapplied {
     /// Present while the data lacks a write: the first such command, and its error.
     reason: Option<String>,
-    /// Whether the next connection asks for a dump. This is tried after a start and with a new master
-    /// only, because the next such write may follow each dump.
-    pub(super) wants_dump: bool,
     file: Record,
     /// The name of that file. It is fixed at the start, as are the files that a start loads.
     path: PathBuf,
@@ -85,12 +84,11 @@ impl Server<'_> {
             _ => "unknown: its record can't be read".to_owned(),
         };
         let unapplied = &mut self.control.replication.unapplied;
-        (unapplied.reason, unapplied.wants_dump, unapplied.file) = (Some(reason), true, Record::Written);
-        if self.control.replication.master.is_none() {
+        (unapplied.reason, unapplied.file) = (Some(reason), Record::Written);
+        if self.lineage_step(Event::LoadedIncomplete) == Outcome::Refused {
             self.control
                 .log
                 .warning("My files may lack a write of my former master. I start as a master anyway");
-            self.forget_unapplied();
         }
         self.control.replication.incomplete_error().inspect(|text| self.control.log.warning(text));
     }
@@ -114,7 +112,7 @@ impl Server<'_> {
         self.control.replication.incomplete_error().inspect(|text| {
             self.control.log.warning(&format!("{text}. Until then it confirms nothing, and is not promoted"));
         });
-        self.disconnect_replicas();
+        self.lineage_step(Event::WriteFailed);
         if let Err(e) = self.update_unapplied_record() {
             self.control.log.warning(&format!("That file can't be written: {e}. This is tried each second"));
         }
@@ -123,9 +121,7 @@ impl Server<'_> {
     /// Notes that the data counts as complete again.
     pub(super) fn forget_unapplied(&mut self) {
         if self.control.replication.unapplied.reason.take().is_some() {
-            let file = Record::Obsolete(self.control.saved_file());
-            let unapplied = &mut self.control.replication.unapplied;
-            (unapplied.file, unapplied.wants_dump) = (file, false);
+            self.control.replication.unapplied.file = Record::Obsolete(self.control.saved_file());
         }
     }
 

@@ -1,19 +1,17 @@
 //! Asks peers what they know of this node, before it joins the cluster.
 //!
 //! The questions are ordinary requests of a client, so they change nothing, and redis-server answers
-//! them too, except for CLUSTER FILES. The core judges the answers ([`Saved::admission`]).
+//! them too, except for CLUSTER FILES. The model chooses the peers and judges the answers
+//! ([`shard::Inquiry`]).
 
-use std::collections::BTreeSet;
 use std::io;
 use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use slotproof_model::shard::{self, Answer, Contact, Decision, InquiryEvent, Limit, ReplicaData, info_field};
 use slotproof_model::view::ClusterInfo;
-use slotproof_model::{
-    Address, Admission, Busy, FileReport, Gap, NodeId, Objection, Progress, Return, Rules, Saved, Witness,
-    nodes_conf,
-};
+use slotproof_model::{Address, Admission, Gap, NodeId, Objection, Rules, Saved, nodes_conf};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -22,116 +20,53 @@ use tokio::time::timeout;
 use crate::config::key;
 use crate::engine::{Control, Shared};
 use crate::persistence::Loading;
-use crate::persistence::aof::boot_number;
-use crate::replication::copy_from_replica;
-use crate::replication::{Origin, ReplicaData, info_field, probe};
+use crate::replication::{copy_from_replica, probe};
 use crate::resp::write_request;
 
-/// How long a peer may take to accept a connection, and then to answer.
-const PATIENCE: Duration = Duration::from_millis(500);
-/// How long a peer may take to accept a further connection, after the first one has failed.
-const SHORT_PATIENCE: Duration = Duration::from_millis(200);
-/// The time between two questions to a peer, while this node stays out.
-const PAUSE: Duration = Duration::from_millis(200);
-/// If the data takes longer than this to load, the peers are asked again afterwards.
-const FRESH: Duration = Duration::from_secs(1);
 /// How often the log repeats why this node stays out.
 const REMINDER: Duration = Duration::from_secs(30);
 /// The greatest length of an answer, in bytes.
 const MAX_ANSWER: u64 = 8 << 20;
-/// The greatest number of peers that are asked.
-const MAX_WITNESSES: usize = 16;
 
-/// The questions of a node that starts from its nodes.conf, and the last answers.
+/// Returns a time limit that does not depend on the node timeout.
+pub(crate) fn limit(limit: Limit) -> Duration {
+    Duration::from_millis(limit.millis(0))
+}
+
+/// The questions of a node that starts from its nodes.conf.
 pub(crate) struct Inquiry {
-    saved: Saved,
+    state: shard::Inquiry,
     rules: Rules,
-    /// The last answer from each address at which a node runs.
-    answers: Vec<Answer>,
     /// When the peers were last asked. Absent if there was none to ask.
     asked: Option<Instant>,
-    /// Whether another node runs that cannot be asked.
-    has_company: bool,
-    /// How often no other node has answered.
-    turn: usize,
-}
-
-/// What a peer has answered.
-struct Answer {
-    address: Address,
-    /// Its table of nodes. Absent if it was too busy to tell it.
-    view: Option<Saved>,
-    /// CLUSTER INFO, and the sections `persistence`, `replication` and `keyspace` of INFO.
-    info: String,
-    /// What this node has last reported to it about its files.
-    report: FileReport,
-    /// Present if it has not answered all questions: the cause, and its words for an operator.
-    gap: Option<(Gap, String)>,
-}
-
-/// How a question to a peer has ended.
-enum Outcome {
-    Answered(Box<Answer>),
-    /// The connection was accepted, and no answer came in time.
-    Silent,
-    /// The connection was neither accepted nor refused.
-    OutOfReach,
-    /// A program runs there that does not tell what it knows, and may be a replica of this node. The
-    /// text says what it has answered.
-    Refused(String),
-    /// A program runs there that does not tell what it knows, and is not a replica of this node.
-    Stranger,
-    /// No node runs there.
-    Down,
 }
 
 impl Inquiry {
     pub(crate) fn new(saved: Saved, rules: Rules) -> Self {
-        Self { saved, rules, answers: Vec::new(), asked: None, has_company: false, turn: 0 }
+        Self { state: shard::Inquiry::new(saved), rules, asked: None }
+    }
+
+    fn step(&mut self, event: InquiryEvent) -> Vec<Address> {
+        self.state.step(&self.rules, event)
     }
 
     /// Asks the peers. The first time this happens before clients are served, so that clients of a
     /// node that may join notice nothing.
-    ///
-    /// A peer that is only slow keeps its last answer: one late answer must not let this node destroy
-    /// the data of its replica.
     pub(crate) async fn ask(&mut self, shared: &Shared) {
-        let mut before = std::mem::take(&mut self.answers);
         self.asked = None;
         let Some(login) = login(&shared.borrow().control) else {
-            self.has_company = true;
+            self.step(InquiryEvent::Overruled);
             return;
         };
-        let me = self.saved.nodes.iter().filter(|node| node.id == self.saved.me);
-        let mut asked: BTreeSet<_> = me.map(|me| (me.address.ip.clone(), me.address.port)).collect();
-        // The first answers may name further nodes.
-        for _ in 0..2 {
-            let heard = self.witnesses(&Origin::Unknown);
-            let addresses = self.saved.witnesses(&self.rules, &heard, self.turn);
-            let room = (MAX_WITNESSES + 1).saturating_sub(asked.len());
-            let new = addresses.into_iter().filter(|it| asked.insert((it.ip.clone(), it.port))).take(room);
+        let mut addresses = self.step(InquiryEvent::Round);
+        while !addresses.is_empty() {
             let mut questions = JoinSet::new();
-            for address in new {
-                let answer = ask_one(self.saved.me, address.clone(), login.clone());
-                questions.spawn_local(async move { (address, answer.await) });
+            for address in addresses {
+                let contact = ask_one(self.state.me(), address.clone(), login.clone());
+                questions.spawn_local(async move { (address, contact.await) });
             }
-            for (address, answer) in questions.join_all().await {
-                let old = before.extract_if(.., |old| old.address == address).next();
-                let old = old.filter(|old| old.gap.is_none());
-                self.has_company |= matches!(answer, Outcome::Refused(_) | Outcome::Stranger);
-                let with_gap = |gap: Gap, text: String| Answer {
-                    gap: Some((gap, text)),
-                    ..Answer::without_view(address.clone(), String::new())
-                };
-                self.answers.extend(match answer {
-                    Outcome::Answered(answer) => Some(*answer),
-                    Outcome::Silent => old.or(Some(Answer::without_view(address, String::new()))),
-                    Outcome::OutOfReach => old.or(Some(with_gap(Gap::OutOfReach, "is out of reach".into()))),
-                    Outcome::Refused(text) => Some(with_gap(Gap::Refuses, text)),
-                    Outcome::Stranger | Outcome::Down => None,
-                });
-                self.asked = Some(Instant::now());
-            }
+            addresses = self.step(InquiryEvent::Contacts(questions.join_all().await));
+            self.asked = Some(Instant::now());
         }
     }
 
@@ -150,22 +85,16 @@ impl Inquiry {
         let log = Rc::clone(&shared.borrow().control.log);
         shared.borrow_mut().server().note_loaded();
         let (begun, mut logged) = (Instant::now(), None::<(String, Instant)>);
-        if self.asked.is_some_and(|when| when.elapsed() > FRESH) {
+        if self.asked.is_some_and(|when| when.elapsed() > limit(Limit::Fresh)) {
             self.ask_after(Duration::ZERO, shared).await;
         }
         loop {
             let node_timeout = shared.borrow().control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs();
-            let is_late = begun.elapsed().as_millis() > Admission::patience_millis(node_timeout).into();
-            let origin = shared.borrow_mut().server().origin();
-            let heard = self.witnesses(&origin);
-            let me = self.saved.me.to_string();
-            let (busy, gaps): (Vec<Busy>, Vec<_>) =
-                self.answers.iter().filter_map(|answer| answer.busy(&me, &origin, is_late, &heard)).unzip();
-            let (loaded, has_company) = (shared.borrow_mut().server().loaded_progress(), self.has_company);
-            let start = Return { loaded, boot: boot_number(), is_late, has_company };
-            let admission = self.saved.admission(&self.rules, start, &heard, &busy);
+            let is_late = begun.elapsed().as_millis() > Limit::Late.millis(node_timeout).into();
+            let own = shared.borrow_mut().server().own_data(is_late);
+            let Decision { admission, gap, has_witness, .. } = self.state.decide(&self.rules, &own);
             let (kind, text) = match &admission {
-                Admission::Join if self.asked.is_some() && heard.is_empty() => {
+                Admission::Join if self.asked.is_some() && !has_witness => {
                     log.notice(
                         "No peer has told me whether my files are up to date: they are down, or refuse my \
                          masterauth. I join the cluster.",
@@ -183,10 +112,7 @@ impl Inquiry {
                          I have copied its data, or it has replaced me"
                     ),
                 ),
-                Admission::Wait(why) => {
-                    let gap = self.gap_of(why, &heard, busy.iter().zip(&gaps));
-                    explain(why, gap)
-                }
+                Admission::Wait(why) => explain(why, gap.as_ref()),
             };
             let text =
                 format!("{text}. To join all the same: CONFIG SET {} no", key::CLUSTER_START_ASKS_PEERS.name);
@@ -206,32 +132,15 @@ impl Inquiry {
                 Admission::Copy(replica) => self.copy(&replica, shared).await?,
                 _ => false,
             };
-            self.ask_after(if is_copied { Duration::ZERO } else { PAUSE }, shared).await;
+            self.ask_after(if is_copied { Duration::ZERO } else { limit(Limit::Pause) }, shared).await;
         }
-    }
-
-    /// Returns why the replica that an objection names has not answered, if that is known.
-    fn gap_of<'a>(
-        &self,
-        why: &Objection,
-        heard: &[Witness<'_>],
-        mut busy: impl Iterator<Item = (&'a Busy, &'a Option<(Gap, String)>)>,
-    ) -> Option<&'a (Gap, String)> {
-        let Objection::NoAnswer(replica) = why else { return None };
-        let views = || heard.iter().map(|witness| witness.view).chain([&self.saved]);
-        let is_it = |(Busy::Loading(at) | Busy::Silent(at)): &Busy| {
-            let mut nodes = views().flat_map(|view| &view.nodes);
-            nodes.any(|node| node.id == *replica && node.address.ip == at.ip && node.address.port == at.port)
-        };
-        busy.find(|(busy, _)| is_it(busy))?.1.as_ref()
     }
 
     /// Replaces the data of this node by that of a replica that has answered. Returns whether that has
     /// succeeded.
     async fn copy(&self, replica: &NodeId, shared: &Shared) -> Result<bool, String> {
-        let is_it = |answer: &&Answer| answer.view.as_ref().is_some_and(|view| view.me == *replica);
-        let Some(Answer { address, info, .. }) = self.answers.iter().find(is_it) else { return Ok(false) };
-        let is_copied = copy_from_replica(shared, *replica, address, info).await?;
+        let Some((address, answer)) = self.state.answer_of(*replica) else { return Ok(false) };
+        let is_copied = copy_from_replica(shared, *replica, address, answer).await?;
         if is_copied {
             shared.borrow().control.log.notice(&format!("I have copied the data of my replica {replica}"));
         }
@@ -250,10 +159,10 @@ impl Inquiry {
     /// first witness too. `Break` means that a command of an operator has made it join.
     async fn ask_alone(&mut self, shared: &Shared) -> ControlFlow<()> {
         shared.borrow_mut().control.loading = Some(Loading { is_alone: true, ..Loading::default() });
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(limit(Limit::Pause)).await;
         // This comes first, so that a node that has connected is asked before this one joins.
-        self.has_company |= shared.borrow_mut().control.cluster.as_mut().is_some_and(|node| node.is_called());
-        self.turn += 1;
+        let is_called = shared.borrow_mut().control.cluster.as_mut().is_some_and(|node| node.is_called());
+        self.step(InquiryEvent::WaitedAlone { is_called });
         self.ask(shared).await;
         let control = &mut shared.borrow_mut().control;
         if control.cluster.as_ref().is_some_and(|node| node.has_joined()) {
@@ -261,56 +170,6 @@ impl Inquiry {
         }
         control.end_loading();
         ControlFlow::Continue(())
-    }
-
-    /// Returns the answers as the core takes them.
-    fn witnesses(&self, origin: &Origin) -> Vec<Witness<'_>> {
-        let me = self.saved.me.to_string();
-        self.answers.iter().filter_map(|answer| answer.witness(&me, origin)).collect()
-    }
-}
-
-impl Answer {
-    fn without_view(address: Address, info: String) -> Self {
-        Self { address, view: None, info, report: FileReport::default(), gap: None }
-    }
-
-    fn witness(&self, me: &str, origin: &Origin) -> Option<Witness<'_>> {
-        Some(Witness {
-            view: self.view.as_ref()?,
-            newer_data: self.newer_data(me, origin).filter(|_| self.unapplied_write().is_none()),
-            report: self.report,
-            is_taking_over: self.info.contains(ClusterInfo::TAKING_OVER),
-        })
-    }
-
-    fn newer_data(&self, me: &str, origin: &Origin) -> Option<Progress> {
-        origin.newer_data(me, &ReplicaData::from_info(&self.info)?)
-    }
-
-    fn unapplied_write(&self) -> Option<&str> {
-        info_field(&self.info, "slave_unapplied_write")
-    }
-
-    /// Returns how the core takes this answer if something is missing in it, and the gap if there is one.
-    ///
-    /// A node that only stays out answers LOADING too, but has no file to load. It counts as silent, so
-    /// that two nodes do not wait for each other forever.
-    fn busy(
-        &self,
-        me: &str,
-        origin: &Origin,
-        is_late: bool,
-        heard: &[Witness<'_>],
-    ) -> Option<(Busy, Option<(Gap, String)>)> {
-        let write = self.unapplied_write().filter(|_| self.newer_data(me, origin).is_some());
-        let incomplete = write.map(|write| (Gap::Incomplete, quoted(write.as_bytes())));
-        if let Some((gap, text)) = self.gap.clone().or(incomplete) {
-            return Some((gap.as_busy(&self.address, is_late, heard)?, Some((gap, text))));
-        }
-        let loads = info_field(&self.info, "loading_total_bytes").is_some_and(|bytes| bytes != "0");
-        let busy = if loads { Busy::Loading } else { Busy::Silent };
-        self.view.is_none().then(|| (busy(self.address.clone()), None))
     }
 }
 
@@ -373,41 +232,35 @@ fn login(control: &Control) -> Option<Vec<Vec<u8>>> {
     config.yes(key::CLUSTER_START_ASKS_PEERS).then(|| words.collect())
 }
 
-async fn ask_one(me: NodeId, address: Address, login: Vec<Vec<u8>>) -> Outcome {
+async fn ask_one(me: NodeId, address: Address, login: Vec<Vec<u8>>) -> Contact {
     let connect = |port: u16, patience| timeout(patience, TcpStream::connect((address.ip.to_string(), port)));
-    let stream = match connect(address.port, PATIENCE).await {
+    let stream = match connect(address.port, limit(Limit::Connect)).await {
         Ok(Ok(stream)) => stream,
         // A firewall may let only the bus pass. Or the node has opened both ports just now.
-        _ if matches!(connect(address.cport, SHORT_PATIENCE).await, Ok(Ok(_))) => {
-            let Ok(Ok(stream)) = connect(address.port, SHORT_PATIENCE).await else {
-                return refused(me, &address, "accepts connections on its bus only".into()).await;
+        _ if matches!(connect(address.cport, limit(Limit::ConnectAgain)).await, Ok(Ok(_))) => {
+            let Ok(Ok(stream)) = connect(address.port, limit(Limit::ConnectAgain)).await else {
+                return refused(&address, "accepts connections on its bus only".into()).await;
             };
             stream
         }
-        Ok(Err(e)) if e.kind() == io::ErrorKind::ConnectionRefused => return Outcome::Down,
-        _ => return Outcome::OutOfReach,
+        Ok(Err(e)) if e.kind() == io::ErrorKind::ConnectionRefused => return Contact::Down,
+        _ => return Contact::OutOfReach,
     };
-    match timeout(PATIENCE, read_answer(BufReader::new(stream), me, address.clone(), login)).await {
-        Ok(Ok(answer)) => Outcome::Answered(Box::new(answer)),
-        Ok(Err(e)) => refused(me, &address, format!("refuses my questions ({e})")).await,
-        Err(_) => Outcome::Silent,
+    match timeout(limit(Limit::Answer), read_answer(BufReader::new(stream), me, login)).await {
+        Ok(Ok(answer)) => Contact::Answered(Box::new(answer)),
+        Ok(Err(e)) => refused(&address, format!("refuses my questions ({e})")).await,
+        Err(_) => Contact::Silent,
     }
 }
 
-/// Judges a peer that answers no questions. Its bus may still tell that it does not follow this node,
-/// for example because it has replaced it.
-async fn refused(me: NodeId, address: &Address, text: String) -> Outcome {
-    match probe::header_at(&address.ip, address.cport).await {
-        Ok(header) if header.master != Some(me) => Outcome::Stranger,
-        Err(e) if e.kind() == io::ErrorKind::ConnectionRefused => Outcome::Stranger,
-        _ => Outcome::Refused(text),
-    }
+/// Asks the bus of a peer that answers no questions.
+async fn refused(address: &Address, text: String) -> Contact {
+    Contact::Refused { text, bus: probe::shown(probe::header_at(&address.ip, address.cport).await) }
 }
 
 async fn read_answer(
     mut stream: BufReader<TcpStream>,
     me: NodeId,
-    address: Address,
     login: Vec<Vec<u8>>,
 ) -> io::Result<Answer> {
     // Another program may have this address by now, so the password is sent only on request.
@@ -426,16 +279,30 @@ async fn read_answer(
     let [cluster_info, info, report, nodes] = &replies;
     let text = String::from_utf8_lossy(&[&cluster_info[..], info].concat()).into_owned();
     if info_field(&text, "loading") == Some("1") || replies.iter().any(|it| it.starts_with(b"-LOADING")) {
-        return Ok(Answer::without_view(address, text));
+        return Ok(read_info(&text));
     }
     let Some(view) = nodes_conf::parse(nodes).ok().flatten() else {
         return Err(explained(io::Error::other(quoted(nodes))));
     };
     // Only Slotproof knows CLUSTER FILES, so an error there is no refusal.
     let refusal = [cluster_info, info].into_iter().find(|reply| reply.starts_with(b"-"));
-    let gap = refusal.map(|reply| (Gap::Refuses, format!("refuses my questions ({})", quoted(reply))));
-    let report = String::from_utf8_lossy(report).parse().unwrap_or_default();
-    Ok(Answer { address, view: Some(view.saved), info: text, report, gap })
+    let mut answer = read_info(&text);
+    answer.view = Some(view.saved);
+    answer.refusal = refusal.map(|reply| format!("refuses my questions ({})", quoted(reply)));
+    answer.report = String::from_utf8_lossy(report).parse().unwrap_or_default();
+    Ok(answer)
+}
+
+/// Reads CLUSTER INFO, and the sections `persistence`, `replication` and `keyspace` of INFO.
+fn read_info(info: &str) -> Answer {
+    let (field, mut answer) = (|name| info_field(info, name), Answer::default());
+    let offset = field("slave_repl_offset").and_then(|offset| offset.parse().ok());
+    answer.stream = (field("master_replid").unwrap_or_default().to_owned(), offset.unwrap_or(0));
+    answer.data = ReplicaData::from_info(info).map(Into::into);
+    answer.is_taking_over = info.contains(ClusterInfo::TAKING_OVER);
+    answer.is_loading = field("loading_total_bytes").is_some_and(|bytes| bytes != "0");
+    answer.unapplied = field("slave_unapplied_write").map(|write| quoted(write.as_bytes()));
+    answer
 }
 
 /// Returns the replies to CLUSTER INFO, INFO, CLUSTER FILES and CLUSTER NODES. A manual failover that

@@ -4,7 +4,7 @@
 //! Nothing waits for the disk when the file is replaced: the new file takes the place of the old one
 //! before its content is on disk. After a power failure it may then be empty, or have holes, or be an
 //! older one. So a save that has to survive a power failure also writes its content to
-//! `nodes.conf.durable`. The later of the two files counts, if it is complete.
+//! `nodes.conf.durable`. [`choose`] says which of the two files counts at a start.
 //!
 //! Replacing the file takes longer than writing that copy. While an operator moves one slot after
 //! another, saves therefore write only the copy, and the file follows ten times a second.
@@ -16,13 +16,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
+use slotproof_model::shard::conf::{Choice, Version, choose, owner};
 
-use super::durable::{Durable, Kept};
+use super::durable::Durable;
 use crate::disk::sync_directory;
 use crate::rdb::crc64;
 
-/// File systems keep files in blocks of this size, or of a multiple of it, in bytes.
-const BLOCK: usize = 512;
 /// A burst begins after this number of saves, if each follows the one before within [`GAP`].
 const BURST: u32 = 32;
 const GAP: Duration = Duration::from_millis(50);
@@ -81,12 +80,15 @@ impl NodesConf {
                     let _ = std::fs::remove_file(&copy);
                 }
                 let (mut durable, mut kept) = Durable::open(copy)?;
-                if kept.as_ref().is_some_and(|kept| is_of_other_node(kept, &bytes)) {
+                let (stamp, checksum) = (stamp_of(&file)?, crc64(0, &bytes));
+                let choice = kept.as_ref().map(|kept| {
+                    let copy = Version::copy(&kept.content, kept.stamp, kept.replaces);
+                    choose(Version::file(&bytes, stamp, checksum), copy)
+                });
+                if choice == Some(Choice::OtherNode) {
                     durable.remove();
                     kept = None;
                 }
-                let stamp = stamp_of(&file)?;
-                let checksum = crc64(0, &bytes);
                 let mut opened = Self {
                     path,
                     locked: file,
@@ -101,10 +103,8 @@ impl NodesConf {
                     outdated: kept.as_ref().and_then(|kept| kept.replaces),
                     overruled: None,
                 };
-                let counts =
-                    |kept: &Kept| is_torn(&bytes) || kept.stamp > stamp || kept.replaces == Some(checksum);
                 match kept {
-                    Some(kept) if counts(&kept) => {
+                    Some(kept) if choice == Some(Choice::Copy) => {
                         (opened.is_durable, opened.is_behind) = (kept.is_durable, true);
                         (opened.stamp, bytes) = (kept.stamp, kept.content);
                     }
@@ -239,33 +239,6 @@ fn stamp_of(file: &File) -> io::Result<u64> {
 
 fn nanos(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |since| u64::try_from(since.as_nanos()).unwrap_or(0))
-}
-
-/// Whether a file is incomplete after a power failure. Then it has zero bytes, or it ends within a
-/// line or at the end of a block. A complete one ends with the line of the epochs. An editor may have
-/// left out the end of that line.
-fn is_torn(bytes: &[u8]) -> bool {
-    let lines = bytes.strip_suffix(b"\n").unwrap_or(bytes);
-    let has_epochs = lines.rsplit(|b| *b == b'\n').next().is_some_and(|line| line.starts_with(b"vars "));
-    let is_whole = match (bytes.ends_with(b"\n"), has_epochs) {
-        (true, true) => true,
-        (false, false) => false,
-        _ => !bytes.len().is_multiple_of(BLOCK),
-    };
-    !is_whole || bytes.contains(&0)
-}
-
-/// Whether the content names another node than the copy as the owner of the file. Then an operator
-/// has put the file of that node here.
-fn is_of_other_node(kept: &Kept, bytes: &[u8]) -> bool {
-    owner(bytes).is_some_and(|name| owner(&kept.content) != Some(name))
-}
-
-/// Returns the name of the node to which the content belongs.
-fn owner(content: &[u8]) -> Option<&[u8]> {
-    let flag = memchr::memmem::find(content, b"myself,")?;
-    let line = memchr::memrchr(b'\n', &content[..flag]).map_or(0, |end| end + 1);
-    content[line..].get(..40)
 }
 
 /// Returns the path with a suffix after the name of the file.
@@ -434,27 +407,6 @@ mod tests {
         // The power fails.
         File::create(&path).unwrap();
         assert_eq!(open().1, line('b').as_bytes());
-    }
-
-    #[test]
-    fn a_file_that_ends_at_a_block_is_incomplete_without_its_last_line() {
-        let vars = "vars currentEpoch 2 lastVoteEpoch 0\n";
-        let whole = format!("{}\n{vars}", "x".repeat(BLOCK - 1 - vars.len()));
-        let cut = format!("{}\n", "x".repeat(BLOCK - 1));
-        let cut_epochs = format!("{}\n{}", "x".repeat(BLOCK - vars.len()), vars.trim_end());
-        assert_eq!([&whole, &cut, &cut_epochs].map(String::len), [BLOCK; 3]);
-        for (text, torn) in [
-            (&whole[..], false),
-            (whole.trim_end(), false),
-            (&cut, true),
-            (&cut_epochs, true),
-            ("", true),
-            ("x\n", false),
-            ("x\ny", true),
-            ("x\0\n", true),
-        ] {
-            assert_eq!(is_torn(text.as_bytes()), torn, "{text:?}");
-        }
     }
 
     #[test]

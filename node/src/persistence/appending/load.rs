@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use slotproof_model::shard::{Event, FilePlace, Origin};
 use tokio::task::spawn_local;
 
 use super::groups::Target;
@@ -21,7 +22,6 @@ use crate::persistence::FileReader;
 use crate::persistence::aof::{AofReader, Damage, Directory, Manifest, Part, reason};
 use crate::persistence::dump::DumpStep;
 use crate::persistence::{LoadRules, load_rdb};
-use crate::replication::Origin;
 
 /// How long requests are repeated before other clients are served.
 const TURN: Duration = Duration::from_millis(1);
@@ -183,7 +183,7 @@ impl PartLoad<'_> {
         let mark = reader.annotation().filter(|(_, is_last)| *is_last || is_torn);
         let origin = mark.and_then(|(text, _)| Origin::parse(text)).unwrap_or_default();
         if reader.offset() > 0 {
-            engine.control.replication.origin = origin.clone();
+            engine.server().lineage_step(Event::Loaded(FilePlace::Mark(origin.clone())));
         }
         engine.server().forget(client);
         engine.control.clients.remove(client);

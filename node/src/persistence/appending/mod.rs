@@ -32,7 +32,6 @@ use crate::config::{Config, key};
 use crate::engine::{Command, Control, Flag, Place, PropagatedWrites, Server};
 use crate::persistence::aof::{Directory, Manifest};
 use crate::persistence::{NameLocks, version};
-use crate::replication::Origin;
 
 use groups::{Done, Flight, Handoff, Target};
 pub(crate) use load::load_aof;
@@ -150,7 +149,7 @@ pub struct Aof {
     scheduled: bool,
     /// The last time stamp in the file, as Unix time in seconds.
     stamped: i64,
-    /// Whether the file needs a new mark of its place in the history ([`Origin`]).
+    /// Whether the file needs a new mark of its place in the history ([`slotproof_model::shard::Origin`]).
     needs_mark: bool,
     /// Whether this process has named the version of its marks in the current file.
     has_version: bool,
@@ -384,8 +383,7 @@ impl Server<'_> {
     fn gather_mark(&mut self) {
         let is_cluster = self.control.cluster_enabled();
         if is_cluster && self.control.aof.gathers() && std::mem::take(&mut self.control.aof.needs_mark) {
-            let mark = self.place_for_files().map(|(id, offset)| Origin::mark(id, offset));
-            if let Some(mark) = mark {
+            if let Some(mark) = self.mark() {
                 let aof = &mut self.control.aof;
                 if !std::mem::replace(&mut aof.has_version, true) {
                     aof.gathered.extend(format!("{}\r\n", version::line()).bytes());

@@ -1,0 +1,120 @@
+//! Drives the [`Lineage`] of the model, which takes all decisions about histories and offsets.
+
+use std::cell::OnceCell;
+
+use slotproof_model::shard::{Event, Lineage, Origin, Outcome, Own, Seed, Stream, file_report};
+use slotproof_model::{FileReport, Progress};
+
+use super::{Backlog, History, Replication};
+use crate::engine::Server;
+use crate::observe::{random_hex, unix_micros};
+use crate::persistence::aof::boot_number;
+
+/// The lineage of this server. Only [`Server::lineage_step`] changes it.
+#[derive(Debug)]
+pub(super) struct Driven {
+    state: Lineage,
+    /// The result of [`Replication::history`], until the next step.
+    shown: OnceCell<History>,
+}
+
+impl Default for Driven {
+    fn default() -> Self {
+        Self { state: Lineage::new(seed()), shown: OnceCell::new() }
+    }
+}
+
+/// Reads the clock, and draws the random bits for a new replication id.
+pub(crate) fn seed() -> Seed {
+    let random = u128::from_str_radix(&random_hex()[..32], 16).unwrap_or(0);
+    Seed::new(u64::try_from(unix_micros() / 1000).unwrap_or(0), random)
+}
+
+impl Replication {
+    /// The history to which the data belongs, and the role of this server in it.
+    pub(crate) fn lineage(&self) -> &Lineage {
+        &self.lineage.state
+    }
+
+    /// The ids under which the stream can be continued.
+    pub fn history(&self) -> &History {
+        self.lineage.shown.get_or_init(|| History(self.lineage().history().clone()))
+    }
+}
+
+impl Server<'_> {
+    /// Returns the numbers of the replication stream.
+    pub(crate) fn stream(&self) -> Stream {
+        let replication = &self.control.replication;
+        match &replication.backlog {
+            Some(backlog) => Stream::new(backlog.end(), Some(backlog.start()), 0),
+            None => Stream::new(replication.position, None, self.data.changes()),
+        }
+    }
+
+    /// Gives an event to the lineage, and does what that asks for.
+    pub(crate) fn lineage_step(&mut self, event: Event) -> Outcome {
+        let before = self.stream();
+        let (mut stream, replication) = (before, &mut self.control.replication);
+        let outcome = replication.lineage.state.step(&mut stream, event);
+        replication.lineage.shown.take();
+        if stream != before {
+            (replication.position, replication.backlog) =
+                (stream.offset, stream.backlog_start.map(Backlog::new));
+        }
+        if !replication.lineage().lacks_write() {
+            self.forget_unapplied();
+        }
+        match outcome {
+            Outcome::DisconnectReplicas => self.disconnect_replicas(),
+            Outcome::StreamBegins => self.propagate_to_replicas(true),
+            _ => {}
+        }
+        outcome
+    }
+
+    /// Notes that the next bytes of this master's stream contain a write.
+    pub(crate) fn note_write(&mut self) {
+        // A server without a stream saves the time of a step.
+        if self.control.replication.backlog.is_some() {
+            self.lineage_step(Event::Writes);
+        }
+    }
+
+    pub(crate) fn has_keys(&self) -> bool {
+        self.data.dbs.iter().any(|db| !db.is_empty())
+    }
+
+    /// Returns the line that marks the place of the current data in a file, if that place is known.
+    pub(crate) fn mark(&self) -> Option<Vec<u8>> {
+        self.control.replication.lineage().mark(&self.stream()).map(|(id, offset)| Origin::mark(id, offset))
+    }
+
+    /// Returns how far the data goes.
+    pub(crate) fn progress(&self) -> Progress {
+        self.control.replication.lineage().progress(&self.stream())
+    }
+
+    /// Returns what this node can promise about the files that it would load at a start.
+    pub(crate) fn file_report(&self) -> FileReport {
+        let aof = &self.control.aof;
+        file_report(self.control.saves.progress, aof.is_on().then(|| aof.progress()), boot_number())
+    }
+
+    /// Returns what this node knows of its data, as long as it has not joined the cluster.
+    pub(crate) fn own_data(&self, is_late: bool) -> Own {
+        let (lineage, has_keys) = (self.control.replication.lineage(), self.has_keys());
+        let loaded = lineage.loaded_progress(has_keys, self.control.aof.has_had_writes());
+        Own::new(lineage.origin(has_keys), loaded, boot_number(), is_late)
+    }
+
+    /// Notes that the data comes from the files of this node, and no other data has replaced it yet.
+    pub(crate) fn note_loaded(&mut self) {
+        let loaded = self.own_data(false).loaded.unwrap_or_default();
+        let is_appended = self.control.aof.is_on();
+        self.control.note_loaded_snapshot(if is_appended { Progress::default() } else { loaded });
+        if is_appended {
+            self.control.aof.note_loaded(loaded);
+        }
+    }
+}
