@@ -130,6 +130,18 @@ impl<'a> ReplicaData<'a> {
     pub fn progress(&self) -> Progress {
         progress(self.id, self.offset).unwrap_or(Progress { history: 0, offset: self.offset })
     }
+
+    /// Returns the replica that becomes the master of a shard that has none. Each comes with its name, its
+    /// number of keys, and its data if that belongs to the shard.
+    ///
+    /// The greatest [progress](Self::progress) counts, as for a master that copies a replica. But a replica
+    /// without keys comes last, because it may have copied a master that had lost its files.
+    pub fn newest<N: Ord>(replicas: impl IntoIterator<Item = (N, usize, Option<Self>)>) -> Option<N> {
+        let rank = |(name, keys, data): (N, usize, Option<Self>)| {
+            (keys > 0, data.map(|it| it.progress()), keys, name)
+        };
+        replicas.into_iter().map(rank).max().map(|(.., name)| name)
+    }
 }
 
 /// A [`ReplicaData`] that owns its ids.

@@ -69,3 +69,14 @@ fn a_late_replica_learns_whether_its_master_has_started_without_its_writes() {
     assert!(!lacks(&file, 50, 100) && !lacks(&file, 49, 800) && !lacks(&Origin::Unknown, 50, 101));
     assert!(!lacks(&file, 60, 800) && !lacks(&Origin::Empty, 61, 800), "it has followed this master since");
 }
+
+#[test]
+fn a_shard_without_a_master_gets_the_replica_with_the_latest_write() {
+    let (early, late) = (id(50, "abcde"), id(51, "12345"));
+    let at = |id, offset| Some(ReplicaData { id, offset, second: None, has_keys: true });
+    let newest = |a, b, keys| ReplicaData::newest([('a', keys, a), ('b', 5, b)]);
+    assert_eq!(newest(at(&early, 101), at(&early, 100), 1), Some('a'));
+    assert_eq!(newest(at(&late, 10), at(&early, 100), 1), Some('a'), "offsets of two histories say nothing");
+    assert_eq!(newest(at(&late, 10), at(&early, 100), 0), Some('b'), "it has no keys");
+    assert_eq!(newest(None, at(&early, 0), 9), Some('b'), "its keys are those of another shard");
+}

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use slotproof_model::shard::ReplicaData;
 use slotproof_model::{Flags, NodeId, SlotSet};
 
 use super::info::Info;
@@ -127,18 +128,19 @@ pub(crate) fn promotions(survey: &mut Survey, shards: &[Vec<NodeId>]) -> io::Res
 
 /// Returns the replica with the newest data.
 fn newest(survey: &mut Survey, replicas: &[NodeId]) -> io::Result<NodeId> {
-    let mut best: Option<(bool, u64, usize, NodeId)> = None;
+    let mut told = Vec::with_capacity(replicas.len());
     for id in replicas {
-        // DBSIZE of a replica of Redis 8.4 leaves out the slots that its master does not own.
         let info = Info::read(survey.peer(id)?)?;
-        let keys = info.keys();
-        let offset = info.field("slave_repl_offset").or(info.field("master_repl_offset"));
-        let offset: u64 = offset.and_then(|text| text.parse().ok()).ok_or_else(|| {
-            failed(format!("{} does not tell how new its data is, so no master is chosen", survey.called(id)))
-        })?;
-        best = best.max(Some((keys > 0, offset, keys, *id)));
+        if info.field("slave_repl_offset").is_none_or(|offset| offset.parse::<u64>().is_err()) {
+            let name = survey.called(id);
+            return Err(failed(format!("{name} does not tell how new its data is, so no master is chosen")));
+        }
+        told.push((*id, info));
     }
-    best.map(|(.., id)| id).ok_or_else(|| failed("no replica answers"))
+    // DBSIZE of a replica of Redis 8.4 leaves out the slots that its master does not own, so INFO counts.
+    let copies =
+        told.iter().map(|(id, info)| (*id, info.keys(), ReplicaData::from_fields(|name| info.field(name))));
+    ReplicaData::newest(copies).ok_or_else(|| failed("no replica answers"))
 }
 
 impl Promotion {
