@@ -2,6 +2,7 @@
 //! over.
 
 mod during_reshard;
+mod loading;
 mod strained;
 mod taken_address;
 

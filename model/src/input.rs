@@ -73,8 +73,8 @@ pub enum Input {
         /// The offset of the last byte. Other nodes learn it from the header of each message.
         offset: u64,
         /// Whether I am a replica that must not replace its master. It has been without the master
-        /// for too long (`cluster-replica-validity-factor`), or it still has the data of another
-        /// shard ([`crate::Effect::JoinedShard`]).
+        /// for too long (`cluster-replica-validity-factor`), or it does not have the data of its
+        /// shard ([`crate::shard::Lineage::is_outdated`]).
         outdated: bool,
     },
 }

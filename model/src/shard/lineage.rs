@@ -58,7 +58,7 @@ pub struct Lineage {
 }
 
 /// What a replica knows of its data. A new master changes only the link.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Following {
     pub(super) link: Link,
@@ -66,13 +66,16 @@ pub(super) struct Following {
     pub(super) resumes: bool,
     /// Whether the data is still that of another shard.
     pub(super) is_of_other_shard: bool,
+    /// Whether the data was dropped for a dump, and the link has not come up since.
+    pub(super) is_emptied: bool,
     /// Whether the link has been up since this server became a replica.
     pub(super) was_up: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub(super) enum Link {
+    #[default]
     Down,
     /// A dump arrives, which belongs to the history of the old data or to another one.
     Dump {
@@ -263,7 +266,7 @@ impl Lineage {
             }
             Event::DataDropped => {
                 stream.backlog_start = None;
-                self.as_replica(|it| it.resumes = false);
+                self.as_replica(|it| (it.resumes, it.is_emptied) = (false, true));
                 return Outcome::DisconnectReplicas;
             }
             Event::DumpLoaded { id, offset } => {
@@ -274,7 +277,7 @@ impl Lineage {
             Event::LinkUp => {
                 let Some(following) = &mut self.following else { return Outcome::Refused };
                 *following =
-                    Following { link: Link::Up, resumes: true, is_of_other_shard: false, was_up: true };
+                    Following { link: Link::Up, resumes: true, was_up: true, ..Following::default() };
                 stream.begin_backlog();
             }
             Event::LinkDown => self.as_replica(|it| it.link = Link::Down),
@@ -325,8 +328,7 @@ impl Lineage {
             following.link = Link::Down;
             return Outcome::Done;
         }
-        self.following =
-            Some(Following { link: Link::Down, resumes: true, is_of_other_shard: false, was_up: false });
+        self.following = Some(Following { resumes: true, ..Following::default() });
         self.last_write = offset;
         // A master that has written nothing since its start is still in the history of its file. The
         // replica that has replaced it knows only that one.

@@ -91,10 +91,13 @@ impl Lineage {
     /// Whether this replica may not be elected ([`crate::Input::Replicated`]). `silent_ms` is the time since
     /// the stream of its master last brought something. Data that no master has confirmed since this
     /// server became a replica counts as infinitely old.
+    ///
+    /// A replica that has dropped its data for a dump may not be elected either. As a master it would stop
+    /// loading, and the rest of the shard would copy its empty databases.
     pub fn is_outdated(&self, validity: Validity, silent_ms: u64) -> bool {
         self.following.is_some_and(|it| {
             let age_ms = if it.was_up { silent_ms } else { u64::MAX };
-            it.is_of_other_shard || self.lacks_write || validity.is_outdated(age_ms)
+            it.is_of_other_shard || it.is_emptied || self.lacks_write || validity.is_outdated(age_ms)
         })
     }
 

@@ -152,7 +152,8 @@ fn a_replica_announces_only_complete_data_of_its_shard() {
     let same = Event::DumpBegins(a.lineage.history().id().to_owned());
     assert_eq!(after(&[Event::LinkDown, same.clone()]), (10, false));
     assert_eq!(after(&[Event::DumpBegins("f".repeat(40))]).0, 0);
-    assert_eq!(after(&[same, Event::DataDropped, Event::LinkDown]).0, 0);
+    assert_eq!(after(&[same, Event::DataDropped, Event::LinkDown]), (0, true));
+    assert_eq!(after(&[Event::StreamBroken, Event::LinkDown]), (0, false), "it still has its data");
     assert_eq!(after(&[Event::Follows, Event::JoinedShard]), (0, true));
     assert_eq!(after(&[Event::JoinedShard]), (10, false), "its link is up");
     assert_eq!(after(&[Event::WriteFailed]), (0, true));
