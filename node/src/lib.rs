@@ -15,6 +15,7 @@ pub mod engine;
 pub mod io_threads;
 mod lua;
 pub mod memory;
+pub mod net;
 pub mod observe;
 pub mod persistence;
 pub mod rdb;

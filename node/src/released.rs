@@ -1,6 +1,11 @@
 //! The released paths of items that have moved. Code of this repository does not use them.
 
+pub(crate) mod clients {
+    pub use crate::net::{bind_listener, bind_names};
+}
+
 pub(crate) mod engine {
+    pub use crate::net::SocketCache;
     pub use crate::persistence::{
         Aof, Dump, DumpStep, LoadRules, LoadStep, Loaded, Loading, RdbLoad, SaveReport, Saves,
         StreamPosition, load_rdb,

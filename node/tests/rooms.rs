@@ -5,13 +5,14 @@ use std::fs::{read_dir, read_to_string};
 use std::path::{Path, PathBuf};
 
 /// The modules from the lowest to the highest. Modules in one entry may use each other.
-const ROOMS: [&str; 17] = [
+const ROOMS: [&str; 18] = [
     "disk",
     "memory",
     "resp",
     "data",
     "rdb",
     "config",
+    "net",
     "observe",
     "io_threads",
     "persistence",

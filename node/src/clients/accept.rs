@@ -8,14 +8,13 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
+use super::AcceptErrors;
 use super::connection::serve;
-use super::listen::{SocketFile, bind_unix};
-use super::{AcceptErrors, bind_listener, bind_names};
 use crate::config::{Config, StartError, key};
-use crate::engine::{Control, Listener, Listening, Server, Shared};
+use crate::engine::{Control, Listening, Server, Shared};
+use crate::net::{Connection, Listener, SocketFile, bind_listener, bind_names, bind_unix, keep_alive};
 use crate::observe::{Level, Log};
 
 impl Control {
@@ -122,7 +121,7 @@ async fn accept(shared: Shared, listener: Rc<Listener>) {
 
 impl Server<'_> {
     /// Accepts a client, or tells it why it is not served.
-    pub(super) fn welcome(&mut self, stream: TcpStream, peer: Option<SocketAddr>) {
+    pub(super) fn welcome(&mut self, stream: Connection, peer: Option<SocketAddr>) {
         let Some(shared) = self.control.this.upgrade() else { return };
         let limit = usize::try_from(self.control.config.int(key::MAXCLIENTS)).unwrap_or(usize::MAX);
         let due = self.control.cluster.as_ref().map_or(0, |c| c.connections_due());
@@ -151,11 +150,7 @@ impl Server<'_> {
         let _ = stream.set_nodelay(true);
         let keepalive = self.control.config.int(key::TCP_KEEPALIVE);
         if keepalive > 0 {
-            let seconds = Duration::from_secs(keepalive as u64);
-            let third = Duration::from_secs((keepalive as u64 / 3).max(1));
-            let options =
-                socket2::TcpKeepalive::new().with_time(seconds).with_interval(third).with_retries(3);
-            let _ = socket2::SockRef::from(&stream).set_tcp_keepalive(&options);
+            keep_alive(&stream, Duration::from_secs(keepalive as u64));
         }
         let local = match peer {
             Some(_) => stream.local_addr().map(|a| a.to_string()).unwrap_or_default(),

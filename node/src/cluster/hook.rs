@@ -7,7 +7,6 @@ use std::task::{Context, Poll, Waker};
 use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
 use slotproof_model::shard::{self, ends_wait};
 use slotproof_model::{Command, Input, NodeId, OwnSlots, Slot, wire};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
 
 use super::bus::{during_script, tasks as bus};
@@ -15,6 +14,7 @@ use super::settings::core_config;
 use super::{Cluster, cannot_save, show};
 use crate::config::key;
 use crate::engine::{Call, ClusterHook, Server};
+use crate::net::{Connection, PortListener};
 use crate::replication::seed;
 use crate::resp::Args;
 use crate::trace::Event;
@@ -23,7 +23,7 @@ use crate::trace::Event;
 const MOST_CALLS: usize = 64;
 
 /// Whether a message of the bus has begun to arrive. A health check only connects.
-fn is_from_node(stream: TcpStream) -> bool {
+fn is_from_node(stream: Connection) -> bool {
     let mut head = [0; 8];
     let read = stream.into_std().and_then(|mut stream| stream.read_exact(&mut head));
     read.is_ok() && wire::frame_length(&head, usize::MAX).is_ok()
@@ -40,7 +40,7 @@ impl Cluster {
 pub(super) struct Hook {
     pub(super) node: bus::Node,
     /// The sockets on which connections of the bus are accepted as soon as the data is loaded.
-    pub(super) listeners: Vec<Rc<TcpListener>>,
+    pub(super) listeners: Vec<Rc<PortListener>>,
     /// Present as soon as the node has tried to join the cluster: the result.
     pub(super) joined: Option<Result<(), String>>,
 }
@@ -113,7 +113,7 @@ impl ClusterHook for Hook {
 
     fn is_called(&mut self) -> bool {
         let mut context = Context::from_waker(Waker::noop());
-        let mut accept = |listener: &TcpListener| match listener.poll_accept(&mut context) {
+        let mut accept = |listener: &PortListener| match listener.poll_accept(&mut context) {
             Poll::Ready(Ok((stream, _))) => Some(stream),
             _ => None,
         };

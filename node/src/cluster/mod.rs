@@ -26,10 +26,10 @@ use slotproof_model::{
 };
 use tokio::sync::Notify;
 
-use crate::clients::{bind_listener, bind_names};
 use crate::config::{StartError, key};
 use crate::disk::is_full;
 use crate::engine::{Control, Server, Shared};
+use crate::net::{Dialer, bind_listener, bind_names};
 use crate::observe::unix_micros;
 use crate::trace::{Event, TraceWriter, frame_hash};
 pub(crate) use admission::inquiry::{Inquiry, limit};
@@ -132,8 +132,9 @@ impl Cluster {
             }
             let announced = announces_address(server.control, &config).then_some(&config.announce);
             if let Some(address) = conf::former_address(&loaded.saved, announced) {
+                let dialer = Dialer::default();
                 let asks_peers = server.control.config.yes(key::CLUSTER_START_ASKS_PEERS);
-                admission::copied::refuse_second_node(&loaded.saved, address, &path, asks_peers)
+                admission::copied::refuse_second_node(&loaded.saved, address, &path, asks_peers, dialer)
                     .map_err(StartError)?;
             }
             file.keep(&bytes).map_err(busy)?;

@@ -4,9 +4,8 @@
 //! reply arrives. [`slotproof_model::migrate::Transfer`] decides what is sent, deleted, tried again
 //! and answered. This module only reads and writes the bytes.
 
-use std::io::{self, ErrorKind, Read, Write};
-use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::io;
+use std::time::Duration;
 
 use slotproof_model::key_slot;
 use slotproof_model::migrate::{AfterFailure, AfterReply, Failure, Request, Transfer};
@@ -14,7 +13,8 @@ use slotproof_model::migrate::{AfterFailure, AfterReply, Failure, Request, Trans
 use super::{Spec, text};
 use crate::config::key;
 use crate::data::EventKind;
-use crate::engine::{CachedSocket, Call};
+use crate::engine::Call;
+use crate::net::{CachedSocket, Client, Dialer, is_timeout, line};
 use crate::rdb::dump;
 use crate::resp::{Args, Reply, parse_i64};
 
@@ -25,9 +25,6 @@ pub(super) const SPECS: &[Spec] =
         .tips("nondeterministic_output")
         .about("generic", "2.6.0", "Moves keys to another server.")];
 
-/// The size of the pieces in which requests are written. Each piece must be written within the
-/// timeout.
-const PIECE: usize = 64 * 1024;
 /// The largest length of a reply line in bytes.
 const MAX_LINE: usize = 64 * 1024;
 /// The number of bytes of the target's error that the client gets.
@@ -112,8 +109,9 @@ fn parse(args: Args<'_>) -> Result<Order<'_>, &'static str> {
 /// Sends the keys, again if the model says so, and returns the result.
 fn transfer(call: &mut Call<'_>, order: &Order<'_>) -> Result<(), Box<str>> {
     let mut transfer = Transfer::new(order.keys.len(), order.copy, !order.auth.is_empty());
+    let dialer = Dialer::default();
     loop {
-        let failure = match call.control.sockets.take(&order.host, order.port, order.timeout) {
+        let failure = match call.control.sockets.take(dialer, &order.host, order.port, order.timeout) {
             Err(_) => Failure::Connect,
             Ok(mut socket) => match attempt(call, order, &mut transfer, &mut socket) {
                 Err(failure) => failure,
@@ -140,19 +138,16 @@ fn attempt(
     transfer: &mut Transfer,
     socket: &mut CachedSocket,
 ) -> Result<(), Failure> {
-    let timed_out = |e: &io::Error| matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut);
     let requests = transfer.requests(socket.db != Some(order.db));
     let bytes = encode(call, order, &requests);
-    let write = |e: io::Error| Failure::Write { timed_out: timed_out(&e) };
-    let read = |e: io::Error| Failure::Read { timed_out: timed_out(&e) };
-    let stream = &mut socket.stream;
-    for piece in bytes.chunks(PIECE) {
-        write_within(stream, piece, order.timeout).map_err(write)?;
-    }
+    let write = |e: io::Error| Failure::Write { timed_out: is_timeout(&e) };
+    let read = |e: io::Error| Failure::Read { timed_out: is_timeout(&e) };
+    let mut client = Client::new(&mut socket.stream);
+    client.write_within(&bytes, order.timeout).map_err(write)?;
     drop(bytes);
-    let mut lines = Lines { stream, timeout: order.timeout, buf: vec![0; 16 * 1024], start: 0, end: 0 };
     for _ in 0..requests.len() {
-        let (reply, speaks_resp) = match lines.next().map_err(read)? {
+        let line = client.read_within(order.timeout, |bytes| line(bytes, MAX_LINE)).map_err(read)?;
+        let (reply, speaks_resp) = match &line[..] {
             [b'+', ..] => (Ok(()), true),
             [b'-', text @ ..] => (Err(error_text(text)), true),
             line => (Err(error_text(line)), false),
@@ -222,70 +217,4 @@ fn encode(call: &mut Call<'_>, order: &Order<'_>, requests: &[Request]) -> Vec<u
         }
     }
     out.into_bytes()
-}
-
-/// Returns the rest of a timeout that started at `begun`, or an error if it is over.
-fn left(begun: Instant, timeout: Duration) -> io::Result<Option<Duration>> {
-    match timeout.checked_sub(begun.elapsed()) {
-        Some(left) if !left.is_zero() => Ok(Some(left)),
-        _ => Err(ErrorKind::TimedOut.into()),
-    }
-}
-
-/// Writes all bytes within the timeout, even if the target reads slowly.
-fn write_within(stream: &mut TcpStream, mut bytes: &[u8], timeout: Duration) -> io::Result<()> {
-    let begun = Instant::now();
-    while !bytes.is_empty() {
-        stream.set_write_timeout(left(begun, timeout)?)?;
-        match stream.write(bytes) {
-            Ok(0) => return Err(ErrorKind::WriteZero.into()),
-            Ok(n) => bytes = &bytes[n..],
-            Err(e) if e.kind() == ErrorKind::Interrupted => {}
-            Err(e) => return Err(e),
-        }
-    }
-    Ok(())
-}
-
-/// Reads lines from a stream, each within the timeout.
-struct Lines<'a> {
-    stream: &'a mut TcpStream,
-    timeout: Duration,
-    buf: Vec<u8>,
-    start: usize,
-    end: usize,
-}
-
-impl Lines<'_> {
-    /// Returns the next line without its end.
-    fn next(&mut self) -> io::Result<&[u8]> {
-        let begun = Instant::now();
-        let mut from = self.start;
-        loop {
-            if let Some(at) = memchr::memchr(b'\n', &self.buf[from..self.end]) {
-                let line = &self.buf[self.start..from + at];
-                self.start = from + at + 1;
-                return Ok(line.strip_suffix(b"\r").unwrap_or(line));
-            }
-            if self.start > 0 {
-                self.buf.copy_within(self.start..self.end, 0);
-                self.end -= self.start;
-                self.start = 0;
-            }
-            from = self.end;
-            if self.end == self.buf.len() {
-                if self.end >= MAX_LINE {
-                    return Err(ErrorKind::InvalidData.into());
-                }
-                self.buf.resize(self.end * 2, 0);
-            }
-            self.stream.set_read_timeout(left(begun, self.timeout)?)?;
-            match self.stream.read(&mut self.buf[self.end..]) {
-                Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-                Ok(n) => self.end += n,
-                Err(e) if e.kind() == ErrorKind::Interrupted => {}
-                Err(e) => return Err(e),
-            }
-        }
-    }
 }

@@ -22,7 +22,6 @@ mod scripts;
 mod session;
 mod shutdown;
 mod slowlog;
-mod sockets;
 mod sweep;
 mod transaction;
 
@@ -33,13 +32,13 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
 use slotproof_model::{NodeId, RouteTable, Slot};
-use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
 use crate::config::{Config, Key, key};
 use crate::data::{Candidates, EncodingLimits, Garbage, Keyspace, Lazy, Notices};
 use crate::io_threads::IoThreads;
+use crate::net::Listener;
 use crate::observe::{Latency, Level, Log, Rates, SlowLog, Stats, random_hex, unix_micros};
 use crate::resp::Args;
 
@@ -60,8 +59,6 @@ pub use scripts::{Function, Libraries, Library, RestorePolicy, RunningFunction, 
 pub use session::{Close, DumpContents, Handshake, ReplyMode, Session, Subscriptions, Watch};
 pub use shutdown::ShutdownRules;
 pub(crate) use shutdown::finish_shutdown;
-pub(crate) use sockets::CachedSocket;
-pub use sockets::SocketCache;
 pub(crate) use sweep::sweep;
 pub use transaction::Transaction;
 
@@ -190,13 +187,6 @@ pub(crate) struct Listening {
     pub(crate) address: Option<(String, u16)>,
     pub(crate) listener: Rc<Listener>,
     pub(crate) task: AbortHandle,
-}
-
-/// The kinds of listening sockets.
-#[derive(Debug)]
-pub(crate) enum Listener {
-    Tcp(TcpListener),
-    Unix(UnixListener),
 }
 
 /// What the cluster node does for the engine. [`Server::with_cluster`] and [`Call::with_cluster`]

@@ -5,15 +5,13 @@
 //! another one. It continues the stream where it was, if the master allows that.
 
 use std::convert::Infallible;
-use std::fmt::Display;
+use std::ops::{Deref, DerefMut};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
 use slotproof_model::shard::{self, Event, NameCheck, NameReply, Outcome};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -21,8 +19,8 @@ use super::full_sync::receive_dump;
 use super::{Link, Master, Repeater, with_server};
 use crate::config::key;
 use crate::engine::{Close, Shared};
+use crate::net::{Client, Dialer, Login, is_timeout, line, probe};
 use crate::observe::{Log, unix_micros};
-use crate::replication::probe;
 use crate::resp::{parse_i64, write_request};
 
 /// How long the next attempt waits after a failure.
@@ -33,8 +31,6 @@ const LOOK: Duration = Duration::from_millis(20);
 const AT_ONCE: u32 = 5;
 /// A line of the handshake has at most this number of bytes.
 const MAX_LINE: usize = 1024;
-/// The free space for each read, in bytes.
-const ROOM: usize = 64 * 1024;
 /// At most this number of bytes is read while the stream may not be repeated.
 const MOST_AHEAD: usize = 64 * 1024 * 1024;
 
@@ -142,68 +138,48 @@ pub(super) async fn begin_sync(
     let log = log(shared);
     with_master(shared, |master| master.link = Link::Connecting);
     log.notice("MASTER <-> REPLICA sync started");
-    let failed = |why: &dyn Display| {
-        log.warning(&format!("Error condition on socket for SYNC: {why}"));
+    let stream = dialer(shared).dial(host, port, repl_timeout(shared)).await.map_err(|e| {
+        log.warning(&match is_timeout(&e) {
+            true => "Timeout connecting to the MASTER...".to_owned(),
+            false => format!("Error condition on socket for SYNC: {e}"),
+        });
         Ended::Later
-    };
-    let stream = match timeout(repl_timeout(shared), open(shared, host, port)).await {
-        Ok(opened) => opened.map_err(|e| failed(&e))?,
-        Err(_) => {
-            log.warning("Timeout connecting to the MASTER...");
-            return Err(Ended::Later);
-        }
-    };
+    })?;
     log.notice("Non blocking connect for SYNC fired the event.");
     with_master(shared, |master| master.link = Link::Handshake);
-    let mut wire = Wire { shared: shared.clone(), stream, input: Vec::new(), start: 0, output: Vec::new() };
+    let mut wire = Wire { shared: shared.clone(), client: Client::new(stream) };
     let answer = shake_hands(shared, &mut wire, host, name).await?;
     Ok((wire, answer))
 }
 
-async fn open(shared: &Shared, host: &str, port: u16) -> std::io::Result<TcpStream> {
-    let source = shared.borrow().control.config.text(key::BIND_SOURCE_ADDR).into_owned();
-    let mut last = std::io::Error::from(std::io::ErrorKind::AddrNotAvailable);
-    for address in lookup_host((host, port)).await? {
-        let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        if let Ok(source) = source.parse() {
-            socket.bind(std::net::SocketAddr::new(source, 0))?;
-        }
-        match socket.connect(address).await {
-            Ok(stream) => {
-                stream.set_nodelay(true)?;
-                return Ok(stream);
-            }
-            Err(e) => last = e,
-        }
-    }
-    Err(last)
+fn dialer(shared: &Shared) -> Dialer {
+    Dialer::new(&shared.borrow().control.config)
 }
 
-/// A connection, with the bytes that have been read and not used yet.
+/// The client of a master. It counts the bytes that it reads, and keeps to `repl-timeout`.
 pub(super) struct Wire {
     shared: Shared,
-    stream: TcpStream,
-    /// The bytes that are not used yet begin at `start`.
-    input: Vec<u8>,
-    start: usize,
-    /// The bytes that could not be sent yet.
-    output: Vec<u8>,
+    client: Client,
+}
+
+impl Deref for Wire {
+    type Target = Client;
+
+    fn deref(&self) -> &Client {
+        &self.client
+    }
+}
+
+impl DerefMut for Wire {
+    fn deref_mut(&mut self) -> &mut Client {
+        &mut self.client
+    }
 }
 
 impl Wire {
     /// Reads more. The error says why there is no more.
     pub(super) async fn read(&mut self) -> Result<usize, String> {
-        if self.start > 0 && (self.start == self.input.len() || self.start >= ROOM) {
-            self.input.drain(..self.start);
-            self.start = 0;
-        }
-        if self.input.is_empty() && self.input.capacity() > 16 * ROOM {
-            // A long request has been handled, so its memory is not needed any more.
-            self.input = Vec::new();
-        }
-        self.input.reserve(ROOM);
-        let read = self.stream.read_buf(&mut self.input).await;
-        match read {
+        match self.client.fill().await {
             Ok(0) => Err("connection lost".to_owned()),
             Ok(len) => {
                 let mut engine = self.shared.borrow_mut();
@@ -219,34 +195,13 @@ impl Wire {
         }
     }
 
-    /// Returns the bytes that have been read and not used yet.
-    pub(super) fn rest(&self) -> &[u8] {
-        &self.input[self.start..]
-    }
-
-    /// Marks the next `len` bytes as used.
-    pub(super) fn consume(&mut self, len: usize) {
-        self.start += len;
-    }
-
-    /// Puts bytes back that were read too far.
-    pub(super) fn put_back(&mut self, bytes: &[u8]) {
-        self.input = [bytes, self.rest()].concat();
-        self.start = 0;
-    }
-
     /// Returns the next line without its end, once it has come.
     pub(super) async fn line(&mut self) -> Result<String, String> {
         let limit = repl_timeout(&self.shared);
         loop {
-            if let Some(end) = memchr::memchr(b'\n', self.rest()) {
-                let line = &self.rest()[..end];
-                let line = String::from_utf8_lossy(line.strip_suffix(b"\r").unwrap_or(line)).into_owned();
-                self.consume(end + 1);
-                return Ok(line);
-            }
-            if self.rest().len() > MAX_LINE {
-                return Err(format!("the master sends a line of more than {MAX_LINE} bytes"));
+            let too_long = |_| format!("the master sends a line of more than {MAX_LINE} bytes");
+            if let Some(line) = self.client.take(|bytes| line(bytes, MAX_LINE + 2)).map_err(too_long)? {
+                return Ok(String::from_utf8_lossy(&line).into_owned());
             }
             match timeout(limit, self.read()).await {
                 Ok(read) => read?,
@@ -260,22 +215,9 @@ impl Wire {
 
     /// Sends a request.
     async fn send(&mut self, request: &[&[u8]]) -> Result<(), String> {
-        let mut bytes = Vec::new();
-        write_request(&mut bytes, request.iter());
-        match timeout(repl_timeout(&self.shared), self.stream.write_all(&bytes)).await {
+        match timeout(repl_timeout(&self.shared), self.client.send(request)).await {
             Ok(sent) => sent.map_err(|e| e.to_string()),
             Err(_) => Err("timeout".to_owned()),
-        }
-    }
-
-    /// Sends as much as the master takes at once. While earlier bytes still wait, `bytes` are
-    /// dropped, so that the buffer has a limit.
-    pub(super) fn offer(&mut self, bytes: &[u8]) {
-        if self.output.is_empty() {
-            self.output.extend_from_slice(bytes);
-        }
-        if let Ok(sent) = self.stream.try_write(&self.output) {
-            self.output.drain(..sent);
         }
     }
 }
@@ -308,19 +250,20 @@ async fn shake_hands(
     }
     log.notice("Master replied to PING, replication can continue...");
 
-    let (password, user, port, ip) = {
+    let (login, port, ip) = {
         let control = &shared.borrow().control;
-        let text = |key| control.config.bytes(key).to_vec();
         let port = match control.config.int(key::REPLICA_ANNOUNCE_PORT) {
             0 => control.port.into(),
             port => port,
         };
-        (text(key::MASTERAUTH), text(key::MASTERUSER), port.to_string(), text(key::REPLICA_ANNOUNCE_IP))
+        (
+            Login::new(&control.config),
+            port.to_string(),
+            control.config.bytes(key::REPLICA_ANNOUNCE_IP).to_vec(),
+        )
     };
-    if !password.is_empty() {
-        let with_user: &[&[u8]] = &[b"AUTH", &user, &password];
-        let request = if user.is_empty() { &[&b"AUTH"[..], &password] } else { with_user };
-        wire.send(request).await.map_err(unsent)?;
+    if let Some(login) = login {
+        wire.send(&login.request()).await.map_err(unsent)?;
         let reply = wire.line().await.map_err(silent)?;
         if reply.starts_with('-') {
             log.warning(&format!("Unable to AUTH to MASTER: {reply}"));
@@ -333,7 +276,7 @@ async fn shake_hands(
         if reply.starts_with('$') {
             reply = wire.line().await.map_err(silent)?;
         }
-        check_name(&log, name, &reply, (host, bus_port)).await?;
+        check_name(&log, name, &reply, (dialer(shared), host, bus_port)).await?;
     }
     let port = [&b"REPLCONF"[..], b"listening-port", port.as_bytes()];
     let ip = [&b"REPLCONF"[..], b"ip-address", &ip];
@@ -353,11 +296,11 @@ async fn shake_hands(
 }
 
 /// Judges the reply of a server to CLUSTER MYID. `bus` is the address of the cluster bus of the node `name`.
-async fn check_name(log: &Log, name: NodeId, reply: &str, bus: (&str, u16)) -> Result<(), Ended> {
+async fn check_name(log: &Log, name: NodeId, reply: &str, bus: (Dialer, &str, u16)) -> Result<(), Ended> {
     let told = NameReply::parse(reply);
     let mut check = shard::check_name(name, told, None);
     if check == NameCheck::AskBus {
-        check = shard::check_name(name, told, Some(probe::shown(probe::header_at(bus.0, bus.1).await)));
+        check = shard::check_name(name, told, Some(probe::ask(bus.0, bus.1, bus.2).await));
     }
     if check != NameCheck::Accept {
         log.warning(&format!(

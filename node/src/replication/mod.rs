@@ -16,7 +16,6 @@ mod full_sync;
 mod held_replies;
 mod lineage;
 mod link;
-pub(crate) mod probe;
 mod repeater;
 mod replicas;
 mod shutdown;

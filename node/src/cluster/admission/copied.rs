@@ -1,13 +1,11 @@
 //! Refuses to start from a copy of nodes.conf that would harm the cluster. The rules are in [`conf`].
 
-use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::IpAddr;
 
-use slotproof_model::shard::{Bus, Limit, conf};
-use slotproof_model::{Address, Header, Saved, nodes_conf};
+use slotproof_model::shard::{Bus, conf};
+use slotproof_model::{Address, Saved, nodes_conf};
 
-use super::inquiry::limit;
-use crate::replication::probe;
+use crate::net::{Dialer, probe};
 
 /// Returns an error if a node with the name in the file may run at `address`. It is called before this
 /// node listens, so a node that starts at its usual address finds nothing there.
@@ -16,10 +14,10 @@ pub(crate) fn refuse_second_node(
     address: &Address,
     path: &str,
     asks_peers: bool,
+    dialer: Dialer,
 ) -> Result<(), String> {
-    let Ok(ip) = address.ip.parse() else { return Ok(()) };
-    let stream = TcpStream::connect_timeout(&SocketAddr::new(ip, address.cport), limit(Limit::Connect));
-    let (bus, port) = (probe::shown(stream.and_then(header_at)), address.port);
+    let Ok(ip) = address.ip.parse::<IpAddr>() else { return Ok(()) };
+    let (bus, port) = (probe::ask_blocking(dialer, &address.ip, address.cport), address.port);
     match bus {
         _ if !conf::is_second_node(saved, bus, asks_peers) => Ok(()),
         Bus::Node { name, .. } => Err(format!(
@@ -31,17 +29,6 @@ pub(crate) fn refuse_second_node(
              does not answer. It may be that node. Stop it first, or start with cluster-start-asks-peers no."
         )),
     }
-}
-
-/// Returns the header of the node at the other end of a connection of the cluster bus.
-fn header_at(mut stream: TcpStream) -> io::Result<Header> {
-    stream.set_read_timeout(Some(limit(Limit::Answer)))?;
-    stream.write_all(&probe::ping())?;
-    let mut frame = vec![0; 8];
-    stream.read_exact(&mut frame)?;
-    frame.resize(probe::frame_length(&frame)?, 0);
-    stream.read_exact(&mut frame[8..])?;
-    probe::header_of(&frame)
 }
 
 /// Returns an error if the file has lower epochs than `durable`, the last durable state of the same node.

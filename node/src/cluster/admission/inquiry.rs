@@ -12,21 +12,19 @@ use std::time::{Duration, Instant};
 use slotproof_model::shard::{self, Answer, Contact, Decision, InquiryEvent, Limit, ReplicaData, info_field};
 use slotproof_model::view::ClusterInfo;
 use slotproof_model::{Address, Admission, Gap, NodeId, Objection, Rules, Saved, nodes_conf};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::config::key;
 use crate::engine::{Control, Shared};
+use crate::net::{Client, Dialer, Login, probe};
 use crate::persistence::Loading;
-use crate::replication::{copy_from_replica, probe};
-use crate::resp::write_request;
+use crate::replication::copy_from_replica;
 
 /// How often the log repeats why this node stays out.
 const REMINDER: Duration = Duration::from_secs(30);
 /// The greatest length of an answer, in bytes.
-const MAX_ANSWER: u64 = 8 << 20;
+const MAX_ANSWER: usize = 8 << 20;
 
 /// Returns a time limit that does not depend on the node timeout.
 pub(crate) fn limit(limit: Limit) -> Duration {
@@ -54,7 +52,7 @@ impl Inquiry {
     /// node that may join notice nothing.
     pub(crate) async fn ask(&mut self, shared: &Shared) {
         self.asked = None;
-        let Some(login) = login(&shared.borrow().control) else {
+        let Some((dialer, login)) = access(&shared.borrow().control) else {
             self.step(InquiryEvent::Overruled);
             return;
         };
@@ -62,7 +60,7 @@ impl Inquiry {
         while !addresses.is_empty() {
             let mut questions = JoinSet::new();
             for address in addresses {
-                let contact = ask_one(self.state.me(), address.clone(), login.clone());
+                let contact = ask_one(self.state.me(), address.clone(), dialer, login.clone());
                 questions.spawn_local(async move { (address, contact.await) });
             }
             addresses = self.step(InquiryEvent::Contacts(questions.join_all().await));
@@ -223,59 +221,49 @@ fn until(why: &Objection) -> &'static str {
     }
 }
 
-/// Returns the arguments of AUTH for the peers, which are those for a master. They are empty without a
-/// password. `None` means that no peer is to be asked.
-fn login(control: &Control) -> Option<Vec<Vec<u8>>> {
+/// Returns how peers are reached, and the login there, which is that at a master. `None` means that no
+/// peer is to be asked.
+fn access(control: &Control) -> Option<(Dialer, Option<Login>)> {
     let config = &control.config;
-    let words = [key::MASTERUSER, key::MASTERAUTH].map(|key| config.bytes(key));
-    let words = words.into_iter().filter(|word| !word.is_empty()).map(<[u8]>::to_vec);
-    config.yes(key::CLUSTER_START_ASKS_PEERS).then(|| words.collect())
+    config.yes(key::CLUSTER_START_ASKS_PEERS).then(|| (Dialer::default(), Login::new(config)))
 }
 
-async fn ask_one(me: NodeId, address: Address, login: Vec<Vec<u8>>) -> Contact {
-    let connect = |port: u16, patience| timeout(patience, TcpStream::connect((address.ip.to_string(), port)));
+async fn ask_one(me: NodeId, address: Address, dialer: Dialer, login: Option<Login>) -> Contact {
+    let connect = |port: u16, patience| dialer.dial(&address.ip, port, patience);
     let stream = match connect(address.port, limit(Limit::Connect)).await {
-        Ok(Ok(stream)) => stream,
+        Ok(stream) => stream,
         // A firewall may let only the bus pass. Or the node has opened both ports just now.
-        _ if matches!(connect(address.cport, limit(Limit::ConnectAgain)).await, Ok(Ok(_))) => {
-            let Ok(Ok(stream)) = connect(address.port, limit(Limit::ConnectAgain)).await else {
-                return refused(&address, "accepts connections on its bus only".into()).await;
+        _ if connect(address.cport, limit(Limit::ConnectAgain)).await.is_ok() => {
+            let Ok(stream) = connect(address.port, limit(Limit::ConnectAgain)).await else {
+                return refused(dialer, &address, "accepts connections on its bus only".into()).await;
             };
             stream
         }
-        Ok(Err(e)) if e.kind() == io::ErrorKind::ConnectionRefused => return Contact::Down,
+        Err(e) if e.kind() == io::ErrorKind::ConnectionRefused => return Contact::Down,
         _ => return Contact::OutOfReach,
     };
-    match timeout(limit(Limit::Answer), read_answer(BufReader::new(stream), me, login)).await {
+    match timeout(limit(Limit::Answer), read_answer(Client::new(stream), me, login)).await {
         Ok(Ok(answer)) => Contact::Answered(Box::new(answer)),
-        Ok(Err(e)) => refused(&address, format!("refuses my questions ({e})")).await,
+        Ok(Err(e)) => refused(dialer, &address, format!("refuses my questions ({e})")).await,
         Err(_) => Contact::Silent,
     }
 }
 
 /// Asks the bus of a peer that answers no questions.
-async fn refused(address: &Address, text: String) -> Contact {
-    Contact::Refused { text, bus: probe::shown(probe::header_at(&address.ip, address.cport).await) }
+async fn refused(dialer: Dialer, address: &Address, text: String) -> Contact {
+    Contact::Refused { text, bus: probe::ask(dialer, &address.ip, address.cport).await }
 }
 
-async fn read_answer(
-    mut stream: BufReader<TcpStream>,
-    me: NodeId,
-    login: Vec<Vec<u8>>,
-) -> io::Result<Answer> {
+async fn read_answer(mut client: Client, me: NodeId, login: Option<Login>) -> io::Result<Answer> {
     // Another program may have this address by now, so the password is sent only on request.
-    let mut greeting = request(&mut stream, &[b"PING"]).await?;
-    let wants_password = greeting.starts_with(b"-NOAUTH");
-    if wants_password && login.is_empty() {
-        return Err(io::Error::other("it wants a password, and I have no masterauth"));
-    }
-    if wants_password {
-        let words: Vec<&[u8]> = [&b"AUTH"[..]].into_iter().chain(login.iter().map(Vec::as_slice)).collect();
-        greeting = request(&mut stream, &words).await?;
+    let mut greeting = client.ask(&[b"PING"], MAX_ANSWER).await?;
+    if greeting.starts_with(b"-NOAUTH") {
+        let login = login.ok_or_else(|| io::Error::other("it wants a password, and I have no masterauth"))?;
+        greeting = client.ask(&login.request(), MAX_ANSWER).await?;
     }
     // A server at `maxclients` closes the connection after its first words.
     let explained = |e| if greeting.starts_with(b"-") { io::Error::other(quoted(&greeting)) } else { e };
-    let replies = ask_all(&mut stream, me).await.map_err(explained)?;
+    let replies = ask_all(&mut client, me).await.map_err(explained)?;
     let [cluster_info, info, report, nodes] = &replies;
     let text = String::from_utf8_lossy(&[&cluster_info[..], info].concat()).into_owned();
     if info_field(&text, "loading") == Some("1") || replies.iter().any(|it| it.starts_with(b"-LOADING")) {
@@ -307,31 +295,11 @@ fn read_info(info: &str) -> Answer {
 
 /// Returns the replies to CLUSTER INFO, INFO, CLUSTER FILES and CLUSTER NODES. A manual failover that
 /// ends between two requests shows in the table of nodes, so that comes last.
-async fn ask_all(stream: &mut BufReader<TcpStream>, me: NodeId) -> io::Result<[Vec<u8>; 4]> {
+async fn ask_all(client: &mut Client, me: NodeId) -> io::Result<[Vec<u8>; 4]> {
     Ok([
-        request(stream, &[b"CLUSTER", b"INFO"]).await?,
-        request(stream, &[b"INFO", b"persistence", b"replication", b"keyspace"]).await?,
-        request(stream, &[b"CLUSTER", b"FILES", me.as_bytes()]).await?,
-        request(stream, &[b"CLUSTER", b"NODES"]).await?,
+        client.ask(&[b"CLUSTER", b"INFO"], MAX_ANSWER).await?,
+        client.ask(&[b"INFO", b"persistence", b"replication", b"keyspace"], MAX_ANSWER).await?,
+        client.ask(&[b"CLUSTER", b"FILES", me.as_bytes()], MAX_ANSWER).await?,
+        client.ask(&[b"CLUSTER", b"NODES"], MAX_ANSWER).await?,
     ])
-}
-
-/// Sends a request, and returns the text of the reply. Of a status or an error it returns the line.
-async fn request(stream: &mut BufReader<TcpStream>, words: &[&[u8]]) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    write_request(&mut bytes, words.iter());
-    stream.write_all(&bytes).await?;
-    let mut line = String::new();
-    (&mut *stream).take(1024).read_line(&mut line).await?;
-    let Some(len) = line.strip_prefix('$') else { return Ok(line.into_bytes()) };
-    let len = len
-        .trim_end()
-        .parse::<u64>()
-        .ok()
-        .filter(|len| *len <= MAX_ANSWER)
-        .ok_or(io::ErrorKind::InvalidData)?;
-    let mut text = vec![0; len as usize + 2];
-    stream.read_exact(&mut text).await?;
-    text.truncate(len as usize);
-    Ok(text)
 }

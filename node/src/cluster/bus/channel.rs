@@ -10,8 +10,9 @@ use std::io::{self, Read, Write};
 
 use slotproof_model::wire;
 use socket2::SockRef;
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
+
+use crate::net::Connection;
 
 /// The longest frame that is read, in bytes. A long PUBLISH needs it.
 pub(crate) const MAX_FRAME: usize = 64 << 20;
@@ -22,7 +23,7 @@ const INPUT_ROOM: usize = 16 << 10;
 #[derive(Debug, Default)]
 pub(crate) struct Channel {
     /// Absent while the connection is being opened.
-    stream: OnceCell<TcpStream>,
+    stream: OnceCell<Connection>,
     input: RefCell<Vec<u8>>,
     /// How many bytes of `input` belong to frames that have been handled.
     handled: Cell<usize>,
@@ -40,7 +41,7 @@ pub(crate) struct Channel {
 
 impl Channel {
     /// Sets the socket, as soon as the connection is established.
-    pub(crate) fn open(&self, stream: TcpStream) {
+    pub(crate) fn open(&self, stream: Connection) {
         let _ = self.stream.set(stream);
     }
 
@@ -49,7 +50,7 @@ impl Channel {
         self.stream.get().is_some()
     }
 
-    fn stream(&self) -> io::Result<&TcpStream> {
+    fn stream(&self) -> io::Result<&Connection> {
         self.stream.get().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 

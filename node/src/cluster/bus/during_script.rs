@@ -10,13 +10,12 @@
 use std::rc::Rc;
 
 use slotproof_model::{Body, Effect, Effects, Input, wire};
-use socket2::SockRef;
-use tokio::net::{TcpListener, TcpStream};
 
 use super::channel::Channel;
 use super::tasks::{self as bus, Node};
 use crate::cluster::{Cluster, Pacing};
 use crate::engine::{Server, Shared};
+use crate::net::{PortListener, accept_now};
 
 /// How many connections are accepted on a socket in one turn.
 const MOST_ACCEPTED: usize = 64;
@@ -62,11 +61,12 @@ impl Disturbance {
 pub(crate) fn serve(
     shared: &Shared,
     node: &Node,
-    listeners: &[Rc<TcpListener>],
+    listeners: &[Rc<PortListener>],
     server: &mut Server<'_>,
 ) -> bool {
     for listener in listeners {
-        for (stream, peer) in std::iter::from_fn(|| accept_now(listener)).take(MOST_ACCEPTED) {
+        for _ in 0..MOST_ACCEPTED {
+            let Ok((stream, Some(peer))) = accept_now(&**listener) else { break };
             bus::welcome(shared, node, server.control, stream, peer);
         }
     }
@@ -86,12 +86,6 @@ pub(crate) fn serve(
         }
     }
     worst != Disturbance::Data
-}
-
-fn accept_now(listener: &TcpListener) -> Option<(TcpStream, std::net::SocketAddr)> {
-    let (socket, peer) = SockRef::from(listener).accept().ok()?;
-    socket.set_nonblocking(true).ok()?;
-    Some((TcpStream::from_std(socket.into()).ok()?, peer.as_socket()?))
 }
 
 /// Handles the frames of a connection up to one that has to wait, and returns why that one waits.

@@ -8,7 +8,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use slotproof_model::wire;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
 use tokio::time::MissedTickBehavior;
 
@@ -19,6 +18,7 @@ use crate::clients::AcceptErrors;
 use crate::cluster::Cluster;
 use crate::cluster::files::reports::Greetings;
 use crate::engine::{Control, Server, Shared};
+use crate::net::{self, Connection, Dialer, PortListener};
 
 /// The greatest length of a channel name and a message together that are sent, in bytes.
 pub(crate) const MAX_PUBLISHED: usize = MAX_FRAME - 4096;
@@ -38,7 +38,7 @@ pub(crate) const CRON: Duration = Duration::from_millis(100);
 pub(crate) type Node = Rc<RefCell<Cluster>>;
 
 /// Accepts connections to the bus forever.
-pub(crate) async fn accept(shared: Shared, node: Node, listener: Rc<TcpListener>) {
+pub(crate) async fn accept(shared: Shared, node: Node, listener: Rc<PortListener>) {
     let log = Rc::clone(&shared.borrow().control.log);
     let mut errors = AcceptErrors::default();
     loop {
@@ -56,7 +56,7 @@ pub(crate) async fn accept(shared: Shared, node: Node, listener: Rc<TcpListener>
 }
 
 /// Adds a connection that was accepted.
-pub(crate) fn welcome(shared: &Shared, node: &Node, control: &Control, stream: TcpStream, peer: SocketAddr) {
+pub(crate) fn welcome(shared: &Shared, node: &Node, control: &Control, stream: Connection, peer: SocketAddr) {
     let mut cluster = node.borrow_mut();
     if cluster.links.len() >= MAX_LINKS {
         control.log.warning("Too many connections on the cluster bus: one is refused");
@@ -102,10 +102,9 @@ pub(crate) fn connect(shared: &Shared, node: &Node, cluster: &mut Cluster, peer:
     let patience = Duration::from_millis(cluster.node_timeout.max(1));
     let (shared, node) = (Rc::clone(shared), Rc::clone(node));
     let task = spawn_local(async move {
-        let target = (address.ip.to_string(), address.cport);
-        match tokio::time::timeout(patience, TcpStream::connect(target)).await {
-            Ok(Ok(stream)) => {
-                let _ = stream.set_nodelay(true);
+        let dialer = Dialer::default();
+        match dialer.dial(&address.ip, address.cport, patience).await {
+            Ok(stream) => {
                 {
                     let mut cluster = node.borrow_mut();
                     if let Some(link) = cluster.links.get_mut(number) {
@@ -119,8 +118,7 @@ pub(crate) fn connect(shared: &Shared, node: &Node, cluster: &mut Cluster, peer:
                 channel.open(stream);
                 run(shared, node, number, true, channel).await;
             }
-            Ok(Err(e)) => node.borrow_mut().connect_failed(number, was_attempted(&e)),
-            Err(_) => node.borrow_mut().connect_failed(number, true),
+            Err(e) => node.borrow_mut().connect_failed(number, was_attempted(&e)),
         }
     });
     if let Some(link) = cluster.links.get_mut(number) {
@@ -128,7 +126,7 @@ pub(crate) fn connect(shared: &Shared, node: &Node, cluster: &mut Cluster, peer:
     }
 }
 
-fn local_ip(stream: &TcpStream) -> Box<str> {
+fn local_ip(stream: &Connection) -> Box<str> {
     stream.local_addr().map(|a| a.ip().to_canonical().to_string().into()).unwrap_or_default()
 }
 
@@ -141,11 +139,8 @@ fn was_attempted(e: &io::Error) -> bool {
 
 /// Sets TCP keepalive, so that a peer which has vanished is noticed after two node timeouts
 /// (cluster.c `clusterAcceptHandler`).
-fn keep_alive(stream: &TcpStream, node_timeout: Millis) {
-    let time = Duration::from_millis(node_timeout.saturating_mul(2).clamp(1_000, 3_600_000));
-    let interval = (time / 3).max(Duration::from_secs(1));
-    let options = socket2::TcpKeepalive::new().with_time(time).with_interval(interval).with_retries(3);
-    let _ = socket2::SockRef::from(stream).set_tcp_keepalive(&options);
+fn keep_alive(stream: &Connection, node_timeout: Millis) {
+    net::keep_alive(stream, Duration::from_millis(node_timeout.saturating_mul(2).clamp(1_000, 3_600_000)));
 }
 
 /// Reads and writes until either side ends the connection.

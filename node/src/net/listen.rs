@@ -7,9 +7,9 @@ use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use socket2::{Domain, Protocol, SockAddr, SockRef, Socket, Type};
-use tokio::net::{TcpListener, TcpStream, UnixListener};
+use tokio::net::UnixListener;
 
-use crate::engine::Listener;
+use super::{Connection, PortListener};
 
 /// Returns the addresses of a `bind` directive, and whether each may be missing (a `-` before it).
 pub fn bind_names(bind: &str) -> Vec<(&str, bool)> {
@@ -20,7 +20,7 @@ pub fn bind_names(bind: &str) -> Vec<(&str, bool)> {
 
 /// Listens on a name of a `bind` directive: an address, a host, `*` (all of IPv4) or `::*` (all of
 /// IPv6). Port 0 lets the system choose. Must be called inside a runtime.
-pub fn bind_listener(name: &str, port: u16, backlog: i32) -> io::Result<TcpListener> {
+pub fn bind_listener(name: &str, port: u16, backlog: i32) -> io::Result<PortListener> {
     let ip = match name {
         "*" => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
         "::*" => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
@@ -42,7 +42,7 @@ pub fn bind_listener(name: &str, port: u16, backlog: i32) -> io::Result<TcpListe
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     socket.listen(backlog.clamp(1, 65535))?;
-    TcpListener::from_std(socket.into())
+    PortListener::from_std(socket.into())
 }
 
 /// The name of a Unix socket in the file system. It is removed when this value is dropped.
@@ -57,7 +57,7 @@ impl Drop for SocketFile {
 }
 
 /// Listens on a Unix socket. With the permissions 0, the umask decides who may connect.
-pub(super) fn bind_unix(
+pub(crate) fn bind_unix(
     path: &Path,
     permissions: u32,
     backlog: i32,
@@ -79,17 +79,24 @@ pub(super) fn bind_unix(
 }
 
 /// A new connection, and the address of its client unless it came to the Unix socket. Both kinds
-/// have the type `TcpStream`, because they are read and written with the same system calls.
-type Accepted = (TcpStream, Option<SocketAddr>);
+/// have the type `Connection`, because they are read and written with the same system calls.
+type Accepted = (Connection, Option<SocketAddr>);
+
+/// The kinds of sockets on which clients are accepted.
+#[derive(Debug)]
+pub(crate) enum Listener {
+    Tcp(PortListener),
+    Unix(UnixListener),
+}
 
 impl Listener {
     /// Waits for the next connection.
-    pub(super) async fn accept(&self) -> io::Result<Accepted> {
+    pub(crate) async fn accept(&self) -> io::Result<Accepted> {
         match self {
             Self::Tcp(listener) => listener.accept().await.map(|(stream, peer)| (stream, Some(peer))),
             Self::Unix(listener) => {
                 let socket = Socket::from(listener.accept().await?.0.into_std()?);
-                Ok((TcpStream::from_std(socket.into())?, None))
+                Ok((Connection::from_std(socket.into())?, None))
             }
         }
     }
@@ -107,10 +114,15 @@ impl Listener {
         }
     }
 
-    /// Accepts a connection without waiting, even if the runtime does not know of it yet.
-    pub(super) fn accept_now(&self) -> io::Result<Accepted> {
-        let (socket, peer) = self.socket().accept()?;
-        socket.set_nonblocking(true)?;
-        Ok((TcpStream::from_std(socket.into())?, peer.as_socket()))
+    /// Calls [`accept_now`].
+    pub(crate) fn accept_now(&self) -> io::Result<Accepted> {
+        accept_now(self.socket())
     }
+}
+
+/// Accepts a connection without waiting, even if the runtime does not know of it yet.
+pub(crate) fn accept_now<'a>(listener: impl Into<SockRef<'a>>) -> io::Result<Accepted> {
+    let (socket, peer) = listener.into().accept()?;
+    socket.set_nonblocking(true)?;
+    Ok((Connection::from_std(socket.into())?, peer.as_socket()))
 }

@@ -1,9 +1,10 @@
 //! The connections that MIGRATE keeps for later requests.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io;
 use std::time::{Duration, Instant};
+
+use super::{BlockingConnection, Dialer};
 
 /// The largest number of connections that are kept.
 const MAX_SOCKETS: usize = 64;
@@ -19,7 +20,7 @@ pub struct SocketCache {
 /// A connection, and what is known of it.
 #[derive(Debug)]
 pub(crate) struct CachedSocket {
-    pub(crate) stream: TcpStream,
+    pub(crate) stream: BlockingConnection,
     /// The database that the connection is on, if that is known.
     pub(crate) db: Option<i64>,
     used: Instant,
@@ -42,21 +43,18 @@ impl SocketCache {
     }
 
     /// Returns a kept connection, or opens a new one.
-    pub(crate) fn take(&mut self, host: &str, port: u16, timeout: Duration) -> io::Result<CachedSocket> {
+    pub(crate) fn take(
+        &mut self,
+        dialer: Dialer,
+        host: &str,
+        port: u16,
+        timeout: Duration,
+    ) -> io::Result<CachedSocket> {
         if let Some(socket) = self.sockets.remove(&(host.to_owned(), port)) {
             return Ok(socket);
         }
-        let mut last = io::Error::from(ErrorKind::AddrNotAvailable);
-        for address in (host, port).to_socket_addrs()? {
-            match TcpStream::connect_timeout(&address, timeout) {
-                Ok(stream) => {
-                    stream.set_nodelay(true)?;
-                    return Ok(CachedSocket { stream, db: None, used: Instant::now() });
-                }
-                Err(e) => last = e,
-            }
-        }
-        Err(last)
+        let stream = dialer.dial_blocking(host, port, timeout)?;
+        Ok(CachedSocket { stream, db: None, used: Instant::now() })
     }
 
     pub(crate) fn put(&mut self, host: &str, port: u16, mut socket: CachedSocket) {
