@@ -12,6 +12,7 @@ mod blocking;
 mod cluster_replies;
 mod cluster_shell;
 mod command_docs;
+mod dialling;
 mod exhaustion;
 mod full_disk;
 mod geo;

@@ -132,7 +132,7 @@ impl Cluster {
             }
             let announced = announces_address(server.control, &config).then_some(&config.announce);
             if let Some(address) = conf::former_address(&loaded.saved, announced) {
-                let dialer = Dialer::default();
+                let dialer = Dialer::new(&server.control.config);
                 let asks_peers = server.control.config.yes(key::CLUSTER_START_ASKS_PEERS);
                 admission::copied::refuse_second_node(&loaded.saved, address, &path, asks_peers, dialer)
                     .map_err(StartError)?;

@@ -109,7 +109,7 @@ fn parse(args: Args<'_>) -> Result<Order<'_>, &'static str> {
 /// Sends the keys, again if the model says so, and returns the result.
 fn transfer(call: &mut Call<'_>, order: &Order<'_>) -> Result<(), Box<str>> {
     let mut transfer = Transfer::new(order.keys.len(), order.copy, !order.auth.is_empty());
-    let dialer = Dialer::default();
+    let dialer = Dialer::new(&call.control.config);
     loop {
         let failure = match call.control.sockets.take(dialer, &order.host, order.port, order.timeout) {
             Err(_) => Failure::Connect,

@@ -67,7 +67,8 @@ impl Dialer {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
         socket.set_tcp_nodelay(true)?;
         if let Some(source) = self.source {
-            socket.bind(&SocketAddr::new(source, 0).into())?;
+            // As in Redis, the system chooses the address if this one cannot be used.
+            let _ = socket.bind(&SocketAddr::new(source, 0).into());
         }
         Ok(socket)
     }

@@ -225,7 +225,7 @@ fn until(why: &Objection) -> &'static str {
 /// peer is to be asked.
 fn access(control: &Control) -> Option<(Dialer, Option<Login>)> {
     let config = &control.config;
-    config.yes(key::CLUSTER_START_ASKS_PEERS).then(|| (Dialer::default(), Login::new(config)))
+    config.yes(key::CLUSTER_START_ASKS_PEERS).then(|| (Dialer::new(config), Login::new(config)))
 }
 
 async fn ask_one(me: NodeId, address: Address, dialer: Dialer, login: Option<Login>) -> Contact {

@@ -102,7 +102,7 @@ pub(crate) fn connect(shared: &Shared, node: &Node, cluster: &mut Cluster, peer:
     let patience = Duration::from_millis(cluster.node_timeout.max(1));
     let (shared, node) = (Rc::clone(shared), Rc::clone(node));
     let task = spawn_local(async move {
-        let dialer = Dialer::default();
+        let dialer = Dialer::new(&shared.borrow().control.config);
         match dialer.dial(&address.ip, address.cport, patience).await {
             Ok(stream) => {
                 {
