@@ -5,8 +5,8 @@
 //! knows only itself, so no tool could find the others. `unfinished.rs` repeats such a `create`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::io;
+use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::thread;
@@ -16,6 +16,7 @@ use slotproof::admin::reshard::ranges;
 use slotproof::admin::resp::Connection;
 use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
+use slotproof::lab::proxy::{Pair, Proxy, Unit};
 use slotproof::lab::tools::{Output, redis_cli, run};
 
 /// Keys of slot 42, which the first of three masters owns. Clients write the first six before the
@@ -361,9 +362,7 @@ fn repaired(program: &Program, left: &Left, fix: Fix, late: bool) -> io::Result<
         }
     }
     go_on(&mut cluster, left.steps, &mut written)?;
-    if late {
-        delay_one_reply(&cluster)?;
-    }
+    let _relays = if late { delay_one_reply(&cluster)? } else { Vec::new() };
     let knows_others = |node: &&Node| node.view().is_ok_and(|view| view.len() > 1);
     let entry = cluster.nodes[..3].iter().rev().find(knows_others).map(Node::address);
     let entry = entry.ok_or_else(|| io::Error::other("no master knows other nodes"))?;
@@ -397,63 +396,40 @@ fn wait_for_news(addresses: &[String]) -> io::Result<()> {
 
 /// Delays one reply to the tool: that to the first command which gives a slot to another owner. For
 /// this, each node gets a relay in front of its port for clients, and announces the relay's port.
-fn delay_one_reply(cluster: &Cluster) -> io::Result<()> {
+fn delay_one_reply(cluster: &Cluster) -> io::Result<Vec<Proxy>> {
     let delayed = Arc::new(AtomicBool::new(false));
     let nodes: Arc<[String]> = cluster.nodes.iter().map(Node::address).collect();
     let mut relays = Vec::new();
     for node in &cluster.nodes {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        let port = listener.local_addr()?.port();
-        node.ask(&format!("CONFIG SET cluster-announce-port {port}"))?;
-        relays.push(format!(":{port}@"));
         let (to, delayed, nodes) = (node.port, Arc::clone(&delayed), Arc::clone(&nodes));
-        thread::spawn(move || {
-            for client in listener.incoming().filter_map(Result::ok) {
-                let (delayed, nodes) = (Arc::clone(&delayed), Arc::clone(&nodes));
-                thread::spawn(move || relay(client, to, &delayed, nodes));
-            }
-        });
+        let proxy = Proxy::listen()?.serve(move |client| relay(client, to, delayed.clone(), nodes.clone()));
+        node.ask(&format!("CONFIG SET cluster-announce-port {}", proxy.port()))?;
+        relays.push(proxy);
     }
     cluster.wait("all nodes know the relays", |c| {
-        let is_relay = |address: &str| relays.iter().any(|relay| address.contains(relay));
+        let is_relay = |address: &str| relays.iter().any(|it| address.contains(&format!(":{}@", it.port())));
         c.all(|n| Ok(n.view()?.iter().all(|seen| is_relay(&seen.address))))
-    })
+    })?;
+    Ok(relays)
 }
 
 /// Forwards a connection to the node at port `to`.
-fn relay(client: TcpStream, to: u16, delayed: &AtomicBool, nodes: Arc<[String]>) -> io::Result<()> {
-    let node = TcpStream::connect(("127.0.0.1", to))?;
-    let (replies, back) = (node.try_clone()?, client.try_clone()?);
-    let is_next = Arc::new(AtomicBool::new(false));
-    let delay = Arc::clone(&is_next);
-    thread::spawn(move || {
-        copy(replies, back, |_| {
-            if delay.swap(false, Ordering::Relaxed) {
+fn relay(client: TcpStream, to: u16, delayed: Arc<AtomicBool>, nodes: Arc<[String]>) {
+    let Ok(pair) = Pair::new(client, to) else { return };
+    let is_next = AtomicBool::new(false);
+    pair.forward(Unit::Bytes, move |part| {
+        let has = |word: &[u8]| part.bytes.windows(word.len()).any(|bytes| bytes == word);
+        if !part.is_inward {
+            if is_next.swap(false, Ordering::Relaxed) {
                 // If they never agree, the number of lost keys shows it.
                 drop(wait_for_news(&nodes));
             }
-        })
-    });
-    copy(client, node, |request| {
         // redis-cli assigns a slot in a transaction.
-        let has = |word: &[u8]| request.windows(word.len()).any(|part| part == word);
-        if (has(b"\r\nEXEC\r\n") || has(b"\r\nNODE\r\n")) && !delayed.swap(true, Ordering::Relaxed) {
+        } else if (has(b"\r\nEXEC\r\n") || has(b"\r\nNODE\r\n")) && !delayed.swap(true, Ordering::Relaxed) {
             is_next.store(true, Ordering::Relaxed);
         }
-    })
-}
-
-/// Copies bytes until the connection ends. Calls `before` with each part before it is written.
-fn copy(mut from: TcpStream, mut to: TcpStream, mut before: impl FnMut(&[u8])) -> io::Result<()> {
-    let mut part = vec![0; 64 << 10];
-    loop {
-        let n = from.read(&mut part)?;
-        if n == 0 {
-            return to.shutdown(Shutdown::Both);
-        }
-        before(&part[..n]);
-        to.write_all(&part[..n])?;
-    }
+        part.pass()
+    });
 }
 
 /// Runs a test for several states side by side, and reports all failures.

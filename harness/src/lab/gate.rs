@@ -2,19 +2,16 @@
 //! connections of single peers.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
-use std::thread;
+use std::io;
+use std::net::TcpStream;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, Weak};
 
 use slotproof_model::NodeId;
-use slotproof_model::wire::{decode, frame_length};
+use slotproof_model::wire::decode;
 
 use crate::admin::resp::Value;
 use crate::lab::cluster::{Cluster, Node};
-
-/// A connection with a longer frame is closed.
-const MAX_FRAME: usize = 64 << 20;
+use crate::lab::proxy::{Pair, Part, Proxy, Unit};
 
 /// How a gate treats connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,6 +31,7 @@ pub struct Gate {
     /// The port at which peers reach the node through the gate.
     pub port: u16,
     shared: Arc<Shared>,
+    _proxy: Proxy,
 }
 
 #[derive(Debug, Default)]
@@ -47,25 +45,16 @@ struct State {
     /// The passage for peers without a passage of their own.
     usual: Passage,
     of: BTreeMap<NodeId, Passage>,
-    connections: Vec<Arc<Connection>>,
+    connections: Vec<Weak<Connection>>,
     is_closed: bool,
 }
 
 /// A connection from a peer, and its continuation to the node.
 #[derive(Debug)]
 struct Connection {
-    near: TcpStream,
-    far: TcpStream,
+    pair: Arc<Pair>,
     /// The sender of the first frame.
     peer: OnceLock<NodeId>,
-}
-
-impl Connection {
-    fn close(&self) {
-        // Errors are ignored, because the connection may be closed already.
-        let _ = self.near.shutdown(Shutdown::Both);
-        let _ = self.far.shutdown(Shutdown::Both);
-    }
 }
 
 impl State {
@@ -87,7 +76,8 @@ impl Shared {
     fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.state();
         change(&mut state);
-        state.connections.iter().filter(|c| state.passage(c) == Passage::Cut).for_each(|c| c.close());
+        let open = state.connections.iter().filter_map(Weak::upgrade);
+        open.filter(|c| state.passage(c) == Passage::Cut).for_each(|c| c.pair.cut());
         self.changed.notify_all();
     }
 }
@@ -98,22 +88,10 @@ impl Gate {
     /// # Errors
     /// When no port is free.
     pub fn before(bus: u16) -> io::Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        let port = listener.local_addr()?.port();
         let shared = Arc::new(Shared::default());
-        let of_thread = Arc::clone(&shared);
-        thread::spawn(move || {
-            for near in listener.incoming().filter_map(Result::ok) {
-                if of_thread.state().is_closed {
-                    break;
-                }
-                // The peer sees a closed connection if the node does not listen.
-                if let Ok(far) = TcpStream::connect(("127.0.0.1", bus)) {
-                    join(&of_thread, near, far);
-                }
-            }
-        });
-        Ok(Self { port, shared })
+        let of_proxy = Arc::clone(&shared);
+        let proxy = Proxy::listen()?.serve(move |near| join(&of_proxy, near, bus));
+        Ok(Self { port: proxy.port(), shared, _proxy: proxy })
     }
 
     /// Sets the passage for all peers that have no passage of their own.
@@ -140,65 +118,32 @@ impl Gate {
 impl Drop for Gate {
     fn drop(&mut self) {
         self.shared.change(|state| state.is_closed = true);
-        // Wakes the thread that accepts connections, so that it ends.
-        let _ = TcpStream::connect(("127.0.0.1", self.port));
     }
 }
 
-/// Copies frames in both directions, with a thread for each direction.
-fn join(shared: &Arc<Shared>, near: TcpStream, far: TcpStream) {
-    let connection = Arc::new(Connection { near, far, peer: OnceLock::new() });
-    shared.state().connections.push(Arc::clone(&connection));
-    for inwards in [true, false] {
-        let (shared, connection) = (Arc::clone(shared), Arc::clone(&connection));
-        thread::spawn(move || {
-            // An error ends the connection, as it would without a gate.
-            let _ = copy(&shared, &connection, inwards);
-            connection.close();
-            shared.state().connections.retain(|c| !Arc::ptr_eq(c, &connection));
-        });
-    }
+/// Continues a connection to the node. The peer sees a closed connection if the node does not listen.
+fn join(shared: &Arc<Shared>, near: TcpStream, bus: u16) {
+    let Ok(pair) = Pair::new(near, bus) else { return };
+    let connection = Arc::new(Connection { pair: Arc::clone(&pair), peer: OnceLock::new() });
+    let mut state = shared.state();
+    state.connections.retain(|c| c.strong_count() > 0);
+    state.connections.push(Arc::downgrade(&connection));
+    let shared = Arc::clone(shared);
+    pair.forward(Unit::Frames, move |frame| pass(&shared, &connection, frame));
 }
 
-fn copy(shared: &Shared, connection: &Connection, inwards: bool) -> io::Result<()> {
-    let Connection { near, far, .. } = connection;
-    let (from, mut to) = if inwards { (near, far) } else { (far, near) };
-    each_frame(from, |frame| {
-        if inwards && connection.peer.get().is_none() {
-            let _ = connection.peer.set(decode(frame).map_err(io::Error::other)?.header.sender);
-        }
-        // The lock is kept while the frame is written, so that no frame passes once the gate is
-        // held.
-        let is_held = |state: &mut State| state.passage(connection) == Passage::Held;
-        let state = shared.changed.wait_while(shared.state(), is_held);
-        let state = state.unwrap_or_else(std::sync::PoisonError::into_inner);
-        if state.passage(connection) == Passage::Cut {
-            return Err(io::ErrorKind::ConnectionAborted.into());
-        }
-        to.write_all(frame)
-    })
-}
-
-/// Reads frames from a bus connection until it ends or a frame is invalid.
-pub(crate) fn each_frame(
-    mut from: impl Read,
-    mut came: impl FnMut(&[u8]) -> io::Result<()>,
-) -> io::Result<()> {
-    let (mut bytes, mut part) = (Vec::new(), [0; 16 << 10]);
-    loop {
-        let n = from.read(&mut part)?;
-        if n == 0 {
-            return Ok(());
-        }
-        bytes.extend_from_slice(&part[..n]);
-        while let Some(length) = frame_length(&bytes, MAX_FRAME).map_err(io::Error::other)? {
-            if bytes.len() < length {
-                break;
-            }
-            came(&bytes[..length])?;
-            bytes.drain(..length);
-        }
+fn pass(shared: &Shared, connection: &Connection, frame: Part<'_>) -> io::Result<()> {
+    if frame.is_inward && connection.peer.get().is_none() {
+        let _ = connection.peer.set(decode(frame.bytes).map_err(io::Error::other)?.header.sender);
     }
+    // The lock is kept while the frame is written, so that no frame passes once the gate is held.
+    let is_held = |state: &mut State| state.passage(connection) == Passage::Held;
+    let state = shared.changed.wait_while(shared.state(), is_held);
+    let state = state.unwrap_or_else(std::sync::PoisonError::into_inner);
+    if state.passage(connection) == Passage::Cut {
+        return Err(io::ErrorKind::ConnectionAborted.into());
+    }
+    frame.pass()
 }
 
 /// Puts a gate in front of each node of a running cluster, and waits until all peers use the gates.
@@ -225,6 +170,9 @@ pub fn gates_before(cluster: &mut Cluster) -> io::Result<Vec<Gate>> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{Read, Write};
+    use std::net::TcpListener;
+
     use super::*;
     use slotproof_model::wire::encode;
     use slotproof_model::{Address, Body, Epoch, Flags, Header, Message, SLOTS, SlotSet};

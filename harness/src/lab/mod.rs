@@ -10,6 +10,7 @@ pub mod gate;
 pub mod history;
 pub mod load;
 pub mod ports;
+pub mod proxy;
 pub mod random;
 pub mod replay;
 pub mod roles;

@@ -7,7 +7,6 @@
 //! heartbeats are changed, so that nodes keep using their lines.
 
 use std::io::{self, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 
@@ -16,32 +15,34 @@ use slotproof_model::wire::encode;
 use slotproof_model::{Body, Flags, GossipEntry, Heartbeat, Message, NodeId};
 
 use super::lines::{Line, PATIENCE, Shared, State, frames};
+use crate::lab::proxy::{Proxy, cut, dial};
 
 /// All lines. A line is identified by the node that opens the connection, and the node that it
 /// wants to reach.
 #[derive(Debug)]
 pub(super) struct Bus {
     shared: Arc<Shared>,
+    _proxies: Vec<Proxy>,
 }
 
 impl Bus {
     /// Creates the lines between nodes with these names, which listen at these ports.
     pub(super) fn new(names: Vec<NodeId>, nodes: Vec<u16>) -> io::Result<Self> {
         let all = names.len() * names.len();
-        let listeners: Vec<TcpListener> =
-            (0..all).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<io::Result<_>>()?;
-        let lines = listeners.iter().map(|l| Ok(l.local_addr()?.port())).collect::<io::Result<_>>()?;
+        let proxies: Vec<Proxy> = (0..all).map(|_| Proxy::listen()).collect::<io::Result<_>>()?;
+        let lines = proxies.iter().map(Proxy::port).collect();
         let line = |n: usize| Line { leads_to: n % names.len(), ..Line::default() };
         let state = State { lines: (0..all).map(line).collect(), ..State::default() };
         let shared =
             Arc::new(Shared { names, nodes, lines, state: Mutex::new(state), changed: Condvar::new() });
-        for (line, listener) in listeners.into_iter().enumerate() {
+        let proxies = proxies.into_iter().enumerate().map(|(line, proxy)| {
             let shared = Arc::clone(&shared);
-            thread::spawn(move || shared.accept(&listener, line));
-        }
+            proxy.serve(move |near| shared.accepted(near, line))
+        });
+        let proxies = proxies.collect();
         let pulse = Arc::clone(&shared);
         thread::spawn(move || pulse.pulse());
-        Ok(Self { shared })
+        Ok(Self { shared, _proxies: proxies })
     }
 
     /// Returns the port at which a node reaches another one.
@@ -74,7 +75,7 @@ impl Bus {
             let line = &mut state.lines[line];
             line.sent.retain(|(_, message)| !message.is_heartbeat(Heartbeat::Ping));
             if let Some((_, near)) = line.near.take() {
-                let _ = near.shutdown(Shutdown::Both);
+                cut(&near);
             }
             line.lives
         };
@@ -89,7 +90,7 @@ impl Bus {
     /// Makes a node send a new PONG, and returns it. The node answers a PING from an unknown node,
     /// from which it learns nothing.
     pub(super) fn pong(&self, from: usize) -> io::Result<Message> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.shared.nodes[from]))?;
+        let mut stream = dial(self.shared.nodes[from])?;
         stream.set_read_timeout(Some(PATIENCE))?;
         let body = Body::Heartbeat { kind: Heartbeat::Ping, gossip: Vec::new(), hostname: None };
         let mut ping = self.shared.without_content(from, body);
@@ -219,7 +220,7 @@ impl Bus {
         line.sent.clear();
         line.answers.clear();
         for (_, stream) in [line.near.take(), line.far.take()].into_iter().flatten() {
-            let _ = stream.shutdown(Shutdown::Both);
+            cut(&stream);
         }
     }
 
@@ -257,7 +258,7 @@ impl Bus {
             if !line.is_unanswered
                 && let Some((_, near)) = line.near.take()
             {
-                let _ = near.shutdown(Shutdown::Both);
+                cut(&near);
             }
         }
     }
@@ -282,12 +283,10 @@ impl Drop for Bus {
         state.is_closed = true;
         for line in &mut state.lines {
             for (_, stream) in [line.near.take(), line.far.take()].into_iter().flatten() {
-                let _ = stream.shutdown(Shutdown::Both);
+                cut(&stream);
             }
         }
         drop(state);
         self.shared.changed.notify_all();
-        // Wakes the threads that accept connections, so that they end.
-        self.shared.lines.iter().for_each(|port| drop(TcpStream::connect(("127.0.0.1", *port))));
     }
 }

@@ -2,13 +2,14 @@
 //! story (the counterexample) lets them arrive.
 
 use std::io;
-use std::net::TcpListener;
+use std::net::TcpStream;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::admin::resp::{Connection, Value};
 use crate::lab::cluster::Node;
+use crate::lab::proxy::Proxy;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The timeout of a MIGRATE that is to be answered, in milliseconds.
@@ -24,8 +25,8 @@ pub(super) struct Courier {
     pub(super) key: usize,
     /// Whether the source has given up although the request may still arrive.
     pub(super) is_late: bool,
-    /// The socket that the source believes to be its target.
-    listener: TcpListener,
+    /// The port that the source believes to be its target, and the connections that arrive there.
+    proxy: (Proxy, Receiver<TcpStream>),
     source: Option<Connection>,
     requests: Vec<Vec<Vec<u8>>>,
     replies: Vec<Value>,
@@ -44,9 +45,9 @@ impl Courier {
         is_answered: bool,
     ) -> io::Result<Result<Self, Value>> {
         // Each MIGRATE uses a new port, so that the source opens a new connection.
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        listener.set_nonblocking(true)?;
-        let port = listener.local_addr()?.port().to_string();
+        let (accepted, connections) = channel();
+        let proxy = (Proxy::listen()?.serve(move |near| drop(accepted.send(near))), connections);
+        let port = proxy.0.port().to_string();
         let timeout = if is_answered { LONG_MS } else { SHORT_MS }.to_string();
         let mut words = vec!["MIGRATE", "127.0.0.1", &port, "", "0", &timeout];
         words.extend(replace.then_some("REPLACE"));
@@ -60,7 +61,7 @@ impl Courier {
             let _ = done.send(operator.read());
         });
         let (source, requests, replies) = (None, Vec::new(), Vec::new());
-        let mut courier = Self { from, to, key, is_late: false, listener, source, requests, replies, result };
+        let mut courier = Self { from, to, key, is_late: false, proxy, source, requests, replies, result };
         Ok(match courier.accept()? {
             None => Ok(courier),
             Some(answer) => Err(answer),
@@ -72,10 +73,10 @@ impl Courier {
     fn accept(&mut self) -> io::Result<Option<Value>> {
         let until = Instant::now() + PATIENCE;
         let stream = loop {
-            match self.listener.accept() {
-                Ok((stream, _)) => break stream,
-                Err(e) if e.kind() == io::ErrorKind::WouldBlock && Instant::now() < until => {}
-                Err(e) => return Err(e),
+            match self.proxy.1.try_recv() {
+                Ok(stream) => break stream,
+                Err(_) if Instant::now() < until => {}
+                Err(_) => return Err(io::ErrorKind::TimedOut.into()),
             }
             match self.result.recv_timeout(Duration::from_millis(2)) {
                 Ok(answer) => return answer.map(Some),
@@ -83,7 +84,6 @@ impl Courier {
                 Err(e) => return Err(io::Error::other(e)),
             }
         };
-        stream.set_nonblocking(false)?;
         let mut source = Connection::over(stream, PATIENCE)?;
         self.requests.clear();
         self.replies.clear();

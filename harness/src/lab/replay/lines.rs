@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use slotproof_model::check::world::Letter;
 use slotproof_model::wire::{decode, encode};
 use slotproof_model::{Address, Body, Epoch, Flags, Header, Message, NodeId, SlotSet};
 
-use crate::lab::gate::each_frame;
+use crate::lab::proxy::{Unit, cut, dial};
 
 /// How long to wait for a message. Nodes open a lost connection again within a tenth of a second.
 pub(super) const PATIENCE: Duration = Duration::from_secs(4);
@@ -118,8 +118,7 @@ impl Shared {
     ) -> io::Result<()> {
         let receiver = state.lines[line].leads_to;
         if state.lines[line].far.is_none() {
-            let far = TcpStream::connect(("127.0.0.1", self.nodes[receiver]))?;
-            far.set_nodelay(true)?;
+            let far = dial(self.nodes[receiver])?;
             state.lines[line].lives += 1;
             let life = state.lines[line].lives;
             state.lines[line].far = Some((life, far.try_clone()?));
@@ -153,7 +152,7 @@ impl Shared {
         let mut state = self.state();
         let side = if is_near { &mut state.lines[line].near } else { &mut state.lines[line].far };
         if let Some((_, stream)) = side.take_if(|(number, _)| *number == life) {
-            let _ = stream.shutdown(Shutdown::Both);
+            cut(&stream);
         }
         self.changed.notify_all();
     }
@@ -177,22 +176,17 @@ impl Shared {
         Ok(())
     }
 
-    pub(super) fn accept(self: Arc<Self>, listener: &TcpListener, line: usize) {
-        for near in listener.incoming().filter_map(Result::ok) {
-            let mut state = self.state();
-            if state.is_closed {
-                return;
-            }
-            let _ = near.set_nodelay(true);
-            let Ok(copy) = near.try_clone() else { continue };
-            state.lines[line].lives += 1;
-            let life = state.lines[line].lives;
-            if let Some((_, old)) = state.lines[line].near.replace((life, copy)) {
-                let _ = old.shutdown(Shutdown::Both);
-            }
-            let shared = Arc::clone(&self);
-            thread::spawn(move || shared.read(near, line, life, true));
+    /// Makes a new connection the one of its line.
+    pub(super) fn accepted(self: &Arc<Self>, near: TcpStream, line: usize) {
+        let mut state = self.state();
+        let (false, Ok(copy)) = (state.is_closed, near.try_clone()) else { return };
+        state.lines[line].lives += 1;
+        let life = state.lines[line].lives;
+        if let Some((_, old)) = state.lines[line].near.replace((life, copy)) {
+            cut(&old);
         }
+        let shared = Arc::clone(self);
+        thread::spawn(move || shared.read(near, line, life, true));
     }
 
     /// Tells nodes in `pulses` again and again that others run, until the bus is closed.
@@ -240,7 +234,7 @@ impl Shared {
 
 /// Reads messages until one is invalid or the connection ends.
 pub(super) fn frames(stream: TcpStream, mut came: impl FnMut(Message) -> io::Result<()>) -> io::Result<()> {
-    each_frame(stream, |frame| came(decode(frame).map_err(io::Error::other)?))
+    Unit::Frames.each(stream, |frame| came(decode(frame).map_err(io::Error::other)?))
 }
 
 impl Shared {

@@ -1,0 +1,173 @@
+//! The core of every proxy between local processes: it accepts, dials, forwards, cuts and stops.
+//!
+//! The user of a proxy decides what passes. It gets each frame or piece of bytes in a function, which
+//! writes it, holds it by waiting, or cuts the connection by returning an error.
+
+use std::io::{self, Read};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+
+use slotproof_model::wire::frame_length;
+
+/// A connection with a longer frame is closed.
+const MAX_FRAME: usize = 64 << 20;
+
+/// A port on the loopback address, at which a proxy accepts connections until this value is dropped.
+#[derive(Debug)]
+pub struct Proxy {
+    port: u16,
+    /// Present until [`Self::serve`] gives it to the thread.
+    listener: Option<TcpListener>,
+    thread: Option<JoinHandle<()>>,
+    is_stopped: Arc<AtomicBool>,
+}
+
+impl Proxy {
+    /// Listens on a port that the system chooses. Connections wait until [`Self::serve`] is called.
+    pub fn listen() -> io::Result<Self> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let port = listener.local_addr()?.port();
+        Ok(Self { port, listener: Some(listener), thread: None, is_stopped: Arc::default() })
+    }
+
+    /// Returns the port.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Gives each connection to `accepted`, in a thread of the proxy. Only the first call has an effect.
+    #[must_use]
+    pub fn serve(mut self, mut accepted: impl FnMut(TcpStream) + Send + 'static) -> Self {
+        let Some(listener) = self.listener.take() else { return self };
+        let is_stopped = Arc::clone(&self.is_stopped);
+        self.thread = Some(thread::spawn(move || {
+            let incoming = listener.incoming().take_while(|_| !is_stopped.load(Ordering::SeqCst));
+            for near in incoming.filter_map(Result::ok) {
+                // Without this option the connection is only slower.
+                let _ = near.set_nodelay(true);
+                accepted(near);
+            }
+        }));
+        self
+    }
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        self.is_stopped.store(true, Ordering::SeqCst);
+        // A connection wakes the thread, so that it ends.
+        if let Some(thread) = self.thread.take()
+            && dial(self.port).is_ok()
+        {
+            let _ = thread.join();
+        }
+    }
+}
+
+/// The parts in which bytes are forwarded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Unit {
+    /// Whole frames of the cluster bus. Any other bytes end the connection.
+    Frames,
+    /// The bytes of each read.
+    Bytes,
+}
+
+impl Unit {
+    /// Calls `came` with each part until the connection ends, or until `came` returns an error.
+    pub fn each(self, mut from: impl Read, mut came: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
+        let (mut bytes, mut piece) = (Vec::new(), vec![0; 64 << 10]);
+        loop {
+            let len = from.read(&mut piece)?;
+            if len == 0 {
+                return Ok(());
+            }
+            bytes.extend_from_slice(&piece[..len]);
+            while let Some(len) = self.length(&bytes)?.filter(|len| *len <= bytes.len()) {
+                came(&bytes[..len])?;
+                bytes.drain(..len);
+            }
+        }
+    }
+
+    /// Returns the length of the part with which `bytes` begin, if it is known yet.
+    fn length(self, bytes: &[u8]) -> io::Result<Option<usize>> {
+        match self {
+            Self::Frames => frame_length(bytes, MAX_FRAME).map_err(io::Error::other),
+            Self::Bytes => Ok(Some(bytes.len()).filter(|len| *len > 0)),
+        }
+    }
+}
+
+/// A connection that a proxy has accepted, and its continuation to the server.
+#[derive(Debug)]
+pub struct Pair {
+    near: TcpStream,
+    far: TcpStream,
+}
+
+/// A frame or a piece of bytes on its way through a [`Pair`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Part<'a> {
+    /// Its bytes.
+    pub bytes: &'a [u8],
+    /// Whether it goes to the server. Otherwise it comes from the server.
+    pub is_inward: bool,
+    to: &'a TcpStream,
+}
+
+impl Part<'_> {
+    /// Writes the part to its receiver.
+    pub fn pass(mut self) -> io::Result<()> {
+        io::Write::write_all(&mut self.to, self.bytes)
+    }
+}
+
+impl Pair {
+    /// Continues a connection to the server at `port`. After an error the client sees a closed
+    /// connection.
+    pub fn new(near: TcpStream, port: u16) -> io::Result<Arc<Self>> {
+        Ok(Arc::new(Self { near, far: dial(port)? }))
+    }
+
+    /// Gives each part to `came`, in one thread for each direction. Both connections are closed when
+    /// one of them ends, or when `came` returns an error.
+    pub fn forward(
+        self: &Arc<Self>,
+        unit: Unit,
+        came: impl Fn(Part<'_>) -> io::Result<()> + Send + Sync + 'static,
+    ) {
+        let came = Arc::new(came);
+        for is_inward in [true, false] {
+            let (pair, came) = (Arc::clone(self), Arc::clone(&came));
+            thread::spawn(move || {
+                let (from, to) = if is_inward { (&pair.near, &pair.far) } else { (&pair.far, &pair.near) };
+                // An error ends the connection, as it would without a proxy.
+                let _ = unit.each(from, |bytes| came(Part { bytes, is_inward, to }));
+                pair.cut();
+            });
+        }
+    }
+
+    /// Closes both connections.
+    pub fn cut(&self) {
+        cut(&self.near);
+        cut(&self.far);
+    }
+}
+
+/// Connects to a port on the loopback address.
+pub(crate) fn dial(port: u16) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Closes a connection, also for the threads that read it. It may be closed already.
+pub(crate) fn cut(stream: &TcpStream) {
+    let _ = stream.shutdown(Shutdown::Both);
+}
