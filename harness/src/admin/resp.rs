@@ -217,6 +217,16 @@ impl Connection {
     }
 }
 
+/// Returns the `name:value` lines of a reply such as INFO or CLUSTER INFO.
+pub(crate) fn info_fields(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    text.lines().filter_map(|line| line.trim_end().split_once(':'))
+}
+
+/// Returns the value of a field in a reply such as INFO or CLUSTER INFO.
+pub fn info_field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    info_fields(text).find(|(field, _)| *field == name).map(|(_, value)| value)
+}
+
 /// Splits `host:port` into host and port. Removes the brackets of an IPv6 address.
 pub fn split_address(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;

@@ -11,6 +11,7 @@ use super::masterless::is_empty_target;
 use super::survey::{Absent, Survey};
 use super::{Console, failed, within};
 use crate::admin::reshard::{Access, Peer};
+use crate::admin::resp::info_field;
 
 /// How a replica replaces its master.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,7 +104,5 @@ fn obstacle(survey: &mut Survey, replica: &NodeId, start: Start) -> io::Result<O
 
 /// Returns a field of a reply that consists of `name:value` lines.
 fn field(peer: &mut Peer, words: &[&str], name: &str) -> io::Result<Option<String>> {
-    let text = peer.text(words)?;
-    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    Ok(line.map(|value| value.trim().to_string()))
+    Ok(info_field(&peer.text(words)?, name).map(String::from))
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use slotproof_model::nodes_conf::{self, Loaded};
 use slotproof_model::{Slot, key_slot};
 
-use crate::admin::resp::{Connection, Value};
+use crate::admin::resp::{Connection, Value, info_field};
 
 /// The number of requests that are sent before their replies are read.
 const BATCH: usize = 512;
@@ -232,8 +232,7 @@ impl Peer {
     pub(super) fn epochs(&mut self) -> io::Result<[u64; 2]> {
         let text = self.text(&["CLUSTER", "INFO"])?;
         let field = |name: &str| {
-            let line = text.lines().find_map(|l| l.strip_prefix(name)?.strip_prefix(':'));
-            let value = line.and_then(|v| v.trim().parse().ok());
+            let value = info_field(&text, name).and_then(|v| v.parse().ok());
             value.ok_or_else(|| self.wrong("CLUSTER INFO", &format!("has no {name}")))
         };
         Ok([field("cluster_my_epoch")?, field("cluster_current_epoch")?])
