@@ -1,6 +1,8 @@
 //! Tests of clusters of Slotproof nodes. They are formed, used, resharded under load while the
 //! operator is killed, restarted, and replayed.
 
+mod ports;
+
 use std::io;
 
 use crate::support::{slotproof, tool};

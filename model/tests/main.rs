@@ -6,7 +6,6 @@ mod any_input;
 mod check;
 mod confirmation;
 mod pair;
-mod redis_server;
 mod route;
 mod seeded;
 mod shard;

@@ -2,26 +2,21 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use tempfile::TempDir;
+use crate::support::folder::Folder;
+use crate::support::{TestClient, TestServer, field, files_in, info, wait_for};
 
-use crate::support::{TestClient, TestServer, field, files_in, free_port, info, wait_for};
-
-/// A directory, and the servers that start in it one after the other.
+/// A folder whose servers keep an append-only file, and their options.
 pub(crate) struct Home {
-    dir: TempDir,
+    dir: Folder,
     options: Vec<String>,
 }
 
 impl Home {
     pub(crate) fn new(options: &[&str]) -> Self {
-        let options =
-            ["--appendonly", "yes", "--enable-debug-command", "yes", "--save", ""].iter().chain(options);
-        Self {
-            dir: TempDir::new().expect("a directory"),
-            options: options.map(ToString::to_string).collect(),
-        }
+        let options = ["--appendonly", "yes", "--enable-debug-command", "yes"].iter().chain(options);
+        Self { dir: Folder::empty(), options: options.map(ToString::to_string).collect() }
     }
 
     /// Returns this directory with more options for its servers.
@@ -30,34 +25,26 @@ impl Home {
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join("appendonlydir").join(name)
+        self.dir.path("appendonlydir").join(name)
     }
 
     pub(crate) fn command(&self, program: &str) -> (Command, u16) {
-        let (mut command, port) = (Command::new(program), free_port());
-        command.args(["--port", &port.to_string(), "--dir", &self.dir.path().display().to_string()]);
+        let (mut command, port) = self.dir.command(Command::new(program));
         command.args(&self.options);
         (command, port)
     }
 
     pub(crate) fn start(&self) -> TestServer {
         let (mut command, port) = self.command(env!("CARGO_BIN_EXE_slotproof-node"));
-        command.env("SLOTPROOF_DURABLE", self.dir.path().join("durable"));
+        command.env("SLOTPROOF_DURABLE", self.dir.path("durable"));
         TestServer::spawn(command, port)
     }
 
     /// Starts a server that must refuse the files. Returns its output.
     fn refused(&self) -> String {
-        loop {
-            let (mut command, _) = self.command(env!("CARGO_BIN_EXE_slotproof-node"));
-            let output = command.stdin(Stdio::null()).output().expect("it ends");
-            assert!(!output.status.success());
-            let said = String::from_utf8_lossy(&output.stdout).into_owned();
-            // Another test may have taken the port first.
-            if !said.contains("Address already in use") {
-                return said;
-            }
-        }
+        let output = self.dir.output(&self.options.iter().map(String::as_str).collect::<Vec<_>>());
+        assert!(!output.status.success());
+        String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
     pub(crate) fn files(&self) -> Vec<String> {
@@ -81,7 +68,7 @@ impl Home {
 
     /// Returns the record of what fsync has made durable.
     pub(crate) fn durable(&self) -> String {
-        fs::read_to_string(self.dir.path().join("durable")).expect("a record")
+        fs::read_to_string(self.dir.path("durable")).expect("a record")
     }
 }
 
@@ -273,14 +260,14 @@ fn a_manifest_that_does_not_fit_is_refused() {
     );
     assert!(said.trim_end().ends_with("Invalid AOF manifest file format"), "{said}");
     fs::remove_dir_all(home.path("")).expect("removed");
-    fs::write(home.dir.path().join("appendonlydir"), "").expect("written");
+    fs::write(home.dir.path("appendonlydir"), "").expect("written");
     assert!(home.refused().contains("Can't open or create append-only dir"));
 }
 
 #[test]
 fn the_single_file_of_older_versions_is_taken_over() {
     let home = Home::new(&[]);
-    let old = home.dir.path().join("appendonly.aof");
+    let old = home.dir.path("appendonly.aof");
     fs::write(&old, requests(&["SET a 1", "SELECT 2", "SET b 2"])).expect("written");
     let server = home.start();
     assert_eq!(server.client().run("GET a"), "\"1\"");

@@ -23,6 +23,7 @@ mod in_process;
 mod io_threads;
 mod long_scripts;
 mod migrate;
+mod model_against_redis;
 mod notifications;
 mod payloads;
 mod plain;

@@ -2,12 +2,12 @@
 //! of both.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process};
-use tempfile::TempDir;
 
 use crate::backup::{contents, fill, pipeline};
+use crate::support::folder::Folder;
 use crate::support::{Dice, TestClient, TestServer, field, info, wait_for};
 
 const MISCONF: &str = "-MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. \
@@ -15,33 +15,14 @@ const MISCONF: &str = "-MISCONF Redis is configured to save RDB snapshots, but i
                        report errors during writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). \
                        Please check the Redis logs for details about the RDB error.";
 
-/// A directory that stays when its servers end.
-struct Home(TempDir);
+/// Starts a server that has a save point.
+fn start(home: &Folder, options: &[&str]) -> TestServer {
+    let ours = ["--dir", home.name(), "--enable-debug-command", "yes", "--save", "3600 1"];
+    TestServer::start(&[&ours, options].concat())
+}
 
-impl Home {
-    fn new() -> Self {
-        Self(tempfile::tempdir().expect("a directory"))
-    }
-
-    fn path(&self) -> &str {
-        self.0.path().to_str().expect("a name")
-    }
-
-    fn file(&self) -> PathBuf {
-        self.0.path().join("dump.rdb")
-    }
-
-    fn start(&self, options: &[&str]) -> TestServer {
-        let ours = ["--dir", self.path(), "--enable-debug-command", "yes", "--save", "3600 1"];
-        TestServer::start(&[&ours, options].concat())
-    }
-
-    /// Runs a server that is not expected to start.
-    fn try_start(&self, options: &[&str]) -> Output {
-        let port = crate::support::free_port().to_string();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_slotproof-node"));
-        command.args(["--port", &port, "--dir", self.path()]).args(options).output().expect("it ran")
-    }
+fn file_in(home: &Folder) -> PathBuf {
+    home.path("dump.rdb")
 }
 
 fn signal(server: &TestServer, signal: Signal) {
@@ -59,9 +40,9 @@ fn status(client: &mut TestClient) -> String {
 
 #[test]
 fn all_keys_are_there_after_a_restart() {
-    let home = Home::new();
+    let home = Folder::empty();
     let before = {
-        let server = home.start(&[]);
+        let server = start(&home, &[]);
         let mut client = server.client();
         fill(&mut client);
         assert!(info(&mut client, "rdb_changes_since_last_save") > 900);
@@ -74,7 +55,7 @@ fn all_keys_are_there_after_a_restart() {
         // The server ends with SIGKILL here.
         contents(&mut client, 16)
     };
-    let mut server = home.start(&[]);
+    let mut server = start(&home, &[]);
     let mut client = server.client();
     assert_eq!(contents(&mut client, 16), before);
     assert_eq!(info(&mut client, "rdb_last_load_keys_loaded"), before.len());
@@ -87,13 +68,13 @@ fn all_keys_are_there_after_a_restart() {
     signal(&server, Signal::TERM);
     assert!(server.child.wait().expect("it ends").success());
     server.wait_for("DB saved on disk");
-    assert_eq!(home.start(&[]).client().run("GET new"), "\"v\"", "the end saves too");
+    assert_eq!(start(&home, &[]).client().run("GET new"), "\"v\"", "the end saves too");
 }
 
 #[test]
 fn a_background_save_shows_one_moment() {
-    let home = Home::new();
-    let server = home.start(&["--rdb-key-save-delay", "500000", "--save", ""]);
+    let home = Folder::empty();
+    let server = start(&home, &["--rdb-key-save-delay", "500000", "--save", ""]);
     let mut client = server.client();
     let sets: Vec<String> = (0..100).map(|i| format!("SET k:{i} {i}")).collect();
     pipeline(&mut client, &sets);
@@ -113,7 +94,7 @@ fn a_background_save_shows_one_moment() {
     wait_for("it is saved", || info(&mut client, "rdb_bgsave_in_progress") == 0);
     assert_eq!(status(&mut client), "ok");
     drop(server);
-    let server = home.start(&[]);
+    let server = start(&home, &[]);
     let mut client = server.client();
     assert_eq!((client.run("DBSIZE"), client.run("GET k:7")), (":100".into(), "\"7\"".into()));
     assert_eq!(client.run("SELECT 1"), "+OK");
@@ -122,8 +103,8 @@ fn a_background_save_shows_one_moment() {
 
 #[test]
 fn flushall_ends_a_background_save() {
-    let home = Home::new();
-    let mut server = home.start(&["--rdb-key-save-delay", "10000000", "--save", ""]);
+    let home = Folder::empty();
+    let mut server = start(&home, &["--rdb-key-save-delay", "10000000", "--save", ""]);
     let mut client = server.client();
     assert_eq!(client.run("MSET a 1 b 2 c 3"), "+OK");
     assert_eq!(client.run("BGSAVE"), "+Background saving started");
@@ -136,7 +117,7 @@ fn flushall_ends_a_background_save() {
     assert_eq!(client.run("BGSAVE"), "+Background saving started");
     assert_eq!(client.run("FLUSHALL"), "+OK");
     assert_eq!(info(&mut client, "rdb_changes_since_last_save"), 0);
-    assert!(home.file().exists());
+    assert!(file_in(&home).exists());
     // FLUSHALL in a transaction does not wait. BGSAVE runs after the transaction.
     assert_eq!(client.run("CONFIG SET rdb-key-save-delay 0"), "+OK");
     for line in ["MULTI", "FLUSHALL", "SET a 2", "BGSAVE"] {
@@ -145,7 +126,7 @@ fn flushall_ends_a_background_save() {
     assert_eq!(client.run("EXEC"), "[+OK, +OK, +Background saving scheduled]");
     server.wait_for("Background saving terminated with success");
     drop(server);
-    assert_eq!(home.start(&[]).client().run("GET a"), "\"2\"");
+    assert_eq!(start(&home, &[]).client().run("GET a"), "\"2\"");
 }
 
 #[test]
@@ -161,15 +142,15 @@ fn a_save_point_saves() {
 
 #[test]
 fn clients_get_errors_while_data_is_loaded() {
-    let home = Home::new();
+    let home = Folder::empty();
     {
-        let server = home.start(&[]);
+        let server = start(&home, &[]);
         let mut client = server.client();
         pipeline(&mut client, &(0..100).map(|i| format!("SET k:{i} {i}")).collect::<Vec<_>>());
         assert_eq!(client.run("SAVE"), "+OK");
     }
-    let size = std::fs::metadata(home.file()).expect("a file").len();
-    let slow = ["--dir", home.path(), "--key-load-delay", "200000"];
+    let size = std::fs::metadata(file_in(&home)).expect("a file").len();
+    let slow = ["--dir", home.name(), "--save", "3600 1", "--key-load-delay", "200000"];
     let mut server = TestServer::start_loading(&slow);
     let mut client = server.client();
     const LOADING: &str = "-LOADING Redis is loading the dataset in memory";
@@ -194,15 +175,15 @@ fn clients_get_errors_while_data_is_loaded() {
     assert_eq!(client.run("PING"), LOADING);
     client.send_raw(b"SHUTDOWN SAVE\r\n");
     assert!(server.child.wait().expect("it ends").success());
-    assert_eq!(std::fs::metadata(home.file()).expect("a file").len(), size);
+    assert_eq!(std::fs::metadata(file_in(&home)).expect("a file").len(), size);
 }
 
 #[test]
 fn a_cluster_node_loads_its_keys() {
-    let home = Home::new();
+    let home = Folder::empty();
     let start = || {
         let bus = crate::support::free_port().to_string();
-        home.start(&["--cluster-enabled", "yes", "--cluster-port", &bus])
+        start(&home, &["--cluster-enabled", "yes", "--cluster-port", &bus])
     };
     let server = start();
     let mut client = server.client();
@@ -218,14 +199,14 @@ fn a_cluster_node_loads_its_keys() {
 
 #[test]
 fn a_file_that_cannot_be_loaded_ends_the_start() {
-    let home = Home::new();
+    let home = Folder::empty();
     {
-        let server = home.start(&[]);
+        let server = start(&home, &[]);
         let mut client = server.client();
         assert_eq!(client.run("MSET a 1 b 2"), "+OK");
         assert_eq!(client.run("SAVE"), "+OK");
     }
-    let good = std::fs::read(home.file()).expect("a file");
+    let good = std::fs::read(file_in(&home)).expect("a file");
     let mut damaged = good.clone();
     let last = damaged.len() - 1;
     damaged[last] ^= 1;
@@ -243,31 +224,31 @@ fn a_file_that_cannot_be_loaded_ends_the_start() {
         (&entry(b"\xf5\x00"), "Failed creating the library: Missing library metadata"),
         (b"REDIS0010\xfe\x10\x00\x01k\x01v", "database 16"),
     ] {
-        std::fs::write(home.file(), file).expect("written");
-        let output = home.try_start(&["--pidfile", "pid"]);
+        std::fs::write(file_in(&home), file).expect("written");
+        let output = home.output(&["--pidfile", "pid"]);
         let said = String::from_utf8_lossy(&output.stdout);
         assert_eq!(output.status.code(), Some(1), "{text}: {said}");
         assert!(
             said.contains("Fatal error loading the DB: dump.rdb: ") && said.contains(text),
             "{text}: {said}"
         );
-        assert_eq!(std::fs::read(home.file()).expect("a file"), file, "it is left as it is");
-        assert!(!home.0.path().join("pid").exists());
+        assert_eq!(std::fs::read(file_in(&home)).expect("a file"), file, "it is left as it is");
+        assert!(!home.path("pid").exists());
     }
-    std::fs::remove_file(home.file()).expect("removed");
-    std::fs::create_dir(home.file()).expect("a directory");
-    let output = home.try_start(&[]);
+    std::fs::remove_file(file_in(&home)).expect("removed");
+    std::fs::create_dir(file_in(&home)).expect("a directory");
+    let output = home.output(&[]);
     assert!(String::from_utf8_lossy(&output.stdout).contains("Fatal error loading the DB"), "{output:?}");
 }
 
 #[test]
 fn writes_are_refused_while_nothing_can_be_saved() {
-    let home = Home::new();
-    let server = home.start(&[]);
+    let home = Folder::empty();
+    let server = start(&home, &[]);
     let mut client = server.client();
     assert_eq!(client.run("SET k v"), "+OK");
     // This directory makes saving fail, even for the user root.
-    let obstacle = home.0.path().join(format!("temp-{}.rdb", server.child.id()));
+    let obstacle = home.path(&format!("temp-{}.rdb", server.child.id()));
     std::fs::create_dir(&obstacle).expect("a directory");
     assert_eq!(client.run("SAVE"), "-ERR");
     assert_eq!((status(&mut client), client.run("SET k w")), ("ok".into(), "+OK".into()), "as in Redis");
@@ -308,12 +289,12 @@ fn a_directory_without_permission_costs_no_data() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_full_disk_costs_the_save_and_not_the_process() {
-    let home = Home::new();
-    let server = home.start(&["--rdbcompression", "no"]);
+    let home = Folder::empty();
+    let server = start(&home, &["--rdbcompression", "no"]);
     let mut client = server.client();
     assert_eq!(client.run("SET small v"), "+OK");
     bgsave(&mut client);
-    let saved = std::fs::read(home.file()).expect("a file");
+    let saved = std::fs::read(file_in(&home)).expect("a file");
     let pid = Pid::from_raw(i32::try_from(server.child.id()).expect("a number of a process"));
     let limit = |current| {
         let limit = Rlimit { current, maximum: getrlimit(Resource::Fsize).maximum };
@@ -323,21 +304,21 @@ fn a_full_disk_costs_the_save_and_not_the_process() {
     assert_eq!(client.run_args(&[b"SET", b"large", &[b'x'; 200_000]]), "+OK");
     bgsave(&mut client);
     assert_eq!((status(&mut client), client.run("SET k v")), ("err".into(), MISCONF.into()));
-    assert_eq!(std::fs::read(home.file()).expect("a file"), saved, "the old file is whole");
-    assert_eq!(std::fs::read_dir(home.path()).expect("a directory").count(), 1, "nothing else is left");
+    assert_eq!(std::fs::read(file_in(&home)).expect("a file"), saved, "the old file is whole");
+    assert_eq!(std::fs::read_dir(home.name()).expect("a directory").count(), 1, "nothing else is left");
     limit(getrlimit(Resource::Fsize).current);
     bgsave(&mut client);
     assert_eq!((status(&mut client), client.run("SET k v")), ("ok".into(), "+OK".into()));
     drop(server);
-    assert_eq!(home.start(&[]).client().run("STRLEN large"), ":200000");
+    assert_eq!(start(&home, &[]).client().run("STRLEN large"), ":200000");
 }
 
 #[test]
 fn clients_that_write_wait_for_a_slow_disk() {
     const KEYS: usize = 100;
-    let home = Home::new();
+    let home = Folder::empty();
     let options = ["--rdbcompression", "no", "--save", "", "--rdb-save-incremental-fsync", "no"];
-    let server = home.start(&options);
+    let server = start(&home, &options);
     let mut client = server.client();
     let write_all = |client: &mut TestClient| {
         let value = vec![b'x'; 1 << 20];
@@ -347,7 +328,7 @@ fn clients_that_write_wait_for_a_slow_disk() {
     };
     write_all(&mut client);
     // A pipe without a reader blocks like a very slow disk.
-    let pipe = home.0.path().join(format!("temp-{}.rdb", server.child.id()));
+    let pipe = home.path(&format!("temp-{}.rdb", server.child.id()));
     assert!(Command::new("mkfifo").arg(&pipe).status().is_ok_and(|status| status.success()));
     assert_eq!(client.run("BGSAVE"), "+Background saving started");
     let mut other = server.client();
@@ -367,8 +348,8 @@ fn clients_that_write_wait_for_a_slow_disk() {
 
 #[test]
 fn shutdown_saves_or_goes_on() {
-    let home = Home::new();
-    let mut server = home.start(&["--shutdown-on-sigint", "nosave"]);
+    let home = Folder::empty();
+    let mut server = start(&home, &["--shutdown-on-sigint", "nosave"]);
     let mut client = server.client();
     for (line, reply) in [
         ("SHUTDOWN foo", "-ERR syntax error"),
@@ -379,7 +360,7 @@ fn shutdown_saves_or_goes_on() {
     ] {
         assert_eq!(client.run(line), reply, "{line}");
     }
-    std::fs::create_dir(home.file()).expect("a directory");
+    std::fs::create_dir(file_in(&home)).expect("a directory");
     const FAILED: &str = "-ERR Errors trying to SHUTDOWN. Check logs.";
     assert_eq!(client.run("SHUTDOWN"), FAILED);
     server.wait_for("Error trying to save the DB, can't exit.");
@@ -393,31 +374,31 @@ fn shutdown_saves_or_goes_on() {
     assert_eq!(client.run("SHUTDOWN ABORT"), "+OK");
     assert_eq!(client.run("DEBUG PAUSE-CRON 0"), "+OK");
     assert_eq!(client.run("PING"), "+PONG");
-    std::fs::remove_dir(home.file()).expect("removed");
+    std::fs::remove_dir(file_in(&home)).expect("removed");
     signal(&server, Signal::INT);
     assert!(server.child.wait().expect("it ends").success());
-    assert!(!home.file().exists(), "shutdown-on-sigint nosave");
+    assert!(!file_in(&home).exists(), "shutdown-on-sigint nosave");
 
-    let mut server = home.start(&["--save", ""]);
+    let mut server = start(&home, &["--save", ""]);
     assert_eq!(server.client().run("SET k v"), "+OK");
     server.client().send_raw(b"SHUTDOWN SAVE\r\n");
     assert!(server.child.wait().expect("it ends").success());
-    std::fs::remove_file(home.file()).expect("it was saved");
+    std::fs::remove_file(file_in(&home)).expect("it was saved");
 
     // A second SIGINT does not wait for the disk.
-    let mut server = home.start(&["--rdb-key-save-delay", "100000000"]);
+    let mut server = start(&home, &["--rdb-key-save-delay", "100000000"]);
     assert_eq!(server.client().run("MSET a 1 b 2"), "+OK");
     signal(&server, Signal::INT);
     server.wait_for("Saving the final RDB snapshot before exiting.");
     signal(&server, Signal::INT);
     assert_eq!(server.child.wait().expect("it ends").code(), Some(1));
-    assert_eq!(std::fs::read_dir(home.path()).expect("a directory").count(), 0);
+    assert_eq!(std::fs::read_dir(home.name()).expect("a directory").count(), 0);
 }
 
 #[test]
 fn debug_reload_merges_or_replaces() {
-    let home = Home::new();
-    let server = home.start(&[]);
+    let home = Folder::empty();
+    let server = start(&home, &[]);
     let mut client = server.client();
     for (line, reply) in [
         ("MSET a 1 b 2", "+OK"),
@@ -436,7 +417,7 @@ fn debug_reload_merges_or_replaces() {
         assert_eq!(client.run(line), reply, "{line}");
     }
     // A damaged file is refused before anything is dropped.
-    std::fs::write(home.file(), b"REDIS0010\xfe\x00\x00\x01k").expect("written");
+    std::fs::write(file_in(&home), b"REDIS0010\xfe\x00\x00\x01k").expect("written");
     assert_eq!(client.run("DEBUG RELOAD NOSAVE"), "-ERR Error trying to load the RDB dump");
     assert_eq!(client.run("DBSIZE"), ":5");
 }
@@ -445,10 +426,10 @@ fn debug_reload_merges_or_replaces() {
 /// number of writes so far. So the file shows whether it has the data of one moment.
 fn killed_while_it_saves(dice: &mut Dice, rounds: usize) {
     const KEYS: usize = 500;
-    let home = Home::new();
+    let home = Folder::empty();
     let (mut written, mut found) = (0, 0);
     for round in 0..rounds {
-        let server = home.start(&["--save", "", "--rdb-key-save-delay", "1"]);
+        let server = start(&home, &["--save", "", "--rdb-key-save-delay", "1"]);
         let mut client = server.client();
         let count = client.run("GET count").trim_matches('"').parse().unwrap_or(0);
         assert!(count >= found, "round {round}: {count} writes, and there had been {found}");
@@ -509,23 +490,23 @@ fn redis_and_we_load_files_of_each_other() {
         &["--maxmemory-policy", "volatile-lfu", "--rdbcompression", "no"],
         &["--rdbchecksum", "no"],
     ] {
-        let (ours, theirs) = (Home::new(), Home::new());
+        let (ours, theirs) = (Folder::empty(), Folder::empty());
         let saved = {
-            let server = ours.start(options);
+            let server = start(&ours, options);
             let mut client = server.client();
             fill(&mut client);
             assert_eq!(client.run("SAVE"), "+OK");
             contents(&mut client, 16)
         };
-        check(&ours.file());
-        std::fs::copy(ours.file(), theirs.file()).expect("copied");
+        check(&file_in(&ours));
+        std::fs::copy(file_in(&ours), file_in(&theirs)).expect("copied");
         {
-            let redis = TestServer::start_redis(&[&["--dir", theirs.path()], options].concat());
+            let redis = TestServer::start_redis(&[&["--dir", theirs.name()], options].concat());
             let mut client = redis.client();
             assert_eq!(contents(&mut client, 16), saved, "{options:?}");
             assert_eq!(client.run("SAVE"), "+OK");
         }
-        let server = theirs.start(options);
+        let server = start(&theirs, options);
         assert_eq!(contents(&mut server.client(), 16), saved, "{options:?}");
     }
 }

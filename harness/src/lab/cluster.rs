@@ -4,18 +4,18 @@
 use std::fs::File;
 use std::io::{self, PipeReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
-use crate::admin::resp::{Connection, Value};
+use crate::admin::resp::{Connection, Value, info_field};
+use crate::lab::launcher::{NotReady, on_port};
 use crate::lab::ports::{BUS_OFFSET, ReservedPort};
 use crate::lab::watchdog::{Leash, Watchdog};
 
-/// How long to wait for a condition before an error is returned.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub use crate::lab::launcher::{PATIENCE, Process};
 
 /// Which program a node runs.
 #[derive(Clone, Debug)]
@@ -26,17 +26,6 @@ pub enum Program {
     Redis,
     /// Another program that takes the options of redis-server.
     Compatible(PathBuf),
-}
-
-/// A child process that is killed when this value is dropped.
-#[derive(Debug)]
-pub struct Process(pub Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 /// A node of a cluster, which runs as a process.
@@ -243,7 +232,7 @@ impl Node {
     fn start(&mut self) -> io::Result<()> {
         self.lives += 1;
         let log = File::create(self.dir.join(format!("log-{}", self.lives)))?;
-        let mut command = match &self.program {
+        let program = match &self.program {
             Program::Slotproof(path, leading) => {
                 let mut c = Command::new(path);
                 c.args(leading);
@@ -252,46 +241,41 @@ impl Node {
             Program::Redis => Command::new("redis-server"),
             Program::Compatible(path) => Command::new(path),
         };
-        command.args(["--port", &self.port.to_string(), "--bind", "127.0.0.1", "--cluster-enabled", "yes"]);
-        command.args(["--dir", &self.dir.to_string_lossy()]);
         // Keys survive a restart only if the extra options ask for it.
-        command.args(["--save", ""]);
+        let mut command = on_port(program, self.port);
+        command.args([
+            "--bind",
+            "127.0.0.1",
+            "--cluster-enabled",
+            "yes",
+            "--dir",
+            &self.dir.to_string_lossy(),
+        ]);
         command.args(&self.extra).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let mut trace = None;
         if self.extra.last().is_some_and(|option| option == "--trace") {
             // The node writes to a pipe, so that a full disk does not end its trace.
             let (reader, writer) = io::pipe()?;
             command.arg("/dev/stdin").stdin(writer);
-            trace = Some(reader);
+            trace =
+                Some((reader, File::create(self.dir.join(format!("{}-{}.trace", self.port, self.lives)))?));
         }
-        let child = command.spawn()?;
-        // The command still holds the writing end of the pipe. The trace ends only when no process
-        // has that end open.
-        drop(command);
-        let pid = child.id();
+        let mut process = Process::spawn(command)?;
+        let pid = process.id();
         self.leash.watch(pid);
-        self.process = Some(Process(child));
-        if let Some(trace) = trace {
-            let file = File::create(self.dir.join(format!("{}-{}.trace", self.port, self.lives)))?;
+        if let Some((trace, file)) = trace {
             self.tracer = Some(std::thread::spawn(move || copy_trace(trace, file)));
         }
-        let started = Instant::now();
-        loop {
-            // Only an answer of this very process counts.
-            if self.field("INFO server", "process_id").is_ok_and(|told| told == pid.to_string()) {
-                return Ok(());
-            }
-            let ended = self.process.as_mut().is_some_and(|p| matches!(p.0.try_wait(), Ok(Some(_))));
-            if ended || started.elapsed() > PATIENCE {
-                self.kill();
-                let log = std::fs::read_to_string(self.dir.join(format!("log-{}", self.lives)))?;
-                return Err(io::Error::other(format!(
-                    "the node at port {} did not start:\n{log}",
-                    self.port
-                )));
-            }
-            std::thread::park_timeout(Duration::from_millis(5));
+        // Only an answer of this very process counts.
+        let is_ready = || self.field("INFO server", "process_id").is_ok_and(|told| told == pid.to_string());
+        let ready = process.wait_until(is_ready);
+        self.process = Some(process);
+        if ready.is_err() {
+            self.kill();
+            let log = std::fs::read_to_string(self.dir.join(format!("log-{}", self.lives)))?;
+            return Err(io::Error::other(format!("the node at port {} did not start:\n{log}", self.port)));
         }
+        Ok(())
     }
 
     /// Returns its address, `127.0.0.1:port`.
@@ -328,9 +312,9 @@ impl Node {
     /// Returns a field of a reply that consists of `name:value` lines.
     fn field(&self, command: &str, field: &str) -> io::Result<String> {
         let text = self.ask(command)?.text().unwrap_or_default();
-        let line = text.lines().find_map(|l| l.strip_prefix(field)?.strip_prefix(':'));
-        line.map(|v| v.trim().to_string())
-            .ok_or_else(|| io::Error::other(format!("{command} has no {field}")))
+        let value =
+            info_field(&text, field).ok_or_else(|| io::Error::other(format!("{command} has no {field}")))?;
+        Ok(value.to_string())
     }
 
     /// Returns all nodes as this node sees them.
@@ -420,17 +404,11 @@ impl Node {
         let Some(mut process) = self.process.take() else { return Err(io::Error::other("it does not run")) };
         self.leash.release(process.0.id());
         signal(process.0.id(), "TERM")?;
-        let until = Instant::now() + PATIENCE;
-        loop {
-            if let Some(status) = process.0.try_wait()? {
-                self.finish_trace();
-                return Ok(status);
-            }
-            if Instant::now() > until {
-                return Err(io::Error::other("it does not end on SIGTERM"));
-            }
-            std::thread::park_timeout(Duration::from_millis(5));
+        if process.wait_until(|| false) == Err(NotReady::Late) {
+            return Err(io::Error::other("it does not end on SIGTERM"));
         }
+        self.finish_trace();
+        process.wait()
     }
 
     /// Kills the node if it runs, and starts it again in the same directory and on the same ports.

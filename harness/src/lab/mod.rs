@@ -8,6 +8,7 @@ pub mod conform;
 pub mod demo;
 pub mod gate;
 pub mod history;
+mod launcher;
 pub mod load;
 pub mod ports;
 pub mod proxy;

@@ -48,35 +48,3 @@ impl ReservedPort {
         Ok(Self { number: bound.port(), _socket: socket })
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use std::net::{TcpListener, TcpStream};
-
-    use super::*;
-
-    #[test]
-    fn a_port_stays_reserved_after_its_server_has_ended() -> io::Result<()> {
-        let ports = ReservedPort::for_node()?;
-        assert_eq!(ports[1].number, ports[0].number + BUS_OFFSET);
-        for port in &ports {
-            let address = (Ipv4Addr::LOCALHOST, port.number);
-            assert_eq!(TcpStream::connect(address).unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
-            drop(TcpListener::bind(address)?);
-            assert_eq!(ReservedPort::at(port.number).unwrap_err().kind(), io::ErrorKind::AddrInUse);
-        }
-        Ok(())
-    }
-
-    /// The system chooses among fewer than 30,000 ports, so without a reservation it would choose some of
-    /// these.
-    #[test]
-    fn the_system_does_not_choose_a_reserved_port() -> io::Result<()> {
-        let ports = (0..20).map(|_| ReservedPort::any()).collect::<io::Result<Vec<_>>>()?;
-        for _ in 0..50_000 {
-            let chosen = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
-            assert!(ports.iter().all(|port| port.number != chosen), "port {chosen}");
-        }
-        Ok(())
-    }
-}

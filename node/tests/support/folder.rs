@@ -1,11 +1,11 @@
 //! A directory in which several servers start, one after the other or at the same time.
 
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Output, Stdio};
 
 use tempfile::TempDir;
 
-use super::{TestServer, free_port};
+use super::{READY, TestServer, free_port, on_port, slotproof};
 
 /// The directory, which is removed when the test ends.
 pub struct Folder(TempDir);
@@ -54,24 +54,31 @@ impl Folder {
         said.to_owned()
     }
 
+    /// Returns the command for a server in this directory, and its port.
+    pub fn command(&self, program: Command) -> (Command, u16) {
+        let port = free_port();
+        let mut command = on_port(program, port);
+        command.args(["--dir", self.name()]);
+        (command, port)
+    }
+
+    /// Runs a server that is expected to end by itself.
+    pub fn output(&self, options: &[&str]) -> Output {
+        self.command(slotproof()).0.args(options).stdin(Stdio::null()).output().expect("it ends")
+    }
+
     fn try_start(&self, limits: &str, options: &str) -> Result<TestServer, String> {
-        loop {
-            let (mut command, port) = (Command::new("sh"), free_port());
-            command
-                .args([
-                    "-c",
-                    &format!("{limits} exec \"$0\" \"$@\" 2>&1"),
-                    env!("CARGO_BIN_EXE_slotproof-node"),
-                ])
-                .args(["--bind", "127.0.0.1", "--port", &port.to_string()])
-                .args(["--cluster-port", &free_port().to_string(), "--dir", self.name(), "--save", ""])
-                .args(["--enable-protected-configs", "yes"])
-                .args(options.split_whitespace());
-            match TestServer::try_spawn(command, port) {
-                // Another test has taken the port first.
-                Err(said) if said.contains("Address already in use") => {}
-                result => return result,
-            }
-        }
+        let mut shell = Command::new("sh");
+        shell.args([
+            "-c",
+            &format!("{limits} exec \"$0\" \"$@\" 2>&1"),
+            env!("CARGO_BIN_EXE_slotproof-node"),
+        ]);
+        let (mut command, port) = self.command(shell);
+        command
+            .args(["--bind", "127.0.0.1", "--cluster-port", &free_port().to_string()])
+            .args(["--enable-protected-configs", "yes"])
+            .args(options.split_whitespace());
+        TestServer::spawn_to(command, port, READY)
     }
 }

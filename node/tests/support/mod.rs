@@ -2,23 +2,29 @@
 #![allow(dead_code, unreachable_pub, missing_docs)]
 
 pub mod folder;
+#[path = "../../../harness/src/lab/launcher.rs"]
+mod launcher;
 pub mod peer;
+#[path = "../../../harness/src/lab/ports.rs"]
+mod ports;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Mutex;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
-use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
+
+use launcher::{NotReady, PATIENCE, Process, on_port};
+use ports::ReservedPort;
 
 /// A server that is stopped when the test ends.
 pub struct TestServer {
-    pub child: Child,
+    pub child: Process,
     pub port: u16,
     pub dir: TempDir,
     /// The lines that the server writes to its standard output. A thread reads them, so the server
@@ -26,34 +32,25 @@ pub struct TestServer {
     pub log: Receiver<String>,
 }
 
-/// How long a test waits for something that a server has to do or to say.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The line of the log after which a server serves clients.
+const READY: &str = "Ready to accept connections";
+/// How many ports stay reserved. Each of them takes a file descriptor.
+const MAX_RESERVED: usize = 128;
 
-/// Returns a port on which a server can listen. It never returns a port twice.
-///
-/// A closed connection stays on the port for a minute (TIME_WAIT). So the system chooses the port for
-/// no other socket before the server has started.
+/// Returns a port on which a server can listen. The system chooses it for no other socket, until the
+/// tests have asked for [`MAX_RESERVED`] further ports.
 pub fn free_port() -> u16 {
-    static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    let reserve = || -> std::io::Result<u16> {
-        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
-        socket.set_reuse_address(true)?;
-        socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
-        socket.listen(1)?;
-        let address = socket.local_addr()?.as_socket().expect("an IP address");
-        let _client = TcpStream::connect(address)?;
-        // The side that closes first keeps the port. A process that another test starts just now has
-        // copies of these descriptors, so they are shut down and not only dropped.
-        socket.accept()?.0.shutdown(Shutdown::Both)?;
-        socket.shutdown(Shutdown::Both)?;
-        Ok(address.port())
-    };
-    loop {
-        let port = reserve().expect("a free port");
-        if GIVEN.lock().expect("no test panics while it holds the set").insert(port) {
-            return port;
-        }
-    }
+    static RESERVED: Mutex<VecDeque<ReservedPort>> = Mutex::new(VecDeque::new());
+    let port = ReservedPort::any().expect("a free port");
+    let mut reserved = RESERVED.lock().expect("no test panics while it holds the ports");
+    reserved.truncate(MAX_RESERVED - 1);
+    reserved.push_front(port);
+    reserved[0].number
+}
+
+/// Returns the command for a Slotproof process.
+pub fn slotproof() -> Command {
+    Command::new(env!("CARGO_BIN_EXE_slotproof-node"))
 }
 
 /// Returns options that all servers get before their own. `SLOTPROOF_TEST_OPTIONS="--io-threads 4"
@@ -73,83 +70,57 @@ pub fn with_files(files: u32) -> Command {
 impl TestServer {
     /// Starts Slotproof with these options, and returns when it serves clients.
     pub fn start(options: &[&str]) -> Self {
-        let program = || Command::new(env!("CARGO_BIN_EXE_slotproof-node"));
-        Self::on_free_ports(program, || (options.iter().map(ToString::to_string).collect(), ())).0
+        Self::start_as(slotproof(), options, READY)
     }
 
     /// Starts a Slotproof cluster node. Also returns the port of its bus.
     pub fn start_node(options: &[&str]) -> (Self, u16) {
-        Self::start_node_as(|| Command::new(env!("CARGO_BIN_EXE_slotproof-node")), options)
+        Self::start_node_as(slotproof(), options)
     }
 
     /// Starts a cluster node that may open this number of files. It has only one thread for
     /// clients, because others need descriptors of their own.
     pub fn start_node_with_files(files: u32, options: &[&str]) -> (Self, u16) {
-        Self::start_node_as(|| with_files(files), &[&["--io-threads", "1"], options].concat())
+        Self::start_node_as(with_files(files), &[&["--io-threads", "1"], options].concat())
     }
 
-    fn start_node_as(program: impl Fn() -> Command, options: &[&str]) -> (Self, u16) {
-        Self::on_free_ports(program, || {
-            let bus = free_port();
-            let port = bus.to_string();
-            let ours = ["--cluster-enabled", "yes", "--cluster-port", &port];
-            (ours.iter().chain(options).map(ToString::to_string).collect(), bus)
-        })
+    fn start_node_as(program: Command, options: &[&str]) -> (Self, u16) {
+        let bus = free_port();
+        let ours = ["--cluster-enabled", "yes", "--cluster-port", &bus.to_string()];
+        (Self::start_as(program, &[&ours, options].concat(), READY), bus)
     }
 
-    /// Starts Slotproof on free ports. `options` is called again for each attempt, because another
-    /// process may take a port before the server starts.
-    fn on_free_ports<T>(
-        program: impl Fn() -> Command,
-        mut options: impl FnMut() -> (Vec<String>, T),
-    ) -> (Self, T) {
-        let mut last = String::new();
-        for _ in 0..5 {
-            let (port, (options, more)) = (free_port(), options());
-            let mut command = program();
-            command
-                .args(["--port", &port.to_string(), "--save", ""])
-                .args(options_for_all().split_whitespace())
-                .args(options);
-            match Self::try_spawn(command, port) {
-                Ok(server) => return (server, more),
-                Err(said) if said.contains("Address already in use") => last = said,
-                Err(said) => panic!("{said}"),
-            }
-        }
-        panic!("{last}")
+    /// Starts Slotproof on a free port, and reads its log up to a line with this text.
+    fn start_as(program: Command, options: &[&str], text: &str) -> Self {
+        let port = free_port();
+        let mut command = on_port(program, port);
+        command.args(options_for_all().split_whitespace()).args(options);
+        Self::spawn_to(command, port, text).unwrap_or_else(|said| panic!("{said}"))
     }
 
     /// Starts the redis-server that is installed on this machine.
     pub fn start_redis(options: &[&str]) -> Self {
         let port = free_port();
-        let mut command = Command::new("redis-server");
-        command.args(["--port", &port.to_string(), "--save", ""]).args(options);
+        let mut command = on_port(Command::new("redis-server"), port);
+        command.args(options);
         Self::spawn(command, port)
     }
 
     /// Starts Slotproof with these options, and returns as soon as it listens. It may still be
     /// loading.
     pub fn start_loading(options: &[&str]) -> Self {
-        let port = free_port();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_slotproof-node"));
-        command.args(["--port", &port.to_string()]).args(options_for_all().split_whitespace()).args(options);
-        Self::spawn_to(command, port, "Server initialized").unwrap_or_else(|said| panic!("{said}"))
+        Self::start_as(slotproof(), options, "Server initialized")
     }
 
     pub fn spawn(command: Command, port: u16) -> Self {
-        Self::try_spawn(command, port).unwrap_or_else(|said| panic!("{said}"))
-    }
-
-    fn try_spawn(command: Command, port: u16) -> Result<Self, String> {
-        Self::spawn_to(command, port, "Ready to accept connections")
+        Self::spawn_to(command, port, READY).unwrap_or_else(|said| panic!("{said}"))
     }
 
     /// Starts a server, and reads its log up to a line with this text.
     fn spawn_to(mut command: Command, port: u16, text: &str) -> Result<Self, String> {
         let dir = TempDir::new().expect("a directory");
-        let mut child =
-            command.current_dir(dir.path()).stdout(Stdio::piped()).spawn().expect("the server starts");
+        command.current_dir(dir.path()).stdout(Stdio::piped());
+        let mut child = Process::spawn(command).expect("the server starts");
         let mut output = BufReader::new(child.stdout.take().expect("its output"));
         let (sender, log) = mpsc::channel();
         std::thread::spawn(move || {
@@ -171,19 +142,24 @@ impl TestServer {
     }
 
     fn read_to(&mut self, text: &str) -> Result<String, String> {
-        let mut seen = String::new();
-        loop {
-            match self.log.recv_timeout(PATIENCE) {
-                Ok(line) if line.contains(text) => return Ok(line),
-                Ok(line) => seen.push_str(&line),
-                Err(RecvTimeoutError::Timeout) => {
-                    panic!("waited in vain for the log line {text:?}; the server said\n{seen}")
-                }
-                Err(RecvTimeoutError::Disconnected) => {
-                    return Err(format!("the server ended without saying {text:?}; it said\n{seen}"));
-                }
-            }
+        let (mut seen, mut found) = (String::new(), None);
+        let mut is_it = |line: &String| {
+            seen.push_str(line);
+            line.contains(text)
+        };
+        let waited = self.child.wait_until(|| {
+            found = self.log.try_iter().find(&mut is_it);
+            found.is_some()
+        });
+        if waited == Err(NotReady::Ended) {
+            // The last lines of the server may still be on their way.
+            found = self.log.iter().find(is_it);
         }
+        assert!(
+            waited != Err(NotReady::Late),
+            "waited in vain for the log line {text:?}; the server said\n{seen}"
+        );
+        found.ok_or_else(|| format!("the server ended without saying {text:?}; it said\n{seen}"))
     }
 
     pub fn client(&self) -> TestClient {
@@ -215,13 +191,6 @@ impl TestServer {
         let next = acknowledged() + 1;
         replica.send(&[b"REPLCONF", b"ACK", next.to_string().as_bytes()]);
         wait_for("the acknowledgement is read", || acknowledged() == next);
-    }
-}
-
-impl Drop for TestServer {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -1,9 +1,7 @@
 //! The seeds of the fuzz targets. The encoders of this project and a redis-server write them.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
-
+use slotproof::admin::resp::Value as Reply;
+use slotproof::lab::cluster::{Cluster, Program};
 use slotproof_model::wire::encode;
 use slotproof_model::{Body, Epoch, Flags, Heartbeat, Message, NodeId, SLOTS, Slot, SlotSet};
 use slotproof_node::data::{
@@ -271,28 +269,10 @@ const FILES: [(&str, &str); 5] = [
     ),
 ];
 
-/// A redis-server that ends with its test.
-struct Redis(Child);
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// Returns what redis-server dumps for a value of each type and encoding.
 fn dumps_of_redis() -> Vec<(String, Vec<u8>)> {
-    let port = TcpListener::bind("127.0.0.1:0").and_then(|l| l.local_addr()).expect("a port").port();
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut command = Command::new("redis-server");
-    command.args(["--port", &port.to_string(), "--save", "", "--list-max-listpack-size", "4"]);
-    let child = command.current_dir(dir.path()).stdout(Stdio::piped()).spawn().expect("redis-server");
-    let mut redis = Redis(child);
-    let log = BufReader::new(redis.0.stdout.take().expect("its output"));
-    let ready = log.lines().any(|line| line.is_ok_and(|l| l.contains("Ready to accept connections")));
-    assert!(ready, "redis-server starts");
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("a connection");
+    let options = ["--cluster-enabled", "no", "--list-max-listpack-size", "4"];
+    let redis = Cluster::start(1, &Program::Redis, &options, false).expect("redis-server starts");
     let long = "z".repeat(70);
     let many = "same ".repeat(30);
     let numbers = (0..520).map(|n| format!("{n} ")).collect::<String>();
@@ -314,17 +294,9 @@ fn dumps_of_redis() -> Vec<(String, Vec<u8>)> {
             ),
         ),
     ];
-    let mut ask = |line: &str| {
-        stream.write_all(format!("{line}\r\n").as_bytes()).expect("sent");
-        let mut reader = BufReader::new(&stream);
-        let mut head = String::new();
-        reader.read_line(&mut head).expect("a reply");
-        assert!(!head.starts_with('-'), "{line}: {head}");
-        let len = head.strip_prefix('$').map_or(0, |n| n.trim().parse::<usize>().expect("a length") + 2);
-        let mut bytes = vec![0; len];
-        reader.read_exact(&mut bytes).expect("the rest");
-        bytes.truncate(len.saturating_sub(2));
-        bytes
+    let ask = |line: &str| match redis.nodes[0].ask(line).expect(line) {
+        Reply::Bulk(bytes) => bytes,
+        _ => Vec::new(),
     };
     commands
         .map(|(name, line)| {

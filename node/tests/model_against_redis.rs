@@ -1,11 +1,6 @@
-//! Compares the texts and packets of a real redis-server 7.0 with those of this crate:
-//! `cargo test -p slotproof-model --test model redis_server -- --ignored`.
+//! Compares the texts and packets of a real redis-server 7.0 with those of the model.
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 use slotproof_model::nodes_conf::{parse, render};
 use slotproof_model::view::{Statistics, View};
@@ -15,59 +10,28 @@ use slotproof_model::{
     SavedNode, Slot, SlotSet,
 };
 
-/// A redis-server in a directory of its own. Both are removed when this value is dropped.
+use crate::support::{TestServer, free_port, peer};
+
+/// A redis-server in cluster mode.
 struct Redis {
-    child: Child,
-    dir: PathBuf,
-    port: u16,
+    server: TestServer,
     cport: u16,
 }
 
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        let _ = std::fs::remove_dir_all(&self.dir);
-    }
-}
-
 impl Redis {
-    /// Starts a server on ports that the system reports as free. Another process may take them
-    /// first, so it tries several times.
     fn start() -> Self {
-        (0..10).find_map(|_| Self::try_start()).expect("redis-server starts")
+        let cport = free_port();
+        let options = format!(
+            "--cluster-port {cport} --bind 127.0.0.1 --cluster-enabled yes --cluster-announce-hostname a.example.org"
+        );
+        Self { server: TestServer::start_redis(&options.split(' ').collect::<Vec<_>>()), cport }
     }
 
-    fn try_start() -> Option<Self> {
-        let free = [TcpListener::bind("127.0.0.1:0"), TcpListener::bind("127.0.0.1:0")];
-        let [port, cport] = free.map(|l| l.and_then(|l| l.local_addr()).expect("a free port").port());
-        let dir = std::env::temp_dir().join(format!("slotproof-redis-{}-{port}", std::process::id()));
-        std::fs::create_dir(&dir).expect("a new directory");
-        let child = Command::new("redis-server")
-            .current_dir(&dir)
-            .args(["--port", &port.to_string(), "--cluster-port", &cport.to_string()])
-            .args(["--bind", "127.0.0.1", "--cluster-enabled", "yes", "--save", ""])
-            .args(["--cluster-announce-hostname", "a.example.org"])
-            .stdout(Stdio::null())
-            .spawn()
-            .expect("redis-server is installed");
-        let mut server = Self { child, dir, port, cport };
-        let until = Instant::now() + Duration::from_secs(10);
-        while Instant::now() < until && server.child.try_wait().expect("a child").is_none() {
-            if TcpStream::connect(("127.0.0.1", port)).is_ok() && server.ask("PING") == "+PONG\r\n" {
-                return Some(server);
-            }
-            std::thread::yield_now();
-        }
-        None
-    }
-
-    /// Sends one inline command, and returns the whole reply.
+    /// Sends one inline command, and returns the bytes of the whole reply.
     fn ask(&self, command: &str) -> String {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port)).expect("the server listens");
-        stream.write_all(format!("{command}\r\nQUIT\r\n").as_bytes()).expect("it reads");
-        let mut reply = String::new();
-        stream.read_to_string(&mut reply).expect("it answers");
+        let (mut client, mut reply) = (self.server.client(), String::new());
+        client.send_raw(format!("{command}\r\nQUIT\r\n").as_bytes());
+        client.stream.read_to_string(&mut reply).expect("it answers");
         reply.strip_suffix("+OK\r\n").expect("the answer to QUIT").to_string()
     }
 
@@ -96,11 +60,11 @@ fn redis_server_writes_what_we_write() {
     ok(&format!("CLUSTER SETSLOT 9 IMPORTING {stranger}"));
     ok("CLUSTER SAVECONFIG");
 
-    let file = std::fs::read_to_string(redis.dir.join("nodes.conf")).expect("nodes.conf");
+    let file = std::fs::read_to_string(redis.server.dir.path().join("nodes.conf")).expect("nodes.conf");
     let loaded = parse(file.as_bytes()).expect("well formed").expect("not empty");
     assert_eq!(render(&loaded.saved, &loaded), file);
 
-    let announce = Address { ip: "".into(), port: redis.port, pport: 0, cport: redis.cport };
+    let announce = Address { ip: "".into(), port: redis.server.port, pport: 0, cport: redis.cport };
     let config = Config { announce, hostname: Some("a.example.org".into()), ..Config::default() };
     let mut saved = loaded.saved.clone();
     saved.nodes.push(SavedNode {
@@ -162,7 +126,7 @@ fn redis_server_understands_our_packets() {
             hostname: Some("b.example.org".into()),
         },
     };
-    let mut bus = TcpStream::connect(("127.0.0.1", redis.cport)).expect("the bus listens");
+    let mut bus = peer::connect(redis.cport);
     bus.write_all(&wire::encode(&ping)).expect("it reads");
     let mut packet = vec![0; 8];
     bus.read_exact(&mut packet).expect("it answers");
@@ -174,7 +138,7 @@ fn redis_server_understands_our_packets() {
     assert!(pong.is_heartbeat(Heartbeat::Pong));
     assert_eq!(pong.header.sender.as_str(), id);
     assert_eq!((pong.header.current_epoch, pong.header.config_epoch), (Epoch(7), Epoch(7)));
-    assert_eq!((pong.header.address.port, pong.header.address.cport), (redis.port, redis.cport));
+    assert_eq!((pong.header.address.port, pong.header.address.cport), (redis.server.port, redis.cport));
     assert_eq!(pong.header.flags, Flags::MYSELF.with(Flags::MASTER));
     let slots = [0, 1, 2, 3, 4, 5, 7, 16383].map(Slot::new);
     assert!(pong.header.slots.iter().eq(slots));
