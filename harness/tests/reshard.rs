@@ -1,6 +1,8 @@
 //! Tests that move slots between Slotproof nodes while the operator stops after any step. The next
 //! operator must finish the move, and no key may be lost.
 
+mod recipe;
+
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read};
 use std::ops::ControlFlow;

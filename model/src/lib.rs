@@ -140,6 +140,7 @@ mod message;
 pub mod migrate;
 mod note;
 mod protocol;
+pub mod recipe;
 mod route;
 pub mod rules;
 pub mod shard;

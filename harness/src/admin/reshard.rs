@@ -1,15 +1,8 @@
-//! Moves slots between masters, in the order of `redis-cli` (`clusterManagerMoveSlot`): IMPORTING
-//! at the target, MIGRATING at the source, the keys, NODE at the target, NODE at the source, NODE
-//! at the other masters.
+//! Moves slots between masters. The commands, their order and their waits are the recipe
+//! [`SlotMove`](slotproof_model::recipe::SlotMove), which a plan explores too.
 //!
 //! Every step can be repeated. If an operator dies at any step, the next one looks for open slots,
 //! and repeats all steps for each of them. Several slots are moved in groups (`group.rs`).
-//!
-//! **The target gets the slot only when its config epoch will be greater than the source's.** NODE
-//! at the target raises the target's config epoch above all that it knows. If it does not know the
-//! source's epoch yet, a packet of the source that is still on its way takes the slot back. Then
-//! the target deletes the keys that it has just received. With redis 7.0.15 this happens if a slot
-//! moves back and forth within tens of milliseconds.
 //!
 //! If the answer to a MIGRATE is lost, the target may keep a copy of a key, and refuse the key
 //! later (BUSYKEY). **No value is replaced before both values were compared**, and no different
@@ -20,6 +13,7 @@
 mod back;
 mod compare;
 mod confirm;
+mod follow;
 mod gather;
 mod group;
 mod keys;
@@ -41,17 +35,12 @@ pub(crate) use self::peer::short;
 pub use self::peer::{Access, Peer};
 pub(crate) use self::route::{Reached, Route};
 pub(crate) use self::sizes::Size;
-use crate::admin::resp::{Value, split_address};
-use confirm::{RETRY_PAUSE, Retries, lacks_replica};
-use setslot::setslot_words;
-use waits::{is_stop, or_stopped, pause};
+use crate::admin::resp::split_address;
+use waits::{is_stop, or_stopped};
 
 /// How many attempts are made to move a slot if a master is replaced each time, or a connection is
 /// lost.
 const MAX_REPLACED: usize = 5;
-/// The reply to SETSLOT NODE of a former master, which has become a replica. That happens when a
-/// master loses its last slot.
-const ONLY_MASTERS: &str = "ERR Please use SETSLOT only with masters.";
 
 /// A slot that moves, or will move, from one master to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -141,14 +130,6 @@ pub struct Operator {
     pub migrate_timeout_ms: u64,
     /// Whether a key at the target may be replaced if it has a different value there.
     pub replace: bool,
-}
-
-/// Whether a SETSLOT had an effect.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Taken {
-    Now,
-    /// It was refused, because a later step had been done already.
-    Already,
 }
 
 /// Finishes open slots. Then moves those of `slots` that `to` does not own, or only those of them
@@ -306,121 +287,19 @@ impl Operator {
         let mut last = String::new();
         for _ in 0..MAX_REPLACED {
             let now = self.as_it_is_now(it);
-            match self.steps(&now, keys, observer) {
+            match self.follow(vec![now.clone()], keys, observer) {
                 Err(e) if is_stop(&e) || !self.finds_replacement_after(&e, &now, observer)? => return Err(e),
                 Err(e) => {
                     // A new master, or one that has restarted, may have old copies of moved keys.
                     self.checked.targets_were_empty = false;
                     last = e.to_string();
                 }
-                done => return done,
+                Ok(_) => return Ok(ControlFlow::Continue(())),
             }
         }
         Err(io::Error::other(format!(
             "{MAX_REPLACED} attempts have failed, the last one with this error: {last}"
         )))
-    }
-
-    fn steps(&mut self, it: &Move, keys: &mut usize, observer: Observer<'_>) -> io::Result<ControlFlow<()>> {
-        macro_rules! done {
-            ($step:expr) => {
-                if observer(it, $step).is_break() {
-                    return Ok(ControlFlow::Break(()));
-                }
-            };
-        }
-        let Move { slot, from, to } = it;
-        // This is refused if an earlier operator has already given the slot to the target.
-        let owner = format!("ERR I'm already the owner of hash slot {slot}");
-        let taken = self.setslot(it, to, "IMPORTING", Some(from), &owner, observer)?;
-        done!(MoveStep::Importing);
-        if taken == Taken::Already && self.follows_target(it) {
-            self.close_at_successor(it, observer)?;
-            return self.tell_others(it, observer);
-        }
-        let not_owner = format!("ERR I'm not the owner of hash slot {slot}");
-        let given = self.setslot(it, from, "MIGRATING", Some(to), &not_owner, observer)?;
-        if given == Taken::Already && taken == Taken::Now && !self.inherits(it) {
-            self.setslot(it, to, "STABLE", None, "", observer)?;
-            return Err(io::Error::other(format!("neither {from} nor {to} owns it")));
-        }
-        done!(MoveStep::Migrating);
-        if self.all_keys(it, keys, observer)?.is_break() {
-            return Ok(ControlFlow::Break(()));
-        }
-        if given == Taken::Now {
-            self.wait_epochs(it, observer)?;
-        }
-        self.setslot(it, to, "NODE", Some(to), "", observer)?;
-        done!(MoveStep::NodeAtTarget);
-        self.wait_until_told(it, observer)?;
-        let given = self.setslot(it, from, "NODE", Some(to), ONLY_MASTERS, observer)?;
-        if given == Taken::Already {
-            self.close_at_successor(it, observer)?;
-        }
-        done!(MoveStep::NodeAtSource);
-        self.tell_others(it, observer)
-    }
-
-    /// Closes a moved slot at the replica that has replaced the source, if there is one.
-    fn close_at_successor(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
-        if let Some(now) = self.next_source(it, observer)? {
-            self.setslot(&now, &now.from, "NODE", Some(&now.to), ONLY_MASTERS, observer)?;
-        }
-        Ok(())
-    }
-
-    /// Tells the new owner to the masters that neither give nor take the slot.
-    fn tell_others(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<ControlFlow<()>> {
-        for other in self.other_masters(it) {
-            let told = self.setslot(it, &other, "NODE", Some(&it.to), ONLY_MASTERS, observer);
-            self.or_by_gossip(other, told)?;
-        }
-        Ok(observer(it, MoveStep::NodeAtOthers))
-    }
-
-    /// Ignores that a master without a part in the move is loading data or waits for a replica. It
-    /// hears of the new owner from other nodes.
-    fn or_by_gossip(&mut self, other: NodeId, told: io::Result<Taken>) -> io::Result<()> {
-        match told.as_ref().err().and_then(peer::error_reply) {
-            Some(reply) if reply.starts_with("LOADING ") => Ok(()),
-            Some(reply) if lacks_replica(reply) => {
-                self.left_to_gossip.insert(other);
-                Ok(())
-            }
-            _ => told.map(drop),
-        }
-    }
-
-    /// Returns the masters that are told of a new owner. They neither give nor take the slot, and were
-    /// not replaced.
-    fn other_masters(&self, it: &Move) -> Vec<NodeId> {
-        let is_other = |id: &&NodeId| **id != it.from && **id != it.to && !self.replaced.contains_key(*id);
-        self.masters.keys().filter(is_other).filter(|id| !self.left_to_gossip.contains(id)).copied().collect()
-    }
-
-    fn setslot(
-        &mut self,
-        it: &Move,
-        at: &NodeId,
-        verb: &str,
-        node: Option<&NodeId>,
-        tolerated: &str,
-        observer: Observer<'_>,
-    ) -> io::Result<Taken> {
-        let (master, slot) = (self.master(at)?, it.slot);
-        let (words, mut retries) = (setslot_words(slot, verb, node), Retries::default());
-        let takes_part = *at == it.from || *at == it.to;
-        loop {
-            match master.setslot_with(slot, verb, node, &mut |time| pause(it, observer, time))? {
-                Value::Error(e) if e == tolerated => return Ok(Taken::Already),
-                Value::Error(e) if takes_part && lacks_replica(&e) => {
-                    retries.allow(master, &format!("SETSLOT {slot} {verb}"), &e)?;
-                    pause(it, observer, RETRY_PAUSE)?;
-                }
-                reply => return master.is_ok(&words, &reply).map(|()| Taken::Now),
-            }
-        }
     }
 
     /// Returns the connection to a master.

@@ -158,6 +158,7 @@ fn plan_moves(survey: &mut Survey, moves: &[Move], limits: &Limits) -> io::Resul
     notes.obstacles.extend(preflight::keys_at_targets(survey, moves)?);
     let checked = preflight::check(survey, &snapshot, &facts, moves, &mut notes)?;
     preflight::refuse(&notes.obstacles)?;
+    notes.not_tried.extend(slots::not_in_worlds(&snapshot, moves, limits.by));
     let parts: Vec<_> = slots::pairs(moves).into_iter().map(|pair| Box::new(pair) as Box<dyn Part>).collect();
     Ok((answer(&snapshot, &survey.entry, &parts, limits, notes)?, checked))
 }

@@ -117,25 +117,29 @@ impl Peer {
 }
 
 impl Operator {
-    /// Waits until a replica of the target knows that the target owns another slot. Otherwise, if
-    /// the target fails after the source has given the slot away, no node owns the slot (H05). A
-    /// Redis master does not report its slots in the replication stream. But it has sent the
-    /// heartbeat with the slot before it answers.
+    /// Waits until a replica of a master has all that the master has written. A Slotproof master reports
+    /// its slots in that stream. A Redis master does not, but it has sent the heartbeat with a new slot
+    /// before it answers.
     ///
     /// # Errors
-    /// When no replica confirms it, although the target has one that is not marked as failed.
-    pub(super) fn wait_until_told(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+    /// When no replica confirms it, although the master has one that is not marked as failed.
+    pub(super) fn wait_for_replica(
+        &mut self,
+        id: &NodeId,
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<()> {
         let mut retries = Retries::default();
         loop {
-            let target = self.master(&it.to)?;
-            let has_none = match target.replication()? {
+            let master = self.master(id)?;
+            let has_none = match master.replication()? {
                 Some(replication) => replication.online.is_empty(),
-                None => !target.has_live_replica(&it.to)?,
+                None => !master.has_live_replica(id)?,
             };
-            if has_none || target.count(&["WAIT", "1", "1000"])? > 0 || !target.has_live_replica(&it.to)? {
+            if has_none || master.count(&["WAIT", "1", "1000"])? > 0 || !master.has_live_replica(id)? {
                 return Ok(());
             }
-            retries.allow(target, "the new owner of the slot", "WAIT answers 0")?;
+            retries.allow(master, "the new owner of the slot", "WAIT answers 0")?;
             pause(it, observer, RETRY_PAUSE)?;
         }
     }
@@ -145,7 +149,7 @@ impl Operator {
     /// connection, so the offsets are compared.
     ///
     /// # Errors
-    /// As [`Self::wait_until_told`].
+    /// As [`Self::wait_for_replica`].
     pub(super) fn wait_until_replicated(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
         let (mut retries, mut needed) = (Retries::default(), None);
         while !self.replicated.contains(&it.to) {

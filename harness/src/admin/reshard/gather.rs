@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::ControlFlow;
 
+use slotproof_model::recipe::{Command, Refusal, Step};
+
 use super::keys::{Found, MAX_SAME, Migrated};
 use super::waits::or_stopped;
 use super::{Move, MoveStep, Observer, Operator};
@@ -63,7 +65,7 @@ impl Operator {
     /// # Errors
     /// When the node refuses.
     pub fn close(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<ControlFlow<()>> {
-        let closed = self.setslot(it, &it.from, "STABLE", None, "", observer);
+        let closed = self.step(std::slice::from_ref(it), &Step::send(it.from, Command::Stable), observer);
         or_stopped(closed.map(|_| observer(it, MoveStep::Closed)))
     }
 
@@ -75,8 +77,8 @@ impl Operator {
         observer: Observer<'_>,
     ) -> io::Result<ControlFlow<()>> {
         // A node that does not own a slot can only migrate its keys while the slot is open.
-        let owner = format!("ERR I'm already the owner of hash slot {}", it.slot);
-        self.setslot(it, &it.from, "IMPORTING", Some(&it.to), &owner, observer)?;
+        let (command, tolerated) = (Command::Importing(it.to), Some(Refusal::AlreadyOwner));
+        self.step(std::slice::from_ref(it), &Step::Send { at: it.from, command, tolerated }, observer)?;
         let (mut last, mut same) = (Vec::new(), 0);
         loop {
             let most = self.batch() + done.left.len();

@@ -1,19 +1,19 @@
 //! Moves slots in groups. A step is done for all slots of a group before the next one begins. So a
 //! SETSLOT costs one request and one durable write for the group, and not for each slot.
 //!
-//! For each slot the steps have the order of [`Operator::move_slot`]. If anything goes wrong, that
-//! function repeats all steps for one slot after the other. So nothing is repaired here.
+//! A group follows the recipe of a single slot. If anything goes wrong, [`Operator::move_slot`] repeats
+//! all steps for one slot after the other. So nothing is repaired here.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::ControlFlow;
 
-use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
+use slotproof_model::NodeId;
 
 use super::confirm::is_unconfirmed;
 use super::keys::Migrated;
-use super::waits::{is_stop, tell, tell_all};
-use super::{Move, MoveStep, Moved, ONLY_MASTERS, Observer, Operator, Taken};
+use super::waits::{is_stop, tell};
+use super::{Move, MoveStep, Moved, Observer, Operator};
 
 /// The greatest number of slots in a group.
 const MAX_SLOTS: usize = 64;
@@ -69,7 +69,9 @@ impl Operator {
         keys: &mut usize,
         observer: Observer<'_>,
     ) -> io::Result<ControlFlow<()>> {
-        let left = match self.steps_for_all(group, keys, observer) {
+        let now: Vec<Move> = group.iter().map(|it| self.as_it_is_now(it)).collect();
+        let followed = if now.len() > 1 { self.follow(now, keys, observer) } else { Ok(now) };
+        let left = match followed {
             Ok(left) => left,
             Err(e) if is_stop(&e) => return Ok(ControlFlow::Break(())),
             Err(e) if is_unconfirmed(&e) => return Err(e),
@@ -87,51 +89,9 @@ impl Operator {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Does the steps of [`Self::move_slot`] for a group. Returns the slots that are not done.
-    ///
-    /// # Errors
-    /// When anything is not as expected, or the observer stops the operator.
-    fn steps_for_all(
-        &mut self,
-        group: &[Move],
-        keys: &mut usize,
-        observer: Observer<'_>,
-    ) -> io::Result<Vec<Move>> {
-        let group: Vec<Move> = group.iter().map(|it| self.as_it_is_now(it)).collect();
-        let &[Move { from, to, .. }, _, ..] = &group[..] else { return Ok(group) };
-        let slots = slots_of(&group);
-        self.master(&to)?.setslots(&slots, "IMPORTING", &from, "")?;
-        tell_all(&group, observer, &MoveStep::Importing)?;
-        self.master(&from)?.setslots(&slots, "MIGRATING", &to, "")?;
-        tell_all(&group, observer, &MoveStep::Migrating)?;
-
-        let held = self.keys_of_all(&group, &from, keys, observer)?;
-        let (left, group): (Vec<Move>, Vec<Move>) =
-            group.into_iter().partition(|it| held.contains_key(&it.slot));
-        let Some(first) = group.first() else { return Ok(left) };
-        let slots = slots_of(&group);
-        self.wait_epochs(first, observer)?;
-        self.master(&to)?.setslots(&slots, "NODE", &to, "")?;
-        tell_all(&group, observer, &MoveStep::NodeAtTarget)?;
-        self.wait_until_told(first, observer)?;
-        let given = self.master(&from)?.setslots(&slots, "NODE", &to, ONLY_MASTERS)?;
-        if given == Taken::Already
-            && let Some(now) = self.next_source(first, observer)?
-        {
-            self.master(&now.from)?.setslots(&slots, "NODE", &now.to, ONLY_MASTERS)?;
-        }
-        tell_all(&group, observer, &MoveStep::NodeAtSource)?;
-        for other in self.other_masters(first) {
-            let told = self.master(&other)?.setslots(&slots, "NODE", &to, ONLY_MASTERS);
-            self.or_by_gossip(other, told)?;
-        }
-        tell_all(&group, observer, &MoveStep::NodeAtOthers)?;
-        Ok(left)
-    }
-
     /// Moves the keys of open slots, slot by slot. Returns the slots of which the source still holds
     /// keys, for example because the target has copies of them.
-    fn keys_of_all(
+    pub(super) fn keys_of_all(
         &mut self,
         group: &[Move],
         from: &NodeId,
@@ -154,12 +114,4 @@ impl Operator {
         }
         self.master(from)?.keys_in_slots(&slots)
     }
-}
-
-fn slots_of(group: &[Move]) -> SlotSet {
-    let mut slots = SlotSet::new(SLOTS);
-    for it in group {
-        slots.insert(Slot::new(it.slot));
-    }
-    slots
 }

@@ -4,9 +4,11 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use slotproof_model::{Flags, NodeId, SLOTS, SavedNode, Slot, SlotSet};
+use slotproof_model::recipe::{SlotMove, Step};
+use slotproof_model::{Flags, NodeId, SavedNode, Slot};
 
 use super::confirm::TARGET_REPLIED;
+use super::follow::{slots_of, unknown};
 use super::peer::error_reply;
 use super::waits::{is_stop, pause, tell};
 use super::{Move, MoveStep, Observer, Operator, Peer};
@@ -165,37 +167,24 @@ impl Operator {
         Ok(!lost.is_empty())
     }
 
-    /// If a replica has replaced a master of the move, waits until both masters know each other as
-    /// masters. Before that, they refuse to move slots to each other.
+    /// If a replica has replaced a master of the move, does what the recipe has before its steps are
+    /// repeated.
     fn introduce(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
         let now = self.as_it_is_now(it);
         if now == *it || self.follows_target(&now) {
             return Ok(());
         }
-        for (master, by) in [(&now.from, &now.to), (&now.to, &now.from)] {
-            self.wait_until_known(master, by, it, observer)?;
+        let recipe = SlotMove::new(now.from, now.to);
+        recipe.introductions().into_iter().try_for_each(|wait| self.wait(it, wait, observer))?;
+        let (source, target) = (self.master(&now.from)?.view()?.saved, self.master(&now.to)?.view()?.saved);
+        let wrong = slots_of(recipe.slots_to_correct(&source, &target).into_iter().map(u16::from));
+        match recipe.correction() {
+            _ if wrong.is_empty() => Ok(()),
+            Step::Send { at, command, tolerated } => {
+                self.master(&at)?.send_for_all(&wrong, &command, tolerated).map(drop)
+            }
+            other => Err(unknown(&other)),
         }
-        self.correct_owners(&now)
-    }
-
-    /// Tells the target that the source owns the slots that it is importing.
-    ///
-    /// Under the rules of Redis 7.0 an importing node ignores every claim to the slot (H43). So after
-    /// the source was replaced, the target takes the dead master for the owner. It considers the
-    /// cluster down, and refuses all keys and all requests of clients.
-    fn correct_owners(&mut self, it: &Move) -> io::Result<()> {
-        let own = self.master(&it.from)?.view()?.saved.nodes;
-        let seen = self.master(&it.to)?.view()?.saved;
-        let owns =
-            |nodes: &[SavedNode], slot| nodes.iter().any(|n| n.id == it.from && n.slots.contains(slot));
-        let mut wrong = SlotSet::new(SLOTS);
-        for &slot in seen.importing.keys().filter(|slot| owns(&own, **slot) && !owns(&seen.nodes, **slot)) {
-            wrong.insert(slot);
-        }
-        if !wrong.is_empty() {
-            self.master(&it.to)?.setslots(&wrong, "NODE", &it.from, "")?;
-        }
-        Ok(())
     }
 
     /// Waits until a replica has replaced the source or the target, which has ended, or until this
@@ -287,7 +276,7 @@ impl Operator {
 
     /// Waits until one node knows that another one is a master. Before that, it refuses to move
     /// slots there.
-    fn wait_until_known(
+    pub(super) fn wait_until_known(
         &mut self,
         master: &NodeId,
         by: &NodeId,

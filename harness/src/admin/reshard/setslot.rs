@@ -1,12 +1,13 @@
-//! Sends CLUSTER SETSLOT to a node, for one slot or for several.
+//! Sends the commands of a recipe to a node, for one slot or for several.
 
 use std::io;
 use std::time::{Duration, Instant};
 
+use slotproof_model::recipe::{Command, Refusal};
 use slotproof_model::{BEING_REPLACED, NodeId, SlotSet};
 
+use super::Peer;
 use super::confirm::lacks_replica;
-use super::{Peer, Taken};
 use crate::admin::resp::Value;
 
 /// How long a node may refuse to change its slots because a replica is about to replace it, and the
@@ -21,23 +22,22 @@ impl Peer {
     /// # Errors
     /// As [`Self::call`].
     pub fn setslot(&mut self, slot: u16, verb: &str, node: Option<&NodeId>) -> io::Result<Value> {
-        self.setslot_with(slot, verb, node, &mut |time| {
+        self.call_until_replaced(&setslot_words(slot, verb, node), &mut |time| {
             std::thread::park_timeout(time);
             Ok(())
         })
     }
 
-    /// Like [`Self::setslot`]. `pause` waits between two attempts, or ends them with an error.
-    pub(super) fn setslot_with(
+    /// Like [`Self::setslot`], for any command. `pause` waits between two attempts, or ends them with an
+    /// error.
+    pub(super) fn call_until_replaced(
         &mut self,
-        slot: u16,
-        verb: &str,
-        node: Option<&NodeId>,
+        words: &[String],
         pause: &mut dyn FnMut(Duration) -> io::Result<()>,
     ) -> io::Result<Value> {
-        let (words, until) = (setslot_words(slot, verb, node), Instant::now() + REPLACED_LIMIT);
+        let until = Instant::now() + REPLACED_LIMIT;
         loop {
-            let reply = self.call(&words)?;
+            let reply = self.call(words)?;
             let is_held = matches!(&reply, Value::Error(e) if e.strip_prefix("ERR ") == Some(BEING_REPLACED));
             if !is_held || Instant::now() >= until {
                 return Ok(reply);
@@ -55,8 +55,7 @@ impl Peer {
         self.is_ok(&setslot_words(slot, verb, node), &reply)
     }
 
-    /// Does the same as SETSLOT for each of these slots. The error reply `tolerated` means that a
-    /// later step was done already.
+    /// Sends a command for each of these slots. Returns the refusal, if it is the tolerated one.
     ///
     /// A Slotproof node does this in one step (SETSLOTSRANGE). Other nodes do not know this command,
     /// and receive a SETSLOT for each slot.
@@ -64,20 +63,17 @@ impl Peer {
     /// # Errors
     /// When the node refuses a slot. A Slotproof node has changed no slot then. Another node may
     /// have changed some.
-    pub(super) fn setslots(
+    pub(super) fn send_for_all(
         &mut self,
         slots: &SlotSet,
-        verb: &str,
-        node: &NodeId,
-        tolerated: &str,
-    ) -> io::Result<Taken> {
-        let mut words = vec!["CLUSTER".to_string(), "SETSLOTSRANGE".to_string()];
-        words.extend(slots.ranges().flat_map(|(first, last)| [first.to_string(), last.to_string()]));
-        words.extend([verb.to_string(), node.to_string()]);
-        let mut requests = vec![words];
+        command: &Command,
+        tolerated: Option<Refusal>,
+    ) -> io::Result<Option<Refusal>> {
+        let bounds: Vec<String> = slots.ranges().map(|(first, last)| format!("{first} {last}")).collect();
+        let mut requests = vec![split(&command.text_for_ranges(&bounds.join(" "), &NodeId::to_string))];
         let mut replies = self.call_all(&requests)?;
         if replies.iter().any(is_unknown_subcommand) {
-            requests = slots.iter().map(|slot| setslot_words(slot.into(), verb, Some(node))).collect();
+            requests = slots.iter().map(|slot| words(command, slot.into())).collect();
             // Valkey waits two seconds for a stalled replica at each SETSLOT, so one is sent first.
             let (first, others) = requests.split_at(requests.len().min(1));
             replies = self.call_all(first)?;
@@ -85,15 +81,39 @@ impl Peer {
                 replies.extend(self.call_all(others)?);
             }
         }
-        let mut taken = Taken::Now;
+        let mut refused = None;
         for (words, reply) in requests.iter().zip(&replies) {
-            match reply {
-                Value::Error(e) if e == tolerated => taken = Taken::Already,
-                reply => self.is_ok(words, reply)?,
-            }
+            refused = refused.or(outcome(self, words, reply, command, tolerated)?);
         }
-        Ok(taken)
+        Ok(refused)
     }
+}
+
+/// Reads the reply to a command. Returns the refusal, if it is the tolerated one.
+///
+/// # Errors
+/// When the node has not accepted the command for another reason.
+pub(super) fn outcome(
+    node: &Peer,
+    words: &[String],
+    reply: &Value,
+    command: &Command,
+    tolerated: Option<Refusal>,
+) -> io::Result<Option<Refusal>> {
+    match (reply, command) {
+        (Value::Error(e), _) if tolerated.is_some() && Refusal::parse(e) == tolerated => Ok(tolerated),
+        (Value::Status(s), Command::Bump) if s.starts_with("BUMPED") || s.starts_with("STILL") => Ok(None),
+        _ => node.is_ok(words, reply).map(|()| None),
+    }
+}
+
+/// Returns the request with which a command is sent for one slot.
+pub(super) fn words(command: &Command, slot: u16) -> Vec<String> {
+    split(&command.text(&slot.to_string(), &NodeId::to_string))
+}
+
+fn split(text: &str) -> Vec<String> {
+    ["CLUSTER"].into_iter().chain(text.split(' ')).map(String::from).collect()
 }
 
 /// Whether a node does not know a subcommand. Before version 7.0, Redis began this text with a
@@ -104,7 +124,7 @@ fn is_unknown_subcommand(reply: &Value) -> bool {
 }
 
 /// Returns the words of CLUSTER SETSLOT.
-pub(super) fn setslot_words(slot: u16, verb: &str, node: Option<&NodeId>) -> Vec<String> {
+fn setslot_words(slot: u16, verb: &str, node: Option<&NodeId>) -> Vec<String> {
     let mut words = vec!["CLUSTER".into(), "SETSLOT".into(), slot.to_string(), verb.into()];
     words.extend(node.map(NodeId::to_string));
     words

@@ -5,6 +5,8 @@ use std::io;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
+use slotproof_model::recipe::Epochs;
+
 use super::{Move, MoveStep, Observer, Operator};
 
 /// How long the target of a move may take to learn the epoch of the source, and the pause between
@@ -29,7 +31,12 @@ impl std::error::Error for Stopped {}
 /// # Errors
 /// When the observer stops the operator. [`or_stopped`] recognises this error.
 pub(super) fn tell(it: &Move, observer: Observer<'_>, step: MoveStep) -> io::Result<()> {
-    match observer(it, step) {
+    stopped_if(observer(it, step))
+}
+
+/// Returns the error of [`tell`] in place of `Break`.
+pub(super) fn stopped_if(flow: ControlFlow<()>) -> io::Result<()> {
+    match flow {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(()) => Err(io::Error::other(Stopped)),
     }
@@ -72,17 +79,14 @@ pub(super) fn or_stopped(ended: io::Result<ControlFlow<()>>) -> io::Result<Contr
 }
 
 impl Operator {
-    /// Waits until NODE will make the target's config epoch greater than the source's. The target
-    /// takes an epoch above all that it knows, so it must know the source's epoch, and must not
-    /// have an equal one. Otherwise the source would take the slot back, and the target would
-    /// delete the keys that it has just received.
+    /// Waits until NODE will make the target's config epoch greater than the source's.
     pub(super) fn wait_epochs(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
         let Move { from, to, .. } = it;
         let until = Instant::now() + EPOCH_LIMIT;
         loop {
             let [source, _] = self.master(from)?.epochs()?;
             let [target, current] = self.master(to)?.epochs()?;
-            if current >= source && (target != source || target == 0) {
+            if Epochs::new(source, target, current).claim_wins() {
                 return Ok(());
             }
             if Instant::now() >= until {

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use slotproof_model::NodeId;
 use slotproof_model::check::scenario::MAX_NODES;
+use slotproof_model::recipe::{Attempt, Epochs, Step, Wait};
 
 use super::Pair;
-use super::script::wait_epochs;
 use crate::admin::planner::cast::{Cast, Opened};
 use crate::admin::planner::crashes::{Combination, Crash, End, combinations};
 use crate::admin::planner::draft::{Draft, NOT_FINISHED};
@@ -312,9 +312,11 @@ impl<'a> Worlds<'a> {
         let Some((source, target)) = self.snapshot.node(from).zip(self.snapshot.node(to)) else {
             return false;
         };
-        line == wait_epochs(&cast.name(from), &cast.name(to))
+        let wait = Step::Wait(Wait::Epochs { from: *from, to: *to });
+        self.pair.commands(cast).lines(&[wait], Attempt::First) == [line]
             && !self.way.bump_first
-            && target.current_epoch >= source.epoch
+            && Epochs::new(source.epoch, target.epoch, target.current_epoch).claim_wins()
+            // One of two masters with one epoch takes another one.
             && target.epoch != source.epoch
     }
 }

@@ -7,6 +7,7 @@ mod script;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use slotproof_model::recipe::{SlotMove, Step, Wait};
 use slotproof_model::{NodeId, SlotSet};
 
 use super::cast::{Cast, shown};
@@ -56,6 +57,30 @@ pub(super) fn pairs(moves: &[Move]) -> Vec<Pair> {
         masters: Rc::clone(&masters),
     };
     slots.into_iter().map(pair).collect()
+}
+
+/// Returns what `slotproof cluster` does in these moves, and no world has.
+pub(super) fn not_in_worlds(snapshot: &Snapshot, moves: &[Move], by: By) -> Vec<String> {
+    let followed: BTreeSet<NodeId> = snapshot.nodes.iter().filter_map(|n| n.master).collect();
+    let waits = |it: &Move| {
+        let is_wait = |step: &Step| matches!(step, Step::Wait(Wait::Replica(id)) if followed.contains(id));
+        SlotMove::new(it.from, it.to).steps().iter().any(is_wait)
+    };
+    let pairs: Vec<&Move> =
+        moves.chunk_by(|a, b| (a.from, a.to) == (b.from, b.to)).map(|it| &it[0]).collect();
+    let may_be_replaced = pairs.iter().any(|it| followed.contains(&it.from) || followed.contains(&it.to));
+    let all = [
+        (pairs.iter().any(|it| waits(it)), "the tool's wait for a replica (WAIT; a world goes on at once)"),
+        (may_be_replaced, "a master that an operator replaces while slots move (CLUSTER FAILOVER)"),
+        (
+            may_be_replaced,
+            "what the tool does after a failover with two different copies of a key, and with the other masters",
+        ),
+    ];
+    all.into_iter()
+        .filter(|(applies, _)| *applies && by == By::Slotproof)
+        .map(|(_, text)| text.into())
+        .collect()
 }
 
 impl Part for Pair {

@@ -1,6 +1,7 @@
-//! The commands with which a tool moves one slot, as scripts for the operator of a small world.
+//! Turns the recipe of a move into scripts for the operator of a small world.
 
 use slotproof_model::NodeId;
+use slotproof_model::recipe::{Attempt, Method, Script, SlotMove, Step, Wait};
 
 use crate::admin::planner::cast::Cast;
 use crate::admin::planner::draft::NOT_FINISHED;
@@ -19,36 +20,33 @@ impl Commands<'_> {
     /// Returns all commands. With `again`, they follow an interrupted attempt, so a node may refuse
     /// steps that it has done already.
     pub(super) fn all(&self, way: &Way, again: bool) -> Vec<String> {
-        let (cast, slot) = (self.cast, self.slot);
-        let (a, b) = (cast.name(&self.from), cast.name(&self.to));
-        let masters = |not: &[NodeId]| {
-            let replicas = cast.nodes.iter().filter(|n| !n.is_master()).map(|n| n.id);
-            cast.others(&replicas.chain(not.iter().copied()).collect::<Vec<_>>())
+        let masters = || self.cast.nodes.iter().filter(|n| n.is_master() && n.id != self.to).map(|n| n.id);
+        let mut recipe =
+            SlotMove::new(self.from, self.to).with_others(masters().filter(|id| *id != self.from));
+        recipe.method = match way.by {
+            By::Slotproof => Method::KeyByKey,
+            By::RedisCli => Method::RedisCli,
         };
         let mut script = Vec::new();
         if way.bump_first {
+            let b = self.cast.name(&self.to);
             script.push(format!("{b}: BUMPEPOCH"));
-            let knows = |n: &String| format!("wait {n}.up && {b}.up && {n}.sees({b}).epoch >= {b}.epoch");
-            script.extend(masters(&[self.to]).iter().map(knows));
+            let knows = |n: String| format!("wait {n}.up && {b}.up && {n}.sees({b}).epoch >= {b}.epoch");
+            script.extend(masters().map(|id| knows(self.cast.name(&id))));
         }
-        let may = if again { "?" } else { "" };
-        script.push(format!("{b}{may}: SETSLOT {slot} IMPORTING {a}"));
-        script.push(format!("{a}{may}: SETSLOT {slot} MIGRATING {b}"));
-        script.push(format!("{a} -> {b}: MOVE {slot}"));
-        if way.by == By::Slotproof {
-            script.push(wait_epochs(&a, &b));
-        }
-        script.push(format!("{b}: SETSLOT {slot} NODE {b}"));
-        script.push(format!("{a}?: SETSLOT {slot} NODE {b}"));
-        script
-            .extend(masters(&[self.from, self.to]).iter().map(|n| format!("{n}?: SETSLOT {slot} NODE {b}")));
+        script.extend(self.lines(&recipe.steps(), if again { Attempt::Again } else { Attempt::First }));
         script
     }
 
+    /// Returns the lines of these steps.
+    pub(super) fn lines(&self, steps: &[Step], attempt: Attempt) -> Vec<String> {
+        Script::new(self.slot, &|id| self.cast.name(id), attempt).lines(steps)
+    }
+
     /// Returns the commands with which `slotproof cluster` goes on when replicas have replaced masters
-    /// that are `away`: it moves the slot again, between the masters that there are now
-    /// (`reshard/replaced.rs`). There are scripts for each such pair of masters. With `opens_only`
-    /// the scripts end when the slot is open.
+    /// that are `away`: it moves the slot again, between the masters that there are now.
+    /// There are scripts for each such pair of masters. With `opens_only` the scripts end when the slot
+    /// is open.
     pub(super) fn recoveries(&self, away: &[NodeId], opens_only: bool) -> Vec<Vec<String>> {
         let successors = |master: NodeId| {
             let replicas =
@@ -64,46 +62,27 @@ impl Commands<'_> {
     }
 
     fn recovery(&self, from: NodeId, to: NodeId, opens_only: bool) -> Vec<Vec<String>> {
-        let (a, b, slot) = (self.cast.name(&from), self.cast.name(&to), self.slot);
-        let mut wait = format!("wait {a}.up && {b}.up");
-        for (is_new, new, other) in [(from != self.from, &a, &b), (to != self.to, &b, &a)] {
-            if is_new {
-                wait += &format!(" && {new}.is_master && {other}.sees({new}).is_master");
-            }
+        let (recipe, name) = (SlotMove::new(from, to), |id: &NodeId| self.cast.name(id));
+        let script = Script::new(self.slot, &name, Attempt::AfterReplacement);
+        // All nodes know from the start that a master which was not replaced is one.
+        let is_needed = |wait: &Wait| !matches!(wait, Wait::KnowsMaster { master, .. } if [self.from, self.to].contains(master));
+        let mut wait = format!("wait {}.up && {}.up", name(&from), name(&to));
+        for condition in
+            recipe.introductions().into_iter().filter(is_needed).filter_map(|it| script.condition(&it))
+        {
+            wait += &format!(" && {condition}");
         }
+        let whole = |wait: String, steps: &[Step], is_finished: bool| -> Vec<String> {
+            let end = (!is_finished).then(|| NOT_FINISHED.to_string());
+            [wait].into_iter().chain(script.lines(steps)).chain(end).collect()
+        };
         let mut scripts = Vec::new();
         if from != self.from {
-            // An importing node of Redis takes the old source for the owner, until it is told otherwise.
-            let is_wrong =
-                format!("{b}.importing({slot}) != null && {a}.claims({slot}) && {b}.owner({slot}) != {a}");
-            let corrects = format!("{b}?: SETSLOT {slot} NODE {a}");
-            scripts.push(vec![format!("{wait} && {is_wrong}"), corrects, NOT_FINISHED.into()]);
+            let is_wrong = script.needs_correction(&recipe);
+            scripts.push(whole(format!("{wait} && {is_wrong}"), &[recipe.correction()], false));
             wait += &format!(" && !({is_wrong})");
         }
-        let mut script = vec![
-            wait,
-            format!("{b}?: SETSLOT {slot} IMPORTING {a}"),
-            format!("{a}?: SETSLOT {slot} MIGRATING {b}"),
-        ];
-        script.extend(match opens_only {
-            true => vec![NOT_FINISHED.into()],
-            false => vec![
-                // The tool compares both copies of a key. Without clients they are equal.
-                format!("{a} -> {b}: MOVE {slot} REPLACE"),
-                wait_epochs(&a, &b),
-                format!("{b}: SETSLOT {slot} NODE {b}"),
-                format!("{a}?: SETSLOT {slot} NODE {b}"),
-            ],
-        });
-        scripts.push(script);
+        scripts.push(whole(wait, &if opens_only { recipe.opening() } else { recipe.steps() }, !opens_only));
         scripts
     }
-}
-
-/// Returns the line with which `slotproof cluster` waits until the claim of the target will win
-/// against that of the source.
-pub(super) fn wait_epochs(from: &str, to: &str) -> String {
-    format!(
-        "wait {from}.up && {to}.up && {to}.current_epoch >= {from}.epoch && ({to}.epoch != {from}.epoch || {to}.epoch == 0)"
-    )
 }

@@ -1,0 +1,186 @@
+//! Executes the steps of a recipe on real nodes, for one slot or for a group of slots.
+
+use std::io;
+
+use slotproof_model::recipe::{Reaction, Refusal, SlotMove, Stage, Step, Wait};
+use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
+
+use super::confirm::{RETRY_PAUSE, Retries, lacks_replica};
+use super::peer::error_reply;
+use super::setslot::{outcome, words};
+use super::waits::{pause, stopped_if, tell_all};
+use super::{Move, MoveStep, Observer, Operator};
+use crate::admin::resp::Value;
+
+impl Operator {
+    /// Follows the recipe of a move for slots with one source and one target. Returns the slots that are
+    /// not done, because a group leaves out those whose keys need a closer look.
+    ///
+    /// # Errors
+    /// When anything is not as expected, or the observer stops the operator.
+    pub(super) fn follow(
+        &mut self,
+        mut group: Vec<Move>,
+        keys: &mut usize,
+        observer: Observer<'_>,
+    ) -> io::Result<Vec<Move>> {
+        let Some(first) = group.first() else { return Ok(group) };
+        let recipe = SlotMove::new(first.from, first.to).with_others(self.other_masters(first));
+        let (mut refusals, mut left, mut next_stage) = (Vec::new(), Vec::new(), None);
+        for (stage, steps) in recipe.stages() {
+            if next_stage.is_some_and(|next| next != stage) {
+                continue;
+            }
+            next_stage = None;
+            for step in steps {
+                match (step, &group[..]) {
+                    _ if recipe.skips(&step, &refusals) => {}
+                    (Step::MoveKeys { .. }, [it]) => stopped_if(self.all_keys(it, keys, observer)?)?,
+                    (Step::MoveKeys { from, .. }, _) => {
+                        let held = self.keys_of_all(&group, &from, keys, observer)?;
+                        (left, group) = group.into_iter().partition(|it| held.contains_key(&it.slot));
+                        if group.is_empty() {
+                            return Ok(left);
+                        }
+                    }
+                    (Step::Send { at, .. }, _) if stage == Stage::NodeAtOthers => {
+                        let told = self.step(&group, &step, observer);
+                        self.or_by_gossip(at, told.map(drop))?;
+                    }
+                    _ => {
+                        if let Some(refusal) = self.step(&group, &step, observer)? {
+                            next_stage = self.react(&group, recipe.reaction(stage, &refusals), observer)?;
+                            refusals.push(refusal);
+                        }
+                    }
+                }
+            }
+            reported(stage).map_or(Ok(()), |done| tell_all(&group, observer, &done))?;
+        }
+        Ok(left)
+    }
+
+    /// Acts on a tolerated refusal. Returns the next stage, if some are skipped.
+    fn react(
+        &mut self,
+        group: &[Move],
+        reaction: Reaction,
+        observer: Observer<'_>,
+    ) -> io::Result<Option<Stage>> {
+        let Some(it @ Move { from, to, .. }) = group.first() else { return Ok(None) };
+        match reaction {
+            Reaction::SkipIfSourceFollows(stage) if self.follows_target(it) => {
+                self.close_at_successor(group, observer)?;
+                return Ok(Some(stage));
+            }
+            Reaction::CancelUnlessInherited(step) if !self.inherits(it) => {
+                self.step(group, &step, observer)?;
+                return Err(io::Error::other(format!("neither {from} nor {to} owns it")));
+            }
+            Reaction::CloseAtSuccessor => self.close_at_successor(group, observer)?,
+            Reaction::GoOn | Reaction::SkipIfSourceFollows(_) | Reaction::CancelUnlessInherited(_) => {}
+            other => return Err(unknown(&other)),
+        }
+        Ok(None)
+    }
+
+    /// Closes moved slots at the replica that has replaced the source, if there is one.
+    fn close_at_successor(&mut self, group: &[Move], observer: Observer<'_>) -> io::Result<()> {
+        let Some(first) = group.first() else { return Ok(()) };
+        if let Some(now) = self.next_source(first, observer)? {
+            let group: Vec<Move> = group.iter().map(|it| Move { slot: it.slot, ..now }).collect();
+            self.step(&group, &SlotMove::new(now.from, now.to).closing(), observer)?;
+        }
+        Ok(())
+    }
+
+    /// Sends a command for these slots, or waits. Returns the refusal if the step tolerates it.
+    pub(super) fn step(
+        &mut self,
+        group: &[Move],
+        step: &Step,
+        observer: Observer<'_>,
+    ) -> io::Result<Option<Refusal>> {
+        let Some(it) = group.first() else { return Ok(None) };
+        match *step {
+            // A refusal that is about one slot says nothing about the others.
+            Step::Send { at, command, tolerated } if group.len() > 1 => {
+                let tolerated = tolerated.filter(|refusal| *refusal == Refusal::NotMaster);
+                self.master(&at)?.send_for_all(&slots_of(group.iter().map(|it| it.slot)), &command, tolerated)
+            }
+            Step::Send { at, command, tolerated } => {
+                let (master, words) = (self.master(&at)?, words(&command, it.slot));
+                let (takes_part, mut retries) = (at == it.from || at == it.to, Retries::default());
+                loop {
+                    match master.call_until_replaced(&words, &mut |time| pause(it, observer, time))? {
+                        Value::Error(e) if takes_part && lacks_replica(&e) => {
+                            retries.allow(master, &words[1..words.len().min(4)].join(" "), &e)?;
+                            pause(it, observer, RETRY_PAUSE)?;
+                        }
+                        reply => return outcome(master, &words, &reply, &command, tolerated),
+                    }
+                }
+            }
+            Step::Wait(wait) => self.wait(it, wait, observer).map(|()| None),
+            other => Err(unknown(&other)),
+        }
+    }
+
+    /// Waits for a condition of a recipe. The observer hears of it as a wait of `it`.
+    pub(super) fn wait(&mut self, it: &Move, wait: Wait, observer: Observer<'_>) -> io::Result<()> {
+        match wait {
+            Wait::Epochs { from, to } => self.wait_epochs(&Move { slot: it.slot, from, to }, observer),
+            Wait::Replica(master) => self.wait_for_replica(&master, it, observer),
+            Wait::KnowsMaster { by, master } => self.wait_until_known(&master, &by, it, observer),
+            other => Err(unknown(&other)),
+        }
+    }
+
+    /// Ignores that a master without a part in the move is loading data or waits for a replica. It
+    /// hears of the new owner from other nodes.
+    fn or_by_gossip(&mut self, other: NodeId, told: io::Result<()>) -> io::Result<()> {
+        match told.as_ref().err().and_then(error_reply) {
+            Some(reply) if reply.starts_with("LOADING ") => Ok(()),
+            Some(reply) if lacks_replica(reply) => {
+                self.left_to_gossip.insert(other);
+                Ok(())
+            }
+            _ => told,
+        }
+    }
+
+    /// Returns the masters that are told of a new owner. They neither give nor take the slot, and were
+    /// not replaced.
+    fn other_masters(&self, it: &Move) -> Vec<NodeId> {
+        let is_other = |id: &&NodeId| **id != it.from && **id != it.to && !self.replaced.contains_key(*id);
+        self.masters.keys().filter(is_other).filter(|id| !self.left_to_gossip.contains(id)).copied().collect()
+    }
+}
+
+/// Returns what the observer hears at the end of a stage. It hears of keys while they move.
+fn reported(stage: Stage) -> Option<MoveStep> {
+    match stage {
+        Stage::Importing => Some(MoveStep::Importing),
+        Stage::Migrating => Some(MoveStep::Migrating),
+        Stage::NodeAtTarget => Some(MoveStep::NodeAtTarget),
+        Stage::NodeAtSource => Some(MoveStep::NodeAtSource),
+        Stage::NodeAtOthers => Some(MoveStep::NodeAtOthers),
+        _ => None,
+    }
+}
+
+/// Returns the error for a part of a recipe that the operator cannot execute. It is never skipped.
+pub(super) fn unknown(part: &dyn std::fmt::Debug) -> io::Error {
+    io::Error::new(
+        io::ErrorKind::Unsupported,
+        format!("this part of a recipe cannot be executed here: {part:?}"),
+    )
+}
+
+pub(super) fn slots_of(all: impl IntoIterator<Item = u16>) -> SlotSet {
+    let mut slots = SlotSet::new(SLOTS);
+    for slot in all {
+        slots.insert(Slot::new(slot));
+    }
+    slots
+}

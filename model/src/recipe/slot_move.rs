@@ -1,0 +1,174 @@
+//! The move of a slot from one master to another.
+//!
+//! The commands have the order of `redis-cli` (`clusterManagerMoveSlot`). **Every step can be
+//! repeated.** So an operator that finds an open slot, or a master that was replaced, begins again
+//! with the first step. The refusals that it meets show how far the move had come.
+
+use super::{Command, Refusal, Step, Wait};
+use crate::state::Saved;
+use crate::types::id::NodeId;
+use crate::types::slot::Slot;
+
+/// How a slot moves.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Method {
+    /// Key by key, with the waits of `slotproof cluster`.
+    #[default]
+    KeyByKey,
+    /// Key by key, without any wait, as `redis-cli --cluster` does it.
+    RedisCli,
+}
+
+/// A part of a move. An operator reports it when its steps are done, and can stop then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Stage {
+    /// The target imports the slot.
+    Importing,
+    /// The source sends clients to the target for keys that it lacks.
+    Migrating,
+    /// The keys move.
+    Keys,
+    /// The target takes the slot.
+    NodeAtTarget,
+    /// The source gives the slot up.
+    NodeAtSource,
+    /// The other masters are told the new owner. They also hear of it by gossip, so the move does not
+    /// wait for one that cannot take the command now.
+    NodeAtOthers,
+}
+
+/// What an operator does after a refusal that a step tolerates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Reaction {
+    /// It goes on.
+    GoOn,
+    /// The target owns the slot. If the source has become its replica, the keys of the source are
+    /// copies. Then the operator acts as for [`Self::CloseAtSuccessor`], and goes on with this stage.
+    SkipIfSourceFollows(Stage),
+    /// Neither master owns the slot. The operator does this step and gives up, unless the source has
+    /// given the slot to a master that the target has replaced since.
+    CancelUnlessInherited(Step),
+    /// If a replica has replaced the source, it has the slot open too. The operator sends it
+    /// [`SlotMove::closing`].
+    CloseAtSuccessor,
+}
+
+/// The recipe of a move.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SlotMove {
+    /// The source.
+    pub from: NodeId,
+    /// The target.
+    pub to: NodeId,
+    /// The other masters that are told the new owner.
+    pub others: Vec<NodeId>,
+    /// How the slot moves.
+    pub method: Method,
+}
+
+impl SlotMove {
+    /// Returns the move of `slotproof cluster`, without other masters.
+    pub fn new(from: NodeId, to: NodeId) -> Self {
+        Self { from, to, others: Vec::new(), method: Method::default() }
+    }
+
+    /// Returns this move with other masters, which are told the new owner.
+    #[must_use]
+    pub fn with_others(self, others: impl IntoIterator<Item = NodeId>) -> Self {
+        Self { others: others.into_iter().collect(), ..self }
+    }
+
+    /// Returns the stages in their order, each with its steps.
+    pub fn stages(&self) -> Vec<(Stage, Vec<Step>)> {
+        let Self { from, to, .. } = *self;
+        let send = |at, command, refusal| Step::Send { at, command, tolerated: Some(refusal) };
+        let mut stages = vec![
+            (Stage::Importing, vec![send(to, Command::Importing(from), Refusal::AlreadyOwner)]),
+            (Stage::Migrating, vec![send(from, Command::Migrating(to), Refusal::NotOwner)]),
+            (Stage::Keys, vec![Step::MoveKeys { from, to }]),
+            (
+                Stage::NodeAtTarget,
+                vec![Step::Wait(Wait::Epochs { from, to }), Step::send(to, Command::Node(to))],
+            ),
+            // Without this wait no node owns the slot if the target fails now (H05).
+            (Stage::NodeAtSource, vec![Step::Wait(Wait::Replica(to)), self.closing()]),
+            (Stage::NodeAtOthers, self.others.iter().map(|other| tell_owner(*other, to)).collect()),
+        ];
+        if self.method == Method::RedisCli {
+            stages.iter_mut().for_each(|(_, steps)| steps.retain(|step| !matches!(step, Step::Wait(_))));
+        }
+        stages
+    }
+
+    /// Returns all steps in their order.
+    pub fn steps(&self) -> Vec<Step> {
+        self.stages().into_iter().flat_map(|(_, steps)| steps).collect()
+    }
+
+    /// Returns the steps of these stages, in the order of the move.
+    pub fn steps_of(&self, wanted: &[Stage]) -> Vec<Step> {
+        let stages = self.stages().into_iter().filter(|(stage, _)| wanted.contains(stage));
+        stages.flat_map(|(_, steps)| steps).collect()
+    }
+
+    /// Returns the steps that open the slot.
+    pub fn opening(&self) -> Vec<Step> {
+        self.steps_of(&[Stage::Importing, Stage::Migrating])
+    }
+
+    /// Returns the step that closes the slot at the source.
+    pub fn closing(&self) -> Step {
+        tell_owner(self.from, self.to)
+    }
+
+    /// Returns what follows a tolerated refusal in a stage. `earlier` are those of the earlier stages.
+    pub fn reaction(&self, stage: Stage, earlier: &[Refusal]) -> Reaction {
+        match stage {
+            Stage::Importing => Reaction::SkipIfSourceFollows(Stage::NodeAtOthers),
+            Stage::Migrating if !earlier.contains(&Refusal::AlreadyOwner) => {
+                Reaction::CancelUnlessInherited(Step::send(self.to, Command::Stable))
+            }
+            Stage::NodeAtSource => Reaction::CloseAtSuccessor,
+            Stage::Migrating | Stage::Keys | Stage::NodeAtTarget | Stage::NodeAtOthers => Reaction::GoOn,
+        }
+    }
+
+    /// Whether a step is left out after these refusals. A source that does not own the slot makes no
+    /// claim that the target has to beat.
+    pub fn skips(&self, step: &Step, earlier: &[Refusal]) -> bool {
+        matches!(step, Step::Wait(Wait::Epochs { .. })) && earlier.contains(&Refusal::NotOwner)
+    }
+
+    /// Returns the first waits after a replica has replaced the source or the target. This move names
+    /// the present masters, which refuse SETSLOT until they know each other as masters. Then follow
+    /// [`Self::correction`] and all steps.
+    pub fn introductions(&self) -> [Wait; 2] {
+        let Self { from, to, .. } = *self;
+        [Wait::KnowsMaster { by: to, master: from }, Wait::KnowsMaster { by: from, master: to }]
+    }
+
+    /// Returns the step that tells the target who has replaced the source.
+    ///
+    /// Under the rules of Redis 7.0 an importing node ignores every claim to the slot (H43). So the
+    /// target takes the dead source for the owner. It considers the cluster down, and refuses all keys.
+    pub fn correction(&self) -> Step {
+        tell_owner(self.to, self.from)
+    }
+
+    /// Returns the slots that need [`Self::correction`], from the views of the source and the target.
+    /// [`Script::needs_correction`](super::Script::needs_correction) asks the same in a world.
+    pub fn slots_to_correct(&self, source: &Saved, target: &Saved) -> Vec<Slot> {
+        let owns =
+            |view: &Saved, slot| view.nodes.iter().any(|n| n.id == self.from && n.slots.contains(slot));
+        target.importing.keys().copied().filter(|slot| owns(source, *slot) && !owns(target, *slot)).collect()
+    }
+}
+
+/// Returns the step that tells a master the owner. A master that has lost its last slot is a replica.
+pub(super) fn tell_owner(at: NodeId, owner: NodeId) -> Step {
+    Step::Send { at, command: Command::Node(owner), tolerated: Some(Refusal::NotMaster) }
+}
