@@ -2,6 +2,7 @@
 
 pub mod audit;
 pub mod manager;
+pub mod operate;
 pub mod planner;
 pub mod reshard;
 pub mod resp;

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use slotproof::admin::manager::{
-    self, Add, Create, Fix, FixOptions, MoveOptions, NodeFilter, PlanFirst, Rebalance, Reshard, Way,
+    self, Add, Create, MoveOptions, NodeFilter, PlanFirst, Rebalance, Reshard, Way,
 };
+use slotproof::admin::operate::{self, Fix, FixOptions};
 use slotproof::report::check::limits;
 
 use super::console::{INTERRUPTED, Terminal};
@@ -249,12 +250,12 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
         Command::Reshard { at, from, to, slots, plan, moves } => {
             let wanted = Reshard { from: from.clone(), to: to.clone(), slots: *slots };
             let how = plan.options(moves);
-            manager::reshard(console, &at.address(), &access, &wanted, &how)
+            operate::reshard(console, &at.address(), &access, &wanted, &how)
         }
         Command::Rebalance { at, shares, plan, simulate, moves } => {
             let wanted = Rebalance { simulate: *simulate, ..shares.wanted() };
             let how = plan.options(moves);
-            manager::rebalance(console, &at.address(), &access, &wanted, &how)
+            operate::rebalance(console, &at.address(), &access, &wanted, &how)
         }
         Command::Fix {
             at,
@@ -273,7 +274,7 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
                 with_unreachable_masters: *fix_with_unreachable_masters,
             };
             let how = MoveOptions { take_misplaced: *take_misplaced, ..moves.into() };
-            manager::fix_with(console, &at.address(), &access, &options, &how)
+            operate::fix_with(console, &at.address(), &access, &options, &how)
         }
         Command::Failover { at, force, takeover } => {
             let way = match (force, takeover) {

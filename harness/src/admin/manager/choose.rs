@@ -51,7 +51,7 @@ impl Reshard {
 }
 
 /// Checks that this number of slots can be moved.
-pub(super) fn number(slots: usize) -> io::Result<usize> {
+pub(crate) fn number(slots: usize) -> io::Result<usize> {
     if slots == 0 || slots > usize::from(SLOTS) {
         return Err(failed(format!("cannot move {slots} slots: choose a number from 1 to {SLOTS}")));
     }
@@ -59,22 +59,22 @@ pub(super) fn number(slots: usize) -> io::Result<usize> {
 }
 
 /// Returns the master with this name or address.
-pub(super) fn master(survey: &Survey, name: &str) -> Option<NodeId> {
+pub(crate) fn master(survey: &Survey, name: &str) -> Option<NodeId> {
     survey.find(name).filter(|m| m.is_master()).map(|m| m.id)
 }
 
 /// Returns the error message for a name that belongs to no master.
-pub(super) fn unknown(name: &str) -> String {
+pub(crate) fn unknown(name: &str) -> String {
     format!("*** The specified node ({name}) is not known or not a master, please retry.")
 }
 
 /// Returns all masters that can give slots to `to`.
-pub(super) fn all_sources(survey: &Survey, to: NodeId) -> Vec<NodeId> {
+pub(crate) fn all_sources(survey: &Survey, to: NodeId) -> Vec<NodeId> {
     survey.masters().filter(|m| m.id != to && !m.slots.is_empty()).map(|m| m.id).collect()
 }
 
 /// Returns the sources from a list with commas between the names, or from `all`.
-pub(super) fn sources(survey: &Survey, given: &str, to: NodeId) -> io::Result<Vec<NodeId>> {
+pub(crate) fn sources(survey: &Survey, given: &str, to: NodeId) -> io::Result<Vec<NodeId>> {
     let mut chosen: Vec<NodeId> = Vec::new();
     for name in given.split(',') {
         if name == "all" {
@@ -93,7 +93,7 @@ pub(super) fn sources(survey: &Survey, given: &str, to: NodeId) -> io::Result<Ve
 
 /// Returns the moves that take this number of slots from the sources, in proportion to what each
 /// owns.
-pub(super) fn taken(survey: &Survey, from: &[NodeId], to: NodeId, slots: usize) -> Vec<Move> {
+pub(crate) fn taken(survey: &Survey, from: &[NodeId], to: NodeId, slots: usize) -> Vec<Move> {
     let masters: Vec<&Member> = from.iter().filter_map(|id| survey.member(id)).collect();
     let sets: Vec<&SlotSet> = masters.iter().map(|m| &m.slots).collect();
     let portions = portions(&sets, slots).into_iter();
@@ -102,10 +102,10 @@ pub(super) fn taken(survey: &Survey, from: &[NodeId], to: NodeId, slots: usize) 
 
 /// The masters among which the slots are distributed, and the number of slots that must move
 /// between them.
-pub(super) struct Shares<'a> {
-    pub(super) involved: Vec<&'a Member>,
-    pub(super) total: f64,
-    pub(super) transfers: Vec<Transfer>,
+pub(crate) struct Shares<'a> {
+    pub(crate) involved: Vec<&'a Member>,
+    pub(crate) total: f64,
+    pub(crate) transfers: Vec<Transfer>,
 }
 
 impl Rebalance {
@@ -113,7 +113,7 @@ impl Rebalance {
     ///
     /// # Errors
     /// When a weight is wrong, or belongs to no master.
-    pub(super) fn shares<'a>(&self, survey: &'a Survey) -> io::Result<Shares<'a>> {
+    pub(crate) fn shares<'a>(&self, survey: &'a Survey) -> io::Result<Shares<'a>> {
         let mut weights: BTreeMap<NodeId, f64> = BTreeMap::new();
         for (name, weight) in &self.weights {
             let node =
@@ -150,7 +150,7 @@ impl Rebalance {
 
 impl Shares<'_> {
     /// Returns the moves of single slots.
-    pub(super) fn moves(&self) -> Vec<Move> {
+    pub(crate) fn moves(&self) -> Vec<Move> {
         let mut sets: Vec<SlotSet> = self.involved.iter().map(|m| m.slots.clone()).collect();
         let mut moves = Vec::new();
         for t in &self.transfers {

@@ -49,7 +49,7 @@ pub struct OpenSlot {
 
 /// What can be done about an open slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Way {
+pub(crate) enum Way {
     /// The slot is in the middle of a move, which can be finished.
     Finish(Move),
     /// A move has begun, but only one of its two nodes has the slot open.
@@ -60,7 +60,7 @@ pub(super) enum Way {
 
 impl OpenSlot {
     /// Decides what can be done about the slot.
-    pub(super) fn way(&self) -> Way {
+    pub(crate) fn way(&self) -> Way {
         let it = |from, to| Move { slot: self.slot, from, to };
         let strays = |allowed: &[NodeId]| self.keys.iter().any(|(id, _)| !allowed.contains(id));
         match (&self.migrating[..], &self.importing[..], &self.owners[..]) {
@@ -91,7 +91,7 @@ impl OpenSlot {
     /// Returns the source of a finished move if it still marks the slot, and has keys of it. A replica
     /// is left like this if it has missed the end of the move, and has then replaced the source. Its
     /// keys are old copies, and it refuses to migrate them.
-    pub(super) fn stale_source(&self) -> Option<NodeId> {
+    pub(crate) fn stale_source(&self) -> Option<NodeId> {
         let (&[(from, to)], [], &[owner]) = (&self.migrating[..], &self.importing[..], &self.owners[..])
         else {
             return None;
@@ -229,7 +229,7 @@ impl Health {
     }
 
     /// Whether nothing is wrong, except that slots may have several owners.
-    pub(super) fn is_covered(&self) -> bool {
+    pub(crate) fn is_covered(&self) -> bool {
         self.agree() && self.masterless.is_empty() && self.open.is_empty() && self.uncovered.is_empty()
     }
 
@@ -270,7 +270,7 @@ fn open_slots(survey: &Survey) -> Vec<OpenSlot> {
 }
 
 /// Returns the masters that hold keys of a slot, with the number of keys.
-pub(super) fn holders(survey: &mut Survey, hidden: &Hidden, slot: u16) -> io::Result<Vec<(NodeId, usize)>> {
+pub(crate) fn holders(survey: &mut Survey, hidden: &Hidden, slot: u16) -> io::Result<Vec<(NodeId, usize)>> {
     let mut holders = Vec::new();
     for member in survey.members.iter_mut().filter(|m| m.is_master()) {
         let keys = member.peer.keys_in_slot(slot)?;
@@ -280,6 +280,15 @@ pub(super) fn holders(survey: &mut Survey, hidden: &Hidden, slot: u16) -> io::Re
     }
     hidden.add_holders(slot, &mut holders);
     Ok(holders)
+}
+
+/// Adds the keys that masters hide to a survey.
+pub(crate) fn with_hidden(
+    (mut survey, mut health): (Survey, Health),
+) -> io::Result<(Survey, Health, Hidden)> {
+    let hidden = Hidden::locate(&mut survey)?;
+    hidden.add_to(&mut health);
+    Ok((survey, health, hidden))
 }
 
 /// Repeats the survey until all nodes agree or the time is over. Returns the last survey.
@@ -352,7 +361,7 @@ fn summary(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
 }
 
 /// Prints the state of a cluster in the words of `redis-cli`, with explanations below them.
-pub(super) fn report(console: &mut dyn Console, survey: &Survey, health: &Health, owners: bool) {
+pub(crate) fn report(console: &mut dyn Console, survey: &Survey, health: &Health, owners: bool) {
     console.say(format_args!(">>> Performing Cluster Check (using node {})", survey.entry));
     for member in &survey.members {
         console.say(format_args!("{}", member.described(survey.replicas_of(&member.id))));

@@ -184,7 +184,7 @@ fn is_known(survey: &Survey, master: &NodeId) -> bool {
 ///
 /// # Errors
 /// When this is not accepted, or fails.
-pub(super) fn promote(
+pub(crate) fn promote(
     console: &mut dyn Console,
     survey: &mut Survey,
     shards: &[Vec<NodeId>],

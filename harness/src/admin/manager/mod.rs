@@ -1,16 +1,14 @@
 //! The commands of an operator, with the words and questions of `redis-cli --cluster`: they
-//! inspect, create, extend, shrink and repair clusters, and move slots.
+//! inspect, create, extend and shrink clusters. [`operate`](super::operate) moves and repairs slots.
 //!
 //! Nodes may run Slotproof or Redis, and are not trusted: an invalid reply becomes an error that
 //! names the node. This module moves no keys itself: [`Operator`](crate::admin::reshard::Operator) does.
 
 pub(crate) mod candidate;
-mod choose;
+pub(crate) mod choose;
 mod create;
 mod failover;
-mod fix;
-mod halfway;
-mod health;
+pub(crate) mod health;
 pub(crate) mod hidden;
 pub(crate) mod info;
 mod layout;
@@ -18,12 +16,12 @@ pub(crate) mod limits;
 pub(crate) mod masterless;
 mod members;
 pub(crate) mod misplaced;
-mod moved;
-mod moves;
-mod outside;
+pub(crate) mod moved;
+pub(crate) mod outside;
 pub(crate) mod parallel;
 mod plan;
 pub(crate) mod shell;
+mod strangers;
 mod survey;
 
 use std::fmt;
@@ -36,20 +34,18 @@ pub use choose::{Rebalance, Reshard};
 pub(crate) use create::left_unfinished;
 pub use create::{Create, create};
 pub use failover::{Way, failover};
-pub use fix::{Fix, FixOptions, fix, fix_with};
-pub(crate) use fix::{bus_port, introduce};
 pub(crate) use health::wait_for_agreement;
 pub use health::{Health, OpenSlot, check, info};
 pub use members::{Add, NodeFilter, add_node, call, del_node};
-pub use moves::{rebalance, reshard};
 pub use plan::{Transfer, balance, portions};
+pub(crate) use strangers::{bus_port, introduce};
 pub use survey::{Absent, Member, Seen, Survey};
 pub(crate) use survey::{ranges_text, set_of};
 
 /// How long nodes may take to agree before a disagreement is reported.
 pub(crate) const AGREEMENT: Duration = Duration::from_secs(3);
 /// How long nodes may take to learn of each other after MEET.
-const JOINING: Duration = Duration::from_secs(60);
+pub(crate) const JOINING: Duration = Duration::from_secs(60);
 /// The pause between two checks of a condition.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -139,7 +135,7 @@ impl Default for MoveOptions {
 
 impl MoveOptions {
     /// Returns which value is kept if a key is both at the owner of its slot and at another node.
-    fn keep(&self) -> Keep {
+    pub(crate) fn keep(&self) -> Keep {
         match (self.take_misplaced, self.replace) {
             (true, _) => Keep::Misplaced,
             (_, true) => Keep::Owners,
@@ -159,13 +155,13 @@ pub(crate) fn counted(n: usize, thing: &str) -> String {
 }
 
 /// Returns an error with this message.
-fn failed(text: impl Into<String>) -> io::Error {
+pub(crate) fn failed(text: impl Into<String>) -> io::Error {
     io::Error::other(text.into())
 }
 
 /// Checks a condition again and again until it is true. Returns false if that takes longer than
 /// `limit`.
-fn within(limit: Duration, mut so: impl FnMut() -> io::Result<bool>) -> io::Result<bool> {
+pub(crate) fn within(limit: Duration, mut so: impl FnMut() -> io::Result<bool>) -> io::Result<bool> {
     let until = Instant::now() + limit;
     loop {
         if so()? {

@@ -41,7 +41,7 @@ impl Named {
 /// # Errors
 /// When no node of this cluster answers at one of the addresses. Nothing was sent then. Also when the
 /// nodes do not reach each other.
-pub(super) fn introduce(console: &mut dyn Console, survey: &mut Survey, given: &[String]) -> io::Result<()> {
+pub(crate) fn introduce(console: &mut dyn Console, survey: &mut Survey, given: &[String]) -> io::Result<()> {
     let mut named = verified(survey, given)?;
     let addresses: BTreeMap<NodeId, Address> =
         named.iter().map(|(id, it)| (*id, it.address.clone())).collect();

@@ -53,7 +53,7 @@ impl Outsider {
     }
 
     /// Returns the node that this error is about, if it stays out.
-    pub(super) fn of(error: &io::Error) -> Option<&Self> {
+    pub(crate) fn of(error: &io::Error) -> Option<&Self> {
         error.get_ref()?.downcast_ref()
     }
 
@@ -92,7 +92,7 @@ fn find(entry: &str, access: &Access) -> io::Result<(Option<Survey>, Vec<Outside
 ///
 /// # Errors
 /// When this is not accepted, a replica may have newer data, or a node does not join.
-pub(super) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, yes: bool) -> io::Result<bool> {
+pub(crate) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, yes: bool) -> io::Result<bool> {
     let mut admitted: BTreeMap<String, Outsider> = BTreeMap::new();
     let mut waiting = Vec::new();
     let joined = within(JOINING, || {

@@ -187,7 +187,7 @@ impl Member {
     }
 
     /// Asks the node at `host:port` about itself.
-    pub(super) fn at(address: &str, access: &Access) -> io::Result<Self> {
+    pub(crate) fn at(address: &str, access: &Access) -> io::Result<Self> {
         Self::read(enter(address, access)?, &Pool::default())
     }
 
@@ -362,7 +362,7 @@ impl Survey {
     }
 
     /// Returns an error about the nodes that do not answer, if there are any. It says what to do.
-    pub(super) fn all_answer(&self) -> io::Result<()> {
+    pub(crate) fn all_answer(&self) -> io::Result<()> {
         let [first, others @ ..] = &self.absent[..] else { return Ok(()) };
         let which = match others.len() {
             0 => "a node does not answer: ".to_string(),
@@ -372,7 +372,7 @@ impl Survey {
     }
 
     /// Says what an operator can do about nodes that do not answer.
-    pub(super) fn ways_back(&self) -> String {
+    pub(crate) fn ways_back(&self) -> String {
         format!(
             "Start a node that does not run. If nodes run at new addresses, slotproof cluster fix {0} --node HOST:PORT,... \
              introduces them again with CLUSTER MEET. slotproof cluster del-node {0} ID removes a node that is gone for good",

@@ -10,10 +10,10 @@ use std::io;
 
 use slotproof_model::{NodeId, Slot};
 
-use super::info::Info;
+use super::misplaced;
 use super::moves::{operator, step, stopped};
-use super::survey::Survey;
-use super::{Console, MoveOptions, accepted, counted, failed, misplaced};
+use crate::admin::manager::info::Info;
+use crate::admin::manager::{Console, MoveOptions, Survey, accepted, counted, failed};
 use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Size};
 
 /// The greatest number of keys of a slot from which its size is estimated.

@@ -7,10 +7,12 @@ use std::ops::ControlFlow;
 
 use slotproof_model::{NodeId, SLOTS, Slot};
 
-use super::choose::{self, Rebalance, Reshard, all_sources, master, number, taken, unknown};
-use super::health::{Health, Way, report, wait_for_agreement};
-use super::survey::{Member, Survey, ranges_text, set_of};
-use super::{Console, MoveOptions, Progress, accepted, counted, failed};
+use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
+use crate::admin::manager::health::{Way, report};
+use crate::admin::manager::{
+    Console, Health, Member, MoveOptions, OpenSlot, Progress, Rebalance, Reshard, Survey, accepted, counted,
+    failed, ranges_text, set_of, wait_for_agreement,
+};
 use crate::admin::planner::guard;
 use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator};
 
@@ -128,7 +130,7 @@ fn in_order(
 }
 
 /// Returns the interrupted move that explains an open slot.
-fn finishable(open: &super::OpenSlot) -> Option<Move> {
+fn finishable(open: &OpenSlot) -> Option<Move> {
     match open.way() {
         Way::Finish(it) | Way::Begun(it) => Some(it),
         Way::Gather => None,

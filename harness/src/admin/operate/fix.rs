@@ -17,15 +17,15 @@ use std::io;
 
 use slotproof_model::{NodeId, SLOTS};
 
-use super::create::left_unfinished;
 use super::halfway::Halfway;
-use super::health::{Health, OpenSlot, Way, holders, report, wait_for_agreement};
-use super::hidden::Hidden;
 use super::moves::{look_again, operator, step, stopped};
-use super::outside::{self, Outsider};
-use super::survey::{Member, Survey, ranges_text, set_of};
-use super::{
-    AGREEMENT, Console, JOINING, MoveOptions, accepted, counted, failed, masterless, misplaced, moved, within,
+use crate::admin::manager::health::{Way, holders, report, with_hidden};
+use crate::admin::manager::hidden::Hidden;
+use crate::admin::manager::outside::{self, Outsider};
+use crate::admin::manager::{
+    AGREEMENT, Console, Health, JOINING, Member, MoveOptions, OpenSlot, Survey, accepted, counted, failed,
+    introduce, left_unfinished, masterless, misplaced, moved, ranges_text, set_of, wait_for_agreement,
+    within,
 };
 use crate::admin::reshard::{Access, Gathered, Move};
 use crate::admin::resp::Value;
@@ -138,7 +138,7 @@ pub fn fix_with(
     }
     let strays = misplaced::find(&mut survey, &health.open, &hidden)?;
     if !strays.is_empty() {
-        misplaced::bring_home(console, &mut survey, &strays, how)?;
+        super::misplaced::bring_home(console, &mut survey, &strays, how)?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     console.say(format_args!(">>> Checking the result."));
@@ -203,13 +203,6 @@ fn open_slot(health: &Health, slot: u16) -> Option<&OpenSlot> {
     health.open.binary_search_by_key(&slot, |open| open.slot).ok().map(|at| &health.open[at])
 }
 
-/// Adds the keys that masters hide to a survey.
-fn with_hidden((mut survey, mut health): (Survey, Health)) -> io::Result<(Survey, Health, Hidden)> {
-    let hidden = Hidden::locate(&mut survey)?;
-    hidden.add_to(&mut health);
-    Ok((survey, health, hidden))
-}
-
 /// Repairs slots with several owners: the owner with the most keys gets all keys, and remains the
 /// only owner.
 fn several_owners(
@@ -227,35 +220,6 @@ fn several_owners(
         gather(console, survey, &open, how, (done, slots.len()))?;
     }
     Ok(())
-}
-
-/// Introduces nodes that do not know each other, and waits until they do.
-pub(crate) fn introduce(
-    console: &mut dyn Console,
-    survey: &mut Survey,
-    strangers: &[(NodeId, NodeId)],
-) -> io::Result<()> {
-    for (who, whom) in strangers {
-        let (ip, port) = survey.peer(whom)?.for_nodes()?;
-        let address = survey.called(whom);
-        console.say(format_args!(
-            ">>> Send CLUSTER MEET to node {}: it does not know {address}.",
-            survey.called(who)
-        ));
-        let bus = bus_port(survey, whom);
-        survey.peer(who)?.command(&["CLUSTER", "MEET", &ip, &port.to_string(), &bus.to_string()])?;
-    }
-    let known = within(JOINING, || Ok(Health::of(&mut survey.again()?)?.strangers.is_empty()))?;
-    if known { Ok(()) } else { Err(failed("nodes met and still do not know each other")) }
-}
-
-/// Returns the bus port that a node announces, or its client port + 10000.
-pub(crate) fn bus_port(survey: &Survey, id: &NodeId) -> u16 {
-    let member = survey.member(id);
-    let own = member.and_then(|m| m.view.iter().find(|n| n.id == *id));
-    own.map(|n| n.address.cport)
-        .filter(|&p| p != 0)
-        .unwrap_or_else(|| member.map_or(0, |m| m.peer.port.saturating_add(crate::lab::ports::BUS_OFFSET)))
 }
 
 fn open_slots(
@@ -343,7 +307,7 @@ fn gather(
         if let Some(last) = ended {
             return Err(stopped(survey, &it, &last, at));
         }
-        if let Some(text) = misplaced::left(&gathered.left) {
+        if let Some(text) = super::misplaced::left(&gathered.left) {
             return Err(failed(text));
         }
     }

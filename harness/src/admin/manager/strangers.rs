@@ -1,0 +1,39 @@
+//! Introduces nodes that do not know each other.
+
+use std::io;
+
+use slotproof_model::NodeId;
+
+use super::{Console, Health, JOINING, Survey, failed, within};
+
+/// By how much the bus port of a node is greater than its port for clients, unless it is configured.
+const BUS_OFFSET: u16 = 10_000;
+
+/// Introduces nodes that do not know each other, and waits until they do.
+pub(crate) fn introduce(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    strangers: &[(NodeId, NodeId)],
+) -> io::Result<()> {
+    for (who, whom) in strangers {
+        let (ip, port) = survey.peer(whom)?.for_nodes()?;
+        let address = survey.called(whom);
+        console.say(format_args!(
+            ">>> Send CLUSTER MEET to node {}: it does not know {address}.",
+            survey.called(who)
+        ));
+        let bus = bus_port(survey, whom);
+        survey.peer(who)?.command(&["CLUSTER", "MEET", &ip, &port.to_string(), &bus.to_string()])?;
+    }
+    let known = within(JOINING, || Ok(Health::of(&mut survey.again()?)?.strangers.is_empty()))?;
+    if known { Ok(()) } else { Err(failed("nodes met and still do not know each other")) }
+}
+
+/// Returns the bus port that a node announces, or its client port + 10000.
+pub(crate) fn bus_port(survey: &Survey, id: &NodeId) -> u16 {
+    let member = survey.member(id);
+    let own = member.and_then(|m| m.view.iter().find(|n| n.id == *id));
+    own.map(|n| n.address.cport)
+        .filter(|&p| p != 0)
+        .unwrap_or_else(|| member.map_or(0, |m| m.peer.port.saturating_add(BUS_OFFSET)))
+}
