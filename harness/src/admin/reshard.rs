@@ -18,6 +18,7 @@ mod gather;
 mod group;
 mod keys;
 mod peer;
+mod repair;
 mod replaced;
 mod route;
 mod setslot;
@@ -28,11 +29,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::ControlFlow;
 
+pub use slotproof_model::recipe::Keep;
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
-pub use self::gather::{Gathered, Keep};
+pub use self::gather::Gathered;
 pub(crate) use self::peer::short;
 pub use self::peer::{Access, Peer};
+pub(crate) use self::repair::Transport;
 pub(crate) use self::route::{Reached, Route};
 pub(crate) use self::sizes::Size;
 use crate::admin::resp::split_address;

@@ -2,6 +2,7 @@
 //! finished, nodes at new addresses, and restored backups.
 
 mod back;
+mod explored;
 mod hidden;
 mod members;
 mod printed;

@@ -8,6 +8,8 @@
 //! |---|---|
 //! | the move of a slot, and what follows when a master is replaced | [`SlotMove`] |
 //! | the wait for epochs | [`Epochs`] |
+//! | the repair of a slot | [`Trouble`] |
+//! | decisions for which a world lacks the facts | [`Settlement`], [`Course`], [`Exclusion`] |
 //!
 //! ```
 //! use slotproof_model::NodeId;
@@ -19,11 +21,15 @@
 //! assert_eq!(lines[..3], ["B: SETSLOT 0 IMPORTING A", "A: SETSLOT 0 MIGRATING B", "A -> B: MOVE 0"]);
 //! ```
 
+mod choices;
 mod epochs;
+mod repair;
 mod script;
 mod slot_move;
 
+pub use choices::{Course, Exclusion, Keep, Readmission, Settlement};
 pub use epochs::Epochs;
+pub use repair::{Diagnosis, Masters, Need, Trouble, share_out, split_at_recovery};
 pub use script::{Attempt, Script};
 pub use slot_move::{Method, Reaction, SlotMove, Stage};
 

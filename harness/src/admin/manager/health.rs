@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
+use slotproof_model::recipe::{Diagnosis, Trouble};
 use slotproof_model::{NodeId, SLOTS, SlotSet};
 
 use super::create::left_unfinished;
@@ -12,7 +13,7 @@ use super::hidden::{self, Hidden};
 use super::shell::quote;
 use super::survey::{Member, Survey, ranges_text, set_of};
 use super::{AGREEMENT, Console, failed, masterless, misplaced, within};
-use crate::admin::reshard::{Access, Move};
+use crate::admin::reshard::Access;
 
 /// What is wrong with a cluster.
 #[derive(Debug)]
@@ -47,56 +48,15 @@ pub struct OpenSlot {
     pub keys: Vec<(NodeId, usize)>,
 }
 
-/// What can be done about an open slot.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Way {
-    /// The slot is in the middle of a move, which can be finished.
-    Finish(Move),
-    /// A move has begun, but only one of its two nodes has the slot open.
-    Begun(Move),
-    /// No single move explains the state, so the keys must be gathered at one owner.
-    Gather,
-}
-
 impl OpenSlot {
-    /// Decides what can be done about the slot.
-    pub(crate) fn way(&self) -> Way {
-        let it = |from, to| Move { slot: self.slot, from, to };
-        let strays = |allowed: &[NodeId]| self.keys.iter().any(|(id, _)| !allowed.contains(id));
-        match (&self.migrating[..], &self.importing[..], &self.owners[..]) {
-            (&[(from, to)], &[(taker, giver)], &[owner])
-                if owner == from && taker == to && giver == from && !strays(&[from, to]) =>
-            {
-                Way::Finish(it(from, to))
-            }
-            (&[(from, to)], &[], owners)
-                if from != to && owners.contains(&to) && owners.iter().all(|&o| o == to || o == from) =>
-            {
-                if strays(&[from, to]) || self.stale_source().is_some() {
-                    Way::Gather
-                } else {
-                    Way::Finish(it(from, to))
-                }
-            }
-            (&[(from, to)], &[], &[owner]) if owner == from && !strays(&[from]) && from != to => {
-                Way::Begun(it(from, to))
-            }
-            (&[], &[(to, from)], &[owner]) if owner == from && !strays(&[from, to]) => {
-                Way::Begun(it(from, to))
-            }
-            _ => Way::Gather,
-        }
-    }
-
-    /// Returns the source of a finished move if it still marks the slot, and has keys of it. A replica
-    /// is left like this if it has missed the end of the move, and has then replaced the source. Its
-    /// keys are old copies, and it refuses to migrate them.
-    pub(crate) fn stale_source(&self) -> Option<NodeId> {
-        let (&[(from, to)], [], &[owner]) = (&self.migrating[..], &self.importing[..], &self.owners[..])
-        else {
-            return None;
-        };
-        (owner == to && from != to && self.keys.iter().any(|(id, _)| *id == from)).then_some(from)
+    /// Returns what has left the slot open.
+    pub(crate) fn diagnosis(&self) -> Diagnosis {
+        let mut trouble = Trouble::default();
+        trouble.owners.clone_from(&self.owners);
+        trouble.migrating.clone_from(&self.migrating);
+        trouble.importing.clone_from(&self.importing);
+        trouble.holders.extend(self.keys.iter().map(|(id, _)| *id));
+        trouble.diagnosis()
     }
 
     /// Describes what has happened to the slot, as far as it can be seen.
@@ -105,38 +65,38 @@ impl OpenSlot {
         let count = |id: &NodeId| self.keys.iter().find(|(n, _)| n == id).map_or(0, |(_, count)| *count);
         let held = self.keys.iter().map(|(id, n)| format!("{n} keys at {}", called(id))).collect::<Vec<_>>();
         let held = if held.is_empty() { "no keys anywhere".to_string() } else { held.join(", ") };
-        match self.way() {
-            Way::Finish(it) if self.owners.contains(&it.to) => format!(
+        match self.diagnosis() {
+            Diagnosis::Halfway { from, to } if self.owners.contains(&to) => format!(
                 "a move from {} to {} stopped after the new owner was told: it owns the slot, and {} must still close it",
-                called(&it.from),
-                called(&it.to),
-                called(&it.from),
+                called(&from),
+                called(&to),
+                called(&from),
             ),
-            Way::Finish(it) => format!(
+            Diagnosis::Halfway { from, to } => format!(
                 "a move from {} to {} stopped halfway: {} keys are at the source, {} at the target. Clients find all of them: \
                 those at the source directly, the others by ASK",
-                called(&it.from),
-                called(&it.to),
-                count(&it.from),
-                count(&it.to),
+                called(&from),
+                called(&to),
+                count(&from),
+                count(&to),
             ),
-            Way::Begun(it) if survey.member(&it.to).is_none() => format!(
+            Diagnosis::Begun { from, to } if survey.member(&to).is_none() => format!(
                 "{} is giving it to {}, which does not answer. Keys that have moved are only there, and at its replicas",
-                called(&it.from),
-                called(&it.to),
+                called(&from),
+                called(&to),
             ),
-            Way::Begun(it) if self.importing.is_empty() => format!(
+            Diagnosis::Begun { from, to } if self.importing.is_empty() => format!(
                 "{} is giving it to {}, which does not import it. No key has moved",
-                called(&it.from),
-                called(&it.to),
+                called(&from),
+                called(&to),
             ),
-            Way::Begun(it) => format!(
+            Diagnosis::Begun { from, to } => format!(
                 "{} is importing it from its owner {}, which does not give it away. A move stopped after its first step, \
                 or the owner has forgotten it ({held})",
-                called(&it.to),
-                called(&it.from),
+                called(&to),
+                called(&from),
             ),
-            Way::Gather => {
+            _ => {
                 let owners = match &self.owners[..] {
                     [] => "it has no owner".to_string(),
                     some => format!("{} owns it", some.iter().map(called).collect::<Vec<_>>().join(" and ")),
@@ -267,19 +227,6 @@ fn open_slots(survey: &Survey) -> Vec<OpenSlot> {
         open.push(OpenSlot { slot, owners, migrating, importing, keys: Vec::new() });
     }
     open
-}
-
-/// Returns the masters that hold keys of a slot, with the number of keys.
-pub(crate) fn holders(survey: &mut Survey, hidden: &Hidden, slot: u16) -> io::Result<Vec<(NodeId, usize)>> {
-    let mut holders = Vec::new();
-    for member in survey.members.iter_mut().filter(|m| m.is_master()) {
-        let keys = member.peer.keys_in_slot(slot)?;
-        if keys > 0 {
-            holders.push((member.id, keys));
-        }
-    }
-    hidden.add_holders(slot, &mut holders);
-    Ok(holders)
 }
 
 /// Adds the keys that masters hide to a survey.

@@ -23,6 +23,7 @@ mod plan;
 pub(crate) mod shell;
 mod strangers;
 mod survey;
+pub(crate) mod troubles;
 
 use std::fmt;
 use std::io;
@@ -147,6 +148,11 @@ impl MoveOptions {
 /// Asks a question that must be answered with yes. Does not ask if `yes` is set.
 pub(crate) fn accepted(console: &mut dyn Console, yes: bool, question: &str) -> io::Result<bool> {
     Ok(yes || console.ask(question)?.trim().eq_ignore_ascii_case("yes"))
+}
+
+/// Says that no model has checked a step of a repair.
+pub(crate) fn not_explored(console: &mut dyn Console, what: &str) {
+    console.say(format_args!("Not explored: {what}."));
 }
 
 /// Returns a number with a noun: `1 key`, `3 keys`.

@@ -6,26 +6,16 @@ use std::fmt;
 use std::io;
 
 use slotproof_model::NodeId;
+use slotproof_model::recipe::{Exclusion, Readmission};
 
 use super::info::Info;
 use super::shell::quote;
 use super::survey::Survey;
-use super::{Console, JOINING, accepted, failed, within};
+use super::{Console, JOINING, accepted, failed, not_explored, within};
 use crate::admin::reshard::{Access, Peer};
 
 /// The directive that makes a node ask its peers before it joins.
 const ASKS_PEERS: &str = "cluster-start-asks-peers";
-
-/// Why a node stays out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Cause {
-    /// Its data files are older than those that it has reported, and no running replica has more.
-    OldBackup,
-    /// Its `nodes.conf` is older than what peers know of it.
-    OldConfig,
-    /// A reason that no restored backup explains.
-    Other,
-}
 
 /// A node that stays out. It is also the error of a survey that begins at this node.
 #[derive(Clone, Debug)]
@@ -34,7 +24,7 @@ pub(crate) struct Outsider {
     pub(super) id: Option<NodeId>,
     host: String,
     port: u16,
-    cause: Cause,
+    cause: Exclusion,
     reason: String,
 }
 
@@ -43,9 +33,9 @@ impl Outsider {
     pub(super) fn ask(peer: &mut Peer) -> Option<Self> {
         let info = Info::read(peer).ok()?;
         let cause = match info.field("cluster_stays_out")? {
-            "old-backup" => Cause::OldBackup,
-            "old-config" => Cause::OldConfig,
-            _ => Cause::Other,
+            "old-backup" => Exclusion::OldBackup,
+            "old-config" => Exclusion::OldConfig,
+            _ => Exclusion::Other,
         };
         let reason = info.sentence("cluster_stays_out_reason").unwrap_or_default();
         let id = peer.text(&["CLUSTER", "MYID"]).ok().and_then(|name| name.parse().ok());
@@ -97,7 +87,9 @@ pub(crate) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, ye
     let mut waiting = Vec::new();
     let joined = within(JOINING, || {
         let (survey, outsiders) = find(entry, access)?;
-        let is_new = |it: &&Outsider| it.cause != Cause::Other && !admitted.contains_key(&it.address());
+        let is_new = |it: &&Outsider| {
+            readmission(it, survey.as_ref()) != Readmission::Leave && !admitted.contains_key(&it.address())
+        };
         let new: Vec<&Outsider> = outsiders.iter().filter(is_new).collect();
         for it in &new {
             console.say(format_args!(
@@ -109,8 +101,13 @@ pub(crate) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, ye
         }
         let question = "Writes that are not in such files are lost, also at replicas that start later. Say no if later \
                         files exist, or a replica is down. Let in all nodes of this cluster that have old files? (type 'yes' to accept): ";
-        if !new.is_empty() && admitted.is_empty() && !accepted(console, yes, question)? {
-            return Err(failed("no node was let in. Start each with its latest files, or start its replica"));
+        if !new.is_empty() && admitted.is_empty() {
+            not_explored(console, "letting in nodes with old files");
+            if !accepted(console, yes, question)? {
+                return Err(failed(
+                    "no node was let in. Start each with its latest files, or start its replica",
+                ));
+            }
         }
         for it in new {
             console.say(format_args!(">>> Letting {} in: CONFIG SET {ASKS_PEERS} no", it.address()));
@@ -130,26 +127,28 @@ pub(crate) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, ye
     }
 }
 
-/// Checks that no replica answers for a node with an old `nodes.conf`. That replica has the keys of
-/// slots that the node does not know of, and would delete them.
-fn has_no_successor(it: &Outsider, survey: Option<&Survey>) -> io::Result<()> {
-    if it.cause != Cause::OldConfig {
-        return Ok(());
-    }
-    let address = it.address();
-    let Some(survey) = survey else {
-        return Err(failed(format!(
-            "{address} does not tell whether it has a replica, so it is not let in. Run this command with the address of \
-             a node that does not stay out"
-        )));
+/// Returns what a repair does with a node. Without a survey its replicas are unknown.
+fn readmission(it: &Outsider, survey: Option<&Survey>) -> Readmission {
+    let replicas = |survey: &Survey| -> Vec<NodeId> {
+        survey.members.iter().filter(|m| it.id.is_some() && m.master == it.id).map(|m| m.id).collect()
     };
-    match survey.members.iter().find(|m| it.id.is_some() && m.master == it.id) {
-        None => Ok(()),
-        Some(replica) => Err(failed(format!(
+    it.cause.readmission(survey.map(replicas).as_deref())
+}
+
+/// Checks that a node may be let in, if the operator accepts that.
+fn has_no_successor(it: &Outsider, survey: Option<&Survey>) -> io::Result<()> {
+    let address = it.address();
+    match (readmission(it, survey), survey) {
+        (Readmission::Ask, _) => Ok(()),
+        (Readmission::ReplicaFirst(replica), Some(survey)) => Err(failed(format!(
             "{address} is not let in, because its replica {0} may have newer data. If that replica is not elected: \
              slotproof cluster failover {1} --takeover. To give up its data instead, send CONFIG SET {ASKS_PEERS} no to {address}",
-            replica.address(),
-            quote(&replica.address())
+            survey.called(&replica),
+            quote(&survey.called(&replica))
+        ))),
+        _ => Err(failed(format!(
+            "{address} does not tell whether it has a replica, so it is not let in. Run this command with the address of \
+             a node that does not stay out"
         ))),
     }
 }

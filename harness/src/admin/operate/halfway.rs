@@ -8,20 +8,21 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use slotproof_model::recipe::{Course, SlotMove};
 use slotproof_model::{NodeId, Slot};
 
 use super::misplaced;
-use super::moves::{operator, step, stopped};
+use super::moves::{step, stopped};
+use super::slots::SlotRepairs;
 use crate::admin::manager::info::Info;
-use crate::admin::manager::{Console, MoveOptions, Survey, accepted, counted, failed};
-use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Size};
+use crate::admin::manager::{Console, MoveOptions, Survey, accepted, counted, failed, not_explored, set_of};
+use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Size, Transport};
 
 /// The greatest number of keys of a slot from which its size is estimated.
 const MEASURED: usize = 10_000;
 
 /// The decisions about the interrupted moves of one run of `fix`.
-pub(super) struct Halfway<'a> {
-    how: &'a MoveOptions,
+pub(super) struct Halfway {
     /// Whether each move is taken back without an attempt to finish it.
     always_back: bool,
     /// The sources and targets between which keys do not move.
@@ -32,9 +33,9 @@ pub(super) struct Halfway<'a> {
     may_evict: bool,
 }
 
-impl<'a> Halfway<'a> {
-    pub(super) fn new(how: &'a MoveOptions, always_back: bool) -> Self {
-        Self { how, always_back, blocked: BTreeSet::new(), is_accepted: how.yes, may_evict: how.yes }
+impl Halfway {
+    pub(super) fn new(how: &MoveOptions, always_back: bool) -> Self {
+        Self { always_back, blocked: BTreeSet::new(), is_accepted: how.yes, may_evict: how.yes }
     }
 
     /// Finishes a move, or takes it back. `at` has the number of open slots that are repaired, and the
@@ -43,23 +44,25 @@ impl<'a> Halfway<'a> {
         &mut self,
         console: &mut dyn Console,
         survey: &Survey,
+        operator: &mut Operator,
+        slots: &mut SlotRepairs<'_>,
         it: &Move,
         at: (usize, usize),
     ) -> io::Result<()> {
-        let mut operator = operator(survey, self.how)?;
         let goes_back = self.always_back || self.blocked.contains(&(it.from, it.to));
-        if goes_back && is_undecided(&mut operator, it)? {
-            return self.take_back(console, survey, &mut operator, it, at);
+        if goes_back && is_undecided(operator, it)? {
+            return self.take_back(console, survey, operator, slots, it, at);
         }
         let (from, to) = (survey.called(&it.from), survey.called(&it.to));
-        if would_evict(&mut operator, it.slot, &it.from, &it.to)? && is_undecided(&mut operator, it)? {
+        if would_evict(operator, it.slot, &it.from, &it.to)? && is_undecided(operator, it)? {
             console.say(format_args!(
                 "[WARNING] {to} would evict keys to make room for those of slot {}.",
                 it.slot
             ));
-            if !would_evict(&mut operator, it.slot, &it.to, &it.from)? {
+            not_explored(console, "limits of memory");
+            if Course::by_room(true, would_evict(operator, it.slot, &it.to, &it.from)?) == Course::TakeBack {
                 self.blocked.insert((it.from, it.to));
-                return self.take_back(console, survey, &mut operator, it, at);
+                return self.take_back(console, survey, operator, slots, it, at);
             }
             let question = format!(
                 "{from} would evict keys too if the move were taken back. Finish such moves anyway? (type 'yes' to accept): "
@@ -73,6 +76,10 @@ impl<'a> Halfway<'a> {
                 )));
             }
         }
+        // An operator follows the usual recipe by itself, also when a master is replaced meanwhile.
+        if !slots.checked(console, it.slot, it.to).is_usual {
+            return slots.gather(console, survey, operator, it.slot, at);
+        }
         let error =
             match step(console, survey, it, at, &mut |observer| operator.move_slot(it, &mut 0, observer)) {
                 Ok(None) => return Ok(()),
@@ -81,7 +88,7 @@ impl<'a> Halfway<'a> {
                 Err(e) => e,
             };
         // If a node does not answer these questions, the first error says more.
-        if !is_undecided(&mut operator, it).unwrap_or(false) {
+        if !is_undecided(operator, it).unwrap_or(false) {
             return Err(io::Error::new(error.kind(), format!("{error}\n{}", progress(at))));
         }
         let Ok(Some(why)) = operator.lasting_obstacle(it) else {
@@ -90,7 +97,7 @@ impl<'a> Halfway<'a> {
         };
         console.say(format_args!("[WARNING] The move from {from} to {to} cannot be finished: {why}"));
         self.blocked.insert((it.from, it.to));
-        self.take_back(console, survey, &mut operator, it, at)
+        self.take_back(console, survey, operator, slots, it, at)
     }
 
     fn take_back(
@@ -98,6 +105,7 @@ impl<'a> Halfway<'a> {
         console: &mut dyn Console,
         survey: &Survey,
         operator: &mut Operator,
+        slots: &mut SlotRepairs<'_>,
         it: &Move,
         at: (usize, usize),
     ) -> io::Result<()> {
@@ -110,6 +118,7 @@ impl<'a> Halfway<'a> {
         if would_evict(operator, slot, &it.to, &it.from)? {
             console.say(format_args!("[WARNING] {from} will evict keys to make room for them."));
         }
+        let repair = slots.checked(console, slot, it.from);
         if keys > 0 && !self.is_accepted {
             let question = "Clients miss the keys of the target until they are back. If they write one meanwhile, both \
                             values stay; if they delete one, it returns. Take such moves back? (type 'yes' to accept): ";
@@ -124,17 +133,8 @@ impl<'a> Halfway<'a> {
         if console.stopped() {
             return Err(stopped(survey, it, &MoveStep::Waiting, at));
         }
-        let closed = operator.master(&it.from)?.must_setslot(slot, "STABLE", None);
-        let ended = closed.and_then(|()| {
-            step(console, survey, &back, at, &mut |observer| {
-                let ended = operator.bring_back(&back, self.how.keep(), &mut gathered, &mut *observer)?;
-                if ended.is_break() || !gathered.left.is_empty() {
-                    Ok(ended)
-                } else {
-                    operator.close(&back, observer)
-                }
-            })
-        });
+        let work = (&back, &*repair, Transport::MigrateOrCarry);
+        let ended = slots.execute(console, survey, operator, work, &mut gathered, at);
         let error = match (ended, misplaced::left(&gathered.left)) {
             (Ok(Some(MoveStep::Closed)), _) if at.0 + 1 < at.1 => {
                 return Err(stopped(survey, it, &MoveStep::Closed, at));
@@ -146,11 +146,7 @@ impl<'a> Halfway<'a> {
                 "the move of slot {slot} cannot be taken back: {e}\nChange one of the two nodes so that it can take the keys"
             )),
         };
-        // The target comes first, in case the failed step has closed the slot there.
-        let opened = operator.master(&it.to)?.must_setslot(slot, "IMPORTING", Some(&it.from));
-        let opened =
-            opened.and_then(|()| operator.master(&it.from)?.must_setslot(slot, "MIGRATING", Some(&it.to)));
-        let state = match opened {
+        let state = match operator.send_commands(&set_of([slot]), &SlotMove::new(it.from, it.to).opening()) {
             Ok(()) => {
                 format!("Slot {slot} is open again, and clients find all its keys, at the source or by ASK")
             }

@@ -2,39 +2,59 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::ControlFlow;
 
-use super::moves::{operator, step};
+use slotproof_model::recipe::{Command, Step};
+
+use super::slots::SlotRepairs;
 use crate::admin::manager::misplaced::{FOUND_AGAIN, Misplaced, report};
-use crate::admin::manager::{Console, MoveOptions, Survey, accepted, counted, failed};
-use crate::admin::reshard::{Gathered, Keep, Move, MoveStep, Operator};
+use crate::admin::manager::troubles::Holders;
+use crate::admin::manager::{Console, Health, Survey, accepted, counted, failed, set_of};
+use crate::admin::reshard::{Gathered, Move, MoveStep, Transport};
 
 /// The greatest number of keys with two values that are printed.
 const MAX_SHOWN: usize = 10;
 
 /// Moves misplaced keys to the owners of their slots. A value at the owner is replaced only if
-/// `how` allows it.
+/// an option allows it.
 ///
 /// # Errors
 /// When some keys were not moved.
 pub(super) fn bring_home(
     console: &mut dyn Console,
     survey: &mut Survey,
+    health: &Health,
+    slots: &mut SlotRepairs<'_>,
     all: &[Misplaced],
-    how: &MoveOptions,
 ) -> io::Result<()> {
     report(console, survey, all);
     let keys = counted(all.iter().map(|m| m.keys).fold(0, usize::saturating_add), "key");
     // A cancelled import leaves keys that only this node has. A lost reply to MIGRATE leaves copies
     // of keys that clients may have deleted since.
     console.say(format_args!("{FOUND_AGAIN}"));
-    if !accepted(console, how.yes, "Bring them to the owners of their slots? (type 'yes' to accept): ")? {
+    if !accepted(console, slots.how.yes, "Bring them to the owners of their slots? (type 'yes' to accept): ")?
+    {
         return Err(failed(format!("not brought to the owners of their slots: {keys}")));
     }
-    let mut operator = operator(survey, how)?;
-    let (mut left, count) = (BTreeMap::new(), all.len());
-    for (done, found) in all.iter().enumerate() {
-        let (ended, mut gathered) = home(console, survey, &mut operator, found, how.keep(), (done, count))?;
+    let (mut keys, mut moves) = (Holders::new(), BTreeMap::new());
+    for found @ &Misplaced { slot, holder, .. } in all {
+        let to =
+            found.owner.ok_or_else(|| failed(format!("slot {slot} has lost its owner in the meantime")))?;
+        keys.entry(slot).or_default().push((holder, found.keys));
+        moves.insert(slot, Move { slot, from: holder, to });
+    }
+    let mut operator = slots.look(survey, health, keys)?;
+    let (mut left, count) = (BTreeMap::new(), moves.len());
+    for (done, it) in moves.values().enumerate() {
+        let (repair, mut gathered) = (slots.checked(console, it.slot, it.to), Gathered::default());
+        let work = (it, &*repair, Transport::Migrate);
+        let ended = slots.execute(console, survey, &mut operator, work, &mut gathered, (done, count));
+        // The slot was not open before, so it is closed again also if keys stay behind.
+        let mut closing = repair.steps.clone();
+        let is_closed = matches!(ended, Ok(None | Some(MoveStep::Closed))) && gathered.left.is_empty();
+        closing.retain(|step| !is_closed && matches!(step, Step::Send { command: Command::Stable, .. }));
+        let closed = operator.send_commands(&set_of([it.slot]), &closing);
+        let ended = ended?;
+        closed?;
         left.append(&mut gathered.left);
         let done = done + usize::from(ended.is_none_or(|last| last == MoveStep::Closed));
         if console.stopped() && done < count {
@@ -45,33 +65,6 @@ pub(super) fn bring_home(
         }
     }
     self::left(&left).map_or(Ok(()), |text| Err(failed(text)))
-}
-
-/// Moves the keys of one slot to its owner. The slot is closed again at its former holder, also if
-/// the move fails. Returns what was moved, and the last step if the operator was stopped.
-fn home(
-    console: &mut dyn Console,
-    survey: &Survey,
-    operator: &mut Operator,
-    found: &Misplaced,
-    keep: Keep,
-    slots: (usize, usize),
-) -> io::Result<(Option<MoveStep>, Gathered)> {
-    let Some(to) = found.owner else {
-        return Err(failed(format!("slot {} has lost its owner in the meantime", found.slot)));
-    };
-    let it = Move { slot: found.slot, from: found.holder, to };
-    let mut gathered = Gathered::default();
-    let ended = step(console, survey, &it, slots, &mut |observer| {
-        let ended = operator.gather(&it, keep, &mut gathered, &mut *observer);
-        if matches!(ended, Ok(ControlFlow::Continue(()))) {
-            return operator.close(&it, observer);
-        }
-        let closed = operator.close(&it, &mut |_, _| ControlFlow::Continue(()));
-        let ended = ended?;
-        closed.map(|_| ended)
-    })?;
-    Ok((ended, gathered))
 }
 
 /// Returns the error message for keys that were not moved because their two values differ. Each key

@@ -7,6 +7,7 @@ mod fix;
 mod halfway;
 mod misplaced;
 mod moves;
+mod slots;
 
 pub use fix::{Fix, FixOptions, fix, fix_with};
 pub use moves::{rebalance, reshard};

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::ControlFlow;
 
+use slotproof_model::recipe::Diagnosis;
 use slotproof_model::{NodeId, SLOTS, Slot};
 
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
-use crate::admin::manager::health::{Way, report};
+use crate::admin::manager::health::report;
 use crate::admin::manager::{
     Console, Health, Member, MoveOptions, OpenSlot, Progress, Rebalance, Reshard, Survey, accepted, counted,
     failed, ranges_text, set_of, wait_for_agreement,
@@ -131,9 +132,11 @@ fn in_order(
 
 /// Returns the interrupted move that explains an open slot.
 fn finishable(open: &OpenSlot) -> Option<Move> {
-    match open.way() {
-        Way::Finish(it) | Way::Begun(it) => Some(it),
-        Way::Gather => None,
+    match open.diagnosis() {
+        Diagnosis::Halfway { from, to } | Diagnosis::Begun { from, to } => {
+            Some(Move { slot: open.slot, from, to })
+        }
+        _ => None,
     }
 }
 
@@ -227,7 +230,10 @@ pub(super) fn step(
     work: &mut dyn FnMut(Observe<'_>) -> io::Result<ControlFlow<()>>,
 ) -> io::Result<Option<MoveStep>> {
     let mut told = Told::nothing();
-    let ended = work(&mut |_, step| told.hear(console, survey, it, slots, step))?;
+    let is_known = |now: &&Move| survey.member(&now.from).and(survey.member(&now.to)).is_some();
+    let ended = work(&mut |now, step| {
+        told.hear(console, survey, Some(now).filter(is_known).unwrap_or(it), slots, step)
+    })?;
     Ok(ended.is_break().then_some(told.last))
 }
 

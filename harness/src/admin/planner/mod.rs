@@ -36,6 +36,7 @@ use crate::admin::reshard::{Access, Checked, Move};
 pub use answer::{Answer, Remedy};
 pub use faults::Faults;
 pub(crate) use guard::guard;
+pub(crate) use repair::{CheckedRepair, Checker};
 pub use repair::{Repair, Treatment, carry_out, plan_repair};
 pub use report::Report;
 pub use server::{RulesUsed, Server};

@@ -138,13 +138,14 @@ impl Snapshot {
         let limit = survey.access.patience.saturating_mul(3);
         let members = std::mem::take(&mut survey.members);
         let count = members.len();
-        let read = side_by_side(members, limit, |mut member| {
+        let answers = side_by_side(members, limit, |mut member| {
             let node = Node::read(&mut member);
             (member, node)
         });
         let (mut nodes, mut facts) = (Vec::with_capacity(count), Facts::default());
-        for (member, node) in read.into_iter().flatten() {
-            survey.members.push(member);
+        let read: Vec<_>;
+        (survey.members, read) = answers.into_iter().flatten().unzip();
+        for node in read {
             let (node, fields) = node?;
             facts.0.insert(node.id, fields);
             nodes.push(node);

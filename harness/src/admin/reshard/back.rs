@@ -5,7 +5,11 @@
 use std::io;
 use std::ops::ControlFlow;
 
-use super::keys::{Found, MAX_SAME};
+use slotproof_model::recipe::Settlement;
+
+use super::follow::unknown;
+use super::gather::settle;
+use super::keys::MAX_SAME;
 use super::waits::{or_stopped, tell};
 use super::{Gathered, Keep, Move, MoveStep, Observer, Operator, short};
 use crate::admin::manager::info::Info;
@@ -70,7 +74,7 @@ impl Operator {
     ///
     /// # Errors
     /// As [`Self::gather`].
-    pub(crate) fn bring_back(
+    pub(super) fn bring_back(
         &mut self,
         it: &Move,
         keep: Keep,
@@ -89,7 +93,7 @@ impl Operator {
             }
             Trial::Undecided | Trial::Refused(_) => {}
         }
-        self.gather(it, keep, done, observer)
+        self.gather_keys(it, keep, done, observer)
     }
 
     fn carry_all(
@@ -147,24 +151,15 @@ impl Operator {
         let restore: [&[u8]; 5] = [b"RESTORE", key, ttl_ms.as_bytes(), &dump, b"REPLACE"];
         let mut reply = self.master(&it.to)?.call(&restore[..4])?;
         if matches!(&reply, Value::Error(e) if e.starts_with("BUSYKEY")) {
-            let (equal, texts) = match (self.compare(it, key)?, keep) {
-                (Found::Alone, _) => return Ok(false),
-                (Found::Different(text), Keep::Both) => {
-                    done.left.insert(key.to_vec(), text);
-                    return Ok(false);
-                }
-                (Found::Equal, _) => (1, vec![]),
-                (Found::Different(text), Keep::Owners) => {
-                    (0, vec![format!("{text}. The value that clients get stays")])
-                }
-                (Found::Different(text), Keep::Misplaced) => {
-                    (0, vec![format!("{text}. The value that clients did not get stays")])
-                }
+            let (found, mut equal, mut texts) = (self.compare(it, key)?, 0, Vec::new());
+            let Some(settlement) = settle(found, key, keep, done, (&mut equal, &mut texts)) else {
+                return Ok(false);
             };
             tell(it, observer, MoveStep::Copies(equal, texts))?;
-            reply = match keep == Keep::Misplaced && equal == 0 {
-                true => self.master(&it.to)?.call(&restore)?,
-                false => Value::Status("OK".into()),
+            reply = match settlement {
+                Settlement::Overwrite => self.master(&it.to)?.call(&restore)?,
+                Settlement::DeleteAtSender => Value::Status("OK".into()),
+                other => return Err(unknown(&other)),
             };
         }
         self.master(&it.to)?.is_ok(&restore[..2], &reply)?;

@@ -8,28 +8,17 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::ControlFlow;
 
-use slotproof_model::recipe::{Command, Refusal, Step};
+use slotproof_model::recipe::{Command, Refusal, Settlement, Step};
 
+use super::follow::unknown;
 use super::keys::{Found, MAX_SAME, Migrated};
 use super::waits::or_stopped;
-use super::{Move, MoveStep, Observer, Operator};
+use super::{Keep, Move, MoveStep, Observer, Operator, Transport};
 use crate::admin::resp::Value;
 
 /// The greatest number of keys with two different values in a slot. If there are more, the operator
 /// gives up.
 const MAX_LEFT: usize = 10_000;
-
-/// Which value of a key is kept if the owner of the slot and another node hold different ones.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Keep {
-    /// Both values stay where they are.
-    #[default]
-    Both,
-    /// The value of the owner, which clients get.
-    Owners,
-    /// The value of the other node, which no client gets.
-    Misplaced,
-}
 
 /// The result of moving the keys of a slot to its owner.
 #[derive(Debug, Default)]
@@ -49,6 +38,26 @@ impl Operator {
     /// # Errors
     /// The first refusal. The error names the slot.
     pub fn gather(
+        &mut self,
+        it: &Move,
+        keep: Keep,
+        done: &mut Gathered,
+        observer: Observer<'_>,
+    ) -> io::Result<ControlFlow<()>> {
+        // A node that does not own a slot can only migrate its keys while the slot is open.
+        let (command, tolerated) = (Command::Importing(it.to), Some(Refusal::AlreadyOwner));
+        let steps = [Step::Send { at: it.from, command, tolerated }];
+        if self
+            .repair(it.slot, &steps, (keep, Transport::Migrate), &mut Gathered::default(), observer)?
+            .is_break()
+        {
+            return Ok(ControlFlow::Break(()));
+        }
+        self.gather_keys(it, keep, done, observer)
+    }
+
+    /// Like [`Self::gather`], and sends no SETSLOT.
+    pub(super) fn gather_keys(
         &mut self,
         it: &Move,
         keep: Keep,
@@ -76,9 +85,6 @@ impl Operator {
         done: &mut Gathered,
         observer: Observer<'_>,
     ) -> io::Result<ControlFlow<()>> {
-        // A node that does not own a slot can only migrate its keys while the slot is open.
-        let (command, tolerated) = (Command::Importing(it.to), Some(Refusal::AlreadyOwner));
-        self.step(std::slice::from_ref(it), &Step::Send { at: it.from, command, tolerated }, observer)?;
         let (mut last, mut same) = (Vec::new(), 0);
         loop {
             let most = self.batch() + done.left.len();
@@ -124,21 +130,12 @@ impl Operator {
         let (mut equal, mut texts) = (0, Vec::new());
         let (mut dropped, mut replacing) = (Vec::new(), Vec::new());
         for key in keys {
-            match (self.compare(it, key)?, keep) {
-                (Found::Alone, _) => {}
-                (Found::Equal, _) => {
-                    equal += 1;
-                    dropped.push(key);
-                }
-                (Found::Different(text), Keep::Both) => drop(done.left.insert(key.clone(), text)),
-                (Found::Different(text), Keep::Owners) => {
-                    texts.push(format!("{text}. The value that clients get stays"));
-                    dropped.push(key);
-                }
-                (Found::Different(text), Keep::Misplaced) => {
-                    texts.push(format!("{text}. The value that clients did not get stays"));
-                    replacing.push(key.clone());
-                }
+            let found = self.compare(it, key)?;
+            let Some(settlement) = settle(found, key, keep, done, (&mut equal, &mut texts)) else { continue };
+            match settlement {
+                Settlement::DeleteAtSender => dropped.push(key),
+                Settlement::Overwrite => replacing.push(key.clone()),
+                other => return Err(unknown(&other)),
             }
         }
         if equal + texts.len() > 0 && observer(it, MoveStep::Copies(equal, texts)).is_break() {
@@ -158,4 +155,30 @@ impl Operator {
         self.overwrite(it, &replacing, observer)?;
         Ok(ControlFlow::Continue(()))
     }
+}
+
+/// Decides about a key that the owner has refused. Returns `None` if nothing is to be done now. A key
+/// whose two values stay is added to `done`. The others are added to the two parts of
+/// [`MoveStep::Copies`].
+pub(super) fn settle(
+    found: Found,
+    key: &[u8],
+    keep: Keep,
+    done: &mut Gathered,
+    (equal, texts): (&mut usize, &mut Vec<String>),
+) -> Option<Settlement> {
+    let settlement = Settlement::while_gathering(matches!(found, Found::Equal), keep);
+    match (found, settlement) {
+        (Found::Alone, _) => return None,
+        (Found::Equal, _) => *equal += 1,
+        (Found::Different(text), Settlement::Leave) => {
+            done.left.insert(key.to_vec(), text);
+            return None;
+        }
+        (Found::Different(text), Settlement::Overwrite) => {
+            texts.push(format!("{text}. The value that clients did not get stays"));
+        }
+        (Found::Different(text), _) => texts.push(format!("{text}. The value that clients get stays")),
+    }
+    Some(settlement)
 }

@@ -4,11 +4,11 @@ use std::io;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use slotproof_model::{NodeId, Slot};
+use slotproof_model::NodeId;
+use slotproof_model::recipe::Settlement;
 
 use super::compare::{Compared, compare};
 use super::confirm::{RETRY_PAUSE, Retries, TARGET_REPLIED, lacks_replica};
-use super::gather::{Gathered, Keep};
 use super::peer::{Peer, error_reply, short};
 use super::waits::pause;
 use super::{Move, MoveStep, Observer, Operator, Route};
@@ -84,26 +84,6 @@ impl Operator {
                 return Ok(ControlFlow::Break(()));
             }
             last = found;
-        }
-    }
-
-    /// Moves the keys of an open slot, and leaves the slot open. Of two equal copies of a key one
-    /// stays. No value is replaced by a different one.
-    ///
-    /// # Errors
-    /// When a node refuses, or a key has two different values.
-    pub(crate) fn move_keys(&mut self, it: &Move) -> io::Result<()> {
-        let seen = self.master(&it.to)?.view()?.saved;
-        let is_owner = seen.nodes.iter().any(|n| n.id == it.to && n.slots.contains(Slot::new(it.slot)));
-        let mut observer = |_: &Move, _| ControlFlow::Continue(());
-        if !is_owner {
-            return self.all_keys(it, &mut 0, &mut observer).map(drop);
-        }
-        let mut gathered = Gathered::default();
-        let _ = self.gather(it, Keep::Both, &mut gathered, &mut observer)?;
-        match gathered.left.into_values().next() {
-            Some(values) => Err(io::Error::other(format!("a key has two different values: {values}"))),
-            None => Ok(()),
         }
     }
 
@@ -202,7 +182,8 @@ impl Operator {
             }
         }
         let equal = copies.len() - texts.len();
-        if let ([first, ..], false) = (&texts[..], self.replace) {
+        if Settlement::while_moving(texts.is_empty(), self.replace) != Settlement::Overwrite {
+            let first = texts.first().map_or("", String::as_str);
             let served = self.master(&it.from)?.address();
             let (n, all) = (texts.len(), keys.len());
             return Err(io::Error::other(format!(

@@ -1,14 +1,17 @@
 //! Plans the repair of a cluster. Finds the shortest commands after which each slot has one owner
 //! with all its keys, whatever clients do meanwhile.
 
-mod command;
+mod checked;
 mod search;
+mod shell;
 mod trouble;
 
 use std::fmt;
 use std::io;
+use std::ops::ControlFlow;
 
 use serde::Serialize;
+use slotproof_model::recipe::{Command, Step};
 use slotproof_model::{NodeId, SlotSet};
 
 use super::Limits;
@@ -19,9 +22,10 @@ use crate::admin::manager::hidden::{self, Hidden};
 use crate::admin::manager::masterless::{self, Promotion};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{self, Console, Health, Survey, accepted, counted};
-use crate::admin::reshard::Access;
-use command::{Command, Routes, Verb, redis_cli};
-use search::Patient;
+use crate::admin::reshard::{Access, Gathered, Keep, Transport};
+pub(crate) use checked::{CheckedRepair, Checker};
+use search::{Executor, Patient};
+use shell::{Routes, redis_cli};
 
 /// The greatest number of rounds in which a cluster is examined and repaired.
 const MAX_ROUNDS: usize = 4;
@@ -43,7 +47,7 @@ pub struct Treatment {
     /// Whether keys come back that clients do not find now, and may have deleted at the owner.
     pub may_revive: bool,
     #[serde(skip)]
-    steps: Vec<Command>,
+    steps: Vec<Step>,
     #[serde(skip)]
     set: SlotSet,
 }
@@ -130,15 +134,21 @@ pub fn carry_out(
         let mut operator = survey.operator()?;
         for treatment in &repair.treatments {
             for slot in treatment.set.iter() {
-                for step in &treatment.steps {
-                    step.send(&mut survey, &mut operator, slot.into()).map_err(|e| {
-                        let text = format!(
-                            "{e}\nThe repair has stopped. slotproof cluster fix {} can take a move back, and has the option --replace",
-                            quote(entry)
-                        );
-                        io::Error::new(e.kind(), text)
-                    })?;
-                }
+                let (mut done, how) = (Gathered::default(), (Keep::Both, Transport::Migrate));
+                let mut observer = |_: &_, _| ControlFlow::Continue(());
+                let ended = operator.repair(slot.into(), &treatment.steps, how, &mut done, &mut observer);
+                let error = match (ended, done.left.into_values().next()) {
+                    (Ok(_), None) => continue,
+                    (Ok(_), Some(values)) => {
+                        io::Error::other(format!("a key has two different values: {values}"))
+                    }
+                    (Err(e), _) => e,
+                };
+                let text = format!(
+                    "{error}\nThe repair has stopped. slotproof cluster fix {} can take a move back, and has the option --replace",
+                    quote(entry)
+                );
+                return Err(io::Error::new(error.kind(), text));
             }
         }
     }
@@ -197,7 +207,8 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
     let held = trouble::held(&mut survey, &hidden)?;
     let snapshot = Snapshot::read(&mut survey)?;
     let mut laboratory = Laboratory::new(limits.time);
-    let troubles = trouble::troubles(&snapshot, &held);
+    let troubles = trouble::kinds(&survey, &held);
+    let masters = manager::troubles::masters(&survey, &health);
     for (trouble, slots) in &troubles {
         if trouble.owners.is_empty() && trouble.holders.is_empty() {
             masterless::not_at_replicas(&mut survey, slots)?;
@@ -208,15 +219,16 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
     for (n, (trouble, slots)) in (1..).zip(troubles) {
         // Each kind of trouble gets an equal share of the time that is left.
         let keep = laboratory.left() / (count - n + 1) * (count - n);
-        let found = Patient::new(&snapshot, &trouble, &slots, &broken).repair(&mut laboratory, keep)?;
+        let patient = Patient::new(&snapshot, &masters, &trouble, (&slots, &broken), Executor::Shell);
+        let found = patient.search(&mut laboratory, keep)?;
         let (steps, states, may_stop) =
-            found.map_or((Vec::new(), 0, false), |found| (found.commands, found.states, found.may_stop));
-        let routes = command::routes(&mut survey, &steps)?;
+            found.map_or((Vec::new(), 0, false), |found| (found.steps, found.states, found.may_stop));
+        let routes = shell::routes(&mut survey, &steps)?;
         repair.treatments.push(Treatment {
             slots: shown(&slots),
-            trouble: trouble.sentence(&snapshot),
+            trouble: trouble::sentence(&trouble, &snapshot),
             commands: in_subshell(lines(&snapshot, access, &routes, &steps, &slots)),
-            may_revive: trouble.has_hidden_keys(),
+            may_revive: trouble.has_misplaced_keys(),
             states,
             may_stop,
             steps,
@@ -274,17 +286,18 @@ fn lines(
     snapshot: &Snapshot,
     access: &Access,
     routes: &Routes,
-    steps: &[Command],
+    steps: &[Step],
     slots: &SlotSet,
 ) -> Vec<String> {
     let ranges = || slots.ranges().map(|(a, b)| (u16::from(a), u16::from(b)));
-    if steps.iter().all(|s| matches!(s.verb, Verb::Add | Verb::Bump)) {
+    if steps.iter().all(|s| matches!(s, Step::Send { command: Command::Add | Command::Bump, .. })) {
         let bounds: Vec<String> = ranges().map(|(a, b)| format!("{a} {b}")).collect();
-        let whole = |step: &Command| step.shell(snapshot, access, routes, &bounds.join(" "), true);
+        let whole = |step: &Step| shell::lines(step, snapshot, access, routes, &bounds.join(" "), true);
         return steps.iter().flat_map(whole).collect();
     }
-    let commands =
-        |slot: String| steps.iter().flat_map(move |step| step.shell(snapshot, access, routes, &slot, false));
+    let commands = |slot: String| {
+        steps.iter().flat_map(move |step| shell::lines(step, snapshot, access, routes, &slot, false))
+    };
     if let (1, Some(slot)) = (slots.len(), slots.iter().next()) {
         return commands(slot.to_string()).collect();
     }

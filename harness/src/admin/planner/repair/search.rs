@@ -1,63 +1,91 @@
-//! Searches for the shortest list of commands that repairs a slot, whatever happens meanwhile.
+//! Explores repairs of a slot, and searches for the shortest one that works whatever happens meanwhile.
 //!
-//! For each master that could own the slot, a complete list of useful commands is known. Parts of
-//! these lists are explored, the shortest first, until one repairs the slot in every order of
-//! events.
+//! For each master that could own the slot, the recipe lists all useful steps. Parts of these lists
+//! are explored, the shortest first, until one repairs the slot in every order of events.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
+use slotproof_model::recipe::{Attempt, Command, Masters, Need, Script, Step, Trouble, Wait};
 use slotproof_model::{NodeId, Slot, SlotSet};
 
 use super::super::cast::{Cast, LEFT_OUT};
 use super::super::draft::{Draft, Key};
 use super::super::snapshot::{Node, Snapshot};
-use super::super::trial::{Harm, Laboratory, Trial};
-use super::command::{Command, Verb};
-use super::trouble::Trouble;
+use super::super::trial::{Finding, Harm, Laboratory, Trial, Tried};
 
 /// The greatest number of nodes in a small world.
 const MAX_NODES: usize = 5;
 /// The mark of the slots to repair.
 const BROKEN: u8 = 1;
 /// The names of the keys. There is one key at each node that holds some.
-const KEYS: [&str; 4] = ["key", "key2", "key3", "key4"];
+const KEYS: [&str; MAX_NODES] = ["key", "key2", "key3", "key4", "key5"];
+/// How many more commands are accepted for a repair that never stops in the middle, compared with
+/// one that may.
+const DETOUR: usize = 2;
+/// The greatest number of steps of which a search chooses some.
+const MAX_OPTIONAL: usize = 20;
+/// The time limit of a search for one list of steps.
+const LIMIT: Duration = Duration::from_secs(10);
 
-/// Commands that repair some slots.
+/// Steps that repair some slots.
 #[derive(Clone, Debug)]
 pub(super) struct Found {
-    pub(super) commands: Vec<Command>,
-    /// The number of states that were explored with these commands.
+    pub(super) steps: Vec<Step>,
+    /// The number of states that were explored with these steps.
     pub(super) states: usize,
     /// Whether both values of a key may stay where they are, if a client writes the key before it
     /// has moved. Nothing is lost in that case.
     pub(super) may_stop: bool,
 }
 
-/// How many more commands are accepted for a repair that never stops in the middle, compared with
-/// one that may.
-const DETOUR: usize = 2;
+/// The result of exploring some steps.
+pub(super) enum Explored {
+    /// They repair the slot and lose nothing.
+    Heals(Found),
+    /// The worst that they can do.
+    Harms(Finding),
+    /// Nothing was found, but not all states were explored.
+    Incomplete,
+}
+
+/// What executes a repair.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Executor {
+    /// A shell script. It does not wait, and ends at the first key that the owner has already.
+    Shell,
+    /// `slotproof cluster fix`, which has chosen this owner. It waits, and gathers all other keys if the
+    /// owner has one already.
+    Tool(NodeId),
+}
 
 /// One kind of trouble, with the small world in which repairs are explored.
 pub(super) struct Patient<'a> {
-    snapshot: &'a Snapshot,
+    masters: &'a Masters,
     trouble: &'a Trouble,
+    executor: Executor,
     cast: Cast<'a>,
     /// Groups of masters that can be treated alike. The first master of a group is in the small
     /// world, and stands for the group.
-    alike: Vec<(NodeId, Vec<NodeId>)>,
+    alike: Vec<Vec<NodeId>>,
+    /// Whether the world has each master that is involved, or one that stands for it.
+    pub(super) is_whole: bool,
 }
 
 impl<'a> Patient<'a> {
-    /// `broken` contains the slots with any trouble.
+    /// `slots` have this trouble. `broken` contains the slots with any trouble.
     pub(super) fn new(
         snapshot: &'a Snapshot,
+        masters: &'a Masters,
         trouble: &'a Trouble,
-        slots: &SlotSet,
-        broken: &SlotSet,
+        (slots, broken): (&SlotSet, &SlotSet),
+        executor: Executor,
     ) -> Self {
-        let about: BTreeSet<NodeId> = trouble.owners.iter().chain(&trouble.holders).copied().collect();
+        let mut about: BTreeSet<NodeId> = trouble.owners.iter().chain(&trouble.holders).copied().collect();
+        if let Executor::Tool(owner) = executor {
+            about.insert(owner);
+        }
         let open = trouble.migrating.iter().chain(&trouble.importing).flat_map(|(a, b)| [*a, *b]);
         // A node refuses ADDSLOTS if it has recorded an owner, so this owner has to be in the world.
         let recorded = trouble.mistaken.iter().filter_map(|(_, owner)| *owner);
@@ -68,83 +96,69 @@ impl<'a> Patient<'a> {
             }
         });
         // The other masters differ only in the owner that they have recorded.
-        let mut alike: Vec<(Option<NodeId>, Vec<NodeId>)> = Vec::new();
-        for node in snapshot.nodes.iter().filter(|n| n.is_master() && !n.is_down && !ids.contains(&n.id)) {
-            let believes =
-                trouble.mistaken.iter().find(|(id, _)| *id == node.id).and_then(|(_, owner)| *owner);
-            match alike.iter_mut().find(|(other, _)| *other == believes) {
-                Some((_, nodes)) => nodes.push(node.id),
-                None => alike.push((believes, vec![node.id])),
+        let belief =
+            |id: &NodeId| trouble.mistaken.iter().find(|(viewer, _)| viewer == id).map(|(_, seen)| *seen);
+        let mut alike: Vec<Vec<NodeId>> = Vec::new();
+        for node in snapshot.nodes.iter().filter(|n| masters.running.contains(&n.id) && !ids.contains(&n.id))
+        {
+            match alike.iter_mut().find(|group| belief(&group[0]) == belief(&node.id)) {
+                Some(group) => group.push(node.id),
+                None => alike.push(vec![node.id]),
             }
         }
-        let alike: Vec<(NodeId, Vec<NodeId>)> =
-            alike.into_iter().map(|(_, nodes)| (nodes[0], nodes)).collect();
-        ids.extend(alike.iter().map(|(first, _)| *first));
+        ids.extend(alike.iter().map(|group| group[0]));
+        let is_whole = ids.len() <= MAX_NODES;
         ids.truncate(MAX_NODES);
         let cast = Cast::new(snapshot, &ids, |slot| match Slot::new(slot) {
             slot if slots.contains(slot) => BROKEN,
             slot if broken.contains(slot) => LEFT_OUT,
             _ => 0,
         });
-        Self { snapshot, trouble, cast, alike }
+        Self { masters, trouble, executor, cast, alike, is_whole }
     }
 
     /// Returns the shortest repair, if one is found in time. Keeps the time `keep` for later.
     ///
     /// # Errors
     /// As [`Laboratory::one`].
-    pub(super) fn repair(&self, laboratory: &mut Laboratory, keep: Duration) -> io::Result<Option<Found>> {
-        let plans: Vec<Vec<Command>> =
-            self.possible_owners().iter().map(|owner| self.complete(owner)).collect();
+    pub(super) fn search(&self, laboratory: &mut Laboratory, keep: Duration) -> io::Result<Option<Found>> {
+        let plans: Vec<Vec<(Step, Need)>> =
+            self.possible_owners().into_iter().map(|id| self.candidates(id)).collect();
         let longest = plans.iter().map(Vec::len).max().unwrap_or(0);
-        let mut second_best: Option<Found> = None;
+        let mut second_best: Option<(usize, Found)> = None;
         // After a repair that may stop, as many lists again are explored to find one that never does.
         let (mut explored, mut enough) = (0usize, usize::MAX);
-        for length in 1..=longest {
-            if second_best.as_ref().is_some_and(|found| length > found.commands.len() + DETOUR) {
+        'search: for length in 1..=longest {
+            if second_best.as_ref().is_some_and(|(shortest, _)| length > shortest + DETOUR) {
                 break;
             }
-            for plan in &plans {
-                for chosen in (0u32..1 << plan.len()).filter(|set| set.count_ones() as usize == length) {
-                    let commands =
-                        || plan.iter().enumerate().filter(|(n, _)| chosen >> n & 1 == 1).map(|(_, c)| c);
-                    // Two kinds of commands are always needed: those that move keys, and those that
-                    // remove a mark which the small world cannot contain.
-                    let is_needed =
-                        |c: &&Command| matches!(c.verb, Verb::Move(_)) || self.forgets_lost_slot(c);
-                    if commands().filter(is_needed).count() < plan.iter().filter(is_needed).count() {
-                        continue;
+            for steps in plans.iter().flat_map(|plan| parts(plan, length)) {
+                explored += 1;
+                let steps: Vec<Step> = steps.iter().flat_map(|step| self.for_all_alike(step)).collect();
+                let time = laboratory.left().saturating_sub(keep).min(LIMIT);
+                match self.explore(laboratory, time, steps, Attempt::Strict)? {
+                    Explored::Heals(found) if !found.may_stop => return Ok(Some(found)),
+                    Explored::Heals(found) if second_best.is_none() => {
+                        second_best = Some((length, found));
+                        enough = 2 * explored;
                     }
-                    let commands: Vec<Command> = commands().cloned().collect();
-                    explored += 1;
-                    match self.heals(laboratory, keep, commands)? {
-                        Some(found) if !found.may_stop => return Ok(Some(found)),
-                        Some(found) if second_best.is_none() => {
-                            second_best = Some(found);
-                            enough = 2 * explored;
-                        }
-                        _ => {}
-                    }
-                    if explored >= enough || laboratory.left() <= keep {
-                        return Ok(second_best);
-                    }
+                    _ => {}
+                }
+                if explored >= enough || laboratory.left() <= keep {
+                    break 'search;
                 }
             }
         }
-        Ok(second_best)
-    }
-
-    /// Whether a command removes a MIGRATING mark from a node that does not own the slot any more.
-    fn forgets_lost_slot(&self, command: &Command) -> bool {
-        let t = self.trouble;
-        let has_lost = |id: &NodeId| t.migrating.iter().any(|(at, _)| at == id) && !t.owners.contains(id);
-        command.verb == Verb::Stable && command.at.iter().any(has_lost)
+        Ok(second_best.map(|(_, found)| found))
     }
 
     fn possible_owners(&self) -> Vec<NodeId> {
-        let masters = |n: &&&Node| n.is_master() && !n.is_down;
+        if let Executor::Tool(owner) = self.executor {
+            return vec![owner];
+        }
         let about = self.trouble.nodes();
-        let involved: Vec<&&Node> = self.cast.nodes.iter().filter(masters).collect();
+        let involved: Vec<&&Node> =
+            self.cast.nodes.iter().filter(|n| self.masters.running.contains(&n.id)).collect();
         let some: Vec<NodeId> = involved.iter().map(|n| n.id).filter(|id| about.contains(id)).collect();
         if !some.is_empty() {
             return some;
@@ -152,56 +166,47 @@ impl<'a> Patient<'a> {
         involved.iter().min_by_key(|n| n.slots.len()).map(|n| n.id).into_iter().collect()
     }
 
-    /// Returns all commands that can help to make this node the only owner, with all keys.
-    fn complete(&self, owner: &NodeId) -> Vec<Command> {
-        let is_live = |id: &NodeId| self.snapshot.node(id).is_some_and(|n| n.is_master() && !n.is_down);
-        let others: Vec<NodeId> =
-            self.cast.nodes.iter().map(|n| n.id).filter(|id| id != owner && is_live(id)).collect();
-        let t = self.trouble;
-        let has_mark = |id: &NodeId| t.migrating.iter().chain(&t.importing).any(|(at, _)| at == id);
-        let mut plan = Vec::new();
-        if has_mark(owner) {
-            plan.push(Command::new(*owner, Verb::Stable));
-        }
-        for giver in t.owners.iter().filter(|id| *id != owner) {
-            plan.push(Command::new(*owner, Verb::Importing(*giver)));
-            plan.push(Command::new(*giver, Verb::Migrating(*owner)));
-        }
-        for holder in t.holders.iter().filter(|id| *id != owner && is_live(id)) {
-            // A node refuses MIGRATE while it knows no owner of the slot, or only a dead one.
-            let knows_none = |other: &Option<NodeId>| other.as_ref().is_none_or(|other| !is_live(other));
-            if t.mistaken.iter().any(|(id, other)| id == holder && knows_none(other)) {
-                plan.push(Command::new(*holder, Verb::Node(*owner)));
-            }
-            if !t.owners.contains(holder) {
-                plan.push(Command::new(*holder, Verb::Importing(*owner)));
-            }
-            plan.push(Command::new(*holder, Verb::Move(*owner)));
-        }
-        if t.owners != [*owner] {
-            let has_recorded_one = t.mistaken.iter().any(|(id, other)| id == owner && other.is_some());
-            let is_free = t.owners.is_empty() && !has_recorded_one;
-            plan.push(Command::new(*owner, if is_free { Verb::Add } else { Verb::Node(*owner) }));
-        }
-        plan.push(Command::new(*owner, Verb::Bump));
-        for other in &others {
-            let stands_for =
-                self.alike.iter().find(|(first, _)| first == other).map(|(_, nodes)| nodes.clone());
-            plan.push(Command { at: stands_for.unwrap_or_else(|| vec![*other]), verb: Verb::Node(*owner) });
-        }
-        for other in others.iter().filter(|id| has_mark(id) || t.holders.contains(id)) {
-            plan.push(Command::new(*other, Verb::Stable));
-        }
-        plan
+    /// Returns the candidates of the recipe that the executor can do at the nodes of the world.
+    fn candidates(&self, owner: NodeId) -> Vec<(Step, Need)> {
+        let mut all = self.trouble.candidates(owner, self.masters);
+        all.retain(|(step, _)| {
+            self.is_in_world(step) && !(self.executor == Executor::Shell && matches!(step, Step::Wait(_)))
+        });
+        all
     }
 
-    /// Returns these commands if they repair the slot and lose nothing, whatever happens meanwhile.
-    fn heals(
+    /// Whether a step is in the script. Steps that move keys always are, so a world without their nodes
+    /// is refused.
+    fn is_in_world(&self, step: &Step) -> bool {
+        match step {
+            Step::Send { at, .. } | Step::Wait(Wait::Up(at)) => self.cast.nodes.iter().any(|n| n.id == *at),
+            _ => true,
+        }
+    }
+
+    /// Returns a step that names the owner for each master for which its receiver stands.
+    fn for_all_alike(&self, step: &Step) -> Vec<Step> {
+        let Step::Send { at, command: command @ Command::Node(owner), tolerated } = *step else {
+            return vec![*step];
+        };
+        let Some(group) = self.alike.iter().find(|group| group[0] == at && at != owner) else {
+            return vec![*step];
+        };
+        let knows_owner = |id: &&NodeId| !self.masters.strangers.contains(&(**id, owner));
+        group.iter().filter(knows_owner).map(|at| Step::Send { at: *at, command, tolerated }).collect()
+    }
+
+    /// Explores whether these steps repair the slot and lose nothing, whatever happens meanwhile.
+    ///
+    /// # Errors
+    /// As [`Laboratory::one`].
+    pub(super) fn explore(
         &self,
         laboratory: &mut Laboratory,
-        keep: Duration,
-        commands: Vec<Command>,
-    ) -> io::Result<Option<Found>> {
+        time: Duration,
+        steps: Vec<Step>,
+        attempt: Attempt,
+    ) -> io::Result<Explored> {
         let slot = self.cast.marked(BROKEN).unwrap_or(0);
         let mut keys: Vec<Key> = Vec::new();
         for (holder, name) in self.trouble.holders.iter().zip(KEYS) {
@@ -212,40 +217,69 @@ impl<'a> Patient<'a> {
             let at = self.cast.nodes.first().map(|n| self.cast.name(&n.id)).unwrap_or_default();
             keys.push(Key { name: KEYS[0], slot, at, exists: false });
         }
+        let in_world: Vec<Step> = steps.iter().copied().filter(|step| self.is_in_world(step)).collect();
         let quiet = Draft {
-            script: commands.iter().map(|c| c.line(&self.cast, slot)).collect(),
+            script: Script::new(slot, &|id| self.cast.name(id), attempt).lines(&in_world),
             keys,
             properties: vec!["S6", "S7", "L1", "L2", "L5"],
-            never: vec![("a command is refused", "operator(1).stopped")],
+            never: vec![("a command is refused, or a wait never ends", "!operator(1).done")],
             ..Draft::new(&self.cast, "A slot is repaired.")
         };
+        let later = laboratory.left().saturating_sub(time);
         let mut explore = |clients, keys: &[Key]| {
             let trial = Trial::new("", &Draft { clients, keys: keys.to_vec(), ..quiet.clone() });
-            laboratory.one(&trial, laboratory.left().saturating_sub(keep).min(LIMIT))
+            laboratory.one(&trial, laboratory.left().saturating_sub(later))
+        };
+        let failure = |tried: &Tried, accepted: Harm| match tried.findings.first() {
+            Some(worst) if worst.harm > accepted => Some(Explored::Harms(worst.clone())),
+            _ => (!tried.complete).then_some(Explored::Incomplete),
         };
         // Most unsuitable repairs already fail without clients, which is faster to explore.
-        let alone = explore(0, &quiet.keys)?;
-        if !alone.complete || alone.harm() > Harm::None {
-            return Ok(None);
+        if let Some(failure) = failure(&explore(0, &quiet.keys)?, Harm::None) {
+            return Ok(failure);
         }
-        // If MIGRATE refuses one misplaced key, the commands end, and other misplaced keys stay as
-        // hidden as they were. That is no loss, so each key is explored by itself. This needs a slot
-        // that keeps its owner all the time.
-        let only_gathers = self.trouble.owners.len() == 1
-            && self.trouble.migrating.is_empty()
-            && commands.iter().all(|c| matches!(c.verb, Verb::Importing(_) | Verb::Move(_) | Verb::Stable));
-        let mut found = Found { commands, states: 0, may_stop: false };
-        for keys in quiet.keys.chunks(if only_gathers { 1 } else { KEYS.len() }) {
+        let together = if self.keys_are_independent(&steps) { 1 } else { KEYS.len() };
+        let mut found = Found { steps, states: 0, may_stop: false };
+        for keys in quiet.keys.chunks(together) {
             let tried = explore(1, keys)?;
-            if !tried.complete || tried.harm() > Harm::Untidy {
-                return Ok(None);
+            if let Some(failure) = failure(&tried, Harm::Untidy) {
+                return Ok(failure);
             }
             found.states += tried.states;
             found.may_stop |= tried.harm() > Harm::None;
         }
-        Ok(Some(found))
+        Ok(Explored::Heals(found))
+    }
+
+    /// Whether it does no harm to other keys if MIGRATE refuses one. Then each key is explored by itself.
+    /// This needs a slot that no master loses. The tool gathers the other keys anyway. A shell leaves
+    /// them where they are, which is harmless only if clients did not find them before.
+    fn keys_are_independent(&self, steps: &[Step]) -> bool {
+        let only_gathers = |step: &Step| {
+            matches!(
+                step,
+                Step::GatherKeys { .. } | Step::Send { command: Command::Importing(_) | Command::Stable, .. }
+            )
+        };
+        match self.executor {
+            Executor::Tool(owner) => self.trouble.owners.iter().all(|id| *id == owner),
+            Executor::Shell => {
+                self.trouble.owners.len() == 1
+                    && self.trouble.migrating.is_empty()
+                    && steps.iter().all(only_gathers)
+            }
+        }
     }
 }
 
-/// The time limit of the search for one list of commands.
-const LIMIT: Duration = Duration::from_secs(10);
+/// Returns the lists of `length` of these steps that have all those which are always needed.
+fn parts(plan: &[(Step, Need)], length: usize) -> impl Iterator<Item = Vec<Step>> {
+    let optional = plan.iter().filter(|(_, need)| *need != Need::Always).count();
+    let wanted = length.checked_sub(plan.len() - optional).filter(|_| optional <= MAX_OPTIONAL);
+    let sets = 0..wanted.map_or(0u32, |_| 1 << optional);
+    sets.filter(move |set| Some(set.count_ones() as usize) == wanted).map(move |set| {
+        let mut chosen = (0..optional).map(|n| set >> n & 1 == 1);
+        let steps = plan.iter().filter(|(_, need)| *need == Need::Always || chosen.next() == Some(true));
+        steps.map(|(step, _)| *step).collect()
+    })
+}

@@ -4,77 +4,40 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use slotproof_model::recipe::Trouble;
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 
 use super::super::snapshot::{Node, Snapshot};
 use crate::admin::manager::hidden::Hidden;
 use crate::admin::manager::parallel::side_by_side;
+use crate::admin::manager::troubles::troubles;
 use crate::admin::manager::{Member, Survey};
 
 /// For each master, the slots of which it holds keys.
 pub(super) type Held = BTreeMap<NodeId, BTreeSet<u16>>;
 
-/// The state of a slot, according to all masters.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Trouble {
-    /// The masters that own it, according to themselves.
-    pub(super) owners: Vec<NodeId>,
-    /// The masters at which it is open, each with its target or source.
-    pub(super) migrating: Vec<(NodeId, NodeId)>,
-    pub(super) importing: Vec<(NodeId, NodeId)>,
-    /// The masters that hold keys of it.
-    pub(super) holders: Vec<NodeId>,
-    /// Masters that have recorded a wrong owner, or none.
-    pub(super) mistaken: Vec<(NodeId, Option<NodeId>)>,
-}
-
-impl Trouble {
-    fn is_none(&self) -> bool {
-        let open = !self.migrating.is_empty() || !self.importing.is_empty();
-        self.owners.len() == 1
-            && !open
-            && self.holders.iter().all(|h| self.owners.contains(h))
-            && self.mistaken.is_empty()
+/// Describes what is wrong, as a sentence without its full stop.
+pub(super) fn sentence(trouble: &Trouble, snapshot: &Snapshot) -> String {
+    let called = |id: &NodeId| snapshot.node(id).map_or_else(|| id.to_string(), |n: &Node| n.address.clone());
+    let list = |ids: &[NodeId]| ids.iter().map(called).collect::<Vec<_>>().join(" and ");
+    let mut parts = vec![match &trouble.owners[..] {
+        [] => "no node owns it".to_string(),
+        owners => format!("{} own{} it", list(owners), if owners.len() == 1 { "s" } else { "" }),
+    }];
+    parts.extend(
+        trouble.migrating.iter().map(|(a, b)| format!("{} is giving it to {}", called(a), called(b))),
+    );
+    parts.extend(
+        trouble.importing.iter().map(|(a, b)| format!("{} is importing it from {}", called(a), called(b))),
+    );
+    if !trouble.holders.is_empty() {
+        parts.push(format!("keys are at {}", list(&trouble.holders)));
     }
-
-    /// Whether a node holds keys although the owner sends no client there.
-    pub(super) fn has_hidden_keys(&self) -> bool {
-        let is_asked =
-            |id: &NodeId| self.owners.contains(id) || self.migrating.iter().any(|(_, to)| to == id);
-        !self.owners.is_empty() && !self.holders.iter().all(is_asked)
-    }
-
-    /// Returns all nodes that are involved.
-    pub(super) fn nodes(&self) -> BTreeSet<NodeId> {
-        let open = self.migrating.iter().chain(&self.importing).flat_map(|(a, b)| [*a, *b]);
-        let mistaken = self.mistaken.iter().flat_map(|(viewer, owner)| [Some(*viewer), *owner]).flatten();
-        self.owners.iter().chain(&self.holders).copied().chain(open).chain(mistaken).collect()
-    }
-
-    /// Describes what is wrong, as a sentence without its full stop.
-    pub(super) fn sentence(&self, snapshot: &Snapshot) -> String {
-        let called =
-            |id: &NodeId| snapshot.node(id).map_or_else(|| id.to_string(), |n: &Node| n.address.clone());
-        let list = |ids: &[NodeId]| ids.iter().map(called).collect::<Vec<_>>().join(" and ");
-        let mut parts = vec![match &self.owners[..] {
-            [] => "no node owns it".to_string(),
-            owners => format!("{} own{} it", list(owners), if owners.len() == 1 { "s" } else { "" }),
-        }];
-        parts.extend(
-            self.migrating.iter().map(|(a, b)| format!("{} is giving it to {}", called(a), called(b))),
-        );
-        parts.extend(
-            self.importing.iter().map(|(a, b)| format!("{} is importing it from {}", called(a), called(b))),
-        );
-        if !self.holders.is_empty() {
-            parts.push(format!("keys are at {}", list(&self.holders)));
-        }
-        parts.extend(self.mistaken.iter().take(2).map(|(viewer, owner)| match owner {
-            Some(owner) => format!("{} believes that {} owns it", called(viewer), called(owner)),
-            None => format!("{} knows no owner", called(viewer)),
-        }));
-        parts.join(", ")
-    }
+    parts.extend(trouble.mistaken.iter().take(2).map(|(viewer, owner)| match owner {
+        Some(owner) => format!("{} believes that {} owns it", called(viewer), called(owner)),
+        None => format!("{} knows no owner", called(viewer)),
+    }));
+    parts.join(", ")
 }
 
 /// Asks all masters of which slots they hold keys. Only slots that a master does not own, that are
@@ -111,41 +74,11 @@ fn holds(member: &mut Member, asked: &[u16]) -> io::Result<BTreeSet<u16>> {
 }
 
 /// Returns all kinds of trouble, each with its slots.
-pub(super) fn troubles(snapshot: &Snapshot, held: &Held) -> Vec<(Trouble, SlotSet)> {
-    let masters: Vec<&Node> = snapshot.nodes.iter().filter(|n| n.is_master() && !n.is_down).collect();
-    let views: Vec<Vec<Option<NodeId>>> = masters.iter().map(|m| view(m)).collect();
+pub(super) fn kinds(survey: &Survey, held: &Held) -> Vec<(Trouble, SlotSet)> {
+    let holders = |slot| held.iter().filter(|(_, slots)| slots.contains(&slot)).map(|(id, _)| *id).collect();
     let mut found: BTreeMap<Trouble, SlotSet> = BTreeMap::new();
-    for slot in 0..SLOTS {
-        let at = usize::from(slot);
-        let own = |m: &&&Node| m.slots.contains(Slot::new(slot));
-        let owners: Vec<NodeId> = masters.iter().filter(own).map(|m| m.id).collect();
-        let is_right =
-            |owner: Option<NodeId>| owner.map_or(owners.is_empty(), |owner| owners.contains(&owner));
-        let differs = |(m, view): (&&Node, &Vec<Option<NodeId>>)| {
-            (!owners.contains(&m.id) && !is_right(view[at])).then_some((m.id, view[at]))
-        };
-        let open = |of: fn(&Node) -> &BTreeMap<u16, NodeId>| {
-            masters.iter().filter_map(|m| Some((m.id, *of(m).get(&slot)?))).collect::<Vec<_>>()
-        };
-        let trouble = Trouble {
-            migrating: open(|m| &m.migrating),
-            importing: open(|m| &m.importing),
-            holders: held.iter().filter(|(_, slots)| slots.contains(&slot)).map(|(id, _)| *id).collect(),
-            mistaken: masters.iter().zip(&views).filter_map(differs).collect(),
-            owners: owners.clone(),
-        };
-        if !trouble.is_none() {
-            found.entry(trouble).or_insert_with(|| SlotSet::new(SLOTS)).insert(Slot::new(slot));
-        }
+    for (slot, trouble) in troubles(survey, holders) {
+        found.entry(trouble).or_insert_with(|| SlotSet::new(SLOTS)).insert(Slot::new(slot));
     }
     found.into_iter().collect()
-}
-
-/// Returns the owner of each slot in the view of a node.
-fn view(node: &Node) -> Vec<Option<NodeId>> {
-    let mut owners = vec![None; usize::from(SLOTS)];
-    for seen in &node.view {
-        seen.slots.iter().for_each(|slot| owners[slot.index()] = Some(seen.id));
-    }
-    owners
 }

@@ -1,0 +1,356 @@
+//! The repairs of slots in `fix`. The recipe chooses the owner and the steps, the planner explores
+//! them, and the operator sends them. This file asks the questions and tells what happens.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use slotproof_model::recipe::{Command, Diagnosis, Step, Trouble, share_out, split_at_recovery};
+use slotproof_model::{NodeId, SlotSet};
+
+use super::halfway::Halfway;
+use super::misplaced::left;
+use super::moves::{operator, step, stopped};
+use crate::admin::manager::hidden::Hidden;
+use crate::admin::manager::troubles::{Holders, holders, masters, troubles};
+use crate::admin::manager::{
+    AGREEMENT, Console, Health, MoveOptions, PlanFirst, Survey, accepted, failed, masterless, not_explored,
+    ranges_text, set_of, within,
+};
+use crate::admin::planner::{CheckedRepair, Checker};
+use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
+
+/// What no world of a repair has.
+const NOT_IN_WORLDS: &str =
+    "faults during the repair, replicas, and which value stays of a key that two nodes have";
+
+/// The repairs of one run of `fix`.
+pub(super) struct SlotRepairs<'a> {
+    pub(super) how: &'a MoveOptions,
+    checker: Checker,
+    /// The keys that were counted, and the slots with any trouble, at the last [`Self::look`].
+    keys: Holders,
+    troubles: BTreeMap<u16, Trouble>,
+    /// Whether a verdict was printed.
+    has_verdict: bool,
+}
+
+impl<'a> SlotRepairs<'a> {
+    pub(super) fn new(how: &'a MoveOptions) -> Self {
+        let time = if how.plan_first == PlanFirst::Nothing { Duration::ZERO } else { how.plan_time };
+        Self {
+            how,
+            checker: Checker::new(time),
+            keys: Holders::new(),
+            troubles: BTreeMap::new(),
+            has_verdict: false,
+        }
+    }
+
+    /// Reads the troubles of a survey in which these keys were counted. Returns an operator for it.
+    pub(super) fn look(
+        &mut self,
+        survey: &mut Survey,
+        health: &Health,
+        keys: Holders,
+    ) -> io::Result<Operator> {
+        self.troubles =
+            troubles(survey, |slot| keys.get(&slot).into_iter().flatten().map(|(id, _)| *id).collect());
+        self.keys = keys;
+        let (masters, broken) = (masters(survey, health), set_of(self.troubles.keys().copied()));
+        self.checker.look(survey, masters, broken)?;
+        operator(survey, self.how)
+    }
+
+    fn trouble(&self, slot: u16) -> Trouble {
+        self.troubles.get(&slot).cloned().unwrap_or_default()
+    }
+
+    fn keys_at(&self, slot: u16, at: &NodeId) -> usize {
+        self.keys.get(&slot).into_iter().flatten().find(|(id, _)| id == at).map_or(0, |(_, keys)| *keys)
+    }
+
+    fn keeper(&self, survey: &Survey, slot: u16) -> Option<NodeId> {
+        self.trouble(slot).keeper(|id| (self.keys_at(slot, id), survey.member(id).map_or(0, |m| m.epoch)))
+    }
+
+    /// Returns the checked steps that leave a slot with this owner. Prints their verdict the first time.
+    pub(super) fn checked(
+        &mut self,
+        console: &mut dyn Console,
+        slot: u16,
+        owner: NodeId,
+    ) -> Rc<CheckedRepair> {
+        let (repair, is_new) = self.checker.check(slot, &self.trouble(slot), owner);
+        if is_new {
+            console.say(format_args!("{repair}"));
+            if !std::mem::replace(&mut self.has_verdict, true) {
+                not_explored(console, NOT_IN_WORLDS);
+            }
+        }
+        repair
+    }
+
+    /// Groups slots, each with its future owner, by their trouble and that owner.
+    fn alike(&self, slots: impl IntoIterator<Item = (u16, NodeId)>) -> BTreeMap<(Trouble, NodeId), Vec<u16>> {
+        let mut groups: BTreeMap<_, Vec<u16>> = BTreeMap::new();
+        for (slot, owner) in slots {
+            groups.entry((self.trouble(slot), owner)).or_default().push(slot);
+        }
+        groups
+    }
+
+    /// Repairs slots with several owners: one of them gets all keys, and remains the only owner.
+    pub(super) fn several_owners(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &mut Survey,
+        health: &Health,
+        hidden: &Hidden,
+        slots: &[u16],
+    ) -> io::Result<()> {
+        let keys = holders(survey, hidden, slots)?;
+        let mut operator = self.look(survey, health, keys)?;
+        for (done, slot) in slots.iter().enumerate() {
+            console.say(format_args!(">>> Fixing multiple owners for slot {slot}..."));
+            self.gather(console, survey, &mut operator, *slot, (done, slots.len()))?;
+        }
+        Ok(())
+    }
+
+    /// Assigns slots without an owner. Keys at other masters stay there in an open slot, because the
+    /// cluster is down until all slots have an owner.
+    pub(super) fn cover(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &mut Survey,
+        health: &Health,
+        hidden: &Hidden,
+    ) -> io::Result<()> {
+        console.say(format_args!(">>> Fixing slots coverage..."));
+        let keys = holders(survey, hidden, &health.uncovered.iter().map(u16::from).collect::<Vec<_>>())?;
+        let mut groups: [Vec<u16>; 3] = Default::default();
+        keys.iter().for_each(|(slot, held)| groups[held.len().min(2)].push(*slot));
+        masterless::not_at_replicas(survey, &set_of(groups[0].iter().copied()))?;
+        let mut operator = self.look(survey, health, keys)?;
+        let mut sizes: BTreeMap<NodeId, usize> = survey.masters().map(|m| (m.id, m.slots.len())).collect();
+        let mut declined = false;
+        let texts = [
+            ("have no keys across the cluster", "covering with a random node"),
+            ("have keys in just one node", "covering with those nodes"),
+            ("have keys in multiple nodes", "moving keys into a single node"),
+        ];
+        for (group, (what, remedy)) in groups.into_iter().zip(texts).filter(|(group, _)| !group.is_empty()) {
+            let set = set_of(group.iter().copied());
+            console.say(format_args!("The following uncovered slots {what}:\n{}", ranges_text(&set)));
+            if !accepted(
+                console,
+                self.how.yes,
+                &format!("Fix these slots by {remedy}? (type 'yes' to accept): "),
+            )? {
+                declined = true;
+                continue;
+            }
+            let keepers: Vec<Option<NodeId>> = group.iter().map(|slot| self.keeper(survey, *slot)).collect();
+            let mut spare =
+                share_out(&mut sizes, keepers.iter().filter(|id| id.is_none()).count()).into_iter();
+            let owners: Option<Vec<NodeId>> =
+                keepers.into_iter().map(|id| id.or_else(|| spare.next())).collect();
+            let owners = owners.ok_or_else(|| failed("no master answers"))?;
+            for ((_, owner), slots) in self.alike(group.into_iter().zip(owners)) {
+                let (repair, set) = (self.checked(console, slots[0], owner), set_of(slots.iter().copied()));
+                operator.send_commands(&set, split_at_recovery(&repair.steps).0)?;
+                let slots = match slots[..] {
+                    [slot] => format!("slot {slot}"),
+                    _ => format!("slots {}", ranges_text(&set)),
+                };
+                console.say(format_args!(">>> Covering {slots} with {}", survey.called(&owner)));
+            }
+        }
+        // The result is ignored: if the cluster is still down, the next moves of keys report it.
+        within(AGREEMENT, || is_up(survey))?;
+        if declined { Err(failed("some slots stay without an owner")) } else { Ok(()) }
+    }
+
+    /// Finishes or closes the open slots. With `take_back`, no interrupted move is finished.
+    pub(super) fn open_slots(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &mut Survey,
+        health: &Health,
+        take_back: bool,
+    ) -> io::Result<()> {
+        let keys = health.open.iter().map(|open| (open.slot, open.keys.clone())).collect();
+        let mut operator = self.look(survey, health, keys)?;
+        // A master moves no keys while it considers the cluster down because of any slot.
+        let mut was_told = self.closed_views(console, survey, &mut operator)?;
+        let owned = health.open.iter().filter_map(|open| Some((open.slot, *open.owners.first()?)));
+        for ((trouble, _), slots) in self.alike(owned) {
+            let corrections = trouble.corrections(&self.checker.masters);
+            was_told |=
+                tell(console, survey, &mut operator, &set_of(slots), split_at_recovery(&corrections).0)?;
+        }
+        if was_told {
+            within(AGREEMENT, || is_up(survey))?;
+        }
+        let (all, mut halfway) = (health.open.len(), Halfway::new(self.how, take_back));
+        for (done, open) in health.open.iter().enumerate() {
+            let slot = open.slot;
+            console.say(format_args!(">>> Fixing open slot {slot}"));
+            let called = |ids: &[(NodeId, NodeId)]| {
+                ids.iter().map(|(id, _)| survey.called(id)).collect::<Vec<_>>().join(",")
+            };
+            console.say(format_args!("Set as migrating in: {}", called(&open.migrating)));
+            console.say(format_args!("Set as importing in: {}", called(&open.importing)));
+            let closed_at = match open.diagnosis() {
+                Diagnosis::Halfway { from, to } => {
+                    halfway.repair(
+                        console,
+                        survey,
+                        &mut operator,
+                        self,
+                        &Move { slot, from, to },
+                        (done, all),
+                    )?;
+                    continue;
+                }
+                // Its keys are misplaced keys then, about which a later step asks.
+                Diagnosis::StaleSource(source) => Some((source, "it has a new owner")),
+                Diagnosis::Begun { from, to } if open.importing.is_empty() => {
+                    Some(match survey.member(&to) {
+                        Some(_) => (from, "no key has left it"),
+                        None => (from, "its target does not answer, and no other node has keys of it"),
+                    })
+                }
+                _ => None,
+            };
+            if let Some((source, why)) = closed_at {
+                console.say(format_args!("Closing slot {slot} at {}: {why}.", survey.called(&source)));
+            }
+            self.gather(console, survey, &mut operator, slot, (done, all))?;
+        }
+        Ok(())
+    }
+
+    /// Corrects the views of masters where gossip could not.
+    pub(super) fn views(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &mut Survey,
+        health: &Health,
+    ) -> io::Result<()> {
+        let mut operator = self.look(survey, health, Holders::new())?;
+        if self.closed_views(console, survey, &mut operator)? {
+            within(AGREEMENT, || Ok(Health::of(&mut survey.again()?)?.agree()))?;
+        }
+        Ok(())
+    }
+
+    /// Repairs the slots that have one owner, are not open, and have another owner in the view of a
+    /// master. Returns whether there were any.
+    fn closed_views(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &Survey,
+        operator: &mut Operator,
+    ) -> io::Result<bool> {
+        let wrong = self.troubles.iter().filter_map(|(slot, trouble)| match trouble.owners[..] {
+            [owner] if !trouble.is_open() => Some((*slot, owner)),
+            _ => None,
+        });
+        let mut was_told = false;
+        for ((_, owner), slots) in self.alike(wrong) {
+            let repair = self.checked(console, slots[0], owner);
+            let (first, then) = split_at_recovery(&repair.steps);
+            was_told |= tell(console, survey, operator, &set_of(slots), &[first, then].concat())?;
+        }
+        Ok(was_told)
+    }
+
+    /// Gives a slot to the master that keeps it, with all keys, and closes it at the others. `at` has
+    /// the number of slots that are repaired, and the number of all.
+    pub(super) fn gather(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &Survey,
+        operator: &mut Operator,
+        slot: u16,
+        at: (usize, usize),
+    ) -> io::Result<()> {
+        let owners = self.trouble(slot).owners.len();
+        let owner = self.keeper(survey, slot).filter(|_| owners > 0);
+        let owner = owner.ok_or_else(|| failed(format!("slot {slot} has lost its owner in the meantime")))?;
+        let name = survey.called(&owner);
+        if owners > 1 {
+            let keys = self.keys_at(slot, &owner);
+            console.say(format_args!(
+                ">>> Slot {slot} has {owners} owners. {name} keeps it, since it has {keys} of its keys."
+            ));
+        }
+        let repair = self.checked(console, slot, owner);
+        let senders = || repair.steps.iter().filter_map(Step::keys).map(|(from, _)| from);
+        for (from, keys) in senders().map(|from| (survey.called(&from), self.keys_at(slot, &from))) {
+            if keys > 0 {
+                console.say(format_args!(
+                    ">>> Moving all the {keys} keys of slot {slot} from {from} to its owner {name}"
+                ));
+            }
+        }
+        let (it, mut gathered) =
+            (Move { slot, from: senders().next().unwrap_or(owner), to: owner }, Gathered::default());
+        let work = (&it, &*repair, Transport::Migrate);
+        match self.execute(console, survey, operator, work, &mut gathered, at)? {
+            Some(last) => Err(stopped(survey, &it, &last, at)),
+            // The slot stays open if keys were left behind, so that the next run finds them.
+            None => left(&gathered.left).map_or(Ok(()), |text| Err(failed(text))),
+        }
+    }
+
+    /// Does the steps of a repair that follow the corrections of views. If the operator was stopped,
+    /// returns the last step that was done.
+    pub(super) fn execute(
+        &self,
+        console: &mut dyn Console,
+        survey: &Survey,
+        operator: &mut Operator,
+        (it, repair, transport): (&Move, &CheckedRepair, Transport),
+        gathered: &mut Gathered,
+        at: (usize, usize),
+    ) -> io::Result<Option<MoveStep>> {
+        let (steps, how) = (split_at_recovery(&repair.steps).1, (self.how.keep(), transport));
+        step(console, survey, it, at, &mut |observer| {
+            operator.repair(it.slot, steps, how, gathered, observer)
+        })
+    }
+}
+
+/// Sends commands that correct views, and prints them. Returns whether there were any.
+fn tell(
+    console: &mut dyn Console,
+    survey: &Survey,
+    operator: &mut Operator,
+    slots: &SlotSet,
+    steps: &[Step],
+) -> io::Result<bool> {
+    for step in steps {
+        if let Step::Send { at, command: Command::Node(owner), .. } = step {
+            let (at, owner) = (survey.called(at), survey.called(owner));
+            slots
+                .iter()
+                .for_each(|slot| console.say(format_args!(">>> Telling {at} that {owner} owns slot {slot}")));
+        }
+    }
+    operator.send_commands(slots, steps).map(|()| !steps.is_empty())
+}
+
+/// Whether all masters that answer serve clients.
+pub(super) fn is_up(survey: &mut Survey) -> io::Result<bool> {
+    for member in survey.members.iter_mut().filter(|m| m.is_master()) {
+        let info = member.peer.text(&["CLUSTER", "INFO"])?;
+        if !info.lines().any(|l| l.trim() == "cluster_state:ok") {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
