@@ -16,6 +16,7 @@
 //! | [`RouteTable`] | which node serves a client's request; routing reads nothing else | [`NodeState::route_table`], after [`Effect::RoutesChanged`] |
 //! | [`migrate::Transfer`] | which keys MIGRATE deletes, when it does so, and what it answers | the shell, one for each MIGRATE |
 //! | [`shard`] | whose data is newer, who copies whom, and who may join after a start | the shell, which moves the data |
+//! | [`OwnRule`] | a rule of your own, which stands between the input and the built-in rules | you; [`NodeState::follow_own_rule`] sets it |
 //! | [`wire`], [`nodes_conf`], [`view`] | messages as bytes, nodes.conf as text, what CLUSTER NODES, SLOTS, SHARDS and INFO show | |
 //!
 //! A step reads only the state, the configuration, its input and the keyspace. So equal inputs lead
@@ -157,6 +158,7 @@ pub use note::{Denial, Invalid, Note};
 pub use protocol::command::{Command, CommandError, Failover, SetSlot, SlotList, integer, parse_slot};
 pub use protocol::election::{Election, Stage as ElectionStage, Validity};
 pub use protocol::manual_failover::{BEING_REPLACED, ManualFailover};
+pub use protocol::own_rule::{OwnRule, Turn};
 pub use protocol::own_slots::OwnSlots;
 pub use protocol::returning::{Admission, Busy, Gap, Objection, Return, Witness};
 pub use route::{RequestKind, Route, RouteNode, RouteTable};

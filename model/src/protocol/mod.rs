@@ -10,6 +10,7 @@ pub(crate) mod failure;
 pub(crate) mod gossip;
 pub(crate) mod manual_failover;
 pub(crate) mod operator;
+pub(crate) mod own_rule;
 pub(crate) mod own_slots;
 pub(crate) mod ownership;
 pub(crate) mod publish;

@@ -3,6 +3,8 @@
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects};
 use crate::input::{Arrival, Delay, Input, Timer};
+use crate::protocol::own_rule::is_for_own_rule;
+use crate::state::own_rule::Around;
 use crate::state::{NodeState, Promise};
 
 /// Whether a seeded fault is set. Without the feature `check` there are no seeded faults, and this
@@ -37,8 +39,21 @@ impl NodeState {
     /// an input of its own. A step emits at most one [`Effect::Persist`], ahead of its other
     /// effects.
     pub fn step(&mut self, config: &Config, input: Input, keys: &dyn Keyspace, out: &mut Effects) {
-        let start = out.0.len();
         self.scratch.promise = Promise::default();
+        match self.own_rule.take_if(|_| is_for_own_rule(&input)) {
+            Some(own) => self.step_by_own_rule(own, input, Around { config, keys }, out),
+            None => self.step_by_built_in_rules(config, input, keys, out),
+        }
+    }
+
+    pub(crate) fn step_by_built_in_rules(
+        &mut self,
+        config: &Config,
+        input: Input,
+        keys: &dyn Keyspace,
+        out: &mut Effects,
+    ) {
+        let start = out.0.len();
         self.scratch.successor = None;
         let mut cx = StepContext { config, keys, out };
         let sleeps = !config.split_before_sleep || matches!(input, Input::BeforeSleep);

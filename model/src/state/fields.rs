@@ -75,8 +75,10 @@ node_state! {
     // The fields of later formats, oldest first.
     added {}
 
-    // Traces and digests leave these out, and a renaming keeps them.
+    // Traces and digests leave these out. They have their default values in a new node.
     unstored {
-        scratch: Scratch;
+        scratch: Scratch => kept;
+        /// The rule of another crate that takes my steps. Worlds with one have no exchangeable nodes.
+        own_rule: Option<Box<super::own_rule::Attached>> => kept;
     }
 }

@@ -12,6 +12,7 @@ mod node_state;
 mod digest;
 mod failover;
 mod fields;
+pub(crate) mod own_rule;
 mod peer;
 #[cfg(feature = "serde")]
 mod raw;

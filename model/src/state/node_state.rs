@@ -28,7 +28,7 @@ macro_rules! node_state {
         added {
             $($(#[$added_doc:meta])* $added:ident: $added_type:ty, since $since:literal $(=> $added_how:ident)?;)*
         }
-        unstored { $($(#[$unstored_doc:meta])* $unstored:ident: $unstored_type:ty;)* }
+        unstored { $($(#[$unstored_doc:meta])* $unstored:ident: $unstored_type:ty $(=> $unstored_how:ident)?;)* }
     ) => {
         /// Everything a node knows of its cluster.
         #[derive(Debug, PartialEq, Eq, Hash)]
@@ -90,7 +90,7 @@ macro_rules! node_state {
                 let mut state = Self {
                     $($field: renamed_field!(self.$field, by $(, $how)?),)*
                     $($added: renamed_field!(self.$added, by $(, $added_how)?),)*
-                    $($unstored: Clone::clone(&self.$unstored),)*
+                    $($unstored: renamed_field!(self.$unstored, by $(, $unstored_how)?),)*
                 };
                 state.rebuild_owners();
                 state.rebuild_digest();

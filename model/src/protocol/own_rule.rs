@@ -1,0 +1,345 @@
+//! A rule from another crate. It stands between a node's input and the built-in rules, in a world
+//! and in a real node alike.
+
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::sync::Arc;
+
+use crate::config::{Config, Keyspace};
+use crate::effect::{Effect, Effects, To};
+use crate::input::{Dice, Input, Link, Timer};
+use crate::message::{Body, Heartbeat, Message};
+use crate::protocol::step::StepContext;
+use crate::state::own_rule::{Around, Attached, Kept, Stepper};
+use crate::state::{NodeState, Todo};
+use crate::types::id::{Epoch, NodeId};
+use crate::types::slot::Slot;
+
+/// The id of the module messages that [`Turn::send_own`] sends.
+const OWN_MESSAGE: [u8; 8] = *b"own-rule";
+
+/// A rule of your own. It gets the inputs of a node in place of the built-in rules, and calls these
+/// as it sees fit. `docs/own-rule.md` is the manual, and the example `own_rule` shows a whole check.
+///
+/// A rule does not get the inputs that worlds leave out or replace: [`Input::HeartbeatDue`],
+/// [`Input::LinkUp`], [`Input::Publish`], [`Input::Reconfigured`] and [`Input::ReplicaJoined`].
+///
+/// # Conditions
+///
+/// A world stands for real nodes only if the rule keeps to these conditions. A world checks them in
+/// each step, and reports a breach like a violated property.
+///
+/// - The result depends only on the arguments of [`Self::step`].
+/// - A heartbeat is passed to [`Turn::built_in`], with its link and its kind. Its content may be
+///   changed. A PING and a PONG on an inbound connection have the same result.
+/// - A timer is passed on too, except for [`Timer::PongOverdue`]. At [`Timer::AskForVotesAgain`] the
+///   rule only changes or removes requests for votes.
+/// - A command gets a reply.
+/// - Only the effects that [`Turn::effects`] lists are changed.
+pub trait OwnRule: Send + Sync + 'static {
+    /// What the rule remembers at each node, or `()`. It has its default value after each start of
+    /// the node. A counterexample shows it by its `Debug` form.
+    type Memory: Clone + Debug + Default + Eq + Hash + Send + Sync + 'static;
+
+    /// Handles one input. `node.built_in(input)` alone changes nothing in the protocol.
+    fn step(&self, node: &mut Turn<'_>, memory: &mut Self::Memory, input: Input);
+}
+
+/// A node during one step of an [`OwnRule`].
+///
+/// The functions that change the state also ask for nodes.conf to be saved with fsync, and for the
+/// cluster state to be computed again.
+pub struct Turn<'a> {
+    state: &'a mut NodeState,
+    around: Around<'a>,
+    out: Effects,
+    /// The effects of the built-in rules that the rule must not change, and their broadcast PONGs.
+    built_in: Vec<Effect>,
+    /// The heartbeats and timers that the built-in rules have got.
+    passed: Vec<Duty>,
+}
+
+impl<'a> Turn<'a> {
+    /// Returns the state of the node, with the changes of this step so far.
+    pub fn state(&self) -> &NodeState {
+        self.state
+    }
+
+    /// Returns the configuration of the node.
+    pub fn config(&self) -> &'a Config {
+        self.around.config
+    }
+
+    /// Returns the keys of the node.
+    pub fn keys(&self) -> &'a dyn Keyspace {
+        self.around.keys
+    }
+
+    /// Lets the built-in rules handle an input. It may be the input of this step, a changed one, or
+    /// one that the rule has made, such as a command.
+    pub fn built_in(&mut self, input: Input) {
+        self.passed.extend(Duty::of(&input));
+        self.with_built_in_rules(|state, cx| state.step_by_built_in_rules(cx.config, input, cx.keys, cx.out));
+    }
+
+    /// Returns the state and the effects that [`Self::built_in`] would lead to, and changes nothing.
+    pub fn preview(&self, input: Input) -> (NodeState, Effects) {
+        let (mut state, mut out) = (self.state.clone(), Effects::new());
+        state.step(self.around.config, input, self.around.keys, &mut out);
+        (state, out)
+    }
+
+    /// Returns the effects of this step so far, so that they can be changed.
+    ///
+    /// A rule may add, change and remove [`Effect::Persist`], [`Effect::DropKeys`],
+    /// [`Effect::Disconnect`], [`Effect::Log`], [`Effect::Reply`], and messages
+    /// to [`To::Outbound`] that are not heartbeats. It may also remove a broadcast PONG.
+    pub fn effects(&mut self) -> &mut Vec<Effect> {
+        &mut self.out.0
+    }
+
+    /// Sends a message of the protocol to a peer, with the current header of this node.
+    pub fn send(&mut self, to: NodeId, body: Body) {
+        let message = Box::new(Message { header: self.state.header(self.around.config), body });
+        self.out.push(Effect::Send { to: To::Outbound(to), message });
+    }
+
+    /// Sends a message of the rule to a peer, which reads it with [`Message::own_payload`]. On the
+    /// bus it is a module message.
+    pub fn send_own(&mut self, to: NodeId, payload: &[u8]) {
+        self.send(to, Body::Module { id: OWN_MESSAGE, kind: 0, payload: payload.into() });
+    }
+
+    /// Sends a PONG with the current header of this node to all peers.
+    pub fn broadcast_pong(&mut self) {
+        self.with_built_in_rules(|state, cx| state.broadcast_pong(Dice::Least, cx));
+    }
+
+    /// Sets the current epoch.
+    pub fn set_current_epoch(&mut self, epoch: Epoch) {
+        self.state.current_epoch = epoch;
+        self.changed();
+    }
+
+    /// Sets the config epoch of this node, or the one that it has recorded of a peer. Returns
+    /// `false`, and changes nothing, if the node is unknown.
+    pub fn set_config_epoch(&mut self, node: NodeId, epoch: Epoch) -> bool {
+        if node == self.state.me && epoch > self.state.myself().config_epoch {
+            self.state.promises_epoch();
+        }
+        let Some(peer) = self.state.peer_mut(&node) else { return false };
+        peer.config_epoch = epoch;
+        self.changed();
+        true
+    }
+
+    /// Records another owner of a slot, or none. No key is deleted. Returns `false`, and changes
+    /// nothing, if there is no such slot, or the owner is not a known master.
+    pub fn set_owner(&mut self, slot: Slot, owner: Option<NodeId>) -> bool {
+        let is_master = |id: NodeId| self.state.peer(&id).is_some_and(|p| p.is_master() && !p.in_handshake());
+        if slot.index() >= self.state.owners.len() || !owner.is_none_or(is_master) {
+            return false;
+        }
+        let me = Some(self.state.me);
+        let is_mine = owner == me || self.state.owner(slot).map(|p| p.id) == me;
+        self.state.unbind(slot);
+        self.state.set_not_claiming(slot, false);
+        if let Some(at) = owner.and_then(|id| self.state.index(&id)) {
+            self.state.bind(slot, at);
+        }
+        if is_mine {
+            self.with_built_in_rules(|state, cx| state.own_slots_changed(cx));
+        }
+        self.changed();
+        true
+    }
+
+    fn changed(&mut self) {
+        self.state.save_fsync();
+        self.state.todo.update_state = true;
+    }
+
+    /// Runs built-in code, and notes its effects. All requests to save become one, ahead of the rest.
+    fn with_built_in_rules(&mut self, run: impl FnOnce(&mut NodeState, &mut StepContext<'_>)) {
+        let earlier = self.take_persist();
+        let start = self.out.0.len();
+        let Around { config, keys } = self.around;
+        run(self.state, &mut StepContext { config, keys, out: &mut self.out });
+        self.built_in.extend(self.out.0[start..].iter().filter(|e| !is_free(e)).cloned());
+        if let Some(fsync) = self.take_persist().max(earlier) {
+            self.out.0.insert(0, Effect::Persist { fsync });
+        }
+    }
+
+    /// Removes the requests to save. Returns whether one of them asks for fsync, if there are any.
+    fn take_persist(&mut self) -> Option<bool> {
+        let mut asked = None;
+        self.out.0.retain(|effect| {
+            let Effect::Persist { fsync } = effect else { return true };
+            asked = asked.max(Some(*fsync));
+            false
+        });
+        asked
+    }
+
+    /// Does the work that the rule's own changes have put off.
+    fn finish(&mut self) {
+        let slots = self.state.owners.len();
+        self.out.0.retain(|effect| !matches!(effect, Effect::DropKeys(slot) if slot.index() >= slots));
+        self.with_built_in_rules(|state, cx| {
+            if state.todo != Todo::default() && !cx.config.split_before_sleep {
+                state.step_by_built_in_rules(cx.config, Input::BeforeSleep, cx.keys, cx.out);
+            } else if core::mem::take(&mut state.scratch.routes_changed) {
+                cx.out.push(Effect::RoutesChanged);
+            }
+        });
+    }
+
+    /// Returns the condition that this step has broken, if there is one.
+    fn breach(&self, duty: Option<Duty>, is_command: bool) -> Option<&'static str> {
+        let is_made_up = |passed: &Duty| matches!(passed, Duty::Heartbeat(..)) && Some(*passed) != duty;
+        let bound = || self.out.0.iter().filter(|effect| !is_free(effect));
+        let is_needed = |effect: &&Effect| !is_broadcast(effect);
+        if duty.is_some_and(|duty| !self.passed.contains(&duty)) {
+            Some("keeps a heartbeat or a timer from the built-in rules")
+        } else if self.passed.iter().any(is_made_up) {
+            Some("gives the built-in rules a heartbeat that has not arrived")
+        } else if is_command && self.out.reply().is_none() {
+            Some("gives no reply to a command")
+        } else if !bound().filter(is_needed).eq(self.built_in.iter().filter(is_needed))
+            || !bound().all(|effect| self.built_in.contains(effect))
+        {
+            Some("changes a heartbeat, a timer or another effect that belongs to the built-in rules")
+        } else {
+            None
+        }
+    }
+}
+
+/// An input that the built-in rules have to get. A world assumes that a running node answers each
+/// PING and notes each PONG, and that a timer fires only once.
+#[derive(Clone, Copy, PartialEq)]
+enum Duty {
+    Heartbeat(Link, Heartbeat),
+    Timer(Timer),
+}
+
+impl Duty {
+    fn of(input: &Input) -> Option<Self> {
+        match input {
+            Input::Receive { link, message, .. } => match message.body {
+                Body::Heartbeat { kind, .. } => Some(Self::Heartbeat(*link, kind)),
+                _ => None,
+            },
+            Input::Timer(Timer::PongOverdue(_)) => None,
+            Input::Timer(timer) => Some(Self::Timer(*timer)),
+            _ => None,
+        }
+    }
+}
+
+/// Returns whether a rule may add and remove an effect: a world does with it what a real node does.
+fn is_free(effect: &Effect) -> bool {
+    match effect {
+        Effect::Send { to, message } => {
+            *to != To::SameLink && !matches!(message.body, Body::Heartbeat { .. })
+        }
+        Effect::Persist { .. }
+        | Effect::DropKeys(_)
+        | Effect::Disconnect(_)
+        | Effect::Log(_)
+        | Effect::Reply(_) => true,
+        _ => false,
+    }
+}
+
+fn is_broadcast(effect: &Effect) -> bool {
+    matches!(effect, Effect::Send { to: To::Outbound(_), message } if message.is_heartbeat(Heartbeat::Pong))
+}
+
+/// Returns whether an own rule gets an input.
+pub(crate) fn is_for_own_rule(input: &Input) -> bool {
+    !matches!(
+        input,
+        Input::HeartbeatDue { .. }
+            | Input::LinkUp { .. }
+            | Input::Publish { .. }
+            | Input::Reconfigured
+            | Input::ReplicaJoined
+    )
+}
+
+/// Erases the type of a rule.
+pub(crate) fn erased<R: OwnRule>(rule: R) -> Arc<dyn Stepper> {
+    struct Erased<R>(R);
+    impl<R: OwnRule> Stepper for Erased<R> {
+        fn step(&self, state: &mut NodeState, kept: &mut Kept, input: Input, around: Around<'_>) -> Effects {
+            let mut memory: R::Memory = kept.memory().cloned().unwrap_or_default();
+            let (out, breach) = take_turn(state, input, around, &mut |node, input| {
+                self.0.step(node, &mut memory, input);
+            });
+            *kept = Kept { memory: (memory != R::Memory::default()).then(|| Arc::new(memory) as _), breach };
+            out
+        }
+    }
+    Arc::new(Erased(rule))
+}
+
+/// Lets a rule handle an input. Returns the effects, and the condition that the rule has broken.
+fn take_turn(
+    state: &mut NodeState,
+    input: Input,
+    around: Around<'_>,
+    rule: &mut dyn FnMut(&mut Turn<'_>, Input),
+) -> (Effects, Option<&'static str>) {
+    let (duty, is_command) = (Duty::of(&input), matches!(input, Input::Command { .. }));
+    let mut turn = Turn { state, around, out: Effects::new(), built_in: Vec::new(), passed: Vec::new() };
+    rule(&mut turn, input);
+    turn.finish();
+    let breach = turn.breach(duty, is_command);
+    (turn.out, breach)
+}
+
+impl NodeState {
+    /// Lets a rule of your own take the steps of this node. Neither nodes.conf nor a trace records
+    /// the rule, so a shell calls this again at each start.
+    pub fn follow_own_rule(&mut self, rule: impl OwnRule) {
+        self.own_rule = Some(Attached::new(erased(rule)));
+    }
+
+    /// Returns what the rule `R` remembers at this node. That is the default value if the node does
+    /// not follow this rule.
+    pub fn memory_of<R: OwnRule>(&self) -> R::Memory {
+        self.own_rule.as_ref().and_then(|own| own.kept.memory()).cloned().unwrap_or_default()
+    }
+
+    /// Takes a step by the rule `own`, which has been taken out of this state.
+    pub(crate) fn step_by_own_rule(
+        &mut self,
+        mut own: Box<Attached>,
+        input: Input,
+        around: Around<'_>,
+        out: &mut Effects,
+    ) {
+        let mut kept = own.kept.clone();
+        let mut effects = own.rule.step(self, &mut kept, input, around);
+        if let Some((earlier, before)) = &mut self.scratch.promise.whole {
+            // If the step cannot be saved, the rule forgets it too.
+            *earlier += out.0.len();
+            before.own_rule = Some(own.clone());
+        }
+        own.kept = kept;
+        self.own_rule = Some(own);
+        out.0.append(&mut effects.0);
+    }
+}
+
+impl Message {
+    /// Returns what [`Turn::send_own`] has sent, if this is such a message.
+    pub fn own_payload(&self) -> Option<&[u8]> {
+        match &self.body {
+            Body::Module { id: OWN_MESSAGE, payload, .. } => Some(payload),
+            _ => None,
+        }
+    }
+}
