@@ -82,6 +82,12 @@ impl Attached {
     pub(crate) fn new(rule: Arc<dyn Stepper>) -> Box<Self> {
         Box::new(Self { rule, kept: Kept::default() })
     }
+
+    /// Returns this rule without what it remembers.
+    #[cfg(feature = "check")]
+    pub(crate) fn restarted(&self) -> Box<Self> {
+        Self::new(Arc::clone(&self.rule))
+    }
 }
 
 impl PartialEq for Attached {

@@ -4,10 +4,12 @@
 mod cards;
 mod explore;
 mod language;
+mod own_rule;
 mod questions;
 mod retrace;
 mod scenario;
 mod slow_replica;
+mod spawn_bfs;
 mod world;
 
 use slotproof_model::check::explore::{Explorer, Report};

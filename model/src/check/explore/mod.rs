@@ -81,6 +81,7 @@ use stateright::Model;
 pub use bridge::{Counts, spawn_bfs_counts};
 pub use parts::{Pair, Parts};
 pub use property::Property;
+pub(super) use property::Test;
 pub use report::{Bottoms, Counterexample, Finding, LargerBottom, Outcome, Path, PathStep, Report, Verdict};
 pub use search::{Explorer, Progress};
 

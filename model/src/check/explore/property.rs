@@ -9,13 +9,13 @@ pub(super) type StepTest<M> =
 /// A named property of a model.
 pub struct Property<M: Model> {
     pub(super) name: String,
-    pub(super) test: Test<M>,
+    pub(crate) test: Test<M>,
     /// For a property of steps: the bits of [`super::Successor::suspect`] that it has to judge.
     pub(super) judges: u8,
     pub(super) is_harmless: bool,
 }
 
-pub(super) enum Test<M: Model> {
+pub(crate) enum Test<M: Model> {
     Always(StateTest<M>),
     EachStep(StepTest<M>),
     EventuallyAlways(StateTest<M>),

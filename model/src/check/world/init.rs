@@ -95,6 +95,8 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
     let mut world = World {
         tried: Tried::new(steps, |property| scenario.expect.contains_key(property)),
         left_out: Vec::new(),
+        own: Default::default(),
+        for_stateright: Default::default(),
         scenario,
         contents,
         scripts,

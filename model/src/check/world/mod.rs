@@ -14,6 +14,7 @@
 //! MIGRATE decides with [`crate::migrate::Transfer`].
 
 mod events;
+mod extension;
 mod init;
 mod reduce;
 mod shell;
@@ -33,6 +34,7 @@ use super::questions::Question;
 use super::scenario::{Account, Client, FaultKind, Incident, MAX_NODES, Scenario, ScenarioError, ScriptStep};
 use crate::input::Timer;
 
+pub use extension::{ClusterStep, Extension};
 pub(crate) use shell::node_id;
 use shell::{In, Outcome, Pick, Sent};
 pub use state::WorldState;
@@ -43,6 +45,8 @@ use store::successors::{Events, Hop, Memory};
 pub use story::deeds::{Deed, Letter};
 pub use story::facts::{Change, Fact, Scene, Topic};
 pub use story::{Arrow, Event, LEGEND, Story};
+pub use verdict::findings::Findings;
+pub use verdict::for_stateright::COMPLETE;
 pub use verdict::judge::judge_nodes;
 
 /// A scenario, ready to be explored.
@@ -74,6 +78,9 @@ pub struct World {
     tried: verdict::tried::Tried,
     /// Steps whose description contains one of these texts are not taken.
     left_out: Vec<String>,
+    /// The rule and the properties of another crate.
+    own: extension::Own,
+    for_stateright: verdict::for_stateright::ForStateright,
     /// The number of this world. [`LAST`] uses it to tell worlds apart.
     identity: u64,
 }
@@ -561,8 +568,10 @@ impl Model for World {
         self.take(state, &step).to
     }
 
+    /// Returns [`World::all_properties`] and [`COMPLETE`], each as a property of states. The path of
+    /// a discovery for a property of steps ends in the state before the wrong step.
     fn properties(&self) -> Vec<Property<Self>> {
-        Vec::new()
+        verdict::for_stateright::properties(self)
     }
 }
 
@@ -590,8 +599,9 @@ impl Explorable for World {
         visit: &mut impl FnMut(Successor<Step>),
     ) {
         let mut index = 0;
+        let always = if self.own.judges_steps() { u8::MAX } else { 0 };
         self.hops(parts, memory, from, &mut |Hop { what, wrong, times, taken }| {
-            visit(Successor { action: Step { index, what, wrong }, taken, times, suspect: wrong });
+            visit(Successor { action: Step { index, what, wrong }, taken, times, suspect: wrong | always });
             index += 1;
         });
     }

@@ -258,6 +258,7 @@ impl Contents {
             In::Restart(saved) => {
                 let mut started = NodeState::from_saved(self.saved.get(saved), config);
                 started.outdated = self.starts_outdated && started.myself().is_replica();
+                started.own_rule = before.own_rule.as_ref().map(|own| own.restarted());
                 started
             }
             _ => NodeState::clone(&before),
@@ -330,7 +331,7 @@ impl Contents {
             return Some(Sent::Pong { to: position_of(&id)?, header: self.headers.id(content) });
         }
         let beat = matches!(message.body, Body::Heartbeat { .. });
-        let mut message = message.clone();
+        let (whole, mut message) = (&message.header, message.clone());
         message.header.flags = Flags(message.header.flags.0 & Flags::MASTER.with(Flags::REPLICA).0);
         message.header.state_ok = false;
         if !beat {
@@ -340,6 +341,10 @@ impl Contents {
                 message.header.slots = SlotSet::new(node.slot_count());
             }
             message.header.flags = Flags::NONE;
+        }
+        if node.own_rule.is_some() {
+            // An own rule may read any field.
+            message.header = whole.clone();
         }
         match to {
             To::SameLink => {
@@ -428,8 +433,11 @@ impl Contents {
     pub(crate) fn header_content(&self, state: &NodeState, mut header: Header) -> HeaderContent {
         let rules = &self.configs[position_of(&state.me()).map_or(0, usize::from)].rules;
         let candidates = state.gossip_candidates(rules).filter(|_| self.gossip);
-        header.flags = Flags(header.flags.0 & Flags::MASTER.with(Flags::REPLICA).with(Flags::NOFAILOVER).0);
-        header.state_ok = false;
+        if state.own_rule.is_none() {
+            header.flags =
+                Flags(header.flags.0 & Flags::MASTER.with(Flags::REPLICA).with(Flags::NOFAILOVER).0);
+            header.state_ok = false;
+        }
         header.offset = if header.paused { ALL_DATA } else { 0 };
         HeaderContent {
             header,

@@ -551,7 +551,7 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
             &rest,
             &mut Events { world, from: &rest, sink, wrong: 0, needs_silence: false, link, bytes },
         );
-        if world.left_out.is_empty() {
+        if world.left_out.is_empty() && !world.own.judges_steps() {
             merge_equal(&mut self.memory.events, start as usize);
         }
         start..self.memory.events.len() as u32

@@ -231,6 +231,9 @@ impl World {
             Rejoin::InMinority => list.condition("", "in a minority"),
             Rejoin::Waiting => list.condition("", "waiting before its cluster state is ok"),
         }
+        if let Some(memory) = state.own_rule.as_ref().and_then(|own| own.kept.memory.as_deref()) {
+            list.condition("rule's memory", self.with_names(memory));
+        }
         for field in state.added_fields() {
             if let Some(value) = field.value {
                 list.condition(field.name.replace('_', " "), self.with_names(value));

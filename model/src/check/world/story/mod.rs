@@ -164,7 +164,7 @@ impl World {
         if complaint.is_empty() {
             return Err(format!("{property} is not violated after the last step"));
         }
-        if Self::is_asked_at_rest(property) && self.may_end_well(property, path.end(), &mut HashSet::new()) {
+        if self.is_judged_at_rest(property) && self.may_end_well(property, path.end(), &mut HashSet::new()) {
             return Err(format!(
                 "{property} is violated for the moment, but the cluster can still come right"
             ));
@@ -177,7 +177,7 @@ impl World {
     /// of clients. `None` if that is so from the start.
     fn deciding_step(&self, property: &str, path: &Path<Self>) -> Option<usize> {
         let last = path.steps.len().checked_sub(1)?;
-        if self.complaint(property, path.end()).is_none() || !Self::is_asked_at_rest(property) {
+        if self.complaint(property, path.end()).is_none() || !self.is_judged_at_rest(property) {
             return Some(last);
         }
         let mut hopeless = HashSet::new();

@@ -276,6 +276,7 @@ impl World {
             Body::AuthAck => {
                 format!("a vote (epoch {})", self.contents.messages.get(id).header.current_epoch)
             }
+            Body::Module { payload, .. } => format!("the message \"{}\"", payload.escape_ascii()),
             other => format!("{other:?}"),
         };
         match what {

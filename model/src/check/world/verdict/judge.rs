@@ -68,6 +68,7 @@ impl World {
     /// takes.
     pub fn all_properties(&self) -> Vec<Property<Self>> {
         let named = self.scenario.expect.keys().filter_map(|name| self.property(name));
+        let named = named.chain(self.own_properties());
         named.chain((0..self.questions.len()).map(|n| self.property_of_question(n))).collect()
     }
 
@@ -122,7 +123,9 @@ impl World {
 
     /// Says what is wrong with a state by a property of states.
     pub fn complaint(&self, name: &str, s: &WorldState) -> Violation {
-        let (name, property) = AT_REST.iter().chain(&ALWAYS).find(|(n, _)| *n == name)?;
+        let Some((name, property)) = AT_REST.iter().chain(&ALWAYS).find(|(n, _)| *n == name) else {
+            return self.own_complaint(name, s);
+        };
         self.judge(s, name, *property)
     }
 
@@ -162,7 +165,7 @@ impl World {
             "S9" => self.each_node(from, step, to, named::s9_no_stale_owner_serve),
             "S10" => self.s10(from, step, to),
             "S15" => self.each_node(from, step, to, named::s15_promise_kept),
-            _ => None,
+            _ => self.own_step_complaint(name, from, step, to),
         };
         // The text has the protocol names of the nodes. They are replaced by the names in the
         // scenario.
@@ -215,6 +218,18 @@ impl World {
     ) -> Violation {
         let all = self.acted_in(from, to, step.what);
         all.into_iter().find_map(|acted| judge(&self.node_step(acted.actor.at, &self.retake(acted))))
+    }
+
+    /// Passes the step of the node that acts to `f`, if a node handles an input.
+    pub(crate) fn with_node_step<T>(
+        &self,
+        from: &WorldState,
+        step: &Step,
+        to: &WorldState,
+        f: impl FnOnce(Option<NodeStep<'_>>) -> T,
+    ) -> T {
+        let taken = self.acted(from, to, step.what).map(|acted| (acted.actor.at, self.retake(acted)));
+        f(taken.as_ref().map(|(at, taken)| self.node_step(*at, taken)))
     }
 
     /// Returns the steps of nodes that a step of the world contains. The first is the one of

@@ -3,6 +3,9 @@
 
 pub(super) mod advice;
 pub(super) mod ballots;
+pub(super) mod findings;
+pub(super) mod for_stateright;
 pub(super) mod judge;
 pub(super) mod moment;
+mod served;
 pub(super) mod tried;

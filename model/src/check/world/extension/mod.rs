@@ -1,0 +1,238 @@
+//! Worlds with a rule and properties from another crate.
+//!
+//! The rule is part of the state of each node, so the rest of the world steps it like the built-in
+//! rules. This module switches off the reductions that rely on what those rules read.
+
+mod conditions;
+
+use std::sync::Arc;
+
+use super::{Step, World, WorldState};
+use crate::check::explore::Property;
+use crate::check::properties::{Cluster, NodeStep, Violation};
+use crate::check::scenario::{PROPERTIES, Scenario, ScenarioError};
+use crate::protocol::own_rule::{OwnRule, erased};
+use crate::state::NodeState;
+use crate::state::own_rule::{Attached, Stepper};
+use conditions::Checked;
+
+type OfCluster = Arc<dyn Fn(&Cluster<'_>) -> Violation + Send + Sync>;
+type OfStep = Arc<dyn Fn(&ClusterStep<'_>) -> Violation + Send + Sync>;
+
+#[derive(Clone)]
+enum Test {
+    Always(OfCluster),
+    AtRest(OfCluster),
+    EachStep(OfStep),
+}
+
+/// A rule and properties of your own, for [`World::extended`]. A property returns a sentence that
+/// says what is wrong, or `None` if it holds. It must depend on nothing but its argument.
+///
+/// ```
+/// use slotproof_model::check::scenario::Scenario;
+/// use slotproof_model::check::world::{Extension, World};
+///
+/// let extension = Extension::new().always("epochs stay 1", |cluster| {
+///     let node = cluster.live().find(|node| node.state.current_epoch().0 > 1)?;
+///     Some(format!("{} has a greater current epoch", node.name))
+/// });
+/// let world = World::extended(Scenario::built_in("gossip-collision-2")?, &extension)?;
+/// let findings = world.check(10_000);
+/// assert_eq!(findings.violation("epochs stay 1").map(|story| story.events.len()), Some(1));
+/// # Ok::<(), slotproof_model::check::scenario::ScenarioError>(())
+/// ```
+#[derive(Clone, Default)]
+#[must_use]
+pub struct Extension {
+    rule: Option<Arc<dyn Stepper>>,
+    properties: Vec<(String, Test)>,
+}
+
+/// One step of a world, as a property of steps sees it.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct ClusterStep<'a> {
+    /// The nodes and keys before the step.
+    pub before: &'a Cluster<'a>,
+    /// The nodes and keys after the step.
+    pub after: &'a Cluster<'a>,
+    /// The input and the effects, if a node has handled an input. That is not so in a crash or in a
+    /// client's write, for example.
+    pub node: Option<NodeStep<'a>>,
+}
+
+impl Extension {
+    /// The name of the property which says that the rule keeps to the conditions of [`OwnRule`].
+    /// Each world with a rule has it.
+    pub const CONDITIONS: &'static str = "conditions of the rule";
+
+    /// Returns an extension without a rule and without properties.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Lets all nodes follow this rule, in place of one that was set before.
+    pub fn rule(self, rule: impl OwnRule) -> Self {
+        Self { rule: Some(erased(rule)), ..self }
+    }
+
+    /// Adds a property that has to hold in every state.
+    pub fn always(
+        self,
+        name: &str,
+        test: impl Fn(&Cluster<'_>) -> Violation + Send + Sync + 'static,
+    ) -> Self {
+        self.with(name, Test::Always(Arc::new(test)))
+    }
+
+    /// Adds a property that has to hold wherever the world can come to rest, or run in circles for ever.
+    pub fn at_rest(
+        self,
+        name: &str,
+        test: impl Fn(&Cluster<'_>) -> Violation + Send + Sync + 'static,
+    ) -> Self {
+        self.with(name, Test::AtRest(Arc::new(test)))
+    }
+
+    /// Adds a property that has to hold for every step that changes the world.
+    pub fn each_step(
+        self,
+        name: &str,
+        test: impl Fn(&ClusterStep<'_>) -> Violation + Send + Sync + 'static,
+    ) -> Self {
+        self.with(name, Test::EachStep(Arc::new(test)))
+    }
+
+    fn with(mut self, name: &str, test: Test) -> Self {
+        self.properties.push((name.into(), test));
+        self
+    }
+}
+
+/// What a world has of an [`Extension`].
+#[derive(Default)]
+pub(super) struct Own {
+    rule: Option<Arc<Checked>>,
+    properties: Vec<(String, Test)>,
+}
+
+impl Own {
+    /// Returns whether a property has to see every step, also those with equal results.
+    pub(super) fn judges_steps(&self) -> bool {
+        self.properties.iter().any(|(_, test)| matches!(test, Test::EachStep(_)))
+    }
+
+    fn test(&self, name: &str) -> Option<&Test> {
+        self.properties.iter().find(|(own, _)| own == name).map(|(_, test)| test)
+    }
+}
+
+/// Switches off the reductions that are exact only for the built-in rules and properties.
+fn switch_off_reductions(scenario: &mut Scenario, has_rule: bool) {
+    scenario.symmetric.clear();
+    let options = &mut scenario.options;
+    (options.clear_reports, options.fail_bits, options.update_at_once) = (false, false, false);
+    (options.keep_unread_reports, options.keep_views_of_dead) = (true, true);
+    (options.outdated_messages, options.fail_to_subject) = (true, true);
+    options.suspicion_of = None;
+    // The built-in rules read the entries of gossip one by one. Another rule may compare them.
+    options.gossip_sets |= has_rule;
+}
+
+impl World {
+    /// Builds the world of a scenario with a rule and properties of your own. The properties and
+    /// questions of the scenario are judged too.
+    ///
+    /// The reductions that rely on the built-in rules and properties are off, so the world may be
+    /// larger than that of [`World::new`].
+    ///
+    /// # Errors
+    /// If the scenario is wrong, or two properties or questions have the same name.
+    pub fn extended(mut scenario: Scenario, extension: &Extension) -> Result<Self, ScenarioError> {
+        switch_off_reductions(&mut scenario, extension.rule.is_some());
+        let mut world = Self::new(scenario)?;
+        world.own.rule = extension.rule.clone().map(|rule| Arc::new(Checked::new(rule)));
+        let conditions = (Extension::CONDITIONS.to_owned(), Test::Always(Arc::new(conditions::are_kept)));
+        let conditions = extension.rule.is_some().then_some(conditions);
+        for (name, test) in conditions.into_iter().chain(extension.properties.iter().cloned()) {
+            let is_taken = PROPERTIES.contains(&name.as_str())
+                || world.questions.iter().any(|question| question.name == name)
+                || world.own.test(&name).is_some();
+            if is_taken {
+                return Err(ScenarioError(format!("two questions or properties are called {name:?}")));
+            }
+            world.own.properties.push((name, test));
+        }
+        if let Some(rule) = &world.own.rule {
+            let nodes = world.shape.nodes;
+            for cell in world.initial.iter_mut().flat_map(|s| &mut s.rest.nodes[..nodes]) {
+                let mut state = NodeState::clone(&world.contents.facts(cell.state).state);
+                state.own_rule = Some(Attached::new(Arc::clone(rule) as _));
+                cell.state = world.contents.intern(state);
+            }
+        }
+        Ok(world)
+    }
+
+    /// Returns the properties of the extension, in the form that the explorer takes.
+    pub(super) fn own_properties(&self) -> impl Iterator<Item = Property<Self>> + '_ {
+        self.own.properties.iter().map(|(name, test)| {
+            let own = name.clone();
+            match test {
+                Test::Always(_) => {
+                    Property::always(name, move |w: &Self, s| w.own_complaint(&own, s).is_none())
+                }
+                Test::AtRest(_) => {
+                    Property::eventually_always(name, move |w: &Self, s| w.own_complaint(&own, s).is_none())
+                }
+                Test::EachStep(_) => Property::each_step(name, move |w: &Self, from, step, to| {
+                    w.own_step_complaint(&own, from, step, to).is_none()
+                }),
+            }
+        })
+    }
+
+    /// Returns whether a property is judged only at rest, be it a built-in one or one of the extension.
+    pub(super) fn is_judged_at_rest(&self, name: &str) -> bool {
+        Self::is_asked_at_rest(name) || matches!(self.own.test(name), Some(Test::AtRest(_)))
+    }
+
+    /// Says what is wrong with a state by a property of the extension.
+    pub(super) fn own_complaint(&self, name: &str, s: &WorldState) -> Violation {
+        let (Test::Always(test) | Test::AtRest(test)) = self.own.test(name)? else { return None };
+        self.with_cluster(s, |cluster| test(cluster))
+    }
+
+    /// Says what is wrong with a step by a property of the extension.
+    pub(super) fn own_step_complaint(
+        &self,
+        name: &str,
+        from: &WorldState,
+        step: &Step,
+        to: &WorldState,
+    ) -> Violation {
+        let Test::EachStep(test) = self.own.test(name)? else { return None };
+        self.with_node_step(from, step, to, |node| {
+            self.with_cluster(from, |before| {
+                self.with_cluster(to, |after| test(&ClusterStep { before, after, node }))
+            })
+        })
+    }
+
+    /// Returns what a finished search has not tried of the rule, each as a sentence.
+    pub(super) fn untried_of_rule(&self) -> Vec<String> {
+        let Some(rule) = &self.own.rule else { return Vec::new() };
+        let options = &self.scenario.options;
+        let all = [
+            (!rule.has_acted(), "the rule does what the built-in rules do, in every step of every run"),
+            (!options.gossip, "the rule sees no gossip about healthy nodes, since `gossip` is false"),
+            (
+                options.known_failures,
+                "the rule sees no suspicions, and FAIL messages without their real sender, since \
+                 `known_failures` is true",
+            ),
+        ];
+        all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.into()).collect()
+    }
+}
