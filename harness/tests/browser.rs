@@ -185,25 +185,76 @@ impl Drop for Served {
     }
 }
 
-fn get(address: &str, path: &str) -> io::Result<String> {
+fn request(address: &str, method: &str, path: &str) -> io::Result<String> {
     let mut connection = TcpStream::connect(address)?;
-    write!(connection, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
+    write!(connection, "{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
     let mut answer = String::new();
     connection.read_to_string(&mut answer)?;
     Ok(answer)
 }
 
-#[test]
-fn a_world_is_served_to_a_browser() -> io::Result<()> {
+fn get(address: &str, path: &str) -> io::Result<String> {
+    request(address, "GET", path)
+}
+
+/// Starts `slotproof explore`, and returns it with the address that it names.
+fn explore(args: &[&str]) -> io::Result<(Served, String)> {
     let mut command = Command::new(tool());
-    let child =
-        command.args(["explore", "abort-during-ask"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+    let child = command.arg("explore").args(args).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
     let mut served = Served(child);
     let mut line = String::new();
     let out = served.0.stdout.take().ok_or_else(|| io::Error::other("no output"))?;
     BufReader::new(out).read_line(&mut line)?;
     let address = line.split(['/', ' ']).find(|word| word.starts_with("127.0.0.1:"));
     let address = address.ok_or_else(|| io::Error::other(format!("no address: {line}")))?;
+    Ok((served, address.to_owned()))
+}
+
+/// Repeats a request until its answer contains a text.
+fn get_until(address: &str, path: &str, text: &str) -> String {
+    let mut last = String::new();
+    for _ in 0..3_000 {
+        last = get(address, path).unwrap_or_else(|e| e.to_string());
+        if last.contains(text) {
+            return last;
+        }
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    panic!("{path} never had {text:?}: {last}");
+}
+
+#[test]
+fn the_explorer_of_stateright_shows_steps_states_and_violations() -> io::Result<()> {
+    let (_served, address) = explore(&["gossip-same-slot-keys", "--stateright"])?;
+    get_until(&address, "/", "Stateright");
+    let start = get(&address, "/.states")?;
+    assert!(start.contains("A: master, epoch ") && start.contains(r#"["Always","S10",null]"#), "{start}");
+    let next = get(&address, "/.states/0")?;
+    assert!(
+        next.contains(r#""action":"operator 1 at A: CLUSTER ADDSLOTS 2"#) && next.contains("This step:"),
+        "{next}"
+    );
+    assert!(get(&address, "/.states/0/999")?.starts_with("HTTP/1.1 404"));
+
+    request(&address, "POST", "/.runtocompletion")?;
+    get_until(&address, "/.status", r#"["Always","S10","0/"#);
+    get_until(&address, "/.status", r#""unique_state_count":47,"#);
+
+    let port = address.trim_start_matches("127.0.0.1:");
+    let taken =
+        Command::new(tool()).args(["explore", "gossip-2", "--stateright", "--port", port]).output()?;
+    let said = String::from_utf8_lossy(&taken.stderr);
+    assert!(
+        taken.status.code() == Some(2) && said.contains(&format!("port {port} of this machine")),
+        "{said}"
+    );
+    Ok(())
+}
+
+#[test]
+fn a_world_is_served_to_a_browser() -> io::Result<()> {
+    let (_served, address) = explore(&["abort-during-ask"])?;
+    let address = address.as_str();
     let page = get(address, "/0.1")?;
     assert!(page.starts_with("HTTP/1.1 200") && page.contains("What can happen next"), "{page}");
     assert!(get(address, "/0.999")?.starts_with("HTTP/1.1 404"));

@@ -1,10 +1,13 @@
 //! `slotproof explore`: serves a world as web pages to a browser on this machine.
 
+use std::fmt::Display;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::ExitCode;
 
 use clap::Args;
 use slotproof::report::browse::Browser;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
+use slotproof_model::check::world::World;
 use tiny_http::{Header, Response, Server};
 
 use super::check::text_of;
@@ -23,6 +26,9 @@ pub(crate) struct Explore {
     /// The port of this machine on which the pages are served. By default a free port is chosen.
     #[arg(long, default_value_t = 0)]
     port: u16,
+    /// Serve the Explorer of Stateright instead, the library on which the worlds are built.
+    #[arg(long)]
+    stateright: bool,
 }
 
 pub(crate) fn run(args: &Explore) -> ExitCode {
@@ -42,11 +48,16 @@ fn serve(args: &Explore) -> Result<(), ScenarioError> {
         scenario.rules.clone_from(rules);
         scenario.rules_of(None)?;
     }
-    let server = Server::http(("127.0.0.1", args.port))
-        .map_err(|e| ScenarioError(format!("port {} of this machine: {e}", args.port)))?;
+    let no_port = |e: &dyn Display| ScenarioError(format!("port {} of this machine: {e}", args.port));
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, args.port));
+    if args.stateright {
+        let Err(e) = World::new(scenario)?.serve_stateright(address, announce);
+        return Err(no_port(&e));
+    }
+    let server = Server::http(address).map_err(|e| no_port(&e))?;
     out::aside("Searching for violations ...");
     let browser = Browser::new(scenario)?;
-    out::line(format_args!("Open http://{}/ in a browser. Ctrl-C ends it.", server.server_addr()));
+    announce(server.server_addr());
     let html = Header::from_bytes("Content-Type", "text/html; charset=utf-8");
     for request in server.incoming_requests() {
         let (status, text) = match browser.page(request.url()) {
@@ -61,4 +72,8 @@ fn serve(args: &Explore) -> Result<(), ScenarioError> {
         let _ = request.respond(response);
     }
     Ok(())
+}
+
+fn announce(address: impl Display) {
+    out::line(format_args!("Open http://{address}/ in a browser. Ctrl-C ends it."));
 }
