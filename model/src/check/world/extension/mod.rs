@@ -7,8 +7,9 @@ mod conditions;
 
 use std::sync::Arc;
 
+use super::shell::Taken;
 use super::{Step, World, WorldState};
-use crate::check::explore::Property;
+use crate::check::explore::{Mix, Property, Table};
 use crate::check::properties::{Cluster, NodeStep, Violation};
 use crate::check::scenario::{PROPERTIES, Scenario, ScenarioError};
 use crate::protocol::own_rule::{OwnRule, erased};
@@ -111,10 +112,17 @@ impl Extension {
 }
 
 /// What a world has of an [`Extension`].
-#[derive(Default)]
 pub(super) struct Own {
     rule: Option<Arc<Checked>>,
     properties: Vec<(String, Test)>,
+    /// The steps of nodes that properties of steps have seen, by their numbers.
+    pub(super) taken: Table<u32, Taken, Mix>,
+}
+
+impl Default for Own {
+    fn default() -> Self {
+        Self { rule: None, properties: Vec::new(), taken: Table::new() }
+    }
 }
 
 impl Own {

@@ -228,8 +228,10 @@ impl World {
         to: &WorldState,
         f: impl FnOnce(Option<NodeStep<'_>>) -> T,
     ) -> T {
-        let taken = self.acted(from, to, step.what).map(|acted| (acted.actor.at, self.retake(acted)));
-        f(taken.as_ref().map(|(at, taken)| self.node_step(*at, taken)))
+        f(self.acted(from, to, step.what).map(|acted| {
+            let number = self.contents.step_number(acted.actor, acted.input);
+            self.node_step(acted.actor.at, self.own.taken.answer(number, |_| self.retake(acted)))
+        }))
     }
 
     /// Returns the steps of nodes that a step of the world contains. The first is the one of
