@@ -32,11 +32,18 @@ pub fn run(args: &[String]) -> std::process::ExitCode {
     run_variant(args, |_| ())
 }
 
-/// Runs a node with a variant of the protocol that no directive can choose, such as rules of your
-/// own. `adjust` changes the settings of the core each time that they are read from the directives.
+/// Runs a node with a variant of the protocol that no directive can choose, such as other switches
+/// of its rules. `adjust` changes the settings of the core each time that they are read from the directives.
 pub fn run_variant(
     args: &[String],
     adjust: impl Fn(&mut slotproof_model::Config) + 'static,
 ) -> std::process::ExitCode {
-    run::run_with(args, Box::new(|shared| cluster::start(shared, Box::new(adjust))))
+    run::run_with(args, Box::new(|shared| cluster::start(shared, Box::new(adjust), |_| ())))
+}
+
+/// Runs a node that follows a rule of your own. `slotproof conform` does not know the rule, so it
+/// reports each step of a trace that the rule has changed as a difference.
+pub fn run_with_rule(args: &[String], rule: impl slotproof_model::OwnRule) -> std::process::ExitCode {
+    let follow = |core: &mut slotproof_model::NodeState| core.follow_own_rule(rule);
+    run::run_with(args, Box::new(|shared| cluster::start(shared, Box::new(|_| ()), follow)))
 }

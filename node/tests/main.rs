@@ -25,6 +25,7 @@ mod long_scripts;
 mod migrate;
 mod model_against_redis;
 mod notifications;
+mod own_rule;
 mod payloads;
 mod plain;
 mod pressure;

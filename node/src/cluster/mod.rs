@@ -72,10 +72,16 @@ pub(crate) struct Cluster {
 
 /// Makes the server a cluster node: reads nodes.conf, and listens on the port of the bus. The node
 /// sends nothing on the bus until its data is loaded ([`Hook`]), and the returned inquiry is over.
-pub(crate) fn start(shared: &Shared, adjust: Adjust) -> Result<Inquiry, StartError> {
+/// `prepare` gets the core before its first input.
+pub(crate) fn start(
+    shared: &Shared,
+    adjust: Adjust,
+    prepare: impl FnOnce(&mut NodeState),
+) -> Result<Inquiry, StartError> {
     let mut engine = shared.borrow_mut();
     let mut server = engine.server();
-    let cluster = Cluster::new(&mut server, adjust)?;
+    let mut cluster = Cluster::new(&mut server, adjust)?;
+    prepare(&mut cluster.core);
     let port = bus_port(server.control).ok_or_else(|| {
         StartError(
             "Redis port number too high for cluster mode: the bus port is the port + 10000; set cluster-port"
