@@ -218,7 +218,7 @@ fn get_until(address: &str, path: &str, text: &str) -> String {
         if last.contains(text) {
             return last;
         }
-        std::thread::sleep(std::time::Duration::from_millis(20));
+        std::thread::sleep(Duration::from_millis(20));
     }
     panic!("{path} never had {text:?}: {last}");
 }
