@@ -111,7 +111,10 @@ fn planned(replicas: &[usize], info: &'static str, options: &[&str]) -> io::Resu
 /// replica of another server may still serve an old value.
 #[test]
 fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
-    says(&planned(&[0], OWN, &[])?.success()?, &["ends for good while keys move, and its replica"]);
+    says(
+        &planned(&[0], OWN, &[])?.success()?,
+        &["ends for good while keys move, and its replica", "replaces it, and that replica is slow: "],
+    );
     for info in [REDIS, VALKEY] {
         let out = planned(&[0], info, &[])?;
         says(&out, &["\n    Read: slotproof explain S6m H48\n", "\n    - Set cluster-replica-no-failover"]);
@@ -129,6 +132,30 @@ fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_reshard_is_tried_with_a_late_heartbeat_and_slow_replicas() -> io::Result<()> {
+    let is_complete = |out: &Output, fault: &str| {
+        let is_it = |line: &&str| line.contains(fault) && line.contains(" states, complete, ");
+        out.stdout.lines().filter(is_it).count()
+    };
+    for (info, slow_replicas) in [(OWN, 2), (REDIS, 0)] {
+        let out = planned(&[0, 1], info, &["--crashes", "0"])?.success()?;
+        assert_eq!(is_complete(&out, "a heartbeat arrives after a newer one: "), 1, "{}", out.text());
+        assert_eq!(is_complete(&out, " is slow: "), slow_replicas, "{}", out.text());
+    }
+    Ok(())
+}
+
+/// The time is over before the first world is complete.
+#[test]
+fn a_search_that_is_not_complete_is_not_called_safe() -> io::Result<()> {
+    let entry = described(3, &[0, 1], OWN)?;
+    let out = plan_in_time(&[&entry, "reshard", "--from", &id(0), "--to", &id(1), "--max-time", "0s"])?;
+    says(&out, &["\nUNKNOWN against one crash: ", "(the time was over)"]);
+    assert!(out.status.code() == Some(3) && !out.stdout.contains("SAFE"), "{}", out.text());
+    Ok(())
+}
+
 /// A key that has just moved can die with its new owner, unless a replica has to confirm it.
 #[test]
 fn a_reshard_survives_the_end_of_its_target_only_with_hardened_rules() -> io::Result<()> {
@@ -140,6 +167,7 @@ fn a_reshard_survives_the_end_of_its_target_only_with_hardened_rules() -> io::Re
             " ends and starts again: ",
             " ends until after the node timeout: ",
             "another master ends for good, and its replica",
+            "replaces it, and that replica is slow: ",
         ],
     );
     for info in [REDIS, VALKEY] {

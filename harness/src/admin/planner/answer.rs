@@ -44,11 +44,12 @@ pub struct Answer {
     /// How often each kind of fault may happen in one run.
     #[serde(flatten)]
     pub faults: Faults,
-    /// Whether clients lost or missed no key in anything that was explored.
+    /// Whether clients lost or missed no key in anything that was explored. The change is known to be
+    /// safe only if [`Self::complete`] is true too.
     pub safe: bool,
     /// Whether all worlds were explored completely.
     pub complete: bool,
-    /// The worst that can happen without any fault.
+    /// The worst that can happen without any fault. A heartbeat may be late, and a replica slow.
     pub without_faults: Harm,
     /// The worst that can happen with or without a fault.
     pub with_faults: Harm,
@@ -56,7 +57,7 @@ pub struct Answer {
     pub trials: Vec<Tried>,
     /// The number of worlds that were left out, because they are equal to one of these.
     pub alike: usize,
-    /// The number of worlds that were left out, because a part of their crashes is not safe already.
+    /// The number of worlds that were left out, because a part of their faults is not safe already.
     pub decided: usize,
     /// Ways to avoid a loss.
     pub remedies: Vec<Remedy>,
@@ -154,7 +155,7 @@ impl Answer {
     /// Computes the verdict from the explored worlds.
     pub(super) fn judge(&mut self) {
         let worst = |faults: bool| {
-            let some = self.of_change().filter(|t| t.fault.is_empty() != faults);
+            let some = self.of_change().filter(|t| t.is_without_fault() != faults);
             some.map(Tried::harm).max().unwrap_or_default()
         };
         (self.without_faults, self.with_faults) = (worst(false), worst(true).max(worst(false)));
@@ -180,7 +181,8 @@ impl Answer {
         format!("Not tried: {}.", self.not_tried.join("; "))
     }
 
-    /// Returns the faults that do harm, and the ways to avoid it. Each begins a new line.
+    /// Returns the faults that do harm, the ways to avoid it, and the faults whose worlds are not
+    /// complete. Each begins a new line.
     pub(super) fn causes(&self) -> String {
         let mut text = String::new();
         let mut told: Vec<&str> = Vec::new();
@@ -196,6 +198,10 @@ impl Answer {
         }
         for fault in self.faults_without_remedy() {
             text += &format!("\n    {}, no way was found to avoid it.", if_fault(fault));
+        }
+        let open: BTreeSet<&str> = self.trials.iter().filter(|t| !t.complete).map(|t| &*t.fault).collect();
+        for fault in open.into_iter().filter(|_| self.safe) {
+            text += &format!("\n    {}: not explored to the end.", if_fault(fault));
         }
         text
     }
@@ -229,12 +235,7 @@ impl Answer {
     /// no result.
     pub(super) fn headline(&self, is_checked: bool) -> String {
         let against = self.faults.against();
-        let far = match (self.complete, is_checked) {
-            (true, true) => "",
-            (true, false) => ", as far as it could be checked",
-            (false, true) => ", as far as it was explored",
-            (false, false) => ", as far as it was explored and could be checked",
-        };
+        let far = if is_checked { "" } else { ", as far as it could be checked" };
         let condition =
             if self.without_append_only_file.is_empty() { "" } else { ", if a restart keeps the data" };
         let except = match self.trials.iter().any(|tried| tried.unreplicated_writes_lost) {
@@ -246,6 +247,15 @@ impl Answer {
             false => ", unless the crashes would harm them without this change too",
         };
         let (first, named) = match (self.safe, self.without_faults >= Harm::Unreachable) {
+            (true, _) if !self.complete => {
+                let open = self.trials.iter().filter(|tried| !tried.complete).count();
+                let text = format!(
+                    "UNKNOWN {against}: no loss was found as far as it was explored, but the search is not \
+                     complete in {open} of {}.",
+                    counted(self.trials.len(), "world")
+                );
+                (text, Harm::None)
+            }
             (true, _) => {
                 let finds = "clients find every key that they have written";
                 (format!("SAFE {against}{far}{condition}: {finds}{except}{unless}."), Harm::None)
@@ -399,7 +409,7 @@ impl Answer {
         if self.decided > 0 {
             writeln!(
                 f,
-                "    {} more worlds were not needed: a part of their crashes is not safe already",
+                "    {} more worlds were not needed: a part of their faults is not safe already",
                 self.decided
             )?;
         }

@@ -68,6 +68,9 @@ pub(super) const MISSED: &str = "missed";
 /// end, so it still reacts to a failover.
 pub(super) const NOT_FINISHED: &str = "wait operator(1).done";
 
+/// The option with which commands, requests and faults wait until no message is under way.
+pub(super) const ONE_AT_A_TIME: &str = "one_at_a_time = true";
+
 /// Options for worlds in which a node may be away for longer than the node timeout. They leave out how
 /// its failure is detected, and messages that change nothing.
 pub(super) const REPLACEMENT: [&str; 6] = [

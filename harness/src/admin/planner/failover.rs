@@ -216,7 +216,10 @@ impl Part for Successor {
         // S6m excuses writes that are lost because replication is asynchronous. If nothing fails,
         // the change itself is the reason for such a loss.
         let strict = quiet.properties.iter().map(|&name| if name == "S6m" { "S6" } else { name });
-        let mut trials = vec![Trial::new("", &Draft { properties: strict.collect(), ..quiet.clone() })];
+        let strict = Draft { properties: strict.collect(), ..quiet.clone() };
+        // With a client, a late heartbeat makes a world of more than a million states.
+        let mut trials =
+            vec![Trial::new("", &strict), Trial::late_heartbeat(&Draft { clients: 0, ..strict })];
         let larger = self.cast(snapshot, 5);
         let has_five = snapshot.voters().count() + usize::from(self.master_is_down) >= 5;
         for crashes in combinations(&self.crashes(snapshot, &cast), faults.crashes) {
@@ -241,11 +244,17 @@ impl Part for Successor {
         ways
     }
 
+    fn delays_left_out(&self, _: &Snapshot) -> Vec<&'static str> {
+        vec![
+            "requests of clients together with a late heartbeat",
+            "a slow replica, or another slow node that lets the failover run out of time",
+        ]
+    }
+
     fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str> {
         let mut all = vec![
             "requests of clients during a restart or the end of another node than the master",
             "an election in another shard at the same time",
-            "a failover that runs out of time because a running node is slow",
             NEW_MASTER_ENDS,
         ];
         if self.master_is_down {

@@ -19,9 +19,8 @@ pub struct Faults {
 }
 
 /// What no world of a plan has.
-const NOT_IN_WORLDS: [&str; 7] = [
-    "late heartbeats, which arrive after newer ones",
-    "a slow replica, for which its master stops waiting",
+const NOT_IN_WORLDS: [&str; 6] = [
+    "several late heartbeats, or one together with another fault",
     "the replication stream (a replica gets all keys of its master in one step)",
     "the choice between replicas by their offsets",
     "data on disk (each write is durable at once)",

@@ -87,6 +87,7 @@ fn trials(quiet: &Draft<'_>, faults: Faults) -> Vec<Trial> {
     }
     trials.extend(faults.power(quiet, ""));
     trials.extend(faults.cut(quiet));
+    trials.push(Trial::late_heartbeat(quiet));
     trials
 }
 

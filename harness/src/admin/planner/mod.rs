@@ -8,6 +8,7 @@
 mod answer;
 mod cast;
 mod crashes;
+mod delays;
 mod doubts;
 mod draft;
 mod failover;
@@ -105,6 +106,11 @@ trait Part {
 
     /// Returns other ways to do it, each with a sentence that tells an operator what to do.
     fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)>;
+
+    /// Returns what its worlds leave out of late heartbeats and slow replicas.
+    fn delays_left_out(&self, _: &Snapshot) -> Vec<&'static str> {
+        vec!["a slow replica"]
+    }
 
     /// Returns what its worlds leave out, if this number of crashes may happen.
     fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str>;

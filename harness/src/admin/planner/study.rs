@@ -1,6 +1,6 @@
 //! Explores the worlds of all parts of a change in an order that uses the time well, and finds the
 //! cause of each loss. Worlds with one fault come first, and ways to avoid what they have found. Then
-//! follow worlds in which a node returns late, and those with more and more crashes.
+//! follow worlds in which something is slow or a node returns late, and those with more and more crashes.
 
 use std::collections::{BTreeSet, HashSet};
 use std::io;
@@ -9,7 +9,7 @@ use super::crashes::includes;
 use super::report::{Notes, Report};
 use super::server::RulesUsed;
 use super::snapshot::Snapshot;
-use super::trial::{Cause, Harm, Laboratory, Trial, Tried};
+use super::trial::{Cause, Harm, Laboratory, Round, Trial, Tried};
 use super::{Answer, Limits, Part, Way, remedy};
 
 /// A world of one part of the change.
@@ -63,6 +63,7 @@ impl Study<'_> {
         let (mut worlds, mut texts) = (Vec::new(), HashSet::new());
         for (position, part) in self.parts.iter().enumerate() {
             self.answer.change.push(part.sentence(self.snapshot));
+            self.answer.add_not_tried(part.delays_left_out(self.snapshot));
             if self.limits.faults.crashes > 0 {
                 self.answer.add_not_tried(part.left_out(self.snapshot, self.limits.faults.crashes));
             }
@@ -111,10 +112,14 @@ impl Study<'_> {
         Ok(())
     }
 
-    /// Whether the change does this harm already with a part of the crashes of a trial.
+    /// Whether the change does this harm already with a part of the faults of a trial.
     fn is_known(&self, trial: &Trial, harm: Harm) -> bool {
         let is_simpler = |known: &&Tried| {
-            !known.kinds.is_empty() && known.round < trial.round && includes(&trial.crashes, &known.kinds)
+            let is_part = match known.kinds.is_empty() {
+                true => known.fault.is_empty() && trial.round == Round::Delays,
+                false => includes(&trial.crashes, &known.kinds),
+            };
+            is_part && known.round < trial.round
         };
         let mut simpler = self.answer.trials.iter().filter(is_simpler);
         simpler.any(|known| known.cause != Cause::Cluster && known.harm() >= harm)

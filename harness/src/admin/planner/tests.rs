@@ -91,7 +91,9 @@ fn one_stands_for_two(faults: Faults, sets_of_rules: &[&str]) {
         let (observers, parts) = slots::observers(&snapshot, [&pair.from, &pair.to]);
         assert_eq!((observers.len(), parts), (2, 1));
         let verdicts = |present: usize| {
-            let worlds = pair.worlds(&snapshot, faults, &Way::default(), &observers, present);
+            let mut worlds = pair.worlds(&snapshot, faults, &Way::default(), &observers, present);
+            // Each observer has a world of its own with a late heartbeat.
+            worlds.retain(|it| it.round != Round::Delays);
             explored(&worlds).iter().map(verdict).collect::<Vec<_>>()
         };
         assert_eq!(verdicts(1), verdicts(2), "{rules}");

@@ -10,7 +10,7 @@ use slotproof_model::NodeId;
 use slotproof_model::check::scenario::Scenario;
 
 use super::crashes::{Combination, End, Kind};
-use super::draft::{DESTROYED, Draft, MISSED};
+use super::draft::{DESTROYED, Draft, MISSED, ONE_AT_A_TIME};
 use super::server::RulesUsed;
 use super::words::Words;
 use crate::report::check::limits::Limits;
@@ -94,6 +94,8 @@ pub(super) struct Trial {
     pub(super) crashes: Vec<Kind>,
     /// Its place in the order of the worlds.
     pub(super) round: Round,
+    /// Whether commands, requests and crashes wait until the nodes have dealt with the last one.
+    pub(super) one_at_a_time: bool,
     /// The text of a scenario with the same crashes, in which the change is not made.
     pub(super) without_change: Option<String>,
     /// The rules that stand for its servers.
@@ -108,6 +110,8 @@ pub(super) enum Round {
     /// Worlds without faults, and small ones with one fault.
     #[default]
     First,
+    /// Worlds with a late heartbeat or a slow replica, and at most one crash.
+    Delays,
     /// Larger worlds with one crash.
     Second,
     /// Worlds with this number of crashes, in which one thing happens at a time.
@@ -169,6 +173,11 @@ pub struct Tried {
 }
 
 impl Tried {
+    /// Whether no node and no link fails in this world. A message or a replica may be slow.
+    pub(super) fn is_without_fault(&self) -> bool {
+        self.fault.is_empty() || self.round == Round::Delays && self.crashes == 0
+    }
+
     /// Returns the worst harm that was found.
     pub fn harm(&self) -> Harm {
         self.findings.first().map_or(Harm::None, |f| f.harm)
@@ -196,6 +205,7 @@ impl Trial {
             hazard: None,
             crashes: Vec::new(),
             round: Round::First,
+            one_at_a_time: draft.options.contains(&ONE_AT_A_TIME),
             without_change: None,
             rules: draft.rules_used(),
             spares_a_death: false,
@@ -218,7 +228,7 @@ impl Trial {
             1 => vec![trial(if crashes.has(End::Return) { Round::Second } else { Round::First }, draft)],
             count => {
                 let mut orderly = draft.clone();
-                orderly.options.push("one_at_a_time = true");
+                orderly.options.push(ONE_AT_A_TIME);
                 vec![trial(Round::Orderly(count), &orderly), trial(Round::Racing(count), draft)]
             }
         }
@@ -328,7 +338,7 @@ fn tried(trial: &Trial, checked: &Checked) -> Tried {
         fault: trial.fault.clone(),
         findings,
         crashes: trial.crashes.len(),
-        one_at_a_time: matches!(trial.round, Round::Orderly(_)),
+        one_at_a_time: trial.one_at_a_time,
         round: trial.round,
         kinds: trial.crashes.clone(),
         cause: Cause::Change,

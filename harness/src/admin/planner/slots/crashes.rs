@@ -9,7 +9,8 @@ use slotproof_model::recipe::{Attempt, Epochs, Step, Wait};
 use super::Pair;
 use crate::admin::planner::cast::{Cast, Opened};
 use crate::admin::planner::crashes::{Combination, Crash, End, combinations};
-use crate::admin::planner::draft::{Draft, NOT_FINISHED};
+use crate::admin::planner::delays::awaited_replica;
+use crate::admin::planner::draft::{Draft, NOT_FINISHED, ONE_AT_A_TIME};
 use crate::admin::planner::snapshot::{Node, Snapshot};
 use crate::admin::planner::trial::{Round, Trial};
 use crate::admin::planner::{By, Way};
@@ -242,7 +243,11 @@ impl<'a> Worlds<'a> {
             let recover = pair.commands(&cast).recoveries(&away, true);
             let open =
                 Draft { script: vec![NOT_FINISHED.into()], recover, clients: 1, ..self.opened(&draft) };
-            trials.extend(self.at_stage(crashes, &open, "while clients change keys of an open slot", "H48"));
+            let stage = self.at_stage(crashes, &open, "while clients change keys of an open slot", "H48");
+            let is_one_death = crashes.count() == 1 && crashes.has(End::Death);
+            let replica = awaited_replica(self.snapshot, &pair.from).filter(|_| is_one_death);
+            let slow = replica.zip(stage.first()).map(|(replica, it)| it.and_slow_replica(&open, replica));
+            trials.extend(stage.into_iter().chain(slow));
         }
         let spares_a_death = crashes.victims(End::Death).iter().any(|id| kept.contains(id));
         for trial in trials.iter_mut().filter(|_| !kept.is_empty()) {
@@ -265,8 +270,29 @@ impl<'a> Worlds<'a> {
             (true, false) => ["H47", "H05"],
             (false, _) => ["H11", "H01"],
         };
-        let first = self.at_stage(crashes, &first, "while keys move", early);
-        [first, self.at_stage(crashes, &last, "when the slot gets its new owner", late)].concat()
+        let mut trials = self.at_stage(crashes, &first, "while keys move", early);
+        trials.extend(self.at_stage(crashes, &last, "when the slot gets its new owner", late));
+        // The source holds no reply in these worlds, because they have no clients.
+        if let Some(replica) = awaited_replica(self.snapshot, &master).filter(|_| master == self.pair.to) {
+            // With races, the second world would have a million states.
+            last.options.push(ONE_AT_A_TIME);
+            let slow =
+                |(trial, draft): (&Trial, Draft<'_>)| trial.and_slow_replica(&self.reopened(draft), replica);
+            let slow: Vec<Trial> = trials.iter().zip([first, last]).map(slow).collect();
+            trials.extend(slow);
+        }
+        trials
+    }
+
+    /// Returns this scenario with an operator that only opens the slot again when the target is replaced.
+    /// It could repeat a MIGRATE to a paused node without end.
+    fn reopened<'b>(&self, mut draft: Draft<'b>) -> Draft<'b> {
+        if !draft.recover.is_empty() {
+            draft.recover = self.pair.commands(draft.cast).recoveries(&[self.pair.to], true);
+        }
+        // Both nodes have a key until it is moved again.
+        draft.properties.retain(|name| *name != "S7");
+        draft
     }
 
     /// Returns this scenario with the slot open at the start.

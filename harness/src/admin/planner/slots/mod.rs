@@ -11,6 +11,7 @@ use slotproof_model::recipe::{SlotMove, Step, Wait};
 use slotproof_model::{NodeId, SlotSet};
 
 use super::cast::{Cast, shown};
+use super::delays::awaited_replica;
 use super::draft::{Draft, Key};
 
 use super::snapshot::{Node, Snapshot};
@@ -127,6 +128,25 @@ impl Part for Pair {
         ways
     }
 
+    fn delays_left_out(&self, snapshot: &Snapshot) -> Vec<&'static str> {
+        let masters = [self.from, self.to];
+        let mut all = Vec::new();
+        if masters.iter().any(|id| awaited_replica(snapshot, id).is_some()) {
+            all.extend([
+                "a slow replica that is marked as failed, for which its master stops waiting",
+                "a slow replica together with another fault than the end of its master for good",
+                "a slow replica together with messages under way, when the target takes the slot and ends",
+            ]);
+        }
+        if masters
+            .iter()
+            .any(|id| snapshot.replica_of(id).is_some() && awaited_replica(snapshot, id).is_none())
+        {
+            all.push("commands that wait for a slow replica, at masters without the hardened rules");
+        }
+        all
+    }
+
     fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str> {
         let mut all = vec![
             "requests of clients while the target is replaced, or a replica starts again",
@@ -185,7 +205,22 @@ impl Pair {
             trials.extend(faults.power(&self.draft(&cast, way), " after other slots have moved"));
         }
         trials.extend(faults.cut(&quiet));
+        trials.extend(self.with_delays(snapshot, way, &ids[2..]));
         trials
+    }
+
+    /// Returns the worlds with a late heartbeat or a slow replica, and no fault. Each has one of these
+    /// observers or one replica, because a further node would make it many times as large.
+    fn with_delays(&self, snapshot: &Snapshot, way: &Way, observers: &[NodeId]) -> Vec<Trial> {
+        let cast = |third: Option<NodeId>| {
+            self.cast(snapshot, &[self.from, self.to].into_iter().chain(third).collect::<Vec<_>>())
+        };
+        let thirds = observers.iter().copied().map(Some).chain(observers.is_empty().then_some(None));
+        let late = thirds.map(|third| Trial::late_heartbeat(&self.draft(&cast(third), way)));
+        let replicas =
+            [self.from, self.to].into_iter().filter_map(|master| awaited_replica(snapshot, &master));
+        let slow = replicas.map(|it| Trial::slow_replica(&self.draft(&cast(Some(it.id)), way), it));
+        late.chain(slow).collect()
     }
 
     /// Returns these nodes as they are when another slot has moved to the target. The target has
