@@ -81,4 +81,23 @@ pub enum Mutation {
     PromisesUnsaved,
     /// A reply that waits for a replica leaves without one when its time is over (S6m).
     ConfirmsAtTimeLimit,
+    /// A promoted replica lets a replica continue its former history beyond the point where it has left
+    /// that history (S17).
+    ContinuesPastBranch,
+    /// Each node announces the offset 0, so names decide the rank of replicas (S18).
+    AnnouncesNoOffset,
+    /// A replica does not tell a master that starts how far its data goes (S18).
+    HidesNewerData,
+    /// A node promises nothing about its files, so an old backup is not noticed (S18).
+    PromisesNoWrite,
+    /// A replica takes the dump of a master that has lost writes, and does not save its own data first
+    /// (S19).
+    OverwritesLostWrites,
+    /// A promoted replica refuses PSYNC, as if it still had no connection with a master (L8).
+    RefusesAfterPromotion,
+    /// A replica that has dropped its data for a dump may be elected (S18; Slotproof 58f4022).
+    ElectedWhileEmpty,
+    /// In a manual failover, a replica compares its offset with that of a master to which it is not
+    /// connected (S6; Slotproof 58f4022).
+    TakesOverWithoutLink,
 }

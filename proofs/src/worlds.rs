@@ -6,11 +6,12 @@ use crate::counterexamples::links;
 use crate::pages::{grouped, table};
 use crate::{Row, built_in};
 
-const FAMILIES: [(Family, &str); 4] = [
+const FAMILIES: [(Family, &str); 5] = [
     (Family::Gossip, "gossip: members, epochs, owners of slots"),
     (Family::FailureDetection, "failure detection by majority"),
     (Family::SlotMigration, "slot migration: SETSLOT, MIGRATE, redirections"),
     (Family::Failover, "failover: elections of replicas"),
+    (Family::Shard, "shard: replication streams, data files, restarts"),
 ];
 
 /// A world and its row.

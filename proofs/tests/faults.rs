@@ -97,6 +97,13 @@ seeded_faults! {
         s14_when_a_command_runs_with_keys_missing: "serves-with-missing-keys", "S14";
         s15_when_a_promise_is_made_that_was_not_saved: "promises-unsaved", "S15";
         s15_when_a_slot_is_taken_that_was_not_saved: "promises-unsaved-slot", "S15";
+        s6_when_a_replica_takes_over_without_a_link: "takes-over-without-link", "S6";
+        s17_when_a_stream_continues_past_its_branch: "continues-past-branch", "S17";
+        s18_when_no_offset_is_announced: "announces-no-offset", "S18";
+        s18_when_a_replica_hides_its_newer_data: "hides-newer-data", "S18";
+        s18_when_files_promise_nothing: "promises-no-write", "S18";
+        s18_when_an_empty_replica_is_elected: "elected-while-empty", "S18";
+        s19_when_lost_writes_are_overwritten: "overwrites-lost-writes", "S19";
         // The source gives the slot away, and the target does not know it. So no node claims it.
         l1_when_set_slot_node_does_not_ask_for_keys: "set-slot-node-ignores-keys", "L1";
         l2_when_meet_is_ignored: "ignore-meet", "L2";
@@ -109,6 +116,7 @@ seeded_faults! {
         l6_when_fail_stays_for_ever: "fail-forever", "L6";
         l6_when_pfail_stays_for_ever: "pfail-forever", "L6";
         l7_when_forget_keeps_no_blacklist: "forgets-the-blacklist", "L7";
+        l8_when_a_promoted_replica_refuses_psync: "refuses-after-promotion", "L8";
     }
     only_broken {
         // The ledger has this world without the fault.

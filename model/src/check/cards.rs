@@ -28,6 +28,8 @@ const SOURCES: &[(&str, &str)] = &[
     ("protocol/publish", include_str!("../protocol/publish.rs")),
     ("migrate", include_str!("../migrate.rs")),
     ("shard/confirmation", include_str!("../shard/confirmation.rs")),
+    ("shard/sync", include_str!("../shard/sync.rs")),
+    ("shard/files", include_str!("../shard/files.rs")),
     ("route", include_str!("../route.rs")),
     ("protocol/returning", include_str!("../protocol/returning.rs")),
     ("protocol/saving", include_str!("../protocol/saving.rs")),

@@ -18,12 +18,13 @@ const SOURCE: &str = concat!(
     include_str!("scenario/kinds.rs"),
     include_str!("scenario/node.rs"),
     include_str!("scenario/script.rs"),
+    include_str!("scenario/streams.rs"),
     include_str!("questions/mod.rs"),
     include_str!("../mutation.rs")
 );
 
 /// The types, each with the table of a scenario file that it reads.
-const TABLES: [(&str, &str); 13] = [
+const TABLES: [(&str, &str); 14] = [
     ("Scenario", "a scenario"),
     ("NodeSpec", "[[node]]"),
     ("DiskSpec", "`disk` of a [[node]]"),
@@ -36,6 +37,7 @@ const TABLES: [(&str, &str); 13] = [
     ("NeverSpec", "[[never]]"),
     ("Faults", "[faults]"),
     ("BudgetSpec", "a budget of [faults]"),
+    ("StreamSpec", "[streams]"),
     ("Options", "[options]"),
 ];
 
@@ -240,7 +242,7 @@ mod tests {
             let key = keys().into_iter().find(|key| key.table == table && key.name == name);
             key.expect("a key").value()
         };
-        let families = "\"gossip\", \"failure-detection\", \"slot-migration\" or \"failover\"";
+        let families = "\"gossip\", \"failure-detection\", \"slot-migration\", \"failover\" or \"shard\"";
         assert_eq!(value("a scenario", "family"), families);
         assert!(value("a scenario", "mutation").contains("\"no_collision_resolution\", "));
         assert_eq!(value("a scenario", "untried"), "a list of texts, like [\"A\"]");

@@ -13,6 +13,7 @@ mod node;
 mod script;
 mod smaller;
 mod start;
+mod streams;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,6 +36,7 @@ pub use kinds::Faults;
 pub(crate) use kinds::{FaultKind, Incident, Suspicion};
 pub use node::{Belief, DiskSpec, ElectionSpec, FailoverPart, NodeSpec};
 pub use script::{Refusal, ScriptStep};
+pub use streams::{DataFiles, StreamSpec};
 
 /// The greatest number of nodes in one world. Nodes, keys, clients and operators are limited,
 /// because a state keeps them in small arrays.
@@ -101,6 +103,11 @@ pub struct Scenario {
     /// What may go wrong, and how often.
     #[serde(default)]
     pub faults: Faults,
+    /// With this table each replica has a replication stream with offsets, and each node has data files
+    /// that lag behind its memory. Without it a replica gets all keys in one step, and each write is
+    /// durable at once.
+    #[serde(default)]
+    pub streams: Option<StreamSpec>,
     /// Abstractions and capacities.
     #[serde(default)]
     pub options: Options,
@@ -146,6 +153,8 @@ pub enum Family {
     SlotMigration,
     /// Elections, and who owns the slots of a failed master afterwards.
     Failover,
+    /// The data of a shard: replication streams, data files, and restarts.
+    Shard,
 }
 
 /// A key.
@@ -434,9 +443,9 @@ impl core::fmt::Display for ScenarioError {
 impl core::error::Error for ScenarioError {}
 
 /// The names of the properties that a world can judge.
-pub const PROPERTIES: [&str; 23] = [
+pub const PROPERTIES: [&str; 27] = [
     "S1", "S2", "S3", "S4", "S5", "S6", "S6m", "S7", "S8", "S9", "S10", "S11", "S12", "S13", "S14", "S15",
-    "L1", "L2", "L3", "L4", "L5", "L6", "L7",
+    "S17", "S18", "S19", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8",
 ];
 
 impl Scenario {
@@ -577,6 +586,7 @@ impl Scenario {
         }
         self.check_start()?;
         self.check_split_votes()?;
+        self.check_streams()?;
         self.forgotten.iter().try_for_each(|n| self.position(n).map(drop))?;
         self.accounts()?;
         if !self.faults.nodes.is_empty() && self.faults.kinds().all(|(_, all)| all.0.is_empty()) {
@@ -645,7 +655,10 @@ impl Scenario {
                 "nodes of two clusters: give them the key `cluster`"
             }
             "L7" if self.forgotten.is_empty() => "a node to be forgotten: the key `forgotten` names it",
-            _ => return Ok(()),
+            _ => match self.lacks_for_streams(property) {
+                Some(missing) => missing,
+                None => return Ok(()),
+            },
         };
         Err(ScenarioError(format!(
             "expect: {property:?} is about something that this world lacks, {missing}"

@@ -2,6 +2,7 @@
 
 use super::lineage::{Lineage, Stream};
 use super::origin::{Origin, progress};
+use crate::protocol::step::mutation;
 use crate::types::files::{FileReport, Progress};
 
 /// What a data file says about its place in a history.
@@ -44,7 +45,14 @@ impl Lineage {
 
     /// Returns how far the data goes. A copy has the last write if its own value is at least this. The
     /// stream of a master also grows by PINGs, which must not make a file or a replica seem old.
+    ///
+    /// - **Source**: none, Redis has no such rule
+    /// - **Worlds**: `shard-old-backup`
+    /// - **Seeded faults**: `PromisesNoWrite` (S18)
     pub fn progress(&self, stream: &Stream) -> Progress {
+        if mutation!(self, PromisesNoWrite) {
+            return Progress::default();
+        }
         let now = self.mark(stream).and_then(|(id, offset)| progress(id, offset)).unwrap_or_default();
         if self.writes_stream(stream) { self.written.min(now) } else { now }
     }

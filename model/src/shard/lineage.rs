@@ -55,6 +55,9 @@ pub struct Lineage {
     /// Whether the next connection asks for a dump because of that. This is tried after a start and
     /// with a new master only, because the next such write may follow each dump.
     pub(super) wants_dump: bool,
+    #[cfg(feature = "check")]
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub(super) mutation: Option<crate::mutation::Mutation>,
 }
 
 /// What a replica knows of its data. A new master changes only the link.
@@ -192,7 +195,15 @@ impl Lineage {
             following: None,
             lacks_write: false,
             wants_dump: false,
+            #[cfg(feature = "check")]
+            mutation: None,
         }
+    }
+
+    /// Seeds a fault into the rules of this lineage.
+    #[cfg(feature = "check")]
+    pub(crate) fn with_mutation(self, mutation: Option<crate::mutation::Mutation>) -> Self {
+        Self { mutation, ..self }
     }
 
     /// The ids under which the stream can be continued.

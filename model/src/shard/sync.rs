@@ -7,6 +7,10 @@ use super::history::Mismatch;
 use super::lineage::{Lineage, Link, Stream};
 use super::origin::{Origin, ReplicaData, Start};
 use crate::protocol::election::Validity;
+use crate::protocol::manual_failover::ManualFailover;
+use crate::protocol::step::mutation;
+use crate::rules::Rules;
+use crate::state::NodeState;
 
 /// Why a server gives its data to no replica now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -41,8 +45,15 @@ impl Lineage {
     }
 
     /// Returns why this server refuses SYNC and PSYNC, if it does.
+    ///
+    /// - **Source**: none, `syncCommand` in `replication.c` has this rule
+    /// - **Worlds**: `shard-chain`
+    /// - **Seeded faults**: `RefusesAfterPromotion` (L8)
     pub fn sync_refusal(&self) -> Option<NoSync> {
         match self.following {
+            None if mutation!(self, RefusesAfterPromotion) && self.history.second_offset() > 0 => {
+                Some(NoSync::NoLink)
+            }
             Some(following) if following.link != Link::Up => Some(NoSync::NoLink),
             _ => self.lacks_write.then_some(NoSync::LacksWrite),
         }
@@ -50,8 +61,15 @@ impl Lineage {
 
     /// Judges the arguments of a replica's PSYNC. Returns the offset after which the replica gets the
     /// stream, or why it needs a dump.
+    ///
+    /// - **Source**: none, `masterTryPartialResynchronization` in `replication.c` has this rule
+    /// - **Worlds**: `shard-takeover`, `shard-chain`, `shard-interrupted-sync`
+    /// - **Seeded faults**: `ContinuesPastBranch` (S17)
     pub fn continuation(&self, stream: &Stream, id: &[u8], offset: i64) -> Result<u64, FullSync> {
-        self.history.check(id, offset).map_err(FullSync::History)?;
+        match self.history.check(id, offset) {
+            Err(Mismatch::Offset(_)) if mutation!(self, ContinuesPastBranch) => {}
+            checked => checked.map_err(FullSync::History)?,
+        }
         let has = offset.checked_sub(1).and_then(|before| u64::try_from(before).ok());
         let is_kept =
             |at: &u64| stream.backlog_start.is_some_and(|start| (start..=stream.offset).contains(at));
@@ -80,12 +98,16 @@ impl Lineage {
     /// It is 0 if a replica has only a part of the data or of the writes, or data of another history than
     /// its master. Then it ranks last in an election, and peers do not send clients to it. A replica that
     /// has only fallen behind keeps its offset until it drops its data for the dump.
+    ///
+    /// - **Source**: none, `replicationGetSlaveOffset` in `replication.c` has this rule
+    /// - **Worlds**: `shard-two-replicas`, `shard-two-replicas-any-order`
+    /// - **Seeded faults**: `AnnouncesNoOffset` (S18)
     pub fn announced_offset(&self, offset: u64) -> u64 {
         let is_incomplete = self.following.is_some_and(|it| {
             let differs = it.link == Link::Dump { is_same_history: false };
             differs || self.lacks_write || !it.resumes || it.is_of_other_shard
         });
-        if is_incomplete { 0 } else { offset }
+        if is_incomplete || mutation!(self, AnnouncesNoOffset) { 0 } else { offset }
     }
 
     /// Whether this replica may not be elected ([`crate::Input::Replicated`]). `silent_ms` is the time since
@@ -94,11 +116,34 @@ impl Lineage {
     ///
     /// A replica that has dropped its data for a dump may not be elected either. As a master it would stop
     /// loading, and the rest of the shard would copy its empty databases.
+    ///
+    /// - **Source**: none, Redis holds no election while it loads data
+    /// - **Worlds**: `shard-election-during-sync`
+    /// - **Seeded faults**: `ElectedWhileEmpty` (S18)
     pub fn is_outdated(&self, validity: Validity, silent_ms: u64) -> bool {
         self.following.is_some_and(|it| {
             let age_ms = if it.was_up { silent_ms } else { u64::MAX };
-            it.is_of_other_shard || it.is_emptied || self.lacks_write || validity.is_outdated(age_ms)
+            let is_emptied = it.is_emptied && !mutation!(self, ElectedWhileEmpty);
+            it.is_of_other_shard || is_emptied || self.lacks_write || validity.is_outdated(age_ms)
         })
+    }
+
+    /// Whether this replica counts as outdated because a manual failover waits for the offset of its master,
+    /// and its link is not up. Only a connected replica is sure to be in the history of its master. A master
+    /// that has started again may count from 0, and the old offset of its replica would seem to be enough.
+    /// An election after the master is FAIL is not delayed.
+    ///
+    /// - **Source**: none, Redis takes over only at exactly the offset of the master
+    /// - **Switches**: `new_shard_needs_data`
+    /// - **Worlds**: `shard-manual-failover`, `shard-manual-failover-restart`
+    /// - **Seeded faults**: `TakesOverWithoutLink` (S6)
+    pub fn waits_for_link(&self, node: &NodeState, rules: &Rules) -> bool {
+        let master = node.myself().master.and_then(|id| node.peer(&id));
+        rules.new_shard_needs_data
+            && matches!(node.manual_failover(), ManualFailover::Asked | ManualFailover::CatchingUp(_))
+            && master.is_some_and(|master| !master.is_fail())
+            && self.following.is_some_and(|it| it.link != Link::Up)
+            && !mutation!(self, TakesOverWithoutLink)
     }
 
     /// Returns the offset after the last write of a master that this server has, if its stream has `offset`.
@@ -122,8 +167,13 @@ impl Lineage {
 
     /// Returns what INFO tells of the data of this replica. `None` means that it is a master, or has no data
     /// of its shard.
+    ///
+    /// - **Source**: none, Redis has no such rule
+    /// - **Worlds**: `shard-restart`, `shard-restart-redis`
+    /// - **Seeded faults**: `HidesNewerData` (S18)
     pub fn replica_data(&self, offset: u64, has_keys: bool) -> Option<ReplicaData<'_>> {
-        let (id, offset) = self.following.and(self.place(offset))?;
+        let (id, offset) =
+            self.following.and(self.place(offset)).filter(|_| !mutation!(self, HidesNewerData))?;
         let history = &self.history;
         let second = u64::try_from(history.second_offset()).ok().map(|end| (history.second_id(), end));
         Some(ReplicaData { id, offset, second, has_keys })
@@ -132,7 +182,12 @@ impl Lineage {
     /// Whether this replica saves its data before it takes a dump that contains `start`. It does so if it
     /// has writes that its master has not loaded. It was down or cut off then, so the master could not copy
     /// them. If the save fails, it keeps its data.
+    ///
+    /// - **Source**: none, Redis has no such rule
+    /// - **Worlds**: `shard-restart-both`
+    /// - **Seeded faults**: `OverwritesLostWrites` (S19)
     pub fn saves_before_dump(&self, offset: u64, has_keys: bool, start: &Start) -> bool {
         self.replica_data(offset, has_keys).is_some_and(|data| start.lacks(&data))
+            && !mutation!(self, OverwritesLostWrites)
     }
 }

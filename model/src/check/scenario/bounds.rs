@@ -117,6 +117,15 @@ impl Scenario {
                     .into(),
             );
         }
+        if let Some(streams) = self.streams.as_ref().filter(|_| self.clients + self.client_kinds.len() > 0) {
+            let (now, next) = (streams.writes, streams.writes.saturating_add(1));
+            all.push(format!(
+                "more writes of clients than {now}; add `--sweep writes={now}..{next}` to try another one"
+            ));
+        }
+        if self.streams.as_ref().is_some_and(|streams| streams.ranks_decide) {
+            all.push("a replica that is so slow that one with a worse rank asks first; remove `ranks_decide` to try it".into());
+        }
         // If no run repeats an election, a greater number of them changes nothing.
         let elections = self.faults.more_elections.0.as_slice();
         if let [first, others @ ..] = elections

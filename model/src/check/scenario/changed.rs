@@ -56,6 +56,7 @@ fn path_of(key: &str) -> Result<Vec<String>, ScenarioError> {
     match tables.first() {
         _ if of("a scenario") => Ok(vec![key.into()]),
         _ if of("[faults]") => Ok(vec!["faults".into(), key.into()]),
+        _ if of("[streams]") => Ok(vec!["streams".into(), key.into()]),
         _ if of("[options]") => Ok(vec!["options".into(), key.into()]),
         None if cards::switches().iter().any(|s| s.name == key) => Ok(vec!["switches".into(), key.into()]),
         Some(table) => wrong(format!(" by itself: it belongs to {table}; a path reads like node.A.epoch")),

@@ -140,6 +140,19 @@ kinds! {
             "no `split_before_sleep`, because a command whose result can't be saved is refused",
         );
 
+    /// Replication connections that break, also within a dump. With the link `R -> A`, it is the one that
+    /// the replica R has opened to A. Only with `[streams]`.
+    stream_losses: StreamLoss = of_links("stream lost", "streams lost")
+        .steps(&["the replication connection of {node} to {peer} breaks"])
+        .wants(|s| s.streams.is_some(), "a table [streams]")
+        .not_tried(|s| s.streams.is_some(), "a replication connection that breaks while both nodes run");
+
+    /// Backlogs that drop entries which a replica without a connection still needs. That replica takes a
+    /// dump then. Only with `[streams]`.
+    backlog_overflows: BacklogOverflow = of_nodes("backlog overflow", "backlog overflows")
+        .steps(&["the backlog of {node} overflows"])
+        .wants(|s| s.streams.is_some(), "a table [streams]");
+
     /// New, empty nodes that get the address of a node that is down, at any moment. The old node never
     /// starts again. The new one answers PINGs with its own name, and a replica may copy its data. It
     /// joins no cluster, so no script may have a MEET.

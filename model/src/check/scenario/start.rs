@@ -50,7 +50,10 @@ impl Scenario {
             self.check_election(node, election)
                 .map_err(|ScenarioError(e)| ScenarioError(format!("`election`: {e}")))?;
         }
-        if node.old_backup && !self.keys.iter().any(|key| key.unsaved_at.contains(&node.name)) {
+        if node.old_backup
+            && self.streams.is_none()
+            && !self.keys.iter().any(|key| key.unsaved_at.contains(&node.name))
+        {
             return wrong("its `old_backup` lacks nothing: name the node in `unsaved_at` of a key".into());
         }
         self.check_slots_in_memory(node)?;

@@ -1,5 +1,7 @@
 //! Builds the world of a scenario and its initial states.
 
+mod streams;
+
 use std::collections::BTreeSet;
 
 use super::reduce::symmetry::Symmetry;
@@ -78,6 +80,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         lost_replies: bits(&mut accounts.iter().map(|(a, _)| a.kind == FaultKind::LostReply)),
         link_cuts: has(FaultKind::LinkCut),
         fails: scenario.options.fail_bits,
+        streams: scenario.streams.is_some(),
         pings: has(FaultKind::LostPing),
         ballots: scenario.expect.keys().any(|property| property == "S2" || property == "S3"),
     };
@@ -99,6 +102,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         for_stateright: Default::default(),
         scenario,
         contents,
+        store: super::store::data::DataStore::new(),
         scripts,
         resumes,
         recoveries,
@@ -177,7 +181,9 @@ fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>,
         let state = world.contents.intern(node);
         first.nodes[i] = Cell { state, saved, synced: saved, life, ..Cell::default() };
     }
-    for (i, spec) in scenario.nodes.iter().enumerate().filter(|(_, spec)| spec.has_report) {
+    for (i, spec) in
+        scenario.nodes.iter().enumerate().filter(|(_, spec)| spec.has_report || world.shape.streams)
+    {
         let Some(master) = spec.replica_of.as_deref().map(|name| scenario.position(name)).transpose()? else {
             continue;
         };
@@ -203,6 +209,12 @@ fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>,
     }
     first.tidy(world.shape);
     let mut worlds = vec![first];
+    // With streams, the masters write the keys afterwards.
+    let put = |w: &mut WorldState, node: usize, key: usize, label: Label| {
+        if !world.shape.streams {
+            world.put(w, node, key, label);
+        }
+    };
     for (k, spec) in scenario.keys.iter().enumerate() {
         let at = scenario.position(&spec.at)?;
         let positions = |names: &[String]| {
@@ -220,7 +232,7 @@ fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>,
                 worlds.iter().map(move |w| {
                     let mut w = w.clone();
                     for &old in old_at {
-                        world.put(&mut w, old, k, Label::Old);
+                        put(&mut w, old, k, Label::Old);
                     }
                     if exists {
                         w.keys[k].written = true;
@@ -229,15 +241,18 @@ fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>,
                             n.replica_of.as_ref() == Some(&spec.at) && !old_at.contains(i)
                         };
                         for (node, _) in scenario.nodes.iter().enumerate().filter(copies) {
-                            world.put(&mut w, node, k, Label::Latest);
+                            put(&mut w, node, k, Label::Latest);
                         }
-                        world.put(&mut w, at, k, Label::Latest);
+                        put(&mut w, at, k, Label::Latest);
                     }
                     unsaved_at.iter().for_each(|&node| w.keys[k].disk[node] = Label::None);
                     w
                 })
             })
             .collect();
+    }
+    if world.shape.streams {
+        worlds.iter_mut().try_for_each(|w| world.begin_streams(w))?;
     }
     Ok(worlds)
 }

@@ -53,6 +53,8 @@ pub use verdict::judge::judge_nodes;
 pub struct World {
     scenario: Scenario,
     contents: Contents,
+    /// The streams and data files, if the scenario asks for them.
+    store: store::data::DataStore,
     /// The scripts of each operator, one behind the other. `None` ends each script.
     scripts: Vec<Vec<Option<ScriptStep>>>,
     /// The positions in `scripts` at which the scripts of `resume` begin.
@@ -205,6 +207,11 @@ pub(crate) enum Move {
     },
     WriteBack {
         node: u8,
+    },
+    /// A step of a stream or of data files.
+    Data {
+        node: u8,
+        step: events::streams::DataStep,
     },
     Resync {
         node: u8,
@@ -404,6 +411,10 @@ impl World {
                 next.nodes[node].synced = cell.saved;
                 steps.add(Move::WriteBack { node: at }, StepKind::Fair, &mut next);
             }
+            if self.shape.streams {
+                self.data_moves(s, node, steps);
+                continue;
+            }
             self.copies_data(s, node, steps);
             self.catches_up(s, node, steps);
         }
@@ -438,7 +449,11 @@ impl World {
             }
         }
         if self.excuses {
+            let keys = next.keys;
             self.excuse_lag(steps.from, &mut next, node);
+            if self.shape.streams {
+                self.excuse_writes(&mut next, node, &keys);
+            }
         }
         if self.scenario.options.update_at_once {
             self.updates_at_once(next, node, outcome, doing, steps);
@@ -547,6 +562,9 @@ impl World {
                     next.remove(Removal::Behind(link, 0));
                 }
             }
+        }
+        if self.shape.streams {
+            self.execute_for_data(next, node, outcome);
         }
         true
     }

@@ -104,10 +104,14 @@ pub(crate) enum In {
     HasAllData,
     /// The node's master has told it which slots it has.
     MasterSlots(u32),
+    /// The stream of the node has this offset.
+    Replicated { offset: u32, outdated: bool },
+    /// A replica has begun to read the stream of the node.
+    ReplicaJoined,
 }
 
 /// The replication offset of a master that has stopped all writes, and of a replica that has all of
-/// its data. Worlds use no other offset but 0.
+/// its data. Worlds without streams use no other offset but 0.
 pub(crate) const ALL_DATA: u64 = 1;
 
 impl In {
@@ -130,6 +134,8 @@ impl In {
             Self::Fail(subject) => (11, 0, subject.into()),
             Self::HasAllData => (12, 0, 0),
             Self::MasterSlots(id) => (13, id, 0),
+            Self::Replicated { offset, outdated } => (30, offset, outdated.into()),
+            Self::ReplicaJoined => (31, 0, 0),
         };
         u64::from(id) << 32 | kind << 16 | of
     }
@@ -176,6 +182,11 @@ pub(crate) struct Outcome {
     pub(crate) ballot: Option<Ballot>,
     /// The node was a master, and is a replica.
     pub(crate) demotes: bool,
+    /// Present if the node is told which node it follows from now on, if any.
+    pub(crate) replicates: Option<Option<u8>>,
+    /// The data of the node belongs to another shard than its new master.
+    pub(crate) joins_shard: bool,
+    pub(crate) tells_replicas: bool,
 }
 
 /// A step of a node with all details, which the properties of steps read.
@@ -294,6 +305,9 @@ impl Contents {
             drops: 0,
             flushes: false,
             closed: 0,
+            replicates: None,
+            joins_shard: false,
+            tells_replicas: false,
             refused: None,
             wrong: WRONG
                 .iter()
@@ -313,6 +327,9 @@ impl Contents {
                     outcome.wrong |= S10_APPLIES;
                 }
                 Effect::FlushAll => outcome.flushes = true,
+                Effect::Replicate(master) => outcome.replicates = Some(master.as_ref().and_then(position_of)),
+                Effect::JoinedShard => outcome.joins_shard = true,
+                Effect::TellReplicas => outcome.tells_replicas = true,
                 Effect::Disconnect(id) | Effect::Removed(id) => {
                     outcome.closed |= position_of(id).map_or(0, |i| 1 << i);
                 }
@@ -419,6 +436,8 @@ impl Contents {
             In::BeforeSleep => Input::BeforeSleep,
             In::MasterSlots(id) => Input::MasterSlots(Box::new(self.own_slots.get(id).clone())),
             In::HasAllData => Input::Replicated { offset: ALL_DATA, outdated: false },
+            In::Replicated { offset, outdated } => Input::Replicated { offset: offset.into(), outdated },
+            In::ReplicaJoined => Input::ReplicaJoined,
         }
     }
 
@@ -438,7 +457,12 @@ impl Contents {
                 Flags(header.flags.0 & Flags::MASTER.with(Flags::REPLICA).with(Flags::NOFAILOVER).0);
             header.state_ok = false;
         }
-        header.offset = if header.paused { ALL_DATA } else { 0 };
+        header.offset = match (self.streams, header.paused) {
+            (false, true) => ALL_DATA,
+            // No node reads the offset of a master that has not stopped its writes.
+            (true, is_paused) if is_paused || header.master.is_some() => header.offset,
+            _ => 0,
+        };
         HeaderContent {
             header,
             picks: candidates.filter_map(|id| state.gossip_entry(&id)).collect(),

@@ -40,6 +40,8 @@ pub struct Rest {
     pub(crate) cut_links: u64,
     /// What S2 and S3 need to know of elections. It does not depend on what the nodes remember.
     pub(crate) ballots: [Ballots; MAX_NODES],
+    /// The number of the streams and data files ([`super::store::data`]). It is 0 in a world without them.
+    pub(crate) shards: u32,
 }
 
 /// A node in a world.
@@ -254,6 +256,8 @@ pub(crate) struct Shape {
     pub(crate) link_cuts: bool,
     /// Whether votes are counted, for the properties of elections.
     pub(crate) ballots: bool,
+    /// Whether nodes have streams and data files.
+    pub(crate) streams: bool,
 }
 
 impl Deref for WorldState {
@@ -289,6 +293,7 @@ impl WorldState {
             fails: true,
             pings: true,
             ballots: true,
+            streams: true,
         };
         let mut bytes = Vec::with_capacity(128);
         self.rest.encode(shape, &mut bytes);
@@ -331,6 +336,9 @@ impl Rest {
             for b in &self.ballots[..shape.nodes] {
                 out.extend_from_slice(&[b.voted, b.backers, b.won]);
             }
+        }
+        if shape.streams {
+            number(self.shards, out);
         }
         for key in &self.keys[..shape.keys] {
             let pack = |labels: &[Label]| labels.iter().fold(0u16, |w, l| w << 2 | *l as u16);
@@ -404,6 +412,9 @@ impl Rest {
             for b in &mut state.ballots[..shape.nodes] {
                 *b = Ballots { voted: r.byte(), backers: r.byte(), won: r.byte() };
             }
+        }
+        if shape.streams {
+            state.shards = r.number();
         }
         const LABELS: [Label; 4] = [Label::None, Label::Latest, Label::Old, Label::Foreign];
         let unpack = |packed: u16, labels: &mut [Label]| {

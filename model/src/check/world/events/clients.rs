@@ -62,7 +62,7 @@ impl World {
             for at in (0..self.shape.nodes).filter(|&n| who.at >> n & 1 == 1 && s.runs(n)) {
                 let what = |op| Move::Client { client: client as u8, op, key: key as u8, node: at as u8 };
                 let route = self.route(s, at, key, kind);
-                if route == Route::Serve && self.holds_writes(s, at) {
+                if route == Route::Serve && (self.holds_writes(s, at) || !self.may_write(s)) {
                     continue;
                 }
                 if route == Route::Serve {
@@ -109,7 +109,7 @@ impl World {
         let what = |op| Move::FollowsRedirect { client: client as u8, op };
         let kind = RequestKind { write: true, asking: !redirect.moved, ..RequestKind::default() };
         let route = if s.runs(at) { self.route(s, at, key, kind) } else { Route::Down };
-        if route == Route::Serve && self.holds_writes(s, at) {
+        if route == Route::Serve && (self.holds_writes(s, at) || !self.may_write(s)) {
             return;
         }
         if route == Route::Serve {
@@ -147,6 +147,9 @@ impl World {
             cell.disk.iter_mut().for_each(old);
             next.transfers.iter_mut().filter(|t| usize::from(t.key) == key).for_each(|t| old(&mut t.label));
         }
+        if self.shape.streams {
+            self.note_request(&mut next, key, legitimate);
+        }
         let own = match (op, legitimate) {
             (Op::Delete, _) => Label::None,
             (Op::Write, true) => Label::Latest,
@@ -158,6 +161,9 @@ impl World {
 
     /// Sets the copy of a key at a node, in memory and on disk.
     pub(crate) fn put(&self, s: &mut Rest, at: usize, key: usize, label: Label) {
+        if self.shape.streams {
+            return self.write(s, at, key, label);
+        }
         s.keys[key].memory[at] = label;
         if self.shape.disks {
             s.keys[key].disk[at] = label;

@@ -56,6 +56,9 @@ impl World {
         }
         self.link_cuts(s, steps);
         self.resets(s, steps);
+        if self.shape.streams {
+            self.stream_faults(s, steps);
+        }
         self.taken_addresses(s, steps);
     }
 
@@ -126,6 +129,9 @@ impl World {
             let fears_power = budgets.any(|(a, left)| left > 0 && strikes(a));
             cell.synced = if fears_power { cell.synced } else { cell.saved };
         }
+        if self.shape.streams {
+            self.lose_memory(&mut base, node, kind == FaultKind::Power);
+        }
         base.remove(Removal::Crash(node as u8));
         let rest = &mut base.rest;
         rest.transfers.retain(|t| {
@@ -154,6 +160,12 @@ impl World {
     /// Starts a node again from its `nodes.conf`, with the data on its disk.
     fn restart(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
         let Some(mut next) = self.time_to_restart(s, node) else { return };
+        if self.shape.streams {
+            if self.joins_with_files(&mut next, node, steps) {
+                self.start(next, node, steps);
+            }
+            return;
+        }
         match self.admission(s, node) {
             Admission::Join => {}
             // If the copy is not finished, the node is as it was. So the copy is part of this step.
@@ -167,8 +179,16 @@ impl World {
         for key in &mut next.keys[..self.shape.keys] {
             key.memory[node] = key.disk[node];
         }
+        self.start(next, node, steps);
+    }
+
+    /// Lets a node join that has its keys in memory.
+    fn start(&self, mut next: Next, node: usize, steps: &mut Events<'_>) {
         next.nodes[node].life = Life::Up;
-        let outcome = self.contents.step(next.actor(node), In::Restart(s.nodes[node].saved));
+        if self.shape.streams {
+            self.forget_unread_files(&mut next);
+        }
+        let outcome = self.contents.step(next.actor(node), In::Restart(next.nodes[node].saved));
         if outcome.unsaved {
             // The node refuses to start, because it cannot save its state.
             return;
@@ -187,6 +207,9 @@ impl World {
     /// asks all nodes that it can reach, and its patience outlasts any pause.
     fn admission(&self, s: &Rest, node: usize) -> Admission {
         let rules = &self.contents.configs[node].rules;
+        if self.shape.streams {
+            return self.inquire(s, node).1;
+        }
         if !rules.start_asks_peers {
             return Admission::Join;
         }

@@ -3,7 +3,8 @@
 //!
 //! A replica with a budget of `pauses` can be *slow*. Its master waits for it until it is marked FAIL.
 //! While it does not run, the time limit of each held reply may end. Any other replica answers in time if
-//! it runs, and counts as marked FAIL at once if it does not.
+//! it runs, and counts as marked FAIL at once if it does not. With streams each replica can be slow: the
+//! time limit may also end while its stream does not flow.
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::FaultKind;
@@ -64,6 +65,12 @@ impl World {
     /// Returns whether a replica has the step that a reply of its master relies on.
     fn has_step(&self, s: &Rest, master: usize, replica: usize, reply: Reply) -> bool {
         match reply {
+            Reply::Import(key) | Reply::Ask(key) if self.shape.streams => {
+                self.has_acknowledged_key(s, master, replica, key)
+            }
+            Reply::SetSlot(told) if self.shape.streams => {
+                self.has_acknowledged_slots(s, master, replica, told)
+            }
             Reply::Import(key) | Reply::Ask(key) => s.keys[key].memory[replica] == s.keys[key].memory[master],
             Reply::SetSlot(announcement) => {
                 let state = s.nodes[replica].state;
@@ -81,14 +88,16 @@ impl World {
         (0..self.shape.nodes).filter(move |&node| follows(node))
     }
 
-    /// Returns whether a replica has a budget of pauses.
+    /// Returns whether a replica has a budget of pauses, or a stream.
     pub(crate) fn can_be_slow(&self, replica: usize) -> bool {
-        self.accounts.iter().any(|it| it.kind == FaultKind::Pause && it.nodes >> replica & 1 == 1)
+        self.shape.streams
+            || self.accounts.iter().any(|it| it.kind == FaultKind::Pause && it.nodes >> replica & 1 == 1)
     }
 
     /// Returns whether a replica may keep its master waiting beyond the time limit now.
     fn is_slow(&self, s: &Rest, replica: usize) -> bool {
         s.nodes[replica].life != Life::Up && self.can_be_slow(replica)
+            || self.shape.streams && !self.stream_flows(s, replica)
     }
 
     /// Returns what the time limit does to a reply, if it can end now.
@@ -126,8 +135,12 @@ impl World {
                 if confirmation::takes_back(t.has_replaced, s.keys[key].memory[to] != t.label) {
                     self.put(&mut next, to, key, Label::None);
                 }
-                if let Some(who) = t.operator.map(usize::from) {
+                if let Some(who) = t.operator.map(usize::from).filter(|_| self.may_write(s)) {
                     let mut again = next.clone();
+                    // Each attempt makes a stream longer, so the budget of writes pays for it.
+                    if self.shape.streams {
+                        self.note_request(&mut again, key, false);
+                    }
                     again.operators[who] = s.operators[who];
                     again.operators[who].phase = OperatorPhase::Works;
                     add(again, false, true);

@@ -140,6 +140,9 @@ impl World {
         let election = |n: usize| self.contents.facts(s.nodes[n].state).state.election();
         let others = || (0..self.shape.nodes).filter(|&n| n != node && s.runs(n));
         let is_asking = |n: usize| election(n).stage == ElectionStage::Asking;
+        if self.scenario.streams.as_ref().is_some_and(|streams| streams.ranks_decide) {
+            return self.asks_by_rank(s, node);
+        }
         if election(node).epoch == Epoch::ZERO {
             return Some(s.next());
         }
@@ -162,6 +165,29 @@ impl World {
         let mut next = s.next();
         next.only(Only::Silence);
         Some(next)
+    }
+
+    /// Like [`Self::asks_next`], for a world in which the delays decide (`ranks_decide`).
+    fn asks_by_rank(&self, s: &Rest, node: usize) -> Option<Next> {
+        let facts = |n: usize| self.contents.facts(s.nodes[n].state);
+        let delay = |n: usize| facts(n).state.election().delay(&self.contents.configs[n].rules);
+        let master = facts(node).replica_of.map(usize::from).filter(|&it| s.nodes[it].life.has_ended());
+        let Some(master) = master else { return Some(s.next()) };
+        let is_sibling = |&n: &usize| n != node && facts(n).replica_of == facts(node).replica_of;
+        let comes_first = |n: usize| {
+            let is_heard = |it: &crate::Peer| it.offset == facts(n).state.myself().offset;
+            let is_ahead = match facts(n).state.election().stage {
+                ElectionStage::Due | ElectionStage::Asking => true,
+                ElectionStage::Delayed => is_over_before(delay(n), delay(node)),
+                ElectionStage::None | ElectionStage::Over => false,
+            };
+            is_ahead || !facts(node).state.peer(&node_id(n)).is_none_or(is_heard)
+        };
+        let mut siblings = (0..self.shape.nodes).filter(is_sibling);
+        let waits = siblings.any(|n| s.runs(n) && self.open_both(s, node, n) && comes_first(n));
+        let mut next = s.next();
+        next.only(Only::Silence);
+        (!waits && self.is_marked_by_all(s, master)).then_some(next)
     }
 
     /// Returns the kinds of step as which a timer may fire now, each with the world in which the

@@ -61,6 +61,18 @@ pub(crate) struct Facts {
     own_slots: OnceLock<u32>,
 }
 
+/// Forgets the offsets of all peers but the other replicas of a node's master: only the rank in an election
+/// reads them. After a change of its master, the node is as if it had not heard those replicas yet.
+fn forget_unread_offsets(state: &mut NodeState) {
+    let (me, master) = (state.me(), state.myself().master);
+    for i in 0..state.peers().len() {
+        let peer = &state.peers()[i];
+        if peer.offset != 0 && peer.id != me && (master.is_none() || peer.master != master) {
+            state.peer_at(i).offset = 0;
+        }
+    }
+}
+
 /// A content with its keys, and an input.
 type StepKey = (u64, u64);
 
@@ -82,6 +94,8 @@ pub(crate) struct Contents {
     pub(crate) starts_outdated: bool,
     pub(crate) gossip: bool,
     pub(crate) gossip_sets: bool,
+    /// Whether nodes keep offsets.
+    pub(crate) streams: bool,
     memoize: bool,
     clear_reports: bool,
     nodes: Table<Arc<NodeState>, Facts>,
@@ -118,6 +132,7 @@ impl Contents {
             .is_outdated(u64::MAX),
             gossip: scenario.options.gossip,
             gossip_sets: scenario.options.gossip_sets,
+            streams: scenario.streams.is_some(),
             memoize: scenario.options.memoize,
             clear_reports: scenario.options.clear_reports,
             nodes: Table::new(),
@@ -176,7 +191,11 @@ impl Contents {
         if self.clear_reports {
             state = state.without_reports_of_failed();
         }
-        state.forget_offsets();
+        if self.streams {
+            forget_unread_offsets(&mut state);
+        } else {
+            state.forget_offsets();
+        }
         self.nodes.number(Arc::new(state), |state| self.find_facts(Arc::clone(state)))
     }
 

@@ -175,6 +175,8 @@ pub(crate) enum Bound {
     /// An UPDATE that is handled in the step that causes it would be answered. That is not
     /// supported.
     AnsweredUpdate,
+    /// The greatest offset of a stream, or the number of writes.
+    Offset,
 }
 
 impl Bound {
@@ -183,6 +185,7 @@ impl Bound {
         match self {
             Self::Epoch => "epoch",
             Self::Link => "link capacity",
+            Self::Offset => "offset capacity",
             Self::AbandonedRequests => "requests astray",
             Self::AnsweredUpdate => "an answer to an UPDATE that is settled at once",
         }

@@ -2,6 +2,7 @@
 //! states a world has.
 
 pub(super) mod contents;
+pub(super) mod data;
 pub(super) mod direct;
 pub(super) mod edit;
 pub(super) mod few;

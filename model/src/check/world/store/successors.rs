@@ -82,6 +82,9 @@ pub(crate) struct Events<'a> {
 impl Events<'_> {
     /// Adds a step.
     pub(crate) fn add(&mut self, what: Move, kind: StepKind, next: &mut Next) {
+        if self.world.shape.streams && self.world.shards(next).is_beyond {
+            return self.cut(what, kind, Bound::Offset, next);
+        }
         next.tidy(self.world.shape);
         if self.needs_silence {
             next.only(Only::Silence);

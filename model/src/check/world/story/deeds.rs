@@ -172,6 +172,7 @@ impl World {
             Move::Resync { node } | Move::WrongResync { node, .. } => Deed::Copies { node: n(node) },
             Move::Fail { node, subject, .. } => Deed::ToldFail { node: n(node), subject: n(subject) },
             Move::SendHeader { .. }
+            | Move::Data { .. }
             | Move::BeforeSleep { .. }
             | Move::WaitIsOver { .. }
             | Move::OperatorDies { .. }
@@ -184,6 +185,12 @@ impl World {
 
     /// Returns why real nodes cannot be made to take a step, if no [`Deed`] describes it.
     pub fn cannot_replay(&self, step: &Step) -> Option<String> {
+        // The nodes would exchange data by themselves in each step, also where the story has none of that.
+        if self.shape.streams {
+            return Some(
+                "a live replay cannot hold back the streams and files of a world with [streams]".into(),
+            );
+        }
         let Move::Fault(incident) = step.what else { return None };
         let why = || format!("a live replay cannot bring about the fault `{}`", incident.kind.key());
         deed_of_fault(incident).is_none().then(why)

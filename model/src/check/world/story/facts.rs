@@ -69,6 +69,7 @@ impl World {
         for (key, spec) in self.scenario.keys.iter().enumerate() {
             subjects.push((format!("key {}", spec.name), self.key_facts(s, key)));
         }
+        subjects.extend(self.facts_of_writes(s));
         for t in s.transfers.iter() {
             let subject =
                 format!("MIGRATE of {} from {} to {}", self.key(t.key), self.name(t.from), self.name(t.to));
@@ -124,7 +125,7 @@ impl World {
             }
         }
         for (key, spec) in s.keys.iter().zip(&self.scenario.keys) {
-            if key.disk[node] == Label::None && key.memory[node] != Label::None {
+            if !self.shape.streams && key.disk[node] == Label::None && key.memory[node] != Label::None {
                 list.condition("", format!("no copy of {}", spec.name));
             }
         }
@@ -239,6 +240,7 @@ impl World {
                 list.condition(field.name.replace('_', " "), self.with_names(value));
             }
         }
+        list.0.extend(self.data_facts(s, node));
         list.0
     }
 

@@ -1,6 +1,7 @@
 //! Tells a counterexample as a story: what happens in each step, on which connection, and what it
 //! changes. The transcript and the pictures are made from it.
 
+mod data;
 pub(super) mod deeds;
 pub(super) mod facts;
 pub(super) mod print;

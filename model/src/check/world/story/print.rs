@@ -213,6 +213,7 @@ impl World {
                     n(there)
                 )
             }
+            Move::Data { node, step } => self.tell_data_step(s, node, step),
             Move::Resync { node } => format!("{} takes over its master's data", n(node)),
         }
     }

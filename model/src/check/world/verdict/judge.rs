@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::data::of_data;
 use crate::check::explore::Property;
 use crate::check::properties::{self as named, Cluster, Copy, KeyView, NodeStep, NodeView, Violation};
 use crate::check::questions::Asks;
@@ -94,6 +95,14 @@ impl World {
                 w.judge(s, name, property).is_none()
             }));
         }
+        if let Some((name, is_at_rest, property)) = of_data(name) {
+            let holds = move |w: &Self, s: &WorldState| property(w, s).is_none();
+            return Some(if is_at_rest {
+                Property::eventually_always(name, holds)
+            } else {
+                Property::always(name, holds)
+            });
+        }
         if let Some((name, bit)) = WRONG.into_iter().chain(OF_ELECTIONS).find(|(n, _)| *n == name) {
             // The property was judged when the node's step was computed.
             let judged = Property::each_step(name, move |_: &Self, _, step: &Step, _| step.wrong & bit == 0);
@@ -118,11 +127,14 @@ impl World {
 
     /// Returns whether a property is judged only where the cluster can come to rest.
     pub fn is_asked_at_rest(name: &str) -> bool {
-        AT_REST.iter().any(|(n, _)| *n == name)
+        AT_REST.iter().any(|(n, _)| *n == name) || of_data(name).is_some_and(|(_, is_at_rest, _)| is_at_rest)
     }
 
     /// Says what is wrong with a state by a property of states.
     pub fn complaint(&self, name: &str, s: &WorldState) -> Violation {
+        if let Some((.., property)) = of_data(name) {
+            return property(self, s);
+        }
         let Some((name, property)) = AT_REST.iter().chain(&ALWAYS).find(|(n, _)| *n == name) else {
             return self.own_complaint(name, s);
         };
@@ -131,6 +143,9 @@ impl World {
 
     /// Returns whether a state violates a property that is judged at rest, for the moment or for good.
     pub(crate) fn violates(&self, s: &Rest, name: &str) -> bool {
+        if let Some((_, is_at_rest, property)) = of_data(name) {
+            return is_at_rest && property(self, s).is_some();
+        }
         let property = AT_REST.iter().find(|(n, _)| *n == name);
         property.is_some_and(|(name, property)| self.judge(s, name, *property).is_some())
     }
@@ -363,6 +378,7 @@ impl World {
                     _ => return None,
                 }
             }
+            Move::Data { node, step } => (usize::from(node), self.input_of_data_step(s, node.into(), step)?),
             Move::Fault(incident) => self.input_of_fault(s, incident)?,
             Move::Restart { node } => (usize::from(node), In::Restart(s.nodes[usize::from(node)].saved)),
             _ => return None,

@@ -14,9 +14,13 @@ use crate::protocol::manual_failover::ManualFailover;
 
 /// Properties that hold for no good reason if an event never happens, each with a sentence that
 /// says so.
-const PREMISES: [(&str, &str); 5] = [
+const PREMISES: [(&str, &str); 9] = [
     ("L4", "no master with a replica fails for good in any run while a majority of the masters runs"),
     ("L5", "no slot with one owner is open in any run"),
+    ("L8", "no replica is behind its master or without a connection in any run"),
+    ("S17", "no replica connects or gets an entry of a stream in any run"),
+    ("S18", "no write is confirmed in any run"),
+    ("S19", "no write is confirmed in any run"),
     ("S2", "no master votes in any run"),
     ("S3", "no replica wins an election in any run"),
     ("S5", "no node suspects another in any run"),
