@@ -581,7 +581,9 @@ impl Cluster {
         let offset = server.control.cluster_offset();
         let validity = settings::validity(server.control);
         let silent_ms = server.control.data_age_ms(server.data.now_ms).map_or(0, i64::unsigned_abs);
-        let outdated = server.control.replication.lineage().is_outdated(validity, silent_ms);
+        let lineage = server.control.replication.lineage();
+        let outdated = lineage.is_outdated(validity, silent_ms)
+            || lineage.waits_for_link(&self.core, &self.config.rules);
         if self.core.myself().offset != offset || self.core.is_outdated() != outdated {
             self.input(server, Input::Replicated { offset, outdated }, None);
         }
