@@ -462,3 +462,19 @@ fn the_source_keeps_a_slot_that_no_replica_of_the_target_confirms() {
         assert_eq!(times(&heard, &format!("A CLUSTER SETSLOT 5 NODE {B}")), 0, "{step}");
     }
 }
+
+#[test]
+fn the_target_takes_no_slot_while_the_replica_of_the_source_may_have_its_keys() {
+    let heard = Heard::default();
+    let moved = moved_with(&heard, |letter, line, _| match (letter, line) {
+        ('A', "WAIT 1 1000") => Some(":0\r\n".into()),
+        ('A', "CLUSTER NODES") => Some(bulk(&format!(
+            "{A} 127.0.0.1:1@1 myself,master - 0 0 1 connected\n{} 127.0.0.1:4@1 slave {A} 0 0 1 connected\n",
+            "e".repeat(40)
+        ))),
+        _ => None,
+    });
+    let error = moved.expect_err("no replica confirms").to_string();
+    assert!(error.contains("have not confirmed that the keys have left"), "{error}");
+    assert_eq!(times(&heard, &format!("B CLUSTER SETSLOT 5 NODE {B}")), 0);
+}

@@ -120,6 +120,8 @@ pub struct Operator {
     /// Masters that take no part in a move, and whose replicas have not confirmed a SETSLOT. They hear
     /// of new owners by gossip.
     left_to_gossip: BTreeSet<NodeId>,
+    /// Masters whose replicas were still connected, but marked as failed. Each WAIT would take a second.
+    with_failed_replicas: BTreeSet<NodeId>,
     /// The route from each source to each target.
     routes: BTreeMap<(NodeId, NodeId), Route>,
     pub(crate) checked: Checked,
@@ -198,6 +200,7 @@ impl Operator {
             replaced: BTreeMap::new(),
             replicated: BTreeSet::new(),
             left_to_gossip: BTreeSet::new(),
+            with_failed_replicas: BTreeSet::new(),
             routes: BTreeMap::new(),
             checked: Checked::default(),
             access: access.clone(),

@@ -97,24 +97,26 @@ fn outline(line: &str) -> String {
     }
 }
 
-/// The target has a replica. A world names the source, the target and the third master in this order,
-/// or in the order of their names. Here both orders are equal.
+/// The source and the target have replicas. A world names the source, the target and the third master in
+/// this order, or in the order of their names. Here both orders are equal.
 fn a_reshard_follows_its_plan(program: &Program) -> io::Result<()> {
-    let cluster = started(&vec![program.clone(); 4])?;
+    let cluster = started(&vec![program.clone(); 5])?;
     cluster.form(3)?;
     let mut masters = [0, 1, 2];
     masters.sort_by_key(|at| cluster.nodes[*at].id().expect("a name"));
     let [source, target, _] = masters.map(|at| &cluster.nodes[at]);
-    target.ask("CONFIG SET repl-diskless-sync-delay 0")?;
-    cluster.nodes[3].ask(&format!("CLUSTER REPLICATE {}", target.id()?))?;
-    cluster.wait("the replica follows", |_| {
-        Ok(target.ask("INFO replication")?.text().is_some_and(|text| text.contains("state=online")))
-    })?;
+    for (master, replica) in [source, target].into_iter().zip(&cluster.nodes[3..]) {
+        master.ask("CONFIG SET repl-diskless-sync-delay 0")?;
+        replica.ask(&format!("CLUSTER REPLICATE {}", master.id()?))?;
+        cluster.wait("the replica follows", |_| {
+            Ok(master.ask("INFO replication")?.text().is_some_and(|text| text.contains("state=online")))
+        })?;
+    }
     let first = (16384 * masters[0] / 3) as u16;
     for slot in first..first + 4 {
         source.ask(&format!("SET {} v", key_of(slot, 0)))?;
     }
-    let recorded = Recorded::new(&cluster, &[masters[0], masters[1], masters[2], 3])?;
+    let recorded = Recorded::new(&cluster, &[masters[0], masters[1], masters[2], 3, 4])?;
     let (from, to, worlds) = (source.id()?, target.id()?, tempfile::tempdir()?);
     // One slot moves alone, and three move as a group.
     for slots in ["1", "3"] {
@@ -130,8 +132,8 @@ fn a_reshard_follows_its_plan(program: &Program) -> io::Result<()> {
 
         done(&[&["reshard", &recorded.entry, "--yes", "--accept-crashes"], &change[..]].concat())?;
         let mut sent = recorded.sent();
-        // The plan names the one step that its worlds do not have.
-        assert_eq!(sent.remove(5), "node_1: WAIT", "{sent:?}");
+        // The plan names the two steps that its worlds do not have.
+        assert_eq!([sent.remove(3), sent.remove(5)], ["node_0: WAIT", "node_1: WAIT"], "{sent:?}");
         let not_tried = plan.stdout.lines().find(|line| line.starts_with("Not tried: "));
         assert!(not_tried.is_some_and(|line| line.contains("wait for a replica (WAIT")), "{}", plan.text());
         assert_eq!(sent, explored, "{slots} slots");

@@ -92,7 +92,13 @@ impl SlotMove {
             (Stage::Keys, vec![Step::MoveKeys { from, to }]),
             (
                 Stage::NodeAtTarget,
-                vec![Step::Wait(Wait::Epochs { from, to }), Step::send(to, Command::Node(to))],
+                vec![
+                    // From now on clients delete keys at the target without asking the source. A replica
+                    // that still had them would keep its copies if it replaced the source.
+                    Step::Wait(Wait::Replica(from)),
+                    Step::Wait(Wait::Epochs { from, to }),
+                    Step::send(to, Command::Node(to)),
+                ],
             ),
             // Without this wait no node owns the slot if the target fails now (H05).
             (Stage::NodeAtSource, vec![Step::Wait(Wait::Replica(to)), self.closing()]),
@@ -138,9 +144,13 @@ impl SlotMove {
     }
 
     /// Whether a step is left out after these refusals. A source that does not own the slot makes no
-    /// claim that the target has to beat.
-    pub fn skips(&self, step: &Step, earlier: &[Refusal]) -> bool {
-        matches!(step, Step::Wait(Wait::Epochs { .. })) && earlier.contains(&Refusal::NotOwner)
+    /// claim that the target has to beat. Its replica has nothing to hear of unless keys have moved.
+    pub fn skips(&self, step: &Step, earlier: &[Refusal], have_keys_moved: bool) -> bool {
+        match *step {
+            Step::Wait(Wait::Epochs { .. }) => earlier.contains(&Refusal::NotOwner),
+            Step::Wait(Wait::Replica(master)) => master == self.from && !have_keys_moved,
+            _ => false,
+        }
     }
 
     /// Returns the first waits after a replica has replaced the source or the target. This move names

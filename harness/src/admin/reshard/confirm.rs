@@ -131,15 +131,22 @@ impl Operator {
     ) -> io::Result<()> {
         let mut retries = Retries::default();
         loop {
+            let has_failed_before = self.with_failed_replicas.contains(id);
             let master = self.master(id)?;
             let has_none = match master.replication()? {
-                Some(replication) => replication.online.is_empty(),
-                None => !master.has_live_replica(id)?,
+                Some(replication) if replication.online.is_empty() => true,
+                Some(_) if !has_failed_before => false,
+                _ => !master.has_live_replica(id)?,
             };
-            if has_none || master.count(&["WAIT", "1", "1000"])? > 0 || !master.has_live_replica(id)? {
+            if has_none || master.count(&["WAIT", "1", "1000"])? > 0 {
                 return Ok(());
             }
-            retries.allow(master, "the new owner of the slot", "WAIT answers 0")?;
+            if !master.has_live_replica(id)? {
+                self.with_failed_replicas.insert(*id);
+                return Ok(());
+            }
+            let step = if *id == it.from { "that the keys have left" } else { "the new owner of the slot" };
+            retries.allow(master, step, "WAIT answers 0")?;
             pause(it, observer, RETRY_PAUSE)?;
         }
     }

@@ -27,6 +27,7 @@ impl Operator {
         let Some(first) = group.first() else { return Ok(group) };
         let recipe = SlotMove::new(first.from, first.to).with_others(self.other_masters(first));
         let (mut refusals, mut left, mut next_stage) = (Vec::new(), Vec::new(), None);
+        let keys_before = *keys;
         for (stage, steps) in recipe.stages() {
             if next_stage.is_some_and(|next| next != stage) {
                 continue;
@@ -34,7 +35,7 @@ impl Operator {
             next_stage = None;
             for step in steps {
                 match (step, &group[..]) {
-                    _ if recipe.skips(&step, &refusals) => {}
+                    _ if recipe.skips(&step, &refusals, *keys > keys_before) => {}
                     (Step::MoveKeys { .. }, [it]) => stopped_if(self.all_keys(it, keys, observer)?)?,
                     (Step::MoveKeys { from, .. }, _) => {
                         let held = self.keys_of_all(&group, &from, keys, observer)?;
