@@ -6,6 +6,7 @@ mod any_input;
 mod check;
 mod confirmation;
 mod pair;
+mod recipe;
 mod route;
 mod seeded;
 mod shard;

@@ -54,13 +54,16 @@ impl Halfway {
             return self.take_back(console, survey, operator, slots, it, at);
         }
         let (from, to) = (survey.called(&it.from), survey.called(&it.to));
-        if would_evict(operator, it.slot, &it.from, &it.to)? && is_undecided(operator, it)? {
+        let target_evicts = would_evict(operator, it.slot, &it.from, &it.to)? && is_undecided(operator, it)?;
+        let source_evicts = target_evicts && would_evict(operator, it.slot, &it.to, &it.from)?;
+        let course = Course::by_room(target_evicts, source_evicts);
+        if course != Course::Finish {
             console.say(format_args!(
                 "[WARNING] {to} would evict keys to make room for those of slot {}.",
                 it.slot
             ));
             not_explored(console, "limits of memory");
-            if Course::by_room(true, would_evict(operator, it.slot, &it.to, &it.from)?) == Course::TakeBack {
+            if course == Course::TakeBack {
                 self.blocked.insert((it.from, it.to));
                 return self.take_back(console, survey, operator, slots, it, at);
             }
