@@ -10,7 +10,8 @@ fn nodes() -> [NodeId; 3] {
 }
 
 fn script(steps: &[Step], attempt: Attempt) -> Vec<String> {
-    let name = |id: &NodeId| ["A", "B", "C"][nodes().iter().position(|it| it == id).expect("a node")].to_string();
+    let name =
+        |id: &NodeId| ["A", "B", "C"][nodes().iter().position(|it| it == id).expect("a node")].to_string();
     Script::new(0, &name, attempt).lines(steps)
 }
 
@@ -67,7 +68,13 @@ fn a_slot_without_an_owner_gets_one_before_its_keys_move() {
     assert_eq!(trouble.keeper(|id| (if *id == a { 3 } else { 1 }, 0)), Some(a));
     let steps = trouble.usual(a, &masters());
     let (first, then) = split_at_recovery(&steps);
-    let expected = ["B: SETSLOT 0 IMPORTING A", "A: ADDSLOTS 0", "A: BUMPEPOCH", "B: SETSLOT 0 NODE A", "C: SETSLOT 0 NODE A"];
+    let expected = [
+        "B: SETSLOT 0 IMPORTING A",
+        "A: ADDSLOTS 0",
+        "A: BUMPEPOCH",
+        "B: SETSLOT 0 NODE A",
+        "C: SETSLOT 0 NODE A",
+    ];
     assert_eq!(script(first, Attempt::Strict), expected);
     assert_eq!(script(then, Attempt::Strict), ["B -> A: MOVE 0", "B: SETSLOT 0 STABLE"]);
 }

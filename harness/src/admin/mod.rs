@@ -1,4 +1,7 @@
 //! The operator's tool: it surveys and audits a live cluster, plans a change, and executes it.
+//!
+//! Each module uses only those before it: [`resp`], [`reshard`], [`manager`], [`audit`], [`planner`],
+//! [`operate`].
 
 pub mod audit;
 pub mod manager;

@@ -2,23 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use slotproof_model::rules::{Coverage, KnownBug, Product, Rules, Version, parse_version};
+use slotproof_model::rules::{Coverage, KnownBug, Product, Rules, Version};
 
 use super::facts::AllFacts;
 use super::kind::Kind;
 use super::report::{Detail, Findings};
 use crate::admin::manager::{Survey, counted};
-
-/// Returns the product and version of a server with these fields of INFO. Returns `None` for
-/// Slotproof, which has its own rules.
-pub(crate) fn version<'a>(field: impl Fn(&str) -> Option<&'a str>) -> Option<(Product, Version)> {
-    if field("slotproof_version").is_some() {
-        return None;
-    }
-    let valkey = field("valkey_version").map(|v| (Product::Valkey, v));
-    let (product, text) = valkey.or_else(|| Some((Product::Redis, field("redis_version")?)))?;
-    Some((product, parse_version(text)?))
-}
+use crate::admin::reshard::info::version;
 
 pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings) {
     let mut nodes: BTreeMap<(Product, Version), Vec<String>> = BTreeMap::new();

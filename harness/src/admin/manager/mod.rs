@@ -10,9 +10,7 @@ mod create;
 mod failover;
 pub(crate) mod health;
 pub(crate) mod hidden;
-pub(crate) mod info;
 mod layout;
-pub(crate) mod limits;
 pub(crate) mod masterless;
 mod members;
 pub(crate) mod misplaced;
@@ -30,6 +28,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use crate::admin::reshard::Keep;
+pub(crate) use crate::admin::reshard::{info, limits};
 
 pub use choose::{Rebalance, Reshard};
 pub(crate) use create::left_unfinished;

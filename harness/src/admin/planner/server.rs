@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 use slotproof_model::rules::{Coverage, Product, Rules, parse_version};
 
-use crate::admin::audit::versions::version;
+use crate::admin::reshard::info::version;
 use crate::admin::reshard::short;
 
 /// The program that a node runs.

@@ -9,10 +9,10 @@ use slotproof_model::recipe::Settlement;
 
 use super::follow::unknown;
 use super::gather::settle;
+use super::info::Info;
 use super::keys::MAX_SAME;
 use super::waits::{or_stopped, tell};
 use super::{Gathered, Keep, Move, MoveStep, Observer, Operator, short};
-use crate::admin::manager::info::Info;
 use crate::admin::resp::Value;
 
 /// The timeout of a MIGRATE that is expected to fail, in milliseconds. Its sender answers no client

@@ -217,7 +217,7 @@ impl Peer {
     pub fn view(&mut self) -> io::Result<Loaded> {
         let words = ["CLUSTER", "NODES"];
         let text = self.text(&words)?;
-        crate::admin::manager::limits::check_view(&text).map_err(|e| self.wrong("CLUSTER NODES", &e))?;
+        super::limits::check_view(&text).map_err(|e| self.wrong("CLUSTER NODES", &e))?;
         match nodes_conf::parse(text.as_bytes()) {
             Ok(Some(view)) => Ok(view),
             Ok(None) => Err(self.wrong("CLUSTER NODES", &"an empty answer")),

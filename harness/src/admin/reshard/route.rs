@@ -5,9 +5,9 @@ use std::io;
 use std::time::Duration;
 
 use super::confirm::TARGET_REPLIED;
+use super::info::directive;
 use super::peer::short;
 use super::{Access, Peer};
-use crate::admin::manager::info::directive;
 use crate::admin::resp::Value;
 
 /// The host and the port that MIGRATE names.

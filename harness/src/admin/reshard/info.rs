@@ -4,10 +4,9 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use slotproof_model::rules::{Product, Version};
+use slotproof_model::rules::{Product, Version, parse_version};
 
 use super::limits::{MAX_FIELDS, MAX_TEXT};
-use crate::admin::audit::versions::version;
 use crate::admin::reshard::{Peer, short};
 use crate::admin::resp::Value;
 
@@ -80,6 +79,17 @@ impl Info {
     pub(crate) fn version(&self) -> Option<(Product, Version)> {
         version(|name| self.field(name))
     }
+}
+
+/// Returns the product and version of a server with these fields of INFO. Returns `None` for
+/// Slotproof, which has its own rules.
+pub(crate) fn version<'a>(field: impl Fn(&str) -> Option<&'a str>) -> Option<(Product, Version)> {
+    if field("slotproof_version").is_some() {
+        return None;
+    }
+    let valkey = field("valkey_version").map(|v| (Product::Valkey, v));
+    let (product, text) = valkey.or_else(|| Some((Product::Redis, field("redis_version")?)))?;
+    Some((product, parse_version(text)?))
 }
 
 /// Returns the value of a directive.
