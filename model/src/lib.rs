@@ -118,7 +118,7 @@
 //!   [`Input::MasterSlots`] before it executes any later write. When a replica begins to read the
 //!   stream, its master gets [`Input::ReplicaJoined`], at the latest before the next
 //!   [`Body::ManualFailoverStart`]. Before a message for which [`NodeState::is_ahead_of_me`] holds, a
-//!   master gets its exact offset.
+//!   master gets its exact offset. Before a vote, a replica gets [`Input::Replicated`] if that is due.
 //! - **Start.** Before a node with a nodes.conf gets [`Input::Start`], the shell asks the peers that
 //!   a [`shard::Inquiry`] names. It waits, or copies the data of a replica, as that decides. It gives
 //!   no data to a replica meanwhile ([`shard::Wait`]).

@@ -438,7 +438,8 @@ impl Cluster {
         };
         wire::drop_foreign_flags(&mut message);
         self.prepare_manual_failover(server, &message);
-        if self.core.is_ahead_of_me(&message.header) {
+        // A vote must not elect a replica that has dropped its data since the last cron.
+        if self.core.is_ahead_of_me(&message.header) || matches!(message.body, Body::AuthAck) {
             self.report_replication(server);
         }
         let Some((at, receipt)) = self.receipt(number, &message) else { return false };
