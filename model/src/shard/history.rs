@@ -56,6 +56,11 @@ impl Seed {
         Self { now_ms, random }
     }
 
+    /// Returns a seed whose time is after that of the history `id`, even if the clock was set back.
+    pub(super) fn after(self, id: &str) -> Self {
+        Self { now_ms: self.now_ms.max(Signature::of(id).map_or(0, |before| before.time + 1)), ..self }
+    }
+
     /// Returns 40 hexadecimal digits.
     fn digits(self) -> String {
         NodeId::from_seed(self.random).to_string()
@@ -136,9 +141,7 @@ impl History {
     fn id_after(&self, before: &str, seed: Seed) -> String {
         let mut id = seed.digits();
         if let Some(name) = &self.signer {
-            let now = seed.now_ms;
-            let time = Signature::of(before).map_or(now, |before| now.max(before.time + 1));
-            let time = time.min((1 << (4 * TIME_DIGITS)) - 1);
+            let time = seed.after(before).now_ms.min((1 << (4 * TIME_DIGITS)) - 1);
             id.replace_range(
                 ..Signature::DIGITS,
                 &format!("{SIGNED}{time:0TIME_DIGITS$x}{name:.NAME_DIGITS$}"),

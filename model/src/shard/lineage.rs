@@ -262,7 +262,8 @@ impl Lineage {
             },
             Event::Promoted(seed) => {
                 (self.following, self.lacks_write, self.wants_dump) = (None, false, false);
-                self.history.branch(stream.offset, seed);
+                // A replica that has started from an append-only file has no id of that history.
+                self.history.branch(stream.offset, seed.after(self.origin.id()));
                 return Outcome::DisconnectReplicas;
             }
             Event::Continues(_) if !self.following.is_some_and(|it| it.resumes) => return Outcome::Refused,

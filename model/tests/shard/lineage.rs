@@ -203,6 +203,15 @@ fn progress_grows_by_writes_alone() {
 }
 
 #[test]
+fn a_promoted_replica_comes_after_its_append_only_file_even_if_the_clock_is_behind() {
+    let [_, b, _] = shard();
+    let (id, offset) = b.lineage.mark(&b.stream).expect("it has the data of its shard");
+    let mut again = Server::start(2, true, Some(FilePlace::Mark(Origin::At { id: id.to_owned(), offset })));
+    again.promote();
+    assert!(again.progress() > b.progress());
+}
+
+#[test]
 fn a_node_promises_the_file_that_a_start_would_load() {
     let [old, new] = [5, 9].map(|offset| Progress { history: 1, offset });
     assert_eq!(file_report(new, None, 7), FileReport { written: new, durable: new, boot: 7 });
