@@ -1,6 +1,9 @@
 //! Seeded faults: rules of the protocol that are broken on purpose, inside the step. They let tests
 //! see that the checker reports such mistakes.
 
+use crate::effect::{Effect, Stamp};
+use crate::input::Timer;
+
 /// One broken rule. It is not a version of the protocol, and no configuration file can set it. A
 /// world or a test sets it in [`crate::Config::mutation`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
@@ -100,4 +103,40 @@ pub enum Mutation {
     /// In a manual failover, a replica compares its offset with that of a master to which it is not
     /// connected (S6; Slotproof 58f4022).
     TakesOverWithoutLink,
+    /// A master that is asked to stop all writes notes that, and does not emit the effect (S16, S6).
+    ForgetsToStopWrites,
+    /// A master whose manual failover is over does not emit the effect that lets writes go on (S16).
+    ForgetsToResumeWrites,
+    /// A replica waits for the delay before its election, and does not arm the timer (S16, L4).
+    ForgetsToArm,
+    /// The timer of a manual failover is not cancelled when the failover is over (S16).
+    ForgetsToCancel,
+    /// A master does not emit the effect that reports its slots to its replicas (S16).
+    ForgetsToTellReplicas,
+    /// A node does not emit the effect that publishes new routes (S16).
+    ForgetsRoutes,
+    /// A node gets another master or becomes one, and does not emit the effect for replication (S16).
+    ForgetsToReplicate,
+    /// A replica does not emit the effect that says that its data is of another shard (S16).
+    ForgetsNewShard,
+    /// A node does not emit the effect that notes the time of an import (S16).
+    ForgetsImportTime,
+}
+
+impl Mutation {
+    /// Whether a node with this seeded fault leaves out an effect that a rule emits.
+    pub(crate) fn forgets(self, effect: &Effect) -> bool {
+        matches!(
+            (self, effect),
+            (Self::ForgetsToStopWrites, Effect::StopWrites(true))
+                | (Self::ForgetsToResumeWrites, Effect::StopWrites(false))
+                | (Self::ForgetsToArm, Effect::Arm { timer: Timer::ElectionDelay, .. })
+                | (Self::ForgetsToCancel, Effect::Cancel(Timer::ManualFailoverEnds))
+                | (Self::ForgetsToTellReplicas, Effect::TellReplicas)
+                | (Self::ForgetsRoutes, Effect::RoutesChanged)
+                | (Self::ForgetsToReplicate, Effect::Replicate(_))
+                | (Self::ForgetsNewShard, Effect::JoinedShard)
+                | (Self::ForgetsImportTime, Effect::Stamp { stamp: Stamp::TookOver, .. })
+        )
+    }
 }

@@ -76,9 +76,8 @@ pub fn found(scenario: Scenario, property: &str, story: &str, end: &str) {
 impl Explored {
     /// The properties that are violated, in their order.
     pub fn violated(&self) -> Vec<&str> {
-        let names = self.world.scenario().expect.keys();
-        let violated = |name: &&String| matches!(self.report.outcome(name), Some(Outcome::Violated(_)));
-        names.filter(violated).map(String::as_str).collect()
+        let names = self.world.expectations(&self.report).into_iter().map(|(name, _)| name);
+        names.filter(|name| matches!(self.report.outcome(name), Some(Outcome::Violated(_)))).collect()
     }
 
     /// The number of steps of the shortest counterexample to a property.

@@ -34,6 +34,15 @@ fn compared(caught: &Caught) -> Explored {
     differs(caught.scenario(), caught.property)
 }
 
+/// Checks that a forgotten effect does harm, because the world executes effects and not the state.
+fn consequence(caught: &Caught) -> Explored {
+    let broken = only(caught.scenario(), caught.property);
+    assert_eq!(explore(Scenario { mutation: None, ..broken.clone() }).violated(), [""; 0]);
+    let broken = explore(broken);
+    assert_eq!(broken.violated(), ["S16", caught.property], "S16 is judged although it is not named");
+    broken
+}
+
 /// Explores the world only with its fault.
 fn only_broken(caught: &Caught) -> Explored {
     explore(only(caught.scenario(), caught.property))
@@ -97,6 +106,15 @@ seeded_faults! {
         s14_when_a_command_runs_with_keys_missing: "serves-with-missing-keys", "S14";
         s15_when_a_promise_is_made_that_was_not_saved: "promises-unsaved", "S15";
         s15_when_a_slot_is_taken_that_was_not_saved: "promises-unsaved-slot", "S15";
+        s16_when_writes_are_not_stopped: "forgets-to-stop-writes", "S16";
+        s16_when_writes_are_not_resumed: "forgets-to-resume-writes", "S16";
+        s16_when_a_timer_is_not_armed: "forgets-to-arm", "S16";
+        s16_when_a_timer_is_not_cancelled: "forgets-to-cancel", "S16";
+        s16_when_replicas_are_not_told: "forgets-to-tell-replicas", "S16";
+        s16_when_routes_are_not_published: "forgets-routes", "S16";
+        s16_when_replication_is_not_switched: "forgets-to-replicate", "S16";
+        s16_when_a_new_shard_is_not_noted: "forgets-new-shard", "S16";
+        s16_when_the_time_of_an_import_is_not_noted: "forgets-import-time", "S16";
         s6_when_a_replica_takes_over_without_a_link: "takes-over-without-link", "S6";
         s17_when_a_stream_continues_past_its_branch: "continues-past-branch", "S17";
         s18_when_no_offset_is_announced: "announces-no-offset", "S18";
@@ -117,6 +135,10 @@ seeded_faults! {
         l6_when_pfail_stays_for_ever: "pfail-forever", "L6";
         l7_when_forget_keeps_no_blacklist: "forgets-the-blacklist", "L7";
         l8_when_a_promoted_replica_refuses_psync: "refuses-after-promotion", "L8";
+    }
+    consequence {
+        s6_when_writes_are_not_stopped: "forgets-to-stop-writes", "S6";
+        l4_when_a_timer_is_not_armed: "forgets-to-arm", "L4";
     }
     only_broken {
         // The ledger has this world without the fault.

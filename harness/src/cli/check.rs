@@ -12,7 +12,7 @@ use slotproof::report::check::{Checked, News, check};
 use slotproof::report::picture::picture;
 use slotproof_model::Rules;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
-use slotproof_model::check::scenario::{BUILT_IN, Expect, Scenario, ScenarioError};
+use slotproof_model::check::scenario::{BUILT_IN, Expect, PROPERTIES, Scenario, ScenarioError};
 use slotproof_model::check::world::{LEGEND, Story};
 use slotproof_model::check::{language, retrace};
 
@@ -285,7 +285,8 @@ fn tell_news(args: &Check, scenario: &Scenario, news: News<'_>) {
     match news {
         News::Progress { .. } => progress(scenario, &news),
         // A question is answered at the end; only a property is violated.
-        News::Violation { property, .. } if !scenario.expect.contains_key(property) => {}
+        News::Violation { property, .. }
+            if !scenario.expect.contains_key(property) && !PROPERTIES.contains(&property) => {}
         News::Violation { property, steps } if !args.quiet => {
             let expected = scenario.expect.get(property) == Some(&Expect::Violated);
             let expected = if expected { "expected" } else { "NOT EXPECTED" };

@@ -55,8 +55,9 @@ impl Browser {
         let world = World::new(scenario)?;
         let search = Explorer::new(&world).properties(world.all_properties()).max_states(MAX_SEARCHED);
         let report = World::explored(search, 1);
-        let nevers = world.questions().iter().filter(|q| q.asks == Asks::Never).map(|q| &q.name);
-        let names: Vec<&String> = world.scenario().expect.keys().chain(nevers).collect();
+        let nevers = world.questions().iter().filter(|q| q.asks == Asks::Never).map(|q| q.name.as_str());
+        let properties: Vec<&str> = world.expectations(&report).into_iter().map(|(name, _)| name).collect();
+        let names: Vec<&str> = properties.iter().copied().chain(nevers).collect();
         let ways = names.into_iter().filter_map(|name| {
             let path = &report.counterexample(name)?.path;
             let start = world.init_states().iter().position(|state| *state == path.start)?;
@@ -67,12 +68,11 @@ impl Browser {
                 let _ = write!(address, ".{at}");
                 from = &step.state;
             }
-            Some((name.clone(), address))
+            Some((name.to_string(), address))
         });
         let violated: Vec<(String, String)> = ways.collect();
         // If properties have the same counterexample, the first one is told.
-        let of_properties =
-            violated.iter().rev().filter(|(name, _)| world.scenario().expect.contains_key(name));
+        let of_properties = violated.iter().rev().filter(|(name, _)| properties.contains(&name.as_str()));
         let stories = of_properties
             .filter_map(|(name, address)| {
                 Some((address.clone(), world.story(name, report.counterexample(name)?)))

@@ -182,21 +182,21 @@ fn told(world: &World, report: &Report<World>, took: Duration) -> Checked {
     let assumed_connections = world.assumed_connections();
     let mut runs: Vec<(&str, &Counterexample<World>)> = Vec::new();
     let mut properties = Vec::new();
-    for (name, expect) in &scenario.expect {
+    for (name, expect) in world.expectations(report) {
         let violated = world.telling_counterexample(report, name);
         let same = violated.and_then(|c| runs.iter().find(|(_, other)| c.is_same_run(other)));
         let same_run_as = same.map(|(name, _)| (*name).to_string());
-        runs.extend(violated.map(|c| (name.as_str(), c)));
+        runs.extend(violated.map(|c| (name, c)));
         let story = violated.map(|c| world.story(name, c));
         properties.push(Property {
-            name: name.clone(),
+            name: name.into(),
             outcome: match violated {
                 Some(_) => "violated",
                 None if report.complete() => "holds",
                 None => "not violated yet",
             }
             .into(),
-            expected: violated.is_some() == (*expect == Expect::Violated),
+            expected: violated.is_some() == (expect == Expect::Violated),
             steps: violated.map(|c| c.path.steps.len()),
             complaint: story.as_ref().map(|story| story.complaint.clone()),
             story: story.filter(|_| same_run_as.is_none()),

@@ -443,9 +443,9 @@ impl core::fmt::Display for ScenarioError {
 impl core::error::Error for ScenarioError {}
 
 /// The names of the properties that a world can judge.
-pub const PROPERTIES: [&str; 27] = [
+pub const PROPERTIES: [&str; 28] = [
     "S1", "S2", "S3", "S4", "S5", "S6", "S6m", "S7", "S8", "S9", "S10", "S11", "S12", "S13", "S14", "S15",
-    "S17", "S18", "S19", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8",
+    "S16", "S17", "S18", "S19", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8",
 ];
 
 impl Scenario {

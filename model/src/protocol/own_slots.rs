@@ -56,6 +56,14 @@ impl fmt::Display for OwnSlots {
 }
 
 impl OwnSlots {
+    /// Whether two reports differ at most in the config epoch. Heartbeats carry a new epoch, so it
+    /// needs no report.
+    pub(crate) fn equals_but_for_epoch(&self, other: &Self) -> bool {
+        let Self { node, config_epoch: _, slots, migrating, importing, false_offsets } = self;
+        (node, slots, migrating, importing, false_offsets)
+            == (&other.node, &other.slots, &other.migrating, &other.importing, &other.false_offsets)
+    }
+
     /// Reads a text that `to_string` has written. The error says what is wrong.
     pub fn parse(text: &[u8]) -> Result<Self, String> {
         let mut words = text.split(|&b| b == b' ');
@@ -141,11 +149,14 @@ impl NodeState {
     /// my data at the offset at which I have stopped all writes. If I had written more, I could only
     /// follow the replica after a full synchronisation. If I stay master, I report my slots later.
     pub(crate) fn own_slots_changed(&self, cx: &mut StepContext<'_>) {
-        let is_told = cx.out.0.contains(&Effect::TellReplicas);
-        let may_tell = self.is_master() && self.successor().is_none();
-        if cx.config.rules.replicas_know_open_slots && may_tell && !is_told {
+        if self.reports_slots(&cx.config.rules) && !cx.out.0.contains(&Effect::TellReplicas) {
             cx.out.push(Effect::TellReplicas);
         }
+    }
+
+    /// Whether I am a master that keeps its replicas informed of its slots now.
+    pub(crate) fn reports_slots(&self, rules: &Rules) -> bool {
+        rules.replicas_know_open_slots && self.is_master() && self.successor().is_none()
     }
 
     /// A greater config epoch of a node has arrived on the bus. If the node is my master, its last

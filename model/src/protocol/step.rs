@@ -97,6 +97,8 @@ impl NodeState {
         if core::mem::take(&mut self.scratch.routes_changed) {
             out.push(Effect::RoutesChanged);
         }
+        #[cfg(feature = "check")]
+        forget_effects(config, start, out);
     }
 
     /// Does the work that the step has put off. The state is saved before any message of the step
@@ -208,5 +210,21 @@ impl NodeState {
 
     pub(crate) fn arm(&self, timer: Timer, delay: Delay, out: &mut Effects) {
         out.push(Effect::Arm { timer, delay });
+    }
+}
+
+/// A step emits an effect for each change that its shell has to act on. Worlds execute these effects,
+/// and compare the result with the state (S16). The seeded faults leave one kind of effect out.
+///
+/// - **Source**: none, Redis changes its state and acts on it in the same place
+/// - **Worlds**: `failover-plain`, `hardened-target`
+/// - **Seeded faults**: `ForgetsToStopWrites` (S16), `ForgetsToResumeWrites` (S16), `ForgetsToArm` (S16),
+///   `ForgetsToCancel` (S16), `ForgetsToTellReplicas` (S16), `ForgetsRoutes` (S16),
+///   `ForgetsToReplicate` (S16), `ForgetsNewShard` (S16), `ForgetsImportTime` (S16)
+#[cfg(feature = "check")]
+fn forget_effects(config: &Config, start: usize, out: &mut Effects) {
+    if let Some(mutation) = config.mutation {
+        let step = out.0.split_off(start);
+        out.0.extend(step.into_iter().filter(|effect| !mutation.forgets(effect)));
     }
 }

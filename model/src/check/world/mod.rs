@@ -143,6 +143,10 @@ pub(crate) enum Move {
     BeforeSleep {
         node: u8,
     },
+    /// A replica begins to read the stream of this master.
+    ReplicaJoins {
+        master: u8,
+    },
     /// A replica has all data of its master, which has stopped all writes or has come back.
     HasAllData {
         node: u8,
@@ -406,6 +410,7 @@ impl World {
                 let what = Move::BeforeSleep { node: at };
                 self.take_step(s.next(), node, In::BeforeSleep, (what, StepKind::Fair), steps);
             }
+            self.replica_joins(s, node, steps);
             if cell.saved != cell.synced {
                 let mut next = s.next();
                 next.nodes[node].synced = cell.saved;
@@ -417,6 +422,19 @@ impl World {
             }
             self.copies_data(s, node, steps);
             self.catches_up(s, node, steps);
+        }
+    }
+
+    /// Finds the step in which a replica connects to a master, which it may do again at any moment. A
+    /// correct master repeats the report about its slots, and that changes nothing.
+    fn replica_joins(&self, s: &Rest, master: usize, steps: &mut Events<'_>) {
+        let follows = |node| s.runs(node) && self.source_of_data(s, node) == Some(master as u8);
+        if (0..self.shape.nodes).any(follows) {
+            let outcome = self.contents.step(s.actor(master), In::ReplicaJoined);
+            if outcome.changes(s.nodes[master].state) {
+                let doing = (Move::ReplicaJoins { master: master as u8 }, StepKind::Neither);
+                self.apply(s.next(), master, outcome, doing, steps);
+            }
         }
     }
 

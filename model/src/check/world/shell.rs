@@ -1,8 +1,11 @@
 //! The shell of a node in a world. It makes the inputs of the protocol core and executes its
 //! effects, as `node/src/cluster` does for a real node.
 
+pub(super) mod executed;
+
 use std::sync::Arc;
 
+use self::executed::{Executed, Version};
 use super::state::{Actor, FULL_DISK};
 use super::store::contents::Contents;
 use super::verdict::ballots::{Ballot, ballot};
@@ -11,7 +14,7 @@ use crate::check::properties::{
 };
 use crate::check::scenario::address_of;
 use crate::config::{Config, Keyspace};
-use crate::effect::{Effect, Effects, Reply, To};
+use crate::effect::{Effect, Effects, Reply, Stamp, To};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
 use crate::protocol::command::Command;
@@ -46,6 +49,13 @@ pub(crate) fn position_of(id: &NodeId) -> Option<u8> {
 
 pub(crate) fn by_ip(address: &Address) -> Option<u8> {
     address.ip.strip_prefix("10.0.0.")?.parse::<u8>().ok().map(|n| n - 1)
+}
+
+/// What the shell of a node holds beyond what the node's state implies. Usually that is nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Shell {
+    /// What the effects have set, if it violates S16.
+    pub(crate) differing: Option<Arc<Executed>>,
 }
 
 /// The header and the gossip of a heartbeat, without the fields that no receiver reads.
@@ -156,6 +166,9 @@ pub(crate) const S10_APPLIES: u8 = 16;
 /// Properties of elections, as bits. Whether a step violates them depends on all votes so far.
 pub(crate) const OF_ELECTIONS: [(&str, u8); 2] = [("S2", 32), ("S3", 64)];
 
+/// The bit that says that S16 has to judge the state after this step.
+pub(crate) const S16_APPLIES: u8 = 128;
+
 /// The result of a node's step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Outcome {
@@ -176,7 +189,7 @@ pub(crate) struct Outcome {
     pub(crate) closed: u8,
     /// The reason, if the node refused a command.
     pub(crate) refused: Option<Box<str>>,
-    /// The violated properties of [`WRONG`], and the bits [`S5_APPLIES`] and [`S10_APPLIES`].
+    /// The violated properties of [`WRONG`], and the bits of properties that have to judge the step.
     pub(crate) wrong: u8,
     /// What the step did in an election.
     pub(crate) ballot: Option<Ballot>,
@@ -198,6 +211,8 @@ pub(crate) struct Taken {
     pub(crate) effects: Effects,
     unsaved: bool,
     asked_by: Option<(u8, u8)>,
+    /// The shell before it executes the effects.
+    shell: Executed,
 }
 
 impl Taken {
@@ -274,7 +289,15 @@ impl Contents {
             }
             _ => NodeState::clone(&before),
         };
+        // Stored states are equal whatever their scratch says, so the step must not depend on it.
+        after.scratch.routes_changed = false;
         let input = self.input(actor, key);
+        let mut shell = match (key, &self.facts(state).shell.differing) {
+            (In::Restart(_), _) => Executed::at_start(&after),
+            (_, Some(differing)) => Executed::clone(differing),
+            (_, None) => Executed::implied_by(&before),
+        };
+        shell.begin_step(&before, &input);
         let mut effects = Effects::new();
         let mut unsaved = false;
         after.step_and_save(config, input.clone(), &keys, &mut effects, |_, _| {
@@ -288,7 +311,7 @@ impl Contents {
             _ => None,
         };
         let input = (!matches!(key, In::Restart(_))).then_some(input);
-        Taken { before, input, after, effects, unsaved, asked_by }
+        Taken { before, input, after, effects, unsaved, asked_by, shell }
     }
 
     pub(crate) fn compute(&self, actor: Actor, key: In) -> Outcome {
@@ -316,30 +339,65 @@ impl Contents {
             ballot: ballot(&taken),
             demotes: taken.before.is_master() && !taken.after.is_master(),
         };
+        let mut shell = taken.shell.clone();
         for effect in &taken.effects.0 {
-            match effect {
-                Effect::Persist { fsync } => outcome.persist = Some(*fsync),
-                Effect::Send { to, message } => {
-                    outcome.sent.extend(self.sent(&taken.after, *to, message, taken.asked_by));
-                }
-                Effect::DropKeys(slot) => {
-                    outcome.drops |= 1 << slot.index();
-                    outcome.wrong |= S10_APPLIES;
-                }
-                Effect::FlushAll => outcome.flushes = true,
-                Effect::Replicate(master) => outcome.replicates = Some(master.as_ref().and_then(position_of)),
-                Effect::JoinedShard => outcome.joins_shard = true,
-                Effect::TellReplicas => outcome.tells_replicas = true,
-                Effect::Disconnect(id) | Effect::Removed(id) => {
-                    outcome.closed |= position_of(id).map_or(0, |i| 1 << i);
-                }
-                Effect::Reply(Reply::Error(text)) => outcome.refused = Some(text.clone()),
-                _ => {}
-            }
+            self.execute(effect, &taken, &mut shell, &mut outcome);
         }
-        outcome.to = self.intern(taken.after);
+        let differing = shell.end_step(&taken.after, &self.configs[actor.at]).map(Arc::new);
+        if differing.is_some() {
+            outcome.wrong |= S16_APPLIES;
+        }
+        outcome.to = self.intern_with(taken.after, Shell { differing });
         outcome.epoch_beyond = self.facts(outcome.to).epoch_beyond;
         outcome
+    }
+
+    /// Executes an effect. What it does to keys, disks and links goes into the outcome, which
+    /// `World::land` applies.
+    fn execute(&self, effect: &Effect, taken: &Taken, shell: &mut Executed, outcome: &mut Outcome) {
+        let bit = |id: &NodeId| position_of(id).map_or(0, |i| 1 << i);
+        match effect {
+            Effect::Persist { fsync } => outcome.persist = Some(*fsync),
+            Effect::Send { to, message } => {
+                outcome.sent.extend(self.sent(&taken.after, *to, message, taken.asked_by));
+            }
+            // Both close a connection. A world opens it again at once.
+            Effect::Disconnect(id) | Effect::TieInbound(id) => outcome.closed |= bit(id),
+            // The refused connection is a new one, and no message of a world waits on it.
+            Effect::Refuse => {}
+            Effect::Rename { from, to } => shell.rename(*from, *to),
+            Effect::Removed(id) => {
+                outcome.closed |= bit(id);
+                shell.peers.remove(id);
+                shell.master.take_if(|master| master == id);
+            }
+            Effect::Arm { timer, .. } => drop(shell.timers.insert(*timer)),
+            Effect::Cancel(timer) => drop(shell.timers.remove(timer)),
+            Effect::Stamp { node, stamp: Stamp::Failed } => drop(shell.failed.insert(*node)),
+            Effect::Stamp { node, stamp: Stamp::TookOver } => {
+                let imports = taken.after.recent_imports().iter().filter(|(_, source)| *source == node);
+                shell.imports.extend(imports.map(|(&slot, &source)| (slot, source)));
+            }
+            // These stamps say when a PING is due or overdue. A world lets both happen at any moment.
+            Effect::Stamp { stamp: Stamp::PongReceived | Stamp::PongAdopted(_), .. } => {}
+            Effect::DropKeys(slot) => {
+                outcome.drops |= 1 << slot.index();
+                outcome.wrong |= S10_APPLIES;
+            }
+            Effect::FlushAll => outcome.flushes = true,
+            Effect::Replicate(master) => {
+                shell.master = *master;
+                outcome.replicates = Some(master.as_ref().and_then(position_of));
+            }
+            Effect::JoinedShard => (shell.outdated, outcome.joins_shard) = (true, true),
+            Effect::RoutesChanged => shell.routes = Version::Current,
+            Effect::TellReplicas => (shell.told, outcome.tells_replicas) = (Version::Current, true),
+            Effect::StopWrites(stop) => shell.writes_stopped = *stop,
+            Effect::StateChanged { ok } => shell.state_ok = *ok,
+            Effect::Reply(Reply::Error(text)) => outcome.refused = Some(text.clone()),
+            // A world has no log and no subscribers, and its operators read only refusals.
+            Effect::Log(_) | Effect::Deliver { .. } | Effect::Reply(Reply::Ok | Reply::Status(_)) => {}
+        }
     }
 
     fn sent(&self, node: &NodeState, to: To, message: &Message, asked_by: Option<(u8, u8)>) -> Option<Sent> {
@@ -434,10 +492,10 @@ impl Contents {
             In::Command(n) => self.commands[usize::from(n)].clone(),
             In::Restart(_) => Input::Start,
             In::BeforeSleep => Input::BeforeSleep,
+            In::ReplicaJoined => Input::ReplicaJoined,
             In::MasterSlots(id) => Input::MasterSlots(Box::new(self.own_slots.get(id).clone())),
             In::HasAllData => Input::Replicated { offset: ALL_DATA, outdated: false },
             In::Replicated { offset, outdated } => Input::Replicated { offset: offset.into(), outdated },
-            In::ReplicaJoined => Input::ReplicaJoined,
         }
     }
 

@@ -13,7 +13,6 @@ use crate::check::world::state::{Label, Life, Op, PendingRedirect, Rest};
 use crate::check::world::store::edit::Next;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
-use crate::protocol::manual_failover::ManualFailover;
 use crate::route::{RequestKind, Route};
 use crate::types::slot::Slot;
 
@@ -27,7 +26,7 @@ impl World {
 
     /// Returns whether a node holds back all writes, because a replica is taking over.
     pub(crate) fn holds_writes(&self, s: &Rest, node: usize) -> bool {
-        matches!(self.contents.facts(s.nodes[node].state).manual, ManualFailover::Stopped(_))
+        self.contents.facts(s.nodes[node].state).writes_stopped
     }
 
     /// Returns the legitimate node for a slot. Of all nodes that claim the slot for themselves, it

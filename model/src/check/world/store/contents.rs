@@ -8,7 +8,9 @@ use std::sync::{Arc, OnceLock};
 use super::edit::Edit;
 use crate::check::explore::{Interner, Mix, Table};
 use crate::check::scenario::Scenario;
-use crate::check::world::shell::{HeaderContent, In, Outcome, Pick, by_ip, placeholder_number, position_of};
+use crate::check::world::shell::{
+    HeaderContent, In, Outcome, Pick, Shell, by_ip, placeholder_number, position_of,
+};
 use crate::check::world::state::Actor;
 use crate::check::world::verdict::tried::Answers;
 use crate::config::Config;
@@ -25,6 +27,7 @@ use crate::types::slot::Slot;
 /// What the steps of a world need to know of a content.
 pub(crate) struct Facts {
     pub(crate) state: Arc<NodeState>,
+    pub(crate) shell: Shell,
     /// The header that a heartbeat of the node carries now.
     pub(crate) header: u32,
     /// The nodes that it pings: they are known, not in handshake, and at their own address.
@@ -35,13 +38,17 @@ pub(crate) struct Facts {
     pub(crate) without_address: u8,
     /// Placeholders of nodes in handshake, each with the position that its address belongs to.
     pub(crate) handshakes: Vec<(u8, u8)>,
+    /// The timers that effects have armed.
     pub(crate) timers: Vec<Timer>,
+    /// Whether an effect has stopped all writes.
+    pub(crate) writes_stopped: bool,
     /// Peers that are PFAIL or FAIL.
     pub(crate) suspects: u8,
     /// Peers about which it has failure reports.
     pub(crate) reported: u8,
     /// Peers whose FAIL is not cleared at once when they are heard again: masters with slots.
     pub(crate) held_fail: u8,
+    /// The table that an effect has published last.
     pub(crate) routes: RouteTable,
     /// The slots that the node claims, as bits, and its config epoch.
     pub(crate) own: u64,
@@ -98,7 +105,7 @@ pub(crate) struct Contents {
     pub(crate) streams: bool,
     memoize: bool,
     clear_reports: bool,
-    nodes: Table<Arc<NodeState>, Facts>,
+    nodes: Table<(Arc<NodeState>, Shell), Facts>,
     pub(crate) headers: Interner<HeaderContent>,
     pub(crate) messages: Interner<Message>,
     pub(crate) saved: Interner<Saved>,
@@ -161,10 +168,11 @@ impl Contents {
         *facts.saved.get_or_init(|| self.saved.id(facts.state.saved()))
     }
 
-    /// Returns the number of what a master with this content tells its replicas of its slots.
+    /// Returns the number of what a master with this content has told its replicas of its slots.
     pub(crate) fn own_slots_of(&self, master: u32) -> u32 {
         let facts = self.facts(master);
-        *facts.own_slots.get_or_init(|| self.own_slots.id(facts.state.own_slots()))
+        let earlier = facts.shell.differing.as_ref().and_then(|shell| shell.told.earlier());
+        *facts.own_slots.get_or_init(|| self.own_slots.id(earlier.unwrap_or(&facts.state).own_slots()))
     }
 
     /// Returns how nodes answered each command that was given.
@@ -187,8 +195,13 @@ impl Contents {
     }
 
     /// Returns the number of a content, and stores the content if it is new.
-    pub(crate) fn intern(&self, mut state: NodeState) -> u32 {
-        if self.clear_reports {
+    pub(crate) fn intern(&self, state: NodeState) -> u32 {
+        self.intern_with(state, Shell::default())
+    }
+
+    /// Is like [`Self::intern`], for a node whose shell holds more than its state implies.
+    pub(crate) fn intern_with(&self, mut state: NodeState, shell: Shell) -> u32 {
+        if self.clear_reports && shell.differing.is_none() {
             state = state.without_reports_of_failed();
         }
         if self.streams {
@@ -196,15 +209,20 @@ impl Contents {
         } else {
             state.forget_offsets();
         }
-        self.nodes.number(Arc::new(state), |state| self.find_facts(Arc::clone(state)))
+        self.nodes
+            .number((Arc::new(state), shell), |(state, shell)| self.find_facts(Arc::clone(state), shell))
     }
 
     /// Returns a content that keeps only the failure reports about these nodes.
     pub(crate) fn with_reports_about(&self, id: u32, these: u8) -> u32 {
         *self.bare.answer(step_key(id, these, 0), |_| {
-            let mut state = NodeState::clone(&self.facts(id).state);
+            let Facts { state, shell, .. } = self.facts(id);
+            if shell.differing.is_some() {
+                return id;
+            }
+            let mut state = NodeState::clone(state);
             state.forget_reports(|of| position_of(of).is_some_and(|i| these >> i & 1 == 0));
-            self.intern(state)
+            self.intern_with(state, shell.clone())
         })
     }
 
@@ -215,7 +233,7 @@ impl Contents {
             .answer(id, |_| self.intern(self.facts(id).state.without_view(&self.configs[node])))
     }
 
-    fn find_facts(&self, state: Arc<NodeState>) -> Facts {
+    fn find_facts(&self, state: Arc<NodeState>, shell: &Shell) -> Facts {
         let me = position_of(&state.me()).map_or(0, usize::from);
         let config = &self.configs[me];
         let mask = |wanted: &dyn Fn(&crate::state::Peer) -> bool| {
@@ -231,7 +249,9 @@ impl Contents {
         let handshakes = state.peers().iter().filter(|p| p.in_handshake());
         let myself = state.myself();
         let has_voted = state.voted_about().next().is_some();
+        let differing = shell.differing.as_deref();
         Facts {
+            shell: shell.clone(),
             header: self.headers.id(self.header_content(&state, state.header(config))),
             knows: mask(&|p| usable(p) && there(p)),
             wrong_addresses: lost.filter_map(|p| Some((position_of(&p.id)?, by_ip(&p.address)?))).collect(),
@@ -239,11 +259,15 @@ impl Contents {
             handshakes: handshakes
                 .filter_map(|p| Some((placeholder_number(&p.id)?, by_ip(&p.address)?)))
                 .collect(),
-            timers: state.armed_timers().collect(),
+            timers: match differing {
+                Some(shell) => shell.timers.iter().copied().collect(),
+                None => state.armed_timers().collect(),
+            },
+            writes_stopped: differing.map_or(state.successor().is_some(), |shell| shell.writes_stopped),
             suspects: mask(&|p| p.is_pfail() || p.is_fail()),
             reported: mask(&|p| !p.reports.is_empty()),
             held_fail: mask(&|p| p.is_fail() && p.is_master() && p.slot_count > 0),
-            routes: state.route_table(config),
+            routes: differing.and_then(|shell| shell.routes.earlier()).unwrap_or(&state).route_table(config),
             own: (0..state.slot_count())
                 .filter(|&slot| state.owner(Slot::new(slot)).is_some_and(|p| p.id == state.me()))
                 .fold(0, |own, slot| own | 1 << slot),

@@ -174,6 +174,7 @@ impl World {
             Move::SendHeader { .. }
             | Move::Data { .. }
             | Move::BeforeSleep { .. }
+            | Move::ReplicaJoins { .. }
             | Move::WaitIsOver { .. }
             | Move::OperatorDies { .. }
             | Move::OperatorReturns { .. }

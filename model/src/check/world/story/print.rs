@@ -103,6 +103,7 @@ impl World {
             }
             Move::Pfail { node, peer } => format!("{} marks {} PFAIL", n(node), n(peer)),
             Move::BeforeSleep { node } => format!("{} does what it put off", n(node)),
+            Move::ReplicaJoins { master } => format!("a replica begins to read the stream of {}", n(master)),
             Move::HasAllData { node } => format!("{} has all data of its master", n(node)),
             Move::Command { operator } => self.tell_command(s, operator),
             Move::WaitIsOver { operator } => {
@@ -290,7 +291,7 @@ impl World {
         }
     }
 
-    fn tell_timer(&self, timer: Timer) -> String {
+    pub(crate) fn tell_timer(&self, timer: Timer) -> String {
         match timer {
             Timer::PongOverdue(id) => format!("the PONG of {} is overdue", self.named(&id)),
             Timer::HandshakeExpires(id) => format!("the handshake of {} runs out", self.named(&id)),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::data::of_data;
+use super::effects::S16;
 use crate::check::explore::Property;
 use crate::check::properties::{self as named, Cluster, Copy, KeyView, NodeStep, NodeView, Violation};
 use crate::check::questions::Asks;
@@ -66,9 +67,10 @@ pub fn judge_nodes(all: &Cluster<'_>, name: &str) -> Violation {
 
 impl World {
     /// Returns the properties and the questions of the scenario, in the form that the explorer
-    /// takes.
+    /// takes. S16 is among them even if the scenario does not name it.
     pub fn all_properties(&self) -> Vec<Property<Self>> {
         let named = self.scenario.expect.keys().filter_map(|name| self.property(name));
+        let named = named.chain([Self::effects_match_state()]);
         let named = named.chain(self.own_properties());
         named.chain((0..self.questions.len()).map(|n| self.property_of_question(n))).collect()
     }
@@ -132,6 +134,9 @@ impl World {
 
     /// Says what is wrong with a state by a property of states.
     pub fn complaint(&self, name: &str, s: &WorldState) -> Violation {
+        if name == S16 {
+            return self.effects_differ(s);
+        }
         if let Some((.., property)) = of_data(name) {
             return property(self, s);
         }
@@ -363,6 +368,7 @@ impl World {
             }
             Move::LinkUp { node, placeholder } => (usize::from(node), In::LinkUp(placeholder)),
             Move::BeforeSleep { node } => (usize::from(node), In::BeforeSleep),
+            Move::ReplicaJoins { master } => (usize::from(master), In::ReplicaJoined),
             Move::HasAllData { node } => (usize::from(node), In::HasAllData),
             Move::Resync { node } => {
                 let master = self.contents.facts(s.nodes[usize::from(node)].state).replica_of?;

@@ -4,6 +4,7 @@
 pub(super) mod advice;
 pub(super) mod ballots;
 pub(super) mod data;
+pub(super) mod effects;
 pub(super) mod findings;
 pub(super) mod for_stateright;
 pub(super) mod judge;
