@@ -146,6 +146,37 @@ fn the_answer_to_a_question_is_replayed() -> io::Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_fault_that_real_nodes_cannot_be_given_is_refused() -> io::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let story = directory.path().join("story.txt").display().to_string();
+    let words = ["check", "fd-address-taken-later"];
+    std::fs::write(
+        &story,
+        run(&tool().to_string_lossy(), &words, "", Duration::from_secs(60))?.success()?.stdout,
+    )?;
+    replay(&[&story])?.success()?;
+    let refused = replay(&[&story, "--live"])?;
+    let why = "Step 2 can't be tried: a live replay cannot bring about the fault `taken_addresses`";
+    assert!(!refused.status.success() && refused.stdout.contains(why), "{}", refused.text());
+    Ok(())
+}
+
+#[test]
+fn a_forgotten_effect_is_reported_although_the_world_does_not_ask() -> io::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let [world, story] =
+        ["world.toml", "story.txt"].map(|name| directory.path().join(name).display().to_string());
+    std::fs::write(&world, "like = 'failover-plain'\nmutation = 'forgets_to_cancel'")?;
+    let checked = run(&tool().to_string_lossy(), &["check", &world], "", Duration::from_secs(60))?;
+    assert_eq!(checked.status.code(), Some(1), "{}", checked.text());
+    assert!(checked.stdout.contains("S16 is violated: "), "{}", checked.text());
+    std::fs::write(&story, checked.stdout)?;
+    let again = replay(&[&story, "--world", &world])?.success()?;
+    assert!(again.stdout.contains("The model does the same. S16 is violated"), "{}", again.text());
+    Ok(())
+}
+
 /// Checks a world, and replays the run that answers its question with this server.
 fn replay_answer(world: &str, server: &str) -> io::Result<()> {
     let directory = tempfile::tempdir()?;

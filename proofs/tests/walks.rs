@@ -79,7 +79,7 @@ S4 = "holds"
 
 /// The properties that are checked for every step, for every state, and at the end of a walk.
 const OF_STEPS: [&str; 5] = ["S4", "S5", "S9", "S10", "S15"];
-const OF_STATES: [&str; 1] = ["S14"];
+const OF_STATES: [&str; 2] = ["S14", "S16"];
 const IN_THE_END: [&str; 8] = ["S1", "S6", "S7", "S8", "L1", "L2", "L3", "L6"];
 /// Properties that are also checked at the end if no operator dies.
 const OF_OPERATORS: [&str; 1] = ["L5"];

@@ -102,6 +102,7 @@ pub(crate) enum Fact {
     SeenReplicaOf,
     SeenPfail,
     SeenFail,
+    SeenAddress,
     Written,
     SlotOf,
     Done,
@@ -264,6 +265,14 @@ pub const NAMES: &[Name] = {
             Bool,
             Fact::SeenFail,
             "The other node has failed for this node (flag FAIL).",
+        ),
+        name(
+            Opinion,
+            "right_address",
+            None,
+            Bool,
+            Fact::SeenAddress,
+            "This node has the address that the other node has.",
         ),
         name(
             Key,

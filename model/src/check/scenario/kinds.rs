@@ -7,8 +7,8 @@
 
 use serde::Deserialize;
 
-use super::{Budgets, Scenario};
-use crate::protocol::command::Command;
+use super::{Budgets, NodeSpec, Scenario};
+use crate::protocol::command::{Command, SetSlot};
 
 /// Defines [`Faults`] and [`FaultKind`] from the rows of the table.
 macro_rules! kinds {
@@ -167,6 +167,46 @@ kinds! {
             |s| !s.options.known_failures && !s.commands().any(|it| matches!(it, Command::Meet { .. })),
             "no MEET, and no `known_failures`: the question is whether nodes notice the failure",
         );
+
+    /// Imports whose node timeout ends although the source may still claim the slot. Until then a node
+    /// with the switch `target_outbids_source` keeps the slot against that claim. The fault strikes the
+    /// node that has imported the slot.
+    old_imports: OldImport = of_nodes("import out of time", "imports out of time")
+        .steps(&["at {node}, the import from {peer} is older than the node timeout"])
+        .wants(|s| s.symmetric.is_empty(), "no `symmetric`")
+        .not_tried(
+            protects_imports,
+            "a claim of the source that arrives more than one node timeout after the import",
+        );
+
+    /// Second nodes that start with a copy of a node's `nodes.conf` at another address, send one PING,
+    /// and end. With the link `A -> B`, a copy of A sends it to B. B refuses it while A answers within a
+    /// quarter of the node timeout. An answer can be later only if A is paused, cut off, blocked or down.
+    second_nodes: SecondNode = of_links("second node", "second nodes")
+        .steps(&[
+            "{peer} hears a PING of a second node with the name of {node}, while {node} answers in time",
+            "{peer} hears a PING of a second node with the name of {node}, and {node} does not answer in time",
+        ])
+        .causes(Suspicion::OfAny)
+        .wants(|s| s.symmetric.is_empty() && !s.options.fail_bits, "no `symmetric` and no `fail_bits`");
+
+    /// Replicas that are without their master for longer than `cluster-replica-validity-factor` allows.
+    /// Such a replica is no candidate until it has the data of a running master again.
+    outdated_replicas: OutdatedReplica = of_nodes("replica outdated", "replicas outdated")
+        .steps(&["{node} has been without its master for too long"]);
+
+    /// Requests to stop all writes (MFSTART) that a replica repeats, because its master has not answered
+    /// by the next cron. Only a replica with the hardened rules does so.
+    repeated_requests: RepeatedRequest = of_nodes("MFSTART repeated", "MFSTARTs repeated")
+        .steps(&["{node} asks {peer} again to stop all writes"]);
+}
+
+/// Returns whether a node may protect a slot that it has imported against the claim of its source.
+fn protects_imports(s: &Scenario) -> bool {
+    let protects = |n: &NodeSpec| s.rules_of(n.rules.as_deref()).is_ok_and(|it| it.target_outbids_source);
+    let imports = |it: Command| matches!(it, Command::SetSlot { action: SetSlot::Node(_), .. });
+    s.nodes.iter().any(|node| !node.recent_imports.is_empty())
+        || s.nodes.iter().any(protects) && s.commands().any(imports)
 }
 
 /// A test of a scenario, and a text about it.
@@ -209,6 +249,8 @@ pub(crate) enum Suspicion {
     OfPeer,
     /// Both nodes of the link may suspect each other.
     OfEachOther,
+    /// Any node may suspect any other, also when the budget is spent.
+    OfAny,
 }
 
 /// What follows the end of a node's process.

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use self::executed::{Executed, Version};
 use super::state::{Actor, FULL_DISK};
-use super::store::contents::Contents;
+use super::store::contents::{Contents, Facts};
 use super::verdict::ballots::{Ballot, ballot};
 use crate::check::properties::{
     NodeStep, s4_epoch_monotone, s5_applies, s9_no_stale_owner_serve, s15_promise_kept,
 };
-use crate::check::scenario::address_of;
+use crate::check::scenario::{MAX_NODES, address_of};
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply, Stamp, To};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
@@ -56,6 +56,8 @@ pub(crate) fn by_ip(address: &Address) -> Option<u8> {
 pub(crate) struct Shell {
     /// What the effects have set, if it violates S16.
     pub(crate) differing: Option<Arc<Executed>>,
+    /// The sources of recent imports that ended more than one node timeout ago, as bits.
+    pub(crate) old_imports: u8,
 }
 
 /// The header and the gossip of a heartbeat, without the fields that no receiver reads.
@@ -118,6 +120,13 @@ pub(crate) enum In {
     Replicated { offset: u32, outdated: bool },
     /// A replica has begun to read the stream of the node.
     ReplicaJoined,
+    /// A PING with this header, on a new connection from an address at which no node of the world is.
+    SecondNode { header: u32, name_is_in_use: bool },
+    /// The node is a replica, and has been without its master for too long.
+    Outdated,
+    /// It is time to send a PING to the node at this position. Of what the step sends, only messages
+    /// beside that PING are queued.
+    HeartbeatDue(u8),
 }
 
 /// The replication offset of a master that has stopped all writes, and of a replica that has all of
@@ -144,6 +153,9 @@ impl In {
             Self::Fail(subject) => (11, 0, subject.into()),
             Self::HasAllData => (12, 0, 0),
             Self::MasterSlots(id) => (13, id, 0),
+            Self::SecondNode { header, name_is_in_use } => (21, header, name_is_in_use.into()),
+            Self::Outdated => (22, 0, 0),
+            Self::HeartbeatDue(peer) => (23, 0, peer.into()),
             Self::Replicated { offset, outdated } => (30, offset, outdated.into()),
             Self::ReplicaJoined => (31, 0, 0),
         };
@@ -265,6 +277,25 @@ impl Keyspace for Mask<'_> {
 }
 
 impl Contents {
+    /// Returns a content for which the import from this source is older than the node timeout.
+    pub(crate) fn with_old_import(&self, id: u32, source: usize) -> u32 {
+        let Facts { state, shell, .. } = self.facts(id);
+        self.intern_with(
+            NodeState::clone(state),
+            Shell { old_imports: shell.old_imports | 1 << source, ..shell.clone() },
+        )
+    }
+
+    /// Returns [`Receipt::import_is_old`] for a message. If a replica has replaced its master, an import
+    /// from that master counts as one from the replica.
+    fn import_is_old(&self, at: usize, state: u32, link: Link, message: &Message) -> bool {
+        let facts = self.facts(state);
+        let speaker = facts.state.speaker(link, &message.header.sender, &self.configs[at].rules);
+        let claimer = message.tells_slots_of(speaker);
+        let master = claimer.and_then(|id| facts.state.peer(&id)?.master);
+        [claimer, master].iter().flatten().all(|id| facts.fresh_imports() & bit(id) == 0)
+    }
+
     /// Returns whether a heartbeat's pick names the candidate at this position.
     pub(crate) fn is_picked(&self, pick: Pick, candidate: usize) -> bool {
         if self.gossip_sets {
@@ -347,7 +378,9 @@ impl Contents {
         if differing.is_some() {
             outcome.wrong |= S16_APPLIES;
         }
-        outcome.to = self.intern_with(taken.after, Shell { differing });
+        let old_imports =
+            self.facts(actor.state).shell.old_imports & sources(&taken.after) & !stamped(&taken.effects);
+        outcome.to = self.intern_with(taken.after, Shell { differing, old_imports });
         outcome.epoch_beyond = self.facts(outcome.to).epoch_beyond;
         outcome
     }
@@ -355,7 +388,6 @@ impl Contents {
     /// Executes an effect. What it does to keys, disks and links goes into the outcome, which
     /// `World::land` applies.
     fn execute(&self, effect: &Effect, taken: &Taken, shell: &mut Executed, outcome: &mut Outcome) {
-        let bit = |id: &NodeId| position_of(id).map_or(0, |i| 1 << i);
         match effect {
             Effect::Persist { fsync } => outcome.persist = Some(*fsync),
             Effect::Send { to, message } => {
@@ -444,8 +476,8 @@ impl Contents {
                 from_ip: address_of(from).0.into(),
                 local_ip: address_of(at).0.into(),
                 fail_expired: expired,
-                // Within the node timeout gossip has spread every epoch.
-                import_is_old: false,
+                import_is_old: self.import_is_old(at, state, link, &message),
+                // Only a message on a new connection reads this.
                 name_is_in_use: false,
                 pong_news: Vec::new(),
             };
@@ -493,6 +525,20 @@ impl Contents {
             In::Restart(_) => Input::Start,
             In::BeforeSleep => Input::BeforeSleep,
             In::ReplicaJoined => Input::ReplicaJoined,
+            In::SecondNode { header, name_is_in_use } => {
+                let mut header = self.headers.get(header).header.clone();
+                header.address.ip = address_of(MAX_NODES).0.into();
+                let body = Body::Heartbeat { kind: Heartbeat::Ping, gossip: Vec::new(), hostname: None };
+                let mut input = receive(Link::Inbound(None), Message { header, body }, true);
+                if let Input::Receive { receipt, .. } = &mut input {
+                    receipt.name_is_in_use = name_is_in_use;
+                }
+                input
+            }
+            In::Outdated => {
+                Input::Replicated { offset: self.facts(state).state.myself().offset, outdated: true }
+            }
+            In::HeartbeatDue(peer) => Input::HeartbeatDue { to: node_id(peer.into()), dice: Dice::Least },
             In::MasterSlots(id) => Input::MasterSlots(Box::new(self.own_slots.get(id).clone())),
             In::HasAllData => Input::Replicated { offset: ALL_DATA, outdated: false },
             In::Replicated { offset, outdated } => Input::Replicated { offset: offset.into(), outdated },
@@ -527,6 +573,35 @@ impl Contents {
             always: state.gossip_pfail(rules).collect(),
         }
     }
+}
+
+impl Facts {
+    /// Returns the sources of imports that ended less than one node timeout ago, as bits.
+    pub(crate) fn fresh_imports(&self) -> u8 {
+        let stamped = match &self.shell.differing {
+            Some(shell) => shell.imports.iter().fold(0, |all, (_, source)| all | bit(source)),
+            None => sources(&self.state),
+        };
+        stamped & !self.shell.old_imports
+    }
+}
+
+/// Returns the bit of a node, or 0 if it has no position.
+fn bit(id: &NodeId) -> u8 {
+    position_of(id).map_or(0, |i| 1 << i)
+}
+
+/// Returns the sources of a node's recent imports, as bits.
+fn sources(state: &NodeState) -> u8 {
+    state.recent_imports().values().fold(0, |all, source| all | bit(source))
+}
+
+/// Returns the nodes from which an import has just ended, as bits.
+fn stamped(effects: &Effects) -> u8 {
+    effects.0.iter().fold(0, |all, effect| match effect {
+        Effect::Stamp { node, stamp: Stamp::TookOver } => all | bit(node),
+        _ => all,
+    })
 }
 
 impl Outcome {

@@ -60,14 +60,15 @@ impl World {
             self.stream_faults(s, steps);
         }
         self.taken_addresses(s, steps);
+        self.time_limits(s, steps);
     }
 
     /// Returns the node that handles an input in the step of a fault, with that input. Properties of
     /// steps judge this node.
-    pub(crate) fn input_of_fault(&self, _: &Rest, incident: Incident) -> Option<(usize, In)> {
+    pub(crate) fn input_of_fault(&self, s: &Rest, incident: Incident) -> Option<(usize, In)> {
         match incident.kind {
             FaultKind::TakenAddress => self.pong_of_new_node(incident),
-            _ => None,
+            _ => self.input_at_time_limit(s, incident),
         }
     }
 

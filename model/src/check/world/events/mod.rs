@@ -14,4 +14,5 @@ pub(super) mod replication;
 pub(super) mod retries;
 pub(super) mod streams;
 pub(super) mod sync;
+pub(super) mod time_limits;
 pub(super) mod timers;

@@ -23,13 +23,15 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::renaming::Renaming;
 use crate::check::explore::{Interner, Mix, Table};
 use crate::check::scenario::{Account, MAX_NODES, Scenario, ScenarioError, link_bit};
 use crate::check::world::events::links::{is_reply, link, source, target};
+use crate::check::world::shell::Shell;
 use crate::check::world::state::{Rest, WorldState};
-use crate::check::world::store::contents::Contents;
+use crate::check::world::store::contents::{Contents, Facts};
 use crate::check::world::store::messages::{Item, Messages, What};
 use crate::check::world::verdict::ballots::Ballots;
 
@@ -269,7 +271,11 @@ impl Symmetry {
     }
 
     fn contents(&self, all: &Contents, id: u32) -> &[u32] {
-        self.images(&self.contents, id, |way| all.intern(way.node(&all.facts(id).state)))
+        let Facts { state, shell, .. } = all.facts(id);
+        self.images(&self.contents, id, |way| {
+            let differing = shell.differing.as_ref().map(|it| Arc::new(it.renamed(way)));
+            all.intern_with(way.node(state), Shell { differing, ..shell.clone() })
+        })
     }
 
     fn headers(&self, all: &Contents, id: u32) -> &[u32] {

@@ -24,6 +24,7 @@ impl World {
         let (mut doubts, mut apart) = (0, s.cut_links);
         for (account, left) in self.accounts.iter().zip(s.budgets) {
             match account.kind.row().suspicion {
+                Suspicion::OfAny => dazed = u8::MAX,
                 _ if left == 0 => {}
                 Suspicion::None => {}
                 Suspicion::OfNode => away |= account.nodes,

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use crate::config::Config;
 use crate::input::{Input, Timer};
 use crate::state::NodeState;
+use crate::state::value::Renaming;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
 
@@ -162,6 +163,30 @@ impl Executed {
             format!("no longer knows {}, but no effect has dropped its connections", name(peer))
         } else {
             "has a new cluster state, but no effect has logged it".into()
+        }
+    }
+
+    /// Returns the shell after exchangeable nodes have changed places.
+    pub(crate) fn renamed(&self, way: &dyn Renaming) -> Self {
+        let (name, node) = (|id| way.name(id), |state: &NodeState| state.renamed(way));
+        let timer = |timer: &Timer| match *timer {
+            Timer::ReportExpires { subject, reporter } => {
+                Timer::ReportExpires { subject: name(subject), reporter: name(reporter) }
+            }
+            Timer::BlacklistExpires(id) => Timer::BlacklistExpires(name(id)),
+            Timer::VoteExpires(id) => Timer::VoteExpires(name(id)),
+            other => other,
+        };
+        let version = |it: &Version| it.earlier().map_or(it.clone(), |old| Version::Of(Arc::new(node(old))));
+        Self {
+            timers: self.timers.iter().map(timer).collect(),
+            routes: version(&self.routes),
+            told: version(&self.told),
+            master: self.master.map(name),
+            peers: self.peers.iter().copied().map(name).collect(),
+            failed: self.failed.iter().copied().map(name).collect(),
+            imports: self.imports.iter().map(|&(at, source)| (way.slot(at), name(source))).collect(),
+            ..*self
         }
     }
 }

@@ -194,7 +194,9 @@ impl World {
             list.condition("", "in handshake with a node");
         }
         for &(peer, there) in &self.contents.facts(cell.state).wrong_addresses {
-            list.condition(format!("looks for {} at the address of", self.name(peer)), self.name(there));
+            let there =
+                if usize::from(there) < self.shape.nodes { self.name(there) } else { "a second node" };
+            list.condition(format!("looks for {} at the address of", self.name(peer)), there);
         }
         for peer in state.peers().iter().filter(|p| p.no_address()) {
             list.condition("", format!("lacks the address of {}", self.named(&peer.id)));

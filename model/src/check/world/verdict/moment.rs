@@ -43,6 +43,7 @@ impl Moment for At<'_> {
             | Fact::SeenMaster
             | Fact::SeenReplica
             | Fact::SeenReplicaOf
+            | Fact::SeenAddress
             | Fact::SeenPfail
             | Fact::SeenFail => self.opinion(fact, of),
             Fact::Written => self.s.keys[of as usize].written.into(),
@@ -123,6 +124,7 @@ impl At<'_> {
             Fact::SeenMaster => peer.is_master().into(),
             Fact::SeenReplica => peer.is_replica().into(),
             Fact::SeenReplicaOf => self.named(peer.master.filter(|_| peer.is_replica()).as_ref()),
+            Fact::SeenAddress => (peer.address == self.facts(both & 0xff).state.myself().address).into(),
             Fact::SeenPfail => peer.is_pfail().into(),
             Fact::SeenFail => peer.is_fail().into(),
             _ => 0,
