@@ -5,6 +5,7 @@ mod absence;
 mod abstraction;
 mod bad_input;
 mod bad_input_seeds;
+mod effects;
 mod exchangeable;
 mod failure_detection;
 mod faults;

@@ -16,7 +16,7 @@ use core::fmt;
 use std::collections::BTreeMap;
 
 use crate::effect::{Effect, Stamp};
-use crate::input::{Arrival, Dice, Receipt};
+use crate::input::{Arrival, Dice, Input, Receipt};
 use crate::note::Note;
 use crate::protocol::command::{Command, SetSlot};
 use crate::protocol::step::StepContext;
@@ -152,6 +152,20 @@ impl NodeState {
         if self.reports_slots(&cx.config.rules) && !cx.out.0.contains(&Effect::TellReplicas) {
             cx.out.push(Effect::TellReplicas);
         }
+    }
+
+    /// Returns my last report, if an input can change it on the side. FORGET and RESET close slots, and
+    /// an open slot follows the node that replaces its source or target. The step compares the report
+    /// at its end, so that no such rule has to remember my replicas.
+    pub(crate) fn report_that_may_change(&self, input: &Input, rules: &Rules) -> Option<OwnSlots> {
+        let may_change = match input {
+            Input::Command { .. } => true,
+            Input::Receive { .. } | Input::Timer(_) => {
+                !self.migrating.is_empty() || !self.importing.is_empty()
+            }
+            _ => false,
+        };
+        (may_change && self.reports_slots(rules)).then(|| self.own_slots())
     }
 
     /// Whether I am a master that keeps its replicas informed of its slots now.

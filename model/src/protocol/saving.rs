@@ -87,6 +87,10 @@ impl NodeState {
         if let Some((effects, before)) = self.scratch.promise.whole.take() {
             *self = *before;
             out.0.truncate(effects);
+            // What the step has learned before the promise is kept, and may have changed the routes.
+            if core::mem::take(&mut self.scratch.routes_changed) {
+                out.push(Effect::RoutesChanged);
+            }
         }
         let Promise { epochs, kept, .. } = core::mem::take(&mut self.scratch.promise);
         let Some((config_epoch, current_epoch)) = epochs else { return };

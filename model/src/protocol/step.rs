@@ -59,6 +59,7 @@ impl NodeState {
         let sleeps = !config.split_before_sleep || matches!(input, Input::BeforeSleep);
         let was_stopped = self.successor().is_some();
         let was_held_back = self.is_held_back(config);
+        let reported = self.report_that_may_change(&input, &config.rules);
         match input {
             Input::Start => self.start(&mut cx),
             Input::Receive { link, message, receipt, dice } => {
@@ -86,6 +87,9 @@ impl NodeState {
         }
         if was_stopped && self.successor().is_none() {
             // My slots may have changed while I reported nothing.
+            self.own_slots_changed(&mut cx);
+        }
+        if reported.is_some_and(|before| !before.equals_but_for_epoch(&self.own_slots())) {
             self.own_slots_changed(&mut cx);
         }
         if !was_held_back && self.is_held_back(config) {
