@@ -193,7 +193,8 @@ kinds! {
     /// Replicas that are without their master for longer than `cluster-replica-validity-factor` allows.
     /// Such a replica is no candidate until it has the data of a running master again.
     outdated_replicas: OutdatedReplica = of_nodes("replica outdated", "replicas outdated")
-        .steps(&["{node} has been without its master for too long"]);
+        .steps(&["{node} has been without its master for too long"])
+        .wants(|s| s.streams.is_none(), "no table [streams]");
 
     /// Requests to stop all writes (MFSTART) that a replica repeats, because its master has not answered
     /// by the next cron. Only a replica with the hardened rules does so.

@@ -429,7 +429,8 @@ impl World {
     /// correct master repeats the report about its slots, and that changes nothing.
     fn replica_joins(&self, s: &Rest, master: usize, steps: &mut Events<'_>) {
         let follows = |node| s.runs(node) && self.source_of_data(s, node) == Some(master as u8);
-        if (0..self.shape.nodes).any(follows) {
+        // With streams, a replica joins in a step of its synchronisation.
+        if !self.shape.streams && (0..self.shape.nodes).any(follows) {
             let outcome = self.contents.step(s.actor(master), In::ReplicaJoined);
             if outcome.changes(s.nodes[master].state) {
                 let doing = (Move::ReplicaJoins { master: master as u8 }, StepKind::Neither);
