@@ -31,7 +31,7 @@ const SOURCES: &[(&str, &str)] = &[
     ("shard/sync", include_str!("../shard/sync.rs")),
     ("shard/files", include_str!("../shard/files.rs")),
     ("route", include_str!("../route.rs")),
-    ("protocol/returning", include_str!("../protocol/returning.rs")),
+    ("shard/admission", include_str!("../shard/admission.rs")),
     ("protocol/saving", include_str!("../protocol/saving.rs")),
     ("protocol/step", include_str!("../protocol/step.rs")),
 ];

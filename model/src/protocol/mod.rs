@@ -16,6 +16,5 @@ pub(crate) mod ownership;
 pub(crate) mod publish;
 pub(crate) mod receive;
 pub(crate) mod replica_migration;
-pub(crate) mod returning;
 pub(crate) mod saving;
 pub(crate) mod step;

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
+use super::admission::{Admission, Busy, Gap, Objection, Return, Witness};
 use super::name::Bus;
 use super::origin::{HeldData, Origin};
 use super::service::Wait;
-use crate::protocol::returning::{Admission, Busy, Gap, Objection, Return, Witness};
 use crate::rules::Rules;
 use crate::state::Saved;
 use crate::types::address::Address;

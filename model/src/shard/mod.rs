@@ -37,6 +37,7 @@
 //! assert_eq!(master.continuation(&written, id.as_bytes(), offset), Ok(0));
 //! ```
 
+pub(crate) mod admission;
 pub mod conf;
 pub mod confirmation;
 mod files;

@@ -8,7 +8,7 @@ use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Rest, Stage};
 use crate::check::world::store::edit::{Bound, Next, Only, Removal};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
-use crate::protocol::returning::{Admission, Busy, Return, Witness};
+use crate::shard::admission::{Admission, Busy, Return, Witness};
 use crate::types::files::{FileReport, Progress};
 
 /// The step in which a fault that lasts for a while is over: the second one in its row.

@@ -13,7 +13,7 @@ use crate::check::world::state::{Label, Life, Rest};
 use crate::check::world::store::data::{Data, File, Files, Link, Writes};
 use crate::check::world::store::edit::Next;
 use crate::check::world::store::successors::Events;
-use crate::protocol::returning::{Admission, Objection};
+use crate::shard::admission::{Admission, Objection};
 use crate::shard::{
     Answer, Contact, Event, FilePlace, Inquiry, InquiryEvent, Lineage, Origin, Outcome, Own, Request, Seed,
     Service, file_report,
