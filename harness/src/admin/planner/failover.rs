@@ -15,6 +15,7 @@ use super::trial::Trial;
 use super::{Faults, Part, Way};
 use crate::admin::manager::{self, Survey};
 use crate::admin::reshard::short;
+use crate::admin::resp::info_field;
 
 /// A replica that shall replace its master.
 #[derive(Clone, Debug)]
@@ -55,8 +56,7 @@ impl Successor {
             replica.view.iter().any(|seen| seen.id == id && seen.flags.any(Flags::PFAIL.with(Flags::FAIL)));
         let replica = replica.id;
         let info = survey.peer(&replica)?.text(&["INFO", "replication"])?;
-        let field =
-            |name: &str| info.lines().find_map(|line| line.trim_end().strip_prefix(name)?.strip_prefix(':'));
+        let field = |name: &str| info_field(&info, name);
         if let Some(write) = field(UNAPPLIED).filter(|write| !write.is_empty()) {
             return Err(io::Error::other(format!(
                 "{entry} cannot be promoted: it could not apply a write of its master ({}), and lacks that write",

@@ -8,7 +8,7 @@ use slotproof_model::rules::{Product, Version, parse_version};
 
 use super::limits::{MAX_FIELDS, MAX_TEXT};
 use crate::admin::reshard::{Peer, short};
-use crate::admin::resp::Value;
+use crate::admin::resp::{Value, info_fields};
 
 /// An answer, or the reason why a node that runs has not given it.
 pub(crate) type Told<T> = Result<T, String>;
@@ -47,7 +47,7 @@ impl Info {
         if text.lines().count() > MAX_FIELDS {
             return Err(format!("the reply has more than {MAX_FIELDS} lines, which is the limit"));
         }
-        let fields = text.lines().filter_map(|line| line.trim_end().split_once(':'));
+        let fields = info_fields(&text);
         Ok(Self(fields.map(|(name, value)| (name.to_string(), value.to_string())).collect()))
     }
 
