@@ -1,6 +1,8 @@
 //! Tests what the conformance check finds, and where: a changed effect, a missing input, other
 //! rules, a server that skips an fsync, and a damaged byte.
 
+mod shard;
+
 use std::path::{Path, PathBuf};
 
 use slotproof::lab::conform::{Difference, conform};

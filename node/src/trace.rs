@@ -1,5 +1,5 @@
 //! The trace of a run: the inputs of the protocol core, the effects that it asked for, and what the
-//! server did with them.
+//! server did with them. Between these records of the bus stand those of the shard ([`ShardEvent`]).
 //!
 //! A trace needs no other file. Its first record holds the configuration, with the rules, and the
 //! state in which the node began. A record consists of its length, its CRC-32 (4 bytes each,
@@ -7,6 +7,8 @@
 
 mod format_16;
 mod format_3;
+mod shard;
+mod tracer;
 
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Write};
@@ -14,6 +16,9 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use slotproof_model::{Config, Effect, Input, NodeId, NodeState, Slot, wire};
+
+pub use shard::{Entry, ShardEvent};
+pub(crate) use tracer::Tracer;
 
 /// The version of the format. It rises when the layout of a record changes, and when a step of the
 /// protocol changes. So a reader knows whether the steps of a trace are those of its own model.
@@ -199,8 +204,16 @@ impl TraceWriter {
 
     /// Appends a record.
     pub fn write(&mut self, what: Event) -> io::Result<()> {
-        let at_us = u64::try_from(self.begun.elapsed().as_micros()).unwrap_or(u64::MAX);
-        self.frame(&Record { at_us, what })
+        self.frame(&Record { at_us: self.now_us(), what })
+    }
+
+    /// Appends a record about the shard.
+    pub fn shard(&mut self, what: &ShardEvent) -> io::Result<()> {
+        self.frame(&(self.now_us(), shard::TAG, what))
+    }
+
+    fn now_us(&self) -> u64 {
+        u64::try_from(self.begun.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
     /// Appends the record of a step.
@@ -223,6 +236,9 @@ impl TraceWriter {
 
     fn frame(&mut self, value: &impl Serialize) -> io::Result<()> {
         let bytes = postcard::to_stdvec(value).map_err(io::Error::other)?;
+        if bytes.len() > MAX_RECORD {
+            return Err(io::Error::other(format!("a record has more than {MAX_RECORD} bytes")));
+        }
         self.file.write_all(&u32::try_from(bytes.len()).map_err(io::Error::other)?.to_le_bytes())?;
         self.file.write_all(&crc32fast::hash(&bytes).to_le_bytes())?;
         self.file.write_all(&bytes)
@@ -248,7 +264,8 @@ impl std::fmt::Display for TraceError {
 
 impl std::error::Error for TraceError {}
 
-/// Reads a trace.
+/// Reads a trace. As an iterator it returns only the records of the bus, and [`Self::next_entry`]
+/// returns all.
 #[derive(Debug)]
 pub struct TraceReader<R> {
     input: R,
@@ -293,11 +310,26 @@ impl<R: Read> TraceReader<R> {
         self.is_cut_off
     }
 
-    fn decode(&self, bytes: &[u8]) -> postcard::Result<Record> {
-        match self.version {
-            3 => format_3::record(bytes),
-            15 | 16 => format_16::record(bytes),
-            _ => postcard::from_bytes(bytes),
+    /// Returns the next record of either protocol. After an error it returns no more.
+    pub fn next_entry(&mut self) -> Option<Result<Entry, TraceError>> {
+        if self.ended {
+            return None;
+        }
+        let entry = self.frame().transpose()?.and_then(|bytes| {
+            let entry = self.decode(&bytes).map_err(|e| self.error(format!("not a record: {e}")))?;
+            self.advance(bytes.len());
+            Ok(entry)
+        });
+        self.ended = entry.is_err();
+        Some(entry)
+    }
+
+    fn decode(&self, bytes: &[u8]) -> postcard::Result<Entry> {
+        match (self.version, postcard::take_from_bytes(bytes)?) {
+            (3, _) => format_3::record(bytes).map(Entry::Bus),
+            (15 | 16, _) => format_16::record(bytes).map(Entry::Bus),
+            (_, ((at_us, shard::TAG), rest)) => postcard::from_bytes(rest).map(|it| Entry::Shard(at_us, it)),
+            _ => postcard::from_bytes(bytes).map(Entry::Bus),
         }
     }
 
@@ -350,22 +382,11 @@ impl<R: Read> Iterator for TraceReader<R> {
     type Item = Result<Record, TraceError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.ended {
-            return None;
-        }
-        let record = match self.frame() {
-            Ok(None) => return None,
-            Err(e) => Err(e),
-            Ok(Some(bytes)) => match self.decode(&bytes) {
-                Ok(record) => {
-                    self.advance(bytes.len());
-                    Ok(record)
-                }
-                Err(e) => Err(self.error(format!("not a record: {e}"))),
-            },
-        };
-        self.ended = record.is_err();
-        Some(record)
+        std::iter::from_fn(|| self.next_entry()).find_map(|entry| match entry {
+            Ok(Entry::Bus(record)) => Some(Ok(record)),
+            Ok(Entry::Shard(..)) => None,
+            Err(e) => Some(Err(e)),
+        })
     }
 }
 

@@ -14,6 +14,7 @@ const ROOMS: [&str; 18] = [
     "config",
     "net",
     "observe",
+    "trace",
     "io_threads",
     "persistence",
     "replication",
@@ -21,7 +22,6 @@ const ROOMS: [&str; 18] = [
     "engine",
     "clients",
     "commands",
-    "trace",
     "cluster",
     "run",
 ];

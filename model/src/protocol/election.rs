@@ -44,6 +44,7 @@ impl Election {
 
 /// How old a replica's data may be in an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Validity {
     /// `cluster-replica-validity-factor`; with 0 data is never too old.
     pub factor: u64,

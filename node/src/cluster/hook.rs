@@ -17,7 +17,7 @@ use crate::engine::{Call, ClusterHook, Server};
 use crate::net::{Connection, PortListener};
 use crate::replication::seed;
 use crate::resp::Args;
-use crate::trace::Event;
+use crate::trace::{Event, ShardEvent};
 
 /// How many waiting connections of the bus a node looks at in one go, while it has not joined.
 const MOST_CALLS: usize = 64;
@@ -32,7 +32,12 @@ fn is_from_node(stream: Connection) -> bool {
 impl Cluster {
     /// Decides over a reply that relies on a replica.
     pub(super) fn decide_reply(&self, wait: &Wait) -> Verdict {
-        confirmation::decide(&self.config, wait)
+        let verdict = confirmation::decide(&self.config, wait);
+        // A held reply is judged again and again, and it is always safe to hold it.
+        if verdict != Verdict::Hold {
+            self.trace.shard(|| ShardEvent::Reply { wait: wait.clone(), verdict });
+        }
+        verdict
     }
 }
 
@@ -73,6 +78,8 @@ impl Hook {
 impl ClusterHook for Hook {
     fn command(&mut self, call: &mut Call<'_>) {
         if self.joined.is_none() && ends_wait(&call.args.from(1).iter().collect::<Vec<_>>()) {
+            let words = || call.args.from(1).iter().map(<[u8]>::to_vec).collect();
+            self.node.borrow().trace.shard(|| ShardEvent::Operator(words()));
             call.control.log.warning("An operator changes the cluster, so I join it without asking a peer.");
             call.control.end_loading();
             if let Err(why) = self.loaded(&mut call.server()) {
@@ -217,7 +224,7 @@ impl ClusterHook for Hook {
     fn shutdown(&mut self, _: &mut Server<'_>) {
         let mut cluster = self.node.borrow_mut();
         cluster.end_trace(true);
-        cluster.trace = None;
+        cluster.trace.close();
         cluster.save_again();
     }
 }

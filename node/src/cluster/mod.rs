@@ -31,7 +31,7 @@ use crate::disk::is_full;
 use crate::engine::{Control, Server, Shared};
 use crate::net::{Dialer, bind_listener, bind_names};
 use crate::observe::unix_micros;
-use crate::trace::{Event, TraceWriter, frame_hash};
+use crate::trace::{Event, ShardEvent, TraceWriter, Tracer, frame_hash};
 pub(crate) use admission::inquiry::{Inquiry, limit};
 use bus::clocks::{Clocks, Millis, Shown};
 use bus::cron::Pacing;
@@ -58,7 +58,7 @@ pub(crate) struct Cluster {
     /// The state that this process last wrote to the file, without time stamps. Absent if that is
     /// not known.
     written: Option<Saved>,
-    trace: Option<TraceWriter>,
+    trace: Tracer,
     statistics: Statistics,
     node_timeout: Millis,
     link_limit: usize,
@@ -104,7 +104,7 @@ pub(crate) fn start(
     if listeners.is_empty() {
         return Err(StartError(format!("Failed listening on port {port} (cluster, bind {bind}), aborting.")));
     }
-    let inquiry = Inquiry::new(cluster.core.saved(), cluster.config.rules);
+    let inquiry = Inquiry::new(cluster.core.saved(), cluster.config.rules, cluster.trace.clone());
     server.control.cluster =
         Some(Box::new(Hook { node: Rc::new(RefCell::new(cluster)), listeners, joined: None }));
     Ok(inquiry)
@@ -160,7 +160,7 @@ impl Cluster {
             file,
             reports: Reports::load(&path).map_err(StartError)?,
             written: None,
-            trace: None,
+            trace: Tracer::default(),
             statistics: Statistics::default(),
             node_timeout: server.control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs(),
             link_limit: usize::MAX,
@@ -190,7 +190,10 @@ impl Cluster {
             // The save above may have taken long, and the stamps of the trace count from now.
             let wall_us = u64::try_from(unix_micros()).unwrap_or(0);
             match TraceWriter::create(&trace, wall_us, cluster.node_timeout, &cluster.config, &cluster.core) {
-                Ok(writer) => cluster.trace = Some(writer),
+                Ok(writer) => {
+                    cluster.trace = Tracer::new(writer, Rc::clone(&cluster.log));
+                    server.control.replication.trace_to(cluster.trace.clone());
+                }
                 Err(e) if is_full(&e) => {
                     cluster.log.warning(&format!("There is no trace, it can't be written: {e}"))
                 }
@@ -227,7 +230,7 @@ impl Cluster {
             let result = write_file(file, written, core, links, clocks, fsync || unsaved.is_some());
             saving.insert(result).clone()
         };
-        if self.trace.is_some() {
+        if self.trace.is_on() {
             let keys = Recorded { keyspace: &server.data.dbs[0], answers: RefCell::default() };
             core.step_and_save(config, input.clone(), &keys, &mut out, save);
             let digest = core.digest();
@@ -399,7 +402,7 @@ impl Cluster {
             pings = *kind == slotproof_model::Heartbeat::Ping;
         }
         let mut bytes = wire::encode(&message);
-        let frame = if self.trace.is_some() { frame_hash(&bytes) } else { 0 };
+        let frame = if self.trace.is_on() { frame_hash(&bytes) } else { 0 };
         self.add_report(number, &mut bytes);
         if !self.links.send(number, bytes, self.link_limit) {
             return self.traced(|t| t.write(Event::Unsent));
@@ -448,7 +451,7 @@ impl Cluster {
         if let Some(id) = speaker {
             self.clocks.at(id).data_received = now;
         }
-        if self.trace.is_some() {
+        if self.trace.is_on() {
             let (frame, from) = (frame_hash(&wire::without_greeting(bytes)), message.header.sender);
             self.traced(|t| t.write(Event::Received { link: number, from, frame }));
         }
@@ -586,6 +589,8 @@ impl Cluster {
         let outdated = lineage.is_outdated(validity, silent_ms)
             || lineage.waits_for_link(&self.core, &self.config.rules);
         if self.core.myself().offset != offset || self.core.is_outdated() != outdated {
+            let position = server.control.replication.position();
+            self.trace.shard(|| ShardEvent::Standing { offset: position, validity, silent_ms });
             self.input(server, Input::Replicated { offset, outdated }, None);
         }
     }
@@ -596,13 +601,8 @@ impl Cluster {
     }
 
     /// Writes to the trace. If that fails, the trace ends, and the node continues.
-    fn traced(&mut self, write: impl FnOnce(&mut TraceWriter) -> std::io::Result<()>) {
-        if let Some(trace) = &mut self.trace
-            && let Err(e) = write(trace)
-        {
-            self.log.warning(&format!("The trace ends here, it can't be written: {e}"));
-            self.trace = None;
-        }
+    fn traced(&self, write: impl FnOnce(&mut TraceWriter) -> std::io::Result<()>) {
+        self.trace.write(write);
     }
 
     fn end_trace(&mut self, well: bool) {

@@ -30,6 +30,7 @@ use crate::observe::{Log, unix_micros};
 use crate::persistence::saving::run_save;
 use crate::persistence::{FileReader, FileWriter, Replacement};
 use crate::persistence::{LoadRules, LoadStep, RdbLoad};
+use crate::trace::ShardEvent;
 
 /// This much may wait to be written to the disk, in bytes.
 const MOST_UNWRITTEN: usize = 16 << 20;
@@ -453,7 +454,15 @@ impl Server<'_> {
     /// Whether this replica has writes that its master has not loaded at its start.
     fn is_ahead_of(&self, start: &Start) -> bool {
         let replication = &self.control.replication;
-        replication.lineage().saves_before_dump(replication.position(), self.has_keys(), start)
+        let (offset, has_keys) = (replication.position(), self.has_keys());
+        let saves = replication.lineage().saves_before_dump(offset, has_keys, start);
+        replication.trace().shard(|| ShardEvent::BeforeDump {
+            offset,
+            has_keys,
+            start: start.clone(),
+            saves,
+        });
+        saves
     }
 
     fn drop_old_data(&mut self) {

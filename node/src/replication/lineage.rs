@@ -9,6 +9,7 @@ use super::{Backlog, History, Replication};
 use crate::engine::Server;
 use crate::observe::{random_hex, unix_micros};
 use crate::persistence::aof::boot_number;
+use crate::trace::{ShardEvent, Tracer};
 
 /// The lineage of this server. Only [`Server::lineage_step`] changes it.
 #[derive(Debug)]
@@ -16,11 +17,29 @@ pub(super) struct Driven {
     state: Lineage,
     /// The result of [`Replication::history`], until the next step.
     shown: OnceCell<History>,
+    /// The seed of the first state.
+    first: Seed,
+    trace: Tracer,
+}
+
+impl Driven {
+    /// Makes a step, and records it.
+    #[cold]
+    fn traced_step(&mut self, after: &mut Stream, event: Event) -> Outcome {
+        let stream = *after;
+        let outcome = self.state.step(after, event.clone());
+        self.trace.shard(|| match event {
+            Event::Writes | Event::Repeats(_) => ShardEvent::Write { stream, event },
+            _ => ShardEvent::Step { stream, event, outcome, after: Box::new((*after, self.state.clone())) },
+        });
+        outcome
+    }
 }
 
 impl Default for Driven {
     fn default() -> Self {
-        Self { state: Lineage::new(seed()), shown: OnceCell::new() }
+        let first = seed();
+        Self { state: Lineage::new(first), shown: OnceCell::new(), first, trace: Tracer::default() }
     }
 }
 
@@ -31,6 +50,17 @@ pub(crate) fn seed() -> Seed {
 }
 
 impl Replication {
+    /// Records the decisions of the shard from now on. The lineage has made no step yet.
+    pub(crate) fn trace_to(&mut self, trace: Tracer) {
+        trace.shard(|| ShardEvent::Begins(self.lineage.first));
+        self.lineage.trace = trace;
+    }
+
+    /// The trace of this node.
+    pub(crate) fn trace(&self) -> &Tracer {
+        &self.lineage.trace
+    }
+
     /// The history to which the data belongs, and the role of this server in it.
     pub(crate) fn lineage(&self) -> &Lineage {
         &self.lineage.state
@@ -56,7 +86,10 @@ impl Server<'_> {
     pub(crate) fn lineage_step(&mut self, event: Event) -> Outcome {
         let before = self.stream();
         let (mut stream, replication) = (before, &mut self.control.replication);
-        let outcome = replication.lineage.state.step(&mut stream, event);
+        let outcome = match replication.trace().is_on() {
+            false => replication.lineage.state.step(&mut stream, event),
+            true => replication.lineage.traced_step(&mut stream, event),
+        };
         replication.lineage.shown.take();
         if stream != before {
             (replication.position, replication.backlog) =

@@ -22,6 +22,7 @@ use crate::engine::{Close, Shared};
 use crate::net::{Client, Dialer, Login, is_timeout, line, probe};
 use crate::observe::{Log, unix_micros};
 use crate::resp::{parse_i64, write_request};
+use crate::trace::ShardEvent;
 
 /// How long the next attempt waits after a failure.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -276,7 +277,7 @@ async fn shake_hands(
         if reply.starts_with('$') {
             reply = wire.line().await.map_err(silent)?;
         }
-        check_name(&log, name, &reply, (dialer(shared), host, bus_port)).await?;
+        check_name(shared, name, &reply, (host, bus_port)).await?;
     }
     let port = [&b"REPLCONF"[..], b"listening-port", port.as_bytes()];
     let ip = [&b"REPLCONF"[..], b"ip-address", &ip];
@@ -296,12 +297,19 @@ async fn shake_hands(
 }
 
 /// Judges the reply of a server to CLUSTER MYID. `bus` is the address of the cluster bus of the node `name`.
-async fn check_name(log: &Log, name: NodeId, reply: &str, bus: (Dialer, &str, u16)) -> Result<(), Ended> {
-    let told = NameReply::parse(reply);
-    let mut check = shard::check_name(name, told, None);
-    if check == NameCheck::AskBus {
-        check = shard::check_name(name, told, Some(probe::ask(bus.0, bus.1, bus.2).await));
-    }
+async fn check_name(shared: &Shared, name: NodeId, reply: &str, bus: (&str, u16)) -> Result<(), Ended> {
+    let (log, told) = (log(shared), NameReply::parse(reply));
+    let bus = match shard::check_name(name, told, None) {
+        NameCheck::AskBus => Some(probe::ask(dialer(shared), bus.0, bus.1).await),
+        _ => None,
+    };
+    let check = shard::check_name(name, told, bus);
+    shared.borrow().control.replication.trace().shard(|| ShardEvent::Name {
+        wanted: name,
+        reply: told,
+        bus,
+        check,
+    });
     if check != NameCheck::Accept {
         log.warning(&format!(
             "I keep my data, because the server at the address of {name} has not shown that it is that \
@@ -325,6 +333,12 @@ async fn ask_for_stream(shared: &Shared, wire: &mut Wire) -> Result<Answer, Ende
         let replication = &shared.borrow().control.replication;
         let is_failover = replication.failover.as_ref().is_some_and(|failover| failover.is_in_progress());
         let (id, offset) = replication.lineage().request(replication.position());
+        let position = replication.position();
+        replication.trace().shard(|| ShardEvent::Request {
+            offset: position,
+            id: id.to_owned(),
+            from: offset,
+        });
         (id.to_owned(), offset, is_failover)
     };
     if offset >= 0 {

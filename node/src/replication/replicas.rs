@@ -10,6 +10,7 @@ use super::{Link, Replication};
 use crate::config::key;
 use crate::engine::{Blocked, Close, Command, Control, Flag, Place, Server, Session, Unblocked, Waiting};
 use crate::replication::Backlog;
+use crate::trace::ShardEvent;
 
 /// The stage of a replica's synchronization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -229,7 +230,12 @@ impl Server<'_> {
         // Earlier writes are part of the stream.
         self.hand_over();
         let stream = self.stream();
-        let position = match self.control.replication.lineage().continuation(&stream, id, offset) {
+        let result = self.control.replication.lineage().continuation(&stream, id, offset);
+        self.control.replication.trace().shard(|| {
+            // An id has 40 bytes, so the start of a longer text does not match either.
+            ShardEvent::Continuation { stream, id: id[..id.len().min(64)].to_vec(), from: offset, result }
+        });
+        let position = match result {
             Ok(position) => position,
             Err(why) => {
                 self.log_full_sync(client, why, id, offset);

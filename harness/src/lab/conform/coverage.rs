@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use slotproof_model::{Body, Command, Effect, Effects, Heartbeat, Input, NodeState, Note, SetSlot, Timer};
 
-/// The rules that can be recognised in a trace.
+/// The rules of the bus that can be recognised in a trace. See also [`super::SHARD_RULES`].
 pub const RULES: [&str; 62] = [
     "handshake: a MEET was sent",
     "handshake: a stranger's MEET was taken in",
@@ -115,7 +115,7 @@ impl Coverage {
 
     /// Returns the rules that were not exercised.
     pub fn missing(&self) -> impl Iterator<Item = &'static str> + '_ {
-        RULES.into_iter().filter(|r| !self.0.contains_key(r))
+        RULES.into_iter().chain(super::SHARD_RULES.iter().copied()).filter(|r| !self.0.contains_key(r))
     }
 
     /// Counts the rules that a step exercised.

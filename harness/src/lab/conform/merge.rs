@@ -11,7 +11,7 @@ use slotproof_model::check::properties::{
     NodeStep, s4_epoch_monotone, s5_applies, s5_fail_quorum, s9_no_stale_owner_serve, voters_among,
 };
 use slotproof_model::{Effect, Effects, Epoch, Input, NodeId, Note, Slot, SlotSet};
-use slotproof_node::trace::{Event, Record, TraceReader};
+use slotproof_node::trace::{Entry, Event, Record, TraceReader};
 
 use super::{Coverage, Difference, Replay, Replayed, open};
 
@@ -100,23 +100,22 @@ impl TraceCursor {
     }
 
     fn advance(&mut self) -> Result<(), Box<Difference>> {
-        self.next = match self.reader.next() {
-            None => {
-                self.done = true;
-                None
+        self.next = loop {
+            match self.reader.next_entry() {
+                Some(Ok(Entry::Bus(record))) => break Some(record),
+                // No other trace depends on these, so they need not wait for their turn.
+                Some(Ok(Entry::Shard(_, event))) => self.replay.take_shard(event)?,
+                Some(Ok(_)) => return Err(self.replay.difference("a record of an unknown kind", None, None)),
+                // A killed node may leave an incomplete last record.
+                Some(Err(e)) if !self.reader.is_cut_off() => {
+                    let mut d = self.replay.difference(e.problem.clone(), None, None);
+                    d.record = e.record;
+                    return Err(d);
+                }
+                None | Some(Err(_)) => break None,
             }
-            // A killed node may leave an incomplete last record.
-            Some(Err(_)) if self.reader.is_cut_off() => {
-                self.done = true;
-                None
-            }
-            Some(Err(e)) => {
-                let mut d = self.replay.difference(e.problem.clone(), None, None);
-                d.record = e.record;
-                return Err(d);
-            }
-            Some(Ok(record)) => Some(record),
         };
+        self.done = self.next.is_none();
         Ok(())
     }
 

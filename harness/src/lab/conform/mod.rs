@@ -3,12 +3,14 @@
 //! [`Replay`] replays one trace. Every effect and digest must be that of the model. The shell (the
 //! part of the server around the protocol) must have done exactly what the effects say. [`conform`]
 //! merges the traces of a cluster. Each received frame must be one that its peer sent, and the
-//! properties are checked during the run.
+//! properties are checked during the run. The decisions of the shard are replayed too: histories and
+//! offsets, synchronization, admission after a start, and held replies.
 
 mod coverage;
 mod format_3;
 mod merge;
 mod replay;
+mod shard;
 
 use std::fs::File;
 use std::io::BufReader;
@@ -17,6 +19,7 @@ use std::path::{Path, PathBuf};
 pub use coverage::{Coverage, RULES};
 pub use merge::{Report, conform};
 pub use replay::{Replay, Replayed};
+pub use shard::SHARD_RULES;
 use slotproof_node::trace::{Beginning, TraceReader};
 
 /// The greatest number of traces in one run.

@@ -4,9 +4,10 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use slotproof_model::{Body, Config, Effect, Effects, Input, Keyspace, NodeId, NodeState, Slot, wire};
-use slotproof_node::trace::{Answer, Beginning, Event, Record, frame_hash, release_of};
+use slotproof_node::trace::{Answer, Beginning, Event, Record, ShardEvent, frame_hash, release_of};
 
 use super::coverage::Coverage;
+use super::shard::{self, Mismatch, Shard};
 use super::{Difference, format_3};
 
 /// A trace that is being replayed, with the state of the node after the last record.
@@ -32,6 +33,8 @@ pub struct Replay {
     /// Whether nodes.conf lacks changes, because writing it has failed.
     behind: bool,
     ended: bool,
+    /// Present from the first record about the shard on. Formats before 17 have none.
+    shard: Option<Shard>,
     /// The rules that the run exercised.
     pub coverage: Coverage,
 }
@@ -84,6 +87,7 @@ impl Replay {
             arrived: None,
             behind: false,
             ended: false,
+            shard: None,
             coverage: Coverage::default(),
         }
     }
@@ -142,7 +146,29 @@ impl Replay {
         })
     }
 
-    /// Replays the next record.
+    /// Replays the next record, if it is one about the shard.
+    pub fn take_shard(&mut self, event: ShardEvent) -> Result<(), Box<Difference>> {
+        self.record += 1;
+        let rule = match (&mut self.shard, event) {
+            _ if self.ended => Err(shard::problem("a record behind the end")),
+            (Some(shard), event) => shard.take(event, &self.config, &self.state),
+            (None, ShardEvent::Begins(seed)) => {
+                self.shard = Some(Shard::new(seed, &self.state));
+                Ok(None)
+            }
+            (None, _) => Err(shard::problem("the first record about the shard is missing")),
+        };
+        if let Some(rule) = rule.map_err(|it| self.mismatch(it))? {
+            self.coverage.note(rule);
+        }
+        Ok(())
+    }
+
+    fn mismatch(&self, (problem, model, trace): Mismatch) -> Box<Difference> {
+        self.difference(problem, model, trace)
+    }
+
+    /// Replays the next record, if it is one about the bus.
     pub fn take(&mut self, record: Record) -> Result<Replayed, Box<Difference>> {
         self.record += 1;
         if self.ended {
@@ -255,6 +281,9 @@ impl Replay {
     ) -> Result<Replayed, Box<Difference>> {
         self.nothing_left()?;
         self.steps += 1;
+        if let Some(Err(it)) = self.shard.as_mut().map(|shard| shard.before_step(&input, &self.state)) {
+            return Err(self.mismatch(it));
+        }
         if let Some(frame) = self.arrived.take() {
             let Input::Receive { message, .. } = &input else {
                 return Err(self.difference(

@@ -20,6 +20,7 @@ use crate::engine::{Control, Shared};
 use crate::net::{Client, Dialer, Login, probe};
 use crate::persistence::Loading;
 use crate::replication::copy_from_replica;
+use crate::trace::{ShardEvent, TraceWriter, Tracer};
 
 /// How often the log repeats why this node stays out.
 const REMINDER: Duration = Duration::from_secs(30);
@@ -35,17 +36,31 @@ pub(crate) fn limit(limit: Limit) -> Duration {
 pub(crate) struct Inquiry {
     state: shard::Inquiry,
     rules: Rules,
+    trace: Tracer,
     /// When the peers were last asked. Absent if there was none to ask.
     asked: Option<Instant>,
 }
 
 impl Inquiry {
-    pub(crate) fn new(saved: Saved, rules: Rules) -> Self {
-        Self { state: shard::Inquiry::new(saved), rules, asked: None }
+    pub(crate) fn new(saved: Saved, rules: Rules, trace: Tracer) -> Self {
+        Self { state: shard::Inquiry::new(saved), rules, trace, asked: None }
     }
 
     fn step(&mut self, event: InquiryEvent) -> Vec<Address> {
-        self.state.step(&self.rules, event)
+        let recorded = self.trace.is_on().then(|| event.clone());
+        let asks = self.state.step(&self.rules, event);
+        if let Some(event) = recorded {
+            self.trace.shard(|| ShardEvent::Inquiry { event, asks: asks.clone() });
+        }
+        asks
+    }
+
+    fn decide(&self, own: shard::Own) -> Decision {
+        let decision = self.state.decide(&self.rules, &own);
+        self.trace.shard(|| ShardEvent::Admission { own, decision: decision.clone() });
+        // The cron, which flushes the trace, does not run before the node joins.
+        self.trace.write(TraceWriter::flush);
+        decision
     }
 
     /// Asks the peers. The first time this happens before clients are served, so that clients of a
@@ -90,7 +105,7 @@ impl Inquiry {
             let node_timeout = shared.borrow().control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs();
             let is_late = begun.elapsed().as_millis() > Limit::Late.millis(node_timeout).into();
             let own = shared.borrow_mut().server().own_data(is_late);
-            let Decision { admission, gap, has_witness, .. } = self.state.decide(&self.rules, &own);
+            let Decision { admission, gap, has_witness, .. } = self.decide(own);
             let (kind, text) = match &admission {
                 Admission::Join if self.asked.is_some() && !has_witness => {
                     log.notice(
