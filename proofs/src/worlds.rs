@@ -1,17 +1,18 @@
 //! The built-in worlds as tables, with the counts of the ledger.
 
-use slotproof_model::check::scenario::{Expect, Family, Scenario};
+use slotproof_model::check::scenario::{Expect, Scenario};
 
 use crate::counterexamples::links;
 use crate::pages::{grouped, table};
 use crate::{Row, built_in};
 
-const FAMILIES: [(Family, &str); 5] = [
-    (Family::Gossip, "gossip: members, epochs, owners of slots"),
-    (Family::FailureDetection, "failure detection by majority"),
-    (Family::SlotMigration, "slot migration: SETSLOT, MIGRATE, redirections"),
-    (Family::Failover, "failover: elections of replicas"),
-    (Family::Shard, "shard: replication streams, data files, restarts"),
+/// The folders of `model/scenarios`, and what their worlds are about.
+const FAMILIES: [(&str, &str); 5] = [
+    ("gossip", "gossip: members, epochs, owners of slots"),
+    ("failure", "failure detection by majority"),
+    ("migration", "slot migration: SETSLOT, MIGRATE, redirections"),
+    ("failover", "failover: elections of replicas"),
+    ("shard", "shard: replication streams, data files, restarts"),
 ];
 
 /// A world and its row.
@@ -28,7 +29,7 @@ fn worlds(rows: &[Row]) -> Vec<World> {
 pub fn by_family(rows: &[Row]) -> String {
     let all = worlds(rows);
     let lines = FAMILIES.iter().map(|(family, about)| {
-        let of: Vec<&World> = all.iter().filter(|w| w.scenario.family == *family).collect();
+        let of: Vec<&World> = all.iter().filter(|w| folder_of(w.row.0) == *family).collect();
         let violated = of.iter().filter(|w| !w.row.4.is_empty()).count();
         [(*about).to_string(), of.len().to_string(), grouped(states(&of)), violated.to_string()]
     });
@@ -109,11 +110,11 @@ pub fn in_full(rows: &[Row], further: &[Row], left: &[(&str, &str)]) -> String {
         line
     };
     for (family, about) in FAMILIES {
-        let lines = all.iter().filter(|w| w.scenario.family == family).flat_map(|w| {
+        let lines = all.iter().filter(|w| folder_of(w.row.0) == family).flat_map(|w| {
             let at_further = more.iter().filter(|m| m.row.0 == w.row.0);
             std::iter::once(line(w)).chain(at_further.map(only_with_all))
         });
-        let long = more.iter().filter(|w| w.scenario.long && w.scenario.family == family);
+        let long = more.iter().filter(|w| w.scenario.long && folder_of(w.row.0) == family);
         let lines = lines.chain(long.map(only_with_all));
         text.push_str(&format!("## {about}\n\n{}\n", table(columns, lines)));
     }

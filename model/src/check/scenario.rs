@@ -151,10 +151,8 @@ pub enum Family {
     FailureDetection,
     /// SETSLOT, MIGRATE and redirections.
     SlotMigration,
-    /// Elections, and who owns the slots of a failed master afterwards.
+    /// Elections, and who has the slots and the data of a failed master afterwards.
     Failover,
-    /// The data of a shard: replication streams, data files, and restarts.
-    Shard,
 }
 
 /// A key.
