@@ -19,8 +19,9 @@ pub struct Faults {
 }
 
 /// What no world of a plan has.
-const NOT_IN_WORLDS: [&str; 6] = [
+const NOT_IN_WORLDS: [&str; 7] = [
     "several late heartbeats, or one together with another fault",
+    "a claim of the source that arrives more than a node timeout after its slot has moved",
     "the replication stream (a replica gets all keys of its master in one step)",
     "the choice between replicas by their offsets",
     "data on disk (each write is durable at once)",
