@@ -12,9 +12,27 @@ mod faults;
 mod findings;
 mod hazards;
 mod language;
+mod layers;
 mod ledger;
+mod manual;
 mod mixed;
 mod retrace;
 mod rules;
 mod tables;
 mod walks;
+
+use std::path::{Path, PathBuf};
+
+/// Returns the files with an extension in a folder and in all folders below it.
+fn files_below(folder: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in folder.read_dir().expect("a folder") {
+        let path = entry.expect("an entry").path();
+        if path.is_dir() {
+            found.extend(files_below(&path, extension));
+        } else if path.extension().is_some_and(|e| e == extension) {
+            found.push(path);
+        }
+    }
+    found
+}

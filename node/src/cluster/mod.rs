@@ -32,7 +32,7 @@ use crate::engine::{Control, Server, Shared};
 use crate::net::{Dialer, bind_listener, bind_names};
 use crate::observe::unix_micros;
 use crate::trace::{Event, ShardEvent, TraceWriter, Tracer, frame_hash};
-pub(crate) use admission::inquiry::{Inquiry, limit};
+pub(crate) use admission::inquiry::Inquiry;
 use bus::clocks::{Clocks, Millis, Shown};
 use bus::cron::Pacing;
 use bus::links::Links;

@@ -163,7 +163,7 @@ async fn overruled(shared: &Shared) {
 
 /// Asks the replica for a dump, whenever a replica has connected that may be this one.
 async fn ask_for_dump(shared: &Shared, name: NodeId, address: &Address) -> Option<(Wire, Answer)> {
-    let until = Instant::now() + crate::cluster::limit(Limit::ReplicaConnects);
+    let until = Instant::now() + Duration::from_millis(Limit::ReplicaConnects.millis(0));
     let mut tried = 0;
     while Instant::now() < until {
         let connected = shared.borrow().control.replication.lender.as_ref()?.clients.len();

@@ -28,7 +28,7 @@ const REMINDER: Duration = Duration::from_secs(30);
 const MAX_ANSWER: usize = 8 << 20;
 
 /// Returns a time limit that does not depend on the node timeout.
-pub(crate) fn limit(limit: Limit) -> Duration {
+fn limit(limit: Limit) -> Duration {
     Duration::from_millis(limit.millis(0))
 }
 

@@ -1,0 +1,72 @@
+//! Claim: the links of the manual lead somewhere, and the README leads to each of its pages.
+
+use std::fs::read_to_string;
+use std::path::{Path, PathBuf};
+
+use crate::files_below;
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+fn read(page: &Path) -> String {
+    read_to_string(page).unwrap_or_else(|error| panic!("{}: {error}", page.display()))
+}
+
+/// Returns the lines of a page that are not in a block of code.
+fn prose(page: &str) -> impl Iterator<Item = &str> {
+    page.split("\n```").step_by(2).flat_map(str::lines)
+}
+
+/// Returns the targets of the links that stay in the repository.
+fn links(page: &str) -> Vec<&str> {
+    let targets = prose(page).flat_map(|line| line.split("](").skip(1));
+    targets
+        .filter_map(|rest| Some(rest.split_once(')')?.0))
+        .filter(|target| !target.contains("://"))
+        .collect()
+}
+
+/// Whether a page has an anchor: one of its own, or the one that GitHub gives to a heading.
+fn has_anchor(page: &str, anchor: &str) -> bool {
+    let of_heading = |line: &str| -> String {
+        let title = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        title.chars().filter(|c| c.is_alphanumeric() || "-_".contains(*c)).collect()
+    };
+    page.contains(&format!("id=\"{anchor}\""))
+        || prose(page).any(|line| line.starts_with('#') && of_heading(line) == anchor)
+}
+
+#[test]
+fn links_lead_somewhere() {
+    let mut pages = files_below(&root().join("docs"), "md");
+    pages.extend(
+        ["README", "ARCHITECTURE", "CONTRIBUTING", "CHANGELOG", "SECURITY"]
+            .map(|name| root().join(format!("{name}.md"))),
+    );
+    let (mut checked, mut broken) = (0, Vec::new());
+    for page in pages {
+        for link in links(&read(&page)) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            if !target.exists() || !(anchor.is_empty() || has_anchor(&read(&target), anchor)) {
+                broken.push(format!("{}: {link}", page.display()));
+            }
+            checked += 1;
+        }
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    assert!(checked > 500, "only {checked} links were found");
+}
+
+#[test]
+fn the_readme_lists_each_page() {
+    let readme = read(&root().join("README.md"));
+    for folder in ["docs", "docs/internals"] {
+        let pages = files_below(&root().join(folder), "md");
+        for page in pages.iter().filter(|page| page.parent() == Some(&root().join(folder))) {
+            let link = format!("{folder}/{}", page.file_name().expect("a file").to_string_lossy());
+            assert!(links(&readme).contains(&link.as_str()), "README.md has no link to {link}");
+        }
+    }
+}
