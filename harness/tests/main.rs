@@ -26,6 +26,7 @@ mod replicas;
 mod reshard;
 mod restored;
 mod scripted;
+mod streams;
 mod support;
 mod unfinished;
 mod verdicts;

@@ -10,6 +10,7 @@ mod retrace;
 mod scenario;
 mod slow_replica;
 mod spawn_bfs;
+mod streams;
 mod world;
 
 use slotproof_model::check::explore::{Explorer, Report};
