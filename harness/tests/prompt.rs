@@ -4,8 +4,8 @@
 use std::fs::File;
 use std::io;
 
-use slotproof::lab::cluster::Cluster;
-use slotproof_model::{Body, Command, Effect, Heartbeat, Input, Timer};
+use slotproof::lab::cluster::{Cluster, Node};
+use slotproof_model::{Body, Command, Effect, Heartbeat, Input, Link, Timer};
 use slotproof_node::trace::{Event, TraceReader};
 
 use crate::support::slotproof;
@@ -37,16 +37,6 @@ fn steps(cluster: &mut Cluster, node: usize) -> io::Result<Vec<(Input, Vec<Effec
     Ok(all)
 }
 
-/// Kills the first of three masters, and waits until its replica has replaced it.
-fn failed_over() -> io::Result<Cluster> {
-    let mut cluster = with_one_replica(3, "2000")?;
-    cluster.nodes[0].kill();
-    let replica = cluster.nodes[3].id()?;
-    cluster
-        .wait("the replica owns slots", |c| Ok(c.nodes[3].owners()?.iter().any(|(_, id)| *id == replica)))?;
-    Ok(cluster)
-}
-
 #[test]
 fn a_new_replica_announces_itself() -> io::Result<()> {
     let steps = steps(&mut with_one_replica(2, "15000")?, 2)?;
@@ -61,26 +51,30 @@ fn a_new_replica_announces_itself() -> io::Result<()> {
     Ok(())
 }
 
-/// The first report about the dead master comes from one of the other two.
+/// Both other masters die, so a PING to each is pending. No regular PING is sent then.
 #[test]
 fn a_suspicion_is_announced_at_once() -> io::Result<()> {
-    let mut cluster = failed_over()?;
-    let ids = [cluster.nodes[1].id()?, cluster.nodes[2].id()?];
-    let mut announced = 0;
-    for (node, other) in [(1, &ids[1]), (2, &ids[0])] {
-        let is_announcement = |pair: &&[(Input, Vec<Effect>)]| {
-            matches!(pair[0].0, Input::Timer(Timer::PongOverdue(_)))
-                && matches!(pair[1].0, Input::HeartbeatDue { to, .. } if to.as_str() == other)
-        };
-        announced += steps(&mut cluster, node)?.windows(2).filter(is_announcement).count();
-    }
-    assert!(announced > 0, "no master has pinged the other directly after its suspicion");
+    let mut cluster = Cluster::start(3, &slotproof(), &["--cluster-node-timeout", "2000"], true)?;
+    cluster.form(3)?;
+    cluster.nodes[1..].iter_mut().for_each(Node::kill);
+    cluster.wait("both are suspected", |c| {
+        Ok(c.nodes[0].view()?.iter().filter(|seen| seen.flags.contains("fail")).count() == 2)
+    })?;
+    let is_announcement = |pair: &[(Input, Vec<Effect>)]| {
+        matches!((&pair[0].0, &pair[1].0), (Input::Timer(Timer::PongOverdue(_)), Input::HeartbeatDue { .. }))
+    };
+    assert!(steps(&mut cluster, 0)?.windows(2).any(is_announcement), "no PING follows a suspicion");
     Ok(())
 }
 
 #[test]
 fn an_election_starts_at_once() -> io::Result<()> {
-    let steps = steps(&mut failed_over()?, 3)?;
+    let mut cluster = with_one_replica(3, "2000")?;
+    cluster.nodes[0].kill();
+    let replica = cluster.nodes[3].id()?;
+    cluster
+        .wait("the replica owns slots", |c| Ok(c.nodes[3].owners()?.iter().any(|(_, id)| *id == replica)))?;
+    let steps = steps(&mut cluster, 3)?;
     let delay = steps.iter().flat_map(|(_, effects)| effects).find_map(|effect| match effect {
         Effect::Arm { timer: Timer::ElectionDelay, delay } => Some(*delay),
         _ => None,
@@ -91,16 +85,33 @@ fn an_election_starts_at_once() -> io::Result<()> {
     Ok(())
 }
 
-/// With a node timeout of an hour, no PING is due for a long time.
-#[test]
-fn a_refused_connection_starts_the_wait() -> io::Result<()> {
-    let mut cluster = Cluster::start(2, &slotproof(), &["--cluster-node-timeout", "3600000"], false)?;
+/// Whether a node waits for a dead peer although all its PINGs were answered.
+fn waits_without_a_ping() -> io::Result<bool> {
+    let mut cluster = Cluster::start(2, &slotproof(), &["--cluster-node-timeout", "3600000"], true)?;
     cluster.meet()?;
     let dead = cluster.nodes[1].id()?;
     cluster.nodes[1].kill();
-    cluster.wait("a PING to the dead node counts as pending", |c| {
+    cluster.wait("the wait for the dead node has begun", |c| {
         let view = c.nodes[0].ask("CLUSTER NODES")?.text().unwrap_or_default();
         let line = view.lines().find(|line| line.starts_with(&dead));
         Ok(line.and_then(|line| line.split(' ').nth(4)).is_some_and(|ping_sent| ping_sent != "0"))
-    })
+    })?;
+    let steps = steps(&mut cluster, 0)?;
+    let is_answered = steps.iter().rev().find_map(|(input, _)| match input {
+        Input::HeartbeatDue { .. } | Input::LinkUp { .. } => Some(false),
+        Input::Receive { link: Link::Outbound(_), .. } => Some(true),
+        _ => None,
+    });
+    Ok(is_answered == Some(true))
+}
+
+/// A PING may be on its way when the peer dies. Such a run shows nothing, and is repeated.
+#[test]
+fn a_refused_connection_starts_the_wait() -> io::Result<()> {
+    for _ in 0..10 {
+        if waits_without_a_ping()? {
+            return Ok(());
+        }
+    }
+    panic!("the wait has always begun with a PING");
 }
