@@ -19,6 +19,7 @@ mod planned_repair;
 mod prompt;
 mod recycled;
 mod redis_cli;
+mod rejoin;
 mod released;
 mod repair;
 mod replay;

@@ -151,7 +151,9 @@ pub enum Timer {
     /// fires it at each cron at which this is so. For a peer without an address a PING counts as
     /// pending: see [`Peer::owes_answers`](crate::Peer::owes_answers).
     PongOverdue(NodeId),
-    /// The handshake with this placeholder is too old.
+    /// The handshake with this placeholder is too old. Under
+    /// [`Rules::sends_invitations`](crate::Rules::sends_invitations) the shell also fires it for a
+    /// peer that has answered for [`Delay::Handshake`] without a connection of its own to me.
     HandshakeExpires(NodeId),
     /// A failure report is too old.
     ReportExpires {

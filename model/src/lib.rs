@@ -97,11 +97,13 @@
 //!   which node's time stamps these answers depend on.
 //! - **Timers.** [`Effect::Arm`] starts a timer for [`Delay::millis`], or starts it again from the
 //!   beginning. The timer fires once, as [`Input::Timer`], not before its time and not after an
-//!   [`Effect::Cancel`]. It may fire late, and the world explores that. Two timers are special:
+//!   [`Effect::Cancel`]. It may fire late, and the world explores that. Three timers are special:
 //!   - No effect arms [`Timer::PongOverdue`]. The shell looks at all peers about ten times a
 //!     second. It fires the timer for a peer if a PING is pending and nothing has been heard from
 //!     the peer, both for longer than the node timeout. Peers that are suspected already are left
 //!     out.
+//!   - [`Timer::HandshakeExpires`] is armed only for a placeholder. Under [`Rules::sends_invitations`]
+//!     the shell also fires it for a peer that answers and does not connect to this node.
 //!   - [`Timer::ManualFailoverEnds`] must not be late. Once its time is over, it fires before any
 //!     [`Input::Replicated`] and any message, also in a process that was stopped. The master then
 //!     lets clients write again, so its replica must not replace it any more.

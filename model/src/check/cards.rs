@@ -14,8 +14,10 @@ use crate::rules::{Rules, Switch};
 const SOURCES: &[(&str, &str)] = &[
     ("protocol/receive", include_str!("../protocol/receive.rs")),
     ("protocol/gossip", include_str!("../protocol/gossip.rs")),
+    ("protocol/invitation", include_str!("../protocol/invitation.rs")),
     ("protocol/failure", include_str!("../protocol/failure.rs")),
     ("protocol/ownership", include_str!("../protocol/ownership.rs")),
+    ("protocol/empty_shard", include_str!("../protocol/empty_shard.rs")),
     ("protocol/own_slots", include_str!("../protocol/own_slots.rs")),
     ("protocol/epochs", include_str!("../protocol/epochs.rs")),
     ("protocol/election", include_str!("../protocol/election.rs")),

@@ -40,6 +40,13 @@ impl NodeState {
         }
     }
 
+    /// Takes a new config epoch, because I was a replica and am a master without slots. My headers
+    /// had the epoch of my master, and peers have recorded it for me. They accept no smaller one.
+    pub(crate) fn rise_above_former_master(&mut self) {
+        self.current_epoch = self.max_epoch();
+        self.take_next_epoch();
+    }
+
     /// Of two masters with equal config epochs, the one with the smaller name takes a new epoch. It
     /// is saved with fsync, and not broadcast.
     ///

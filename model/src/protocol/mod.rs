@@ -5,9 +5,11 @@
 pub(crate) mod cluster_state;
 pub(crate) mod command;
 pub(crate) mod election;
+pub(crate) mod empty_shard;
 pub(crate) mod epochs;
 pub(crate) mod failure;
 pub(crate) mod gossip;
+pub(crate) mod invitation;
 pub(crate) mod manual_failover;
 pub(crate) mod operator;
 pub(crate) mod own_rule;

@@ -299,6 +299,7 @@ impl NodeState {
             self.blacklist.insert(id);
             self.arm(Timer::BlacklistExpires(id), Delay::Blacklist, cx.out);
         }
+        self.expired_handshakes.clear();
         // A master that is FAIL has no vote any more.
         let voter = self.peer(&id).filter(|peer| !peer.is_fail());
         let slots: Vec<Slot> = voter.map_or(Vec::new(), |peer| peer.slots.iter().collect());
@@ -328,6 +329,8 @@ impl NodeState {
         if self.myself().slot_count > 0 || (self.is_master() && cx.keys.total_keys() > 0) {
             return Err("To set a master the node must be empty and without assigned slots.".into());
         }
+        let is_empty = self.peer(&id).is_some_and(|p| p.slot_count == 0);
+        self.has_left_master |= cx.config.rules.empty_circles_break && is_empty && !self.is_master();
         self.set_master(id, cx);
         self.save_update();
         Ok(())
@@ -364,6 +367,8 @@ impl NodeState {
         if self.is_master() && cx.keys.total_keys() > 0 {
             return Err("CLUSTER RESET can't be called with master nodes containing keys".into());
         }
+        let was_replica = self.has_left_master || !self.is_master();
+        self.has_left_master = was_replica && !hard && cx.config.rules.reset_nodes_rejoin;
         if !self.is_master() {
             let me = self.my_index();
             self.set_node_as_master(me);
@@ -372,6 +377,7 @@ impl NodeState {
         }
         self.end_manual_failover(cx);
         self.close_all_slots();
+        self.expired_handshakes.clear();
         for slot in (0..self.slot_count()).map(Slot::new) {
             self.del_slot(slot, cx);
         }

@@ -467,7 +467,7 @@ impl NodeState {
     }
 
     /// Follows another master because of messages from other nodes, not because of a command.
-    fn turn_to(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
+    pub(crate) fn turn_to(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
         self.set_master(master, cx);
         self.save_fsync();
         self.todo.update_state = true;

@@ -5,6 +5,7 @@ use crate::input::{Arrival, Delay, Dice, Link, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
 use crate::note::Note;
 use crate::protocol::gossip::MAX_NODES;
+use crate::protocol::invitation::invited;
 use crate::protocol::step::{StepContext, mutation};
 use crate::rules::Rules;
 use crate::state::{NodeState, Peer};
@@ -222,7 +223,7 @@ impl NodeState {
     ) {
         if beat.kind != Heartbeat::Pong {
             self.learn_own_ip(beat, cx);
-            if beat.kind == Heartbeat::Meet && sender.is_none() && beat.header.sender != self.me {
+            if sender.is_none() && beat.header.sender != self.me && self.counts_as_meet(beat, cx) {
                 self.meet_from_stranger(beat, cx);
             }
             let message = self.heartbeat(Heartbeat::Pong, sender, beat.arrival.dice, cx.config);
@@ -253,6 +254,13 @@ impl NodeState {
             self.gossip(Some(id), beat.gossip, beat.arrival.receipt, cx);
             self.learn_hostname(&id, beat.hostname);
         }
+    }
+
+    /// Whether the heartbeat of an unknown node is a MEET, or an invitation that I accept.
+    fn counts_as_meet(&mut self, beat: &Beat<'_>, cx: &StepContext<'_>) -> bool {
+        beat.kind == Heartbeat::Meet
+            || invited(beat.kind, beat.gossip) == Some(self.me)
+                && self.accepts_invitation(beat.header, &sender_address(beat.header, beat.arrival), cx)
     }
 
     /// Reads the role, the slots and the config epoch in a heartbeat of a known sender.
@@ -288,6 +296,8 @@ impl NodeState {
         if cx.config.rules.any_heartbeat_moves_replicas {
             self.leave_demoted_master(cx);
         }
+        self.shorten_empty_chain(cx);
+        self.break_empty_circle(cx);
         if header.config_epoch == self.myself().config_epoch
             && let Some(sender) = self.index(&id)
         {

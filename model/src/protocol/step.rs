@@ -127,11 +127,7 @@ impl NodeState {
     fn timer(&mut self, timer: Timer, cx: &mut StepContext<'_>) {
         match timer {
             Timer::PongOverdue(id) => self.pong_overdue(&id, cx),
-            Timer::HandshakeExpires(id) => {
-                if self.peer(&id).is_some_and(|p| p.in_handshake()) {
-                    self.remove_peer(&id, cx.out);
-                }
-            }
+            Timer::HandshakeExpires(id) => self.handshake_expires(&id, cx),
             Timer::ReportExpires { subject, reporter } => {
                 if mutation!(cx.config, ReportsNeverExpire) {
                     self.age_report(&subject, &reporter);

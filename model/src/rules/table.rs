@@ -17,6 +17,13 @@ switches! {
         /// A node sends MEET to a new peer only once. If it is off, it sends MEET on each new
         /// connection until it hears from the peer (2673; valkey #461).
         meet_once: on off, changed [valkey(8, 0, 0)], needed world(&["H40c"], "hardened-meet", "L2");
+        /// A node remembers the address of a handshake that has expired. A peer that answers and
+        /// does not connect is invited, and it accepts if the invitation comes from such an address.
+        expired_handshakes_resume: off on,
+            needed world(&["H60"], "hardened-handshake-expires", "only one knows the other");
+        /// A peer that answers and does not connect is invited. It accepts the invitation of a
+        /// master with slots if it has no peer, no slot and no key, as after CLUSTER RESET SOFT.
+        reset_nodes_rejoin: off on, needed world(&["H59"], "hardened-reset-replica", "L2");
         /// The gossip in a heartbeat does not name the receiver (redis #13046).
         gossip_excludes_receiver: off off, changed [redis(7, 4, 0)];
         /// A node ignores gossip about itself. If it is off, such gossip can refresh the PONG time
@@ -105,6 +112,12 @@ switches! {
         /// slots. If it is off, the replica does so only after a heartbeat that changes slots, and
         /// even if that master has none.
         any_heartbeat_moves_replicas: off on, needed world(&["H35"], "hardened-late-heartbeat", "S11");
+        /// A replica without keys follows the master at the end of a chain of replicas, even if that
+        /// master has no slots. Each slot must have an owner outside the chain.
+        empty_chains_shorten: off on, needed world(&["H58"], "hardened-empty-chain", "S11");
+        /// In a circle of replicas, one node without keys becomes a master. Each slot must have an
+        /// owner outside the circle, and the other nodes in it must announce the offset 0.
+        empty_circles_break: off on, needed world(&["H58"], "hardened-circle", "S11");
         /// A node that begins to follow another master tells all nodes at once. Until they know it,
         /// they refuse their votes, and the master does not stop its writes for a failover.
         new_replicas_announce: off on, needed speed("a_new_replica_announces_itself");

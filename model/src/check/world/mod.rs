@@ -140,6 +140,11 @@ pub(crate) enum Move {
         node: u8,
         peer: u8,
     },
+    /// A node invites a peer that does not know it.
+    Invite {
+        node: u8,
+        peer: u8,
+    },
     BeforeSleep {
         node: u8,
     },
@@ -326,6 +331,7 @@ impl World {
             self.unanswered(s, steps);
         }
         self.wrong_addresses(s, steps);
+        self.invitations(s, steps);
         self.node_moves(s, steps);
         self.in_turn(s, steps, Self::operator_moves);
         (0..s.transfers.len()).for_each(|n| self.transfer_moves(s, n, steps));

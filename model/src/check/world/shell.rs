@@ -18,6 +18,7 @@ use crate::effect::{Effect, Effects, Reply, Stamp, To};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
 use crate::protocol::command::Command;
+use crate::protocol::invitation::is_invitation;
 use crate::state::NodeState;
 use crate::types::address::{Address, Flags};
 use crate::types::id::{Epoch, NODE_ID_LEN, NodeId};
@@ -106,6 +107,8 @@ pub(crate) enum In {
     Timer(u8),
     /// The PONG of the node at this position is overdue.
     Overdue(u8),
+    /// The node at this position answers, and does not connect.
+    Invite(u8),
     /// The command with this number.
     Command(u16),
     /// The node starts with this `nodes.conf`.
@@ -146,6 +149,7 @@ impl In {
             Self::LinkUp(of) => (4, 0, of.into()),
             Self::Timer(n) => (5, 0, n.into()),
             Self::Overdue(peer) => (6, 0, peer.into()),
+            Self::Invite(peer) => (30, 0, peer.into()),
             Self::Command(n) => (7, 0, n.into()),
             Self::Restart(saved) => (8, saved, 0),
             Self::BeforeSleep => (9, 0, 0),
@@ -463,7 +467,9 @@ impl Contents {
                     let to = by_ip(&node.peer(&id)?.address)?;
                     Some(Sent::HandshakeRequest { to, id: self.messages.id(message), placeholder })
                 }
-                (None, Some(to)) if !beat => Some(Sent::Message { to, id: self.messages.id(message) }),
+                (None, Some(to)) if !beat || is_invitation(&message) => {
+                    Some(Sent::Message { to, id: self.messages.id(message) })
+                }
                 _ => None,
             },
         }
@@ -520,6 +526,7 @@ impl Contents {
             }
             In::LinkUp(of) => Input::LinkUp { peer: placeholder(of), dice: Dice::Least },
             In::Timer(n) => Input::Timer(self.facts(state).timers[usize::from(n)]),
+            In::Invite(peer) => Input::Timer(Timer::HandshakeExpires(node_id(peer.into()))),
             In::Overdue(peer) => Input::Timer(Timer::PongOverdue(node_id(peer.into()))),
             In::Command(n) => self.commands[usize::from(n)].clone(),
             In::Restart(_) => Input::Start,

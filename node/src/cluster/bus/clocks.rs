@@ -22,6 +22,8 @@ pub(crate) struct PeerClock {
     pub(crate) failed: Millis,
     /// When this node last finished importing a slot from it.
     pub(crate) took_over: Millis,
+    /// Since when it has answered without a connection of its own, or when it was last invited.
+    pub(crate) one_sided: Millis,
 }
 
 impl PeerClock {

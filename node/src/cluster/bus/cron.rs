@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use slotproof_model::{Input, NodeId, Timer};
+use slotproof_model::{Delay, Input, NodeId, Timer};
 
 use super::pace::{self, LinkAge};
 use crate::cluster::{Cluster, roll};
@@ -43,6 +43,7 @@ impl Cluster {
             }
         }
         self.watch_peers(server, Pacing::Cron);
+        self.watch_one_sided(server);
         self.report_files(server);
         if self.file.is_behind() && self.unsaved.is_none() {
             self.written = None;
@@ -96,6 +97,31 @@ impl Cluster {
                 let receivers: Vec<NodeId> = self.core.told_of_suspicion(&self.config.rules).collect();
                 receivers.into_iter().for_each(|id| self.ping(server, id));
             }
+        }
+    }
+
+    /// Tells the core of each peer that has answered for the time of a handshake, and has not
+    /// connected to this node. Such a peer may not know this node.
+    fn watch_one_sided(&mut self, server: &mut Server<'_>) {
+        if !self.config.rules.sends_invitations() {
+            return;
+        }
+        let (now, me) = (self.now(), self.core.me());
+        let mut overdue = Vec::new();
+        for peer in self.core.peers().iter().filter(|p| p.id != me && !p.in_handshake()) {
+            let answers = !peer.is_pfail() && !peer.is_fail() && self.links.outbound(&peer.id).is_some();
+            let since = &mut self.clocks.at(peer.id).one_sided;
+            if !answers || self.links.inbound(&peer.id).is_some() {
+                *since = 0;
+            } else if *since == 0 {
+                *since = now;
+            } else if now.saturating_sub(*since) > Delay::Handshake.millis(self.node_timeout) {
+                *since = now;
+                overdue.push(peer.id);
+            }
+        }
+        for id in overdue {
+            self.input(server, Input::Timer(Timer::HandshakeExpires(id)), None);
         }
     }
 

@@ -71,6 +71,7 @@ mod tests {
             data_received: ago(data),
             failed: 0,
             took_over: 0,
+            one_sided: 0,
         }
     }
 

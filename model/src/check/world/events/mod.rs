@@ -7,6 +7,7 @@ pub(super) mod clients;
 pub(super) mod faults;
 pub(super) mod files;
 pub(super) mod held_replies;
+pub(super) mod invitations;
 pub(super) mod links;
 pub(super) mod operators;
 pub(super) mod pings;

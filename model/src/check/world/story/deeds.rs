@@ -126,6 +126,10 @@ impl World {
                 let timers = &self.contents.facts(s.nodes[n(node)].state).timers;
                 Deed::Timer { node: n(node), timer: timers[n(timer)] }
             }
+            Move::Invite { node, peer } => Deed::Timer {
+                node: n(node),
+                timer: Timer::HandshakeExpires(crate::check::world::node_id(n(peer))),
+            },
             Move::Pfail { node, peer } => Deed::Suspects { node: n(node), peer: n(peer) },
             Move::HasAllData { node } => Deed::HasAllData { node: n(node) },
             Move::Command { operator } => self.command(s, operator),

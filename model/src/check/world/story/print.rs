@@ -10,6 +10,7 @@ use crate::check::world::{Move, World};
 use crate::input::{Input, Timer};
 use crate::message::{Body, Heartbeat};
 use crate::protocol::election::Election;
+use crate::protocol::invitation::is_invitation;
 use crate::protocol::manual_failover::ManualFailover;
 use crate::route::{RequestKind, Route};
 use crate::state::{NodeState, Rejoin};
@@ -101,6 +102,7 @@ impl World {
                 let timers = &self.contents.facts(s.nodes[usize::from(node)].state).timers;
                 format!("at {}, {}", n(node), self.tell_timer(timers[usize::from(timer)]))
             }
+            Move::Invite { node, peer } => format!("{} invites {}, which does not connect", n(node), n(peer)),
             Move::Pfail { node, peer } => format!("{} marks {} PFAIL", n(node), n(peer)),
             Move::BeforeSleep { node } => format!("{} does what it put off", n(node)),
             Move::ReplicaJoins { master } => format!("a replica begins to read the stream of {}", n(master)),
@@ -267,6 +269,7 @@ impl World {
             Body::Update { node, config_epoch, slots } => {
                 format!("UPDATE about {} (epoch {config_epoch}, slots {slots:?})", self.named(node))
             }
+            Body::Heartbeat { .. } if is_invitation(self.contents.messages.get(id)) => "an invitation".into(),
             Body::Heartbeat { kind: Heartbeat::Meet, .. } => "MEET".into(),
             Body::Heartbeat { kind: Heartbeat::Ping, .. } => "the first PING".into(),
             Body::Heartbeat { kind: Heartbeat::Pong, .. } => "the first PONG".into(),

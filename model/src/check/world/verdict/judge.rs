@@ -361,6 +361,7 @@ impl World {
             },
             Move::Fail { node, subject, .. } => (usize::from(node), In::Fail(subject)),
             Move::Timer { node, timer } => (usize::from(node), In::Timer(timer)),
+            Move::Invite { node, peer } => (usize::from(node), In::Invite(peer)),
             Move::Pfail { node, peer } => (usize::from(node), In::Overdue(peer)),
             Move::WrongName { node, peer, there } => {
                 let header = self.contents.facts(s.nodes[usize::from(there)].state).header;
