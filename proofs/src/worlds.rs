@@ -49,13 +49,12 @@ fn states(worlds: &[&World]) -> usize {
 /// Worlds with more states than this are explored with the hardened rules only if `SLOTPROOF_LONG`
 /// is set, except for those in [`LARGE`].
 const SMALL: usize = 200_000;
-const LARGE: [&str; 8] = [
+const LARGE: [&str; 7] = [
     "failover",
     "failover-return",
     "failover-lost-and-late-votes",
     "failover-power-loss",
     "failover-power-loss-two-replicas",
-    "failover-reset-voter",
     "failover-there-and-back-restart",
     "failover-two-masters",
 ];

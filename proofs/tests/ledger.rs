@@ -331,6 +331,7 @@ ledger! {
         failover_taken_address: ("failover-taken-address", 0, 524_300, 34, "L4 5"),
         hardened_taken_address: ("hardened-taken-address", 0, 942_352, 31, ""),
         failover_unsaved_vote: ("failover-unsaved-vote", 0, 440_692, 28, "S2 6"),
+        hardened_reset_voter: ("hardened-reset-voter", 0, 450_886, 28, ""),
         failover_reset_voter: ("failover-reset-voter", 0, 347_789, 30, ""),
         failover_there_and_back_restart: ("failover-there-and-back-restart", 0, 423_431, 52, "S3 25, S9 25"),
         hardened_without_data: ("hardened-without-data", 0, 494_158, 27, ""),
@@ -559,7 +560,7 @@ const LEFT: &[(&str, &str)] = &[
     ("migration-abort", "S6 8, S7 6, S8 7"),
     ("migration-crash-2-slots-client", "S6 11, S7 8, S8 9"),
     ("migration-power-2-slots-client", "S6 11, S7 8, S8 9"),
-    ("gossip-3-restart", "L2 11"),
+    ("gossip-3-restart", "L2 14"),
 ];
 
 /// Returns the names in a list of violated properties.
