@@ -73,18 +73,19 @@ node_state! {
     }
 
     // The fields of later formats, oldest first.
-    added {}
+    added {
+        /// Whether a command has ended my replication, or moved me to a master without slots. Peers
+        /// may have recorded the epoch of my former master for me.
+        has_left_master: bool, since 17;
+        /// The IP address and bus port of each handshake that has expired. An invitation from there
+        /// begins it again.
+        expired_handshakes: BTreeSet<(Box<str>, u16)>, since 17 => kept;
+    }
 
     // Traces and digests leave these out. They have their default values in a new node.
     unstored {
         scratch: Scratch => kept;
         /// The rule of another crate that takes my steps. Worlds with one have no exchangeable nodes.
         own_rule: Option<Box<super::own_rule::Attached>> => kept;
-        /// Whether a command has ended my replication, or moved me to a master without slots. Peers
-        /// may have recorded the epoch of my former master for me.
-        has_left_master: bool => kept;
-        /// The IP address and bus port of each handshake that has expired. An invitation from there
-        /// begins it again.
-        expired_handshakes: BTreeSet<(Box<str>, u16)> => kept;
     }
 }

@@ -45,6 +45,13 @@ impl Digested for NodeId {
     }
 }
 
+impl Digested for Box<str> {
+    fn add_to(&self, h: &mut Hash) {
+        h.word(self.len() as u64);
+        self.bytes().for_each(|byte| byte.add_to(h));
+    }
+}
+
 impl<T: Digested> Digested for Option<T> {
     fn add_to(&self, h: &mut Hash) {
         self.is_some().add_to(h);
