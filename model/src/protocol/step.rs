@@ -131,6 +131,7 @@ impl NodeState {
             Timer::ReportExpires { subject, reporter } => {
                 if mutation!(cx.config, ReportsNeverExpire) {
                     self.age_report(&subject, &reporter);
+                    self.arm(timer, Delay::ReportValidity, cx.out);
                 } else {
                     self.remove_report(&subject, &reporter);
                 }
