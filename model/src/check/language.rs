@@ -242,7 +242,7 @@ mod tests {
             let key = keys().into_iter().find(|key| key.table == table && key.name == name);
             key.expect("a key").value()
         };
-        let families = "\"gossip\", \"failure-detection\", \"slot-migration\", \"failover\" or \"shard\"";
+        let families = "\"gossip\", \"failure-detection\", \"slot-migration\" or \"failover\"";
         assert_eq!(value("a scenario", "family"), families);
         assert!(value("a scenario", "mutation").contains("\"no_collision_resolution\", "));
         assert_eq!(value("a scenario", "untried"), "a list of texts, like [\"A\"]");
