@@ -81,7 +81,7 @@ ledger! {
         gossip_recycled: ("gossip-recycled", 1, 65_624, 16, ""),
         gossip_moved: ("gossip-moved", 1, 63, 7, "L2 3"),
         gossip_second_node: ("gossip-second-node", 1, 2, 2, ""),
-        gossip_second_node_paused: ("gossip-second-node-paused", 1, 373, 10, ""),
+        gossip_second_node_paused: ("gossip-second-node-paused", 1, 474, 10, ""),
         gossip_full_disk: ("gossip-full-disk", 0, 4_984, 15, "S4 5"),
         fd_3_crash: ("fd-3-crash", 1, 968, 15, ""),
         fd_address_taken_later: ("fd-address-taken-later", 0, 281, 12, ""),
