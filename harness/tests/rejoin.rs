@@ -132,12 +132,13 @@ fn empty_nodes_that_follow_each_other_get_a_master() -> io::Result<()> {
         cluster.nodes[replica].ask(&format!("CLUSTER REPLICATE {}", ids[master]))?;
     }
     gates.iter().for_each(|gate| gate.set(Passage::Open));
-    cluster.wait("one of the two is a master with two replicas", |c| {
-        let has_both = |node: &Node| {
-            let info = node.ask("INFO replication")?.text().unwrap_or_default();
-            Ok::<_, io::Error>(info.contains("role:master") && info.contains("connected_slaves:2"))
-        };
-        Ok(has_both(&c.nodes[first])? || has_both(&c.nodes[second])?)
+    // Both may leave the circle at once, if one has not heard that the offset of the other has risen.
+    cluster.wait("each of the three is a master, or is connected to one", |c| {
+        let info = |at: usize| Ok(c.nodes[at].ask("INFO replication")?.text().unwrap_or_default());
+        let infos = [first, second, 3].into_iter().map(info).collect::<io::Result<Vec<String>>>()?;
+        let masters = infos.iter().filter(|info| info.contains("role:master"));
+        let with_replicas: usize = masters.map(|info| 1 + info.matches("state=online").count()).sum();
+        Ok(with_replicas == infos.len() && infos[2].contains("master_link_status:up"))
     })?;
     conforms(cluster)
 }
