@@ -189,7 +189,7 @@ impl NodeState {
     }
 
     /// Work that waits for the next [`crate::Input::BeforeSleep`]. There is none, unless
-    /// [`Config::split_before_sleep`] is set.
+    /// [`Config::split_before_sleep`](crate::Config::split_before_sleep) is set.
     pub fn todo(&self) -> Todo {
         self.todo
     }

@@ -1,7 +1,7 @@
 //! The sockets of a node: how it listens, how it dials, and its client for other servers.
 //!
-//! Every outgoing connection is opened by a [`Dialer`], and every request to another server is sent
-//! by a [`Client`]. Other modules name the types of this one, so that TLS has one place to go.
+//! Every outgoing connection is opened by a `Dialer`, and every request to another server is sent
+//! by a `Client`. Other modules name the types of this one, so that TLS has one place to go.
 
 mod cache;
 mod client;
