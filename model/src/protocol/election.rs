@@ -152,32 +152,40 @@ impl NodeState {
         !cx.config.rules.old_votes_count && theirs >= self.election.epoch
     }
 
-    /// Returns the master that this node may replace. The master must have slots. It must also be
-    /// FAIL, and the data of this node must not be too old, unless a manual failover is ready.
+    /// Returns the master that this node may replace. It must be FAIL, and the data of this node
+    /// must not be too old, unless a manual failover is ready.
     fn master_to_replace(&self, cx: &StepContext<'_>) -> Option<NodeId> {
         let me = self.myself();
         let master = self.peer(&me.master.filter(|_| me.is_replica())?)?;
-        let may = !cx.config.replica_no_failover && !self.outdated && master.is_fail();
-        ((may || self.manual == ManualFailover::Ready) && master.slot_count > 0).then_some(master.id)
+        let may = self.may_be_candidate(cx.config) && master.is_fail();
+        let is_replaceable = master.is_replaceable(&cx.config.rules);
+        ((may || self.manual == ManualFailover::Ready) && is_replaceable).then_some(master.id)
+    }
+
+    /// Whether the directives and the data of this node allow an automatic failover.
+    fn may_be_candidate(&self, config: &crate::Config) -> bool {
+        !config.replica_no_failover && (!self.outdated || self.stands_without_data)
     }
 
     /// Whether this node would ask for votes, if its data or a directive did not forbid it.
     pub(crate) fn is_held_back(&self, config: &crate::Config) -> bool {
-        let has_failed = |id: NodeId| self.peer(&id).is_some_and(|p| p.is_fail() && p.slot_count > 0);
-        (self.outdated || config.replica_no_failover) && self.myself().master.is_some_and(has_failed)
+        let has_failed =
+            |id: NodeId| self.peer(&id).is_some_and(|p| p.is_fail() && p.is_replaceable(&config.rules));
+        !self.may_be_candidate(config) && self.myself().master.is_some_and(has_failed)
     }
 
     /// Returns how many replicas ask for votes before this one. These are the replicas of the same
     /// master with newer data, unless the master has refused their offset. With `ranks_are_unique`,
     /// names decide between replicas with equal data, and replicas that are FAIL do not count. Each
     /// other FAIL master with a smaller name counts too: its replica goes first, so that two candidates
-    /// do not split the votes of one epoch.
-    fn rank(&self, master: &NodeId, cx: &StepContext<'_>) -> u16 {
+    /// do not split the votes of one epoch. `names_break_ties` is the first of these three rules alone.
+    fn rank(&self, master: &NodeId, rules: &crate::Rules) -> u16 {
         let me = self.myself();
         let siblings = self.siblings(master).filter(|p| !p.flags.any(crate::Flags::NOFAILOVER));
         let siblings = siblings.filter(|p| !self.is_false_offset(&p.id, p.offset));
-        if !cx.config.rules.ranks_are_unique() {
-            return siblings.filter(|p| p.offset > me.offset).count() as u16;
+        if !rules.ranks_are_unique() {
+            let wins_tie = |p: &crate::Peer| rules.names_break_ties && p.offset == me.offset && p.id < me.id;
+            return siblings.filter(|p| p.offset > me.offset || wins_tie(p)).count() as u16;
         }
         let first = siblings.filter(|p| !p.is_fail() && (p.offset, me.id) > (me.offset, p.id)).count();
         let others = self.peers.iter().filter(|p| p.is_fail() && p.is_voting() && p.id < *master).count();
@@ -191,10 +199,13 @@ impl NodeState {
     /// Begins the delay before the request for votes, and tells the other replicas how much data
     /// this one has.
     fn delay_election(&mut self, master: &NodeId, cx: &mut StepContext<'_>) {
-        let rank = self.rank(master, cx);
+        let rank = self.rank(master, &cx.config.rules);
         self.election.votes.clear();
         (self.election.stage, self.election.rank) = (Stage::Delayed, rank);
-        let delay = self.election.delay(&cx.config.rules);
+        let delay = match self.is_best_candidate(&cx.config.rules) {
+            true => Delay::Ranks(0),
+            false => self.election.delay(&cx.config.rules),
+        };
         self.arm(Timer::ElectionDelay, delay, cx.out);
         cx.out.push(Effect::Log(Note::ElectionDelayed { rank, offset: self.myself().offset }));
         let siblings: Vec<NodeId> = self.siblings(master).map(|p| p.id).collect();
@@ -213,7 +224,8 @@ impl NodeState {
             Timer::ElectionDelay => {
                 // Replicas that have newer data, as is known by now, go first.
                 let master = self.myself().master;
-                let rank = master.map_or(0, |master| self.rank(&master, cx)).max(self.election.rank);
+                let rank =
+                    master.map_or(0, |master| self.rank(&master, &cx.config.rules)).max(self.election.rank);
                 let later = rank - self.election.rank;
                 self.election.rank = rank;
                 if later > 0 {
@@ -254,7 +266,8 @@ impl NodeState {
     }
 
     fn send_vote_requests(&self, cx: &mut StepContext<'_>) {
-        let header = Header { force_ack: self.is_wanted_by_operator(cx), ..self.header(cx.config) };
+        let force_ack = self.is_wanted_by_operator(cx) || self.is_best_candidate(&cx.config.rules);
+        let header = Header { force_ack, ..self.header(cx.config) };
         for p in self.peers.iter().filter(|p| p.id != self.me && !p.in_handshake()) {
             if self.election.votes.binary_search(&p.id).is_err() {
                 let message = Box::new(Message { header: header.clone(), body: Body::AuthRequest });
@@ -282,11 +295,17 @@ impl NodeState {
     /// It then gets the vote again.
     ///
     /// - **Source**: `clusterSendFailoverAuthIfNeeded` (7.0:3335)
-    /// - **Switches**: `denial_sends_update`, `votes_repeat`
-    /// - **Worlds**: `failover-old-epoch`, `hardened-old-epoch`, `hardened-lost-vote`
+    /// - **Switches**: `denial_sends_update`, `votes_repeat`, `second_vote_waits`,
+    ///   `starting_masters_vote`
+    /// - **Worlds**: `failover-old-epoch`, `hardened-old-epoch`, `hardened-lost-vote`,
+    ///   `valkey-two-replicas`
     pub(crate) fn vote_asked(&mut self, candidate: &NodeId, header: &Header, cx: &mut StepContext<'_>) {
-        if !self.myself().is_voting() {
+        let is_starting = self.startup_hold && !self.state_ok;
+        if !self.myself().is_voting() || is_starting && !cx.config.rules.starting_masters_vote {
             return;
+        }
+        if self.doubts_slotless_claim(candidate, header, &cx.config.rules) {
+            return self.tell_masters_slots(*candidate, header, cx);
         }
         if self.votes_again(candidate, header.current_epoch) {
             return self.send_vote(*candidate, cx);
@@ -306,8 +325,10 @@ impl NodeState {
         self.promises_all(cx.out);
         self.last_vote_epoch = self.current_epoch;
         self.voted_for = cx.config.rules.votes_repeat().then_some(*candidate);
-        self.voted_about.insert(master);
-        self.arm(Timer::VoteExpires(master), Delay::VoteValidity, cx.out);
+        if cx.config.rules.second_vote_waits {
+            self.voted_about.insert(master);
+            self.arm(Timer::VoteExpires(master), Delay::VoteValidity, cx.out);
+        }
         if cx.config.rules.votes_are_durable && !mutation!(cx.config, VoteIsNotDurable) {
             self.save_fsync();
         }
@@ -357,7 +378,7 @@ impl NodeState {
         if !header.force_ack && !self.peer(&master).is_some_and(|m| m.is_fail()) {
             return Err(Denial::MasterIsUp);
         }
-        if self.voted_about.contains(&master) {
+        if cx.config.rules.second_vote_waits && self.voted_about.contains(&master) {
             return Err(Denial::VotedAboutMaster);
         }
         let asked = header.config_epoch;
@@ -379,6 +400,8 @@ impl NodeState {
         let own = self.peer_at(me);
         own.config_epoch = own.config_epoch.max(epoch);
         let slots = self.peer(master).map(|p| p.slots.clone());
+        self.replaced_slotless =
+            cx.config.rules.slotless_shards_follow && slots.as_ref().is_some_and(|slots| slots.is_empty());
         let left = usize::from(mutation!(cx.config, TakesNotAllSlots));
         for slot in slots.iter().flat_map(|slots| slots.iter()).skip(left) {
             // The master has given this slot away.
@@ -393,8 +416,9 @@ impl NodeState {
         }
         self.take_announced_slots(master, cx);
         self.end_manual_failover(cx);
-        if !cx.config.rules.old_votes_count {
-            self.end_election(cx);
+        self.leave_election(cx);
+        if cx.config.rules.promotion_checks_keys {
+            self.check_foreign_keys(cx);
         }
         self.save_fsync();
         self.todo.update_state = true;
@@ -419,5 +443,8 @@ impl NodeState {
 }
 
 mod count;
+mod fast_path;
+mod reset;
+mod slotless;
 #[cfg(test)]
 mod tests;

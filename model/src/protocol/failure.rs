@@ -1,6 +1,6 @@
 //! Failure detection: from suspicion to agreement, and back.
 
-use crate::effect::{Effect, Effects, Stamp, To};
+use crate::effect::{Effect, Stamp, To};
 use crate::input::{Delay, Timer};
 use crate::message::{Body, Message};
 use crate::note::Note;
@@ -52,16 +52,32 @@ impl NodeState {
     ///
     /// - **Source**: `clusterCron` (7.0:4202)
     /// - **Switches**: `single_voter_fails_at_once`, `refused_connections_count`,
-    ///   `suspicions_are_announced`
-    /// - **Worlds**: `fd-3-pause`, `fd-one-voter`, `fd-restart-size`, `hardened-slotless`
+    ///   `suspicions_are_announced`, `suspicion_counts_reports`
+    /// - **Worlds**: `fd-3-pause`, `fd-one-voter`, `fd-restart-size`, `hardened-slotless`,
+    ///   `valkey-fd-3-pause`
     pub(crate) fn pong_overdue(&mut self, id: &NodeId, cx: &mut StepContext<'_>) {
         let is_news = |p: &Peer| p.owes_answers(&cx.config.rules) && !p.is_pfail() && !p.is_fail();
         let Some(i) = self.index(id).filter(|&i| is_news(&self.peers[i])) else { return };
         let peer = self.peer_at(i);
         peer.flags = peer.flags.with(Flags::PFAIL);
         self.todo.update_state = true;
-        if cx.config.rules.single_voter_fails_at_once && self.is_master() && self.size == 1 {
+        let (rules, me) = (&cx.config.rules, self.myself());
+        let reports = me.is_voting() || me.is_master() && rules.slotless_masters_report;
+        if reports && (rules.suspicion_counts_reports || rules.single_voter_fails_at_once && self.size == 1) {
             self.mark_failing_if_needed(i, cx);
+        }
+    }
+
+    /// Marks a peer FAIL and tells all nodes, because another node has answered at its address. No other
+    /// node has to agree.
+    ///
+    /// - **Source**: none, `clusterProcessPacket` in Valkey 8.1
+    /// - **Switches**: `wrong_name_fails_at_once`
+    /// - **Worlds**: `valkey-taken-address`
+    pub(crate) fn lost_its_address(&mut self, i: usize, cx: &mut StepContext<'_>) {
+        if cx.config.rules.wrong_name_fails_at_once && !self.peers[i].is_fail() {
+            self.set_fail(i, cx);
+            self.broadcast(Body::Fail(self.peers[i].id), cx);
         }
     }
 
@@ -76,9 +92,16 @@ impl NodeState {
         self.peers.iter().filter(hears).map(|p| p.id)
     }
 
-    /// Notes the failure report of a master about a node, and counts the reports (7.0
-    /// `clusterNodeAddFailureReport`).
+    /// Notes the failure report of a master about a node, and counts the reports.
+    ///
+    /// - **Source**: `clusterNodeAddFailureReport` (7.0:1018)
+    /// - **Switches**: `failed_nodes_get_reports`
+    /// - **Worlds**: `fd-3-pause`, `valkey-fd-3-pause`
+    /// - **Seeded faults**: `ReportsNeverExpire` (S5)
     pub(crate) fn add_report(&mut self, subject: usize, reporter: NodeId, cx: &mut StepContext<'_>) {
+        if self.peers[subject].is_fail() && !cx.config.rules.failed_nodes_get_reports {
+            return;
+        }
         let reports = &mut self.peer_at(subject).reports;
         let fresh = Report { reporter, before_fail: false };
         match reports.binary_search_by(|r| r.reporter.cmp(&reporter)) {
@@ -120,7 +143,7 @@ impl NodeState {
     ///   `hardened-restart`, `fd-forgotten-voter`, `hardened-forgotten-reporter`,
     ///   `failover-replaced-reporter`
     /// - **Seeded faults**: `QuorumOneLess` (S5)
-    fn mark_failing_if_needed(&mut self, subject: usize, cx: &mut StepContext<'_>) {
+    pub(crate) fn mark_failing_if_needed(&mut self, subject: usize, cx: &mut StepContext<'_>) {
         let peer = &self.peers[subject];
         if !peer.is_pfail() || peer.is_fail() {
             return;
@@ -135,7 +158,7 @@ impl NodeState {
         if reporters + mine < needed {
             return;
         }
-        self.set_fail(subject, cx.out);
+        self.set_fail(subject, cx);
         let id = self.peers[subject].id;
         self.broadcast(Body::Fail(id), cx);
     }
@@ -164,16 +187,17 @@ impl NodeState {
         }
         let Some(i) = self.index(subject) else { return };
         if !self.peers[i].flags.any(Flags::MYSELF.with(Flags::FAIL)) {
-            self.set_fail(i, cx.out);
+            self.set_fail(i, cx);
         }
     }
 
-    fn set_fail(&mut self, i: usize, out: &mut Effects) {
+    fn set_fail(&mut self, i: usize, cx: &mut StepContext<'_>) {
         let peer = self.peer_at(i);
         peer.flags = peer.flags.without(Flags::PFAIL).with(Flags::FAIL);
         peer.reports.iter_mut().for_each(|r| r.before_fail = true);
         let node = peer.id;
-        out.push(Effect::Stamp { node, stamp: Stamp::Failed });
+        cx.out.push(Effect::Stamp { node, stamp: Stamp::Failed });
+        self.note_failed_master(&node, &cx.config.rules);
         self.save_update();
     }
 

@@ -30,7 +30,10 @@ impl NodeState {
             slots: about.slots.clone(),
             master: me.master.filter(|_| me.is_replica()),
             address: config.announce.clone(),
-            flags: me.flags,
+            flags: me
+                .flags
+                .set(Flags::MASTER_FAILED, self.saw_master_fail.contains(&self.me))
+                .set(Flags::REPLACED_SLOTLESS, self.replaced_slotless && me.is_master()),
             state_ok: self.state_ok,
             paused: self.is_master() && self.manual != ManualFailover::None,
             force_ack: false,
@@ -177,8 +180,8 @@ impl NodeState {
     /// answered, or a new address.
     ///
     /// - **Source**: `clusterProcessGossipSection` (7.0:1653)
-    /// - **Switches**: `gossip_ignores_myself`, `slotless_masters_report`
-    /// - **Worlds**: `fd-slotless`, `hardened-slotless`, `gossip-2-newer`
+    /// - **Switches**: `gossip_ignores_myself`, `slotless_masters_report`, `any_gossip_recounts`
+    /// - **Worlds**: `fd-slotless`, `hardened-slotless`, `gossip-2-newer`, `valkey-fd-3-pause`
     fn gossip_of_known(
         &mut self,
         i: usize,
@@ -195,9 +198,11 @@ impl NodeState {
         }
         let reporter = sender.and_then(|s| self.peer(&s)).filter(|s| s.is_master());
         let counted = reporter.filter(|s| rules.slotless_masters_report || s.is_voting()).map(|s| s.id);
-        if let Some(reporter) = counted.filter(|_| !myself) {
-            if e.flags.any(down) {
+        if let Some(reporter) = counted.or(sender.filter(|_| rules.any_gossip_recounts)).filter(|_| !myself) {
+            if e.flags.any(down) && counted.is_some() {
                 self.add_report(i, reporter, cx);
+            } else if e.flags.any(down) {
+                self.mark_failing_if_needed(i, cx);
             } else if self.remove_report(&e.node, &reporter) {
                 cx.out.push(Effect::Cancel(crate::input::Timer::ReportExpires { subject: e.node, reporter }));
             }

@@ -6,6 +6,7 @@
 //! the name of the receiver and the flag `meet`. Other servers answer it like any PING.
 
 use crate::effect::{Effect, To};
+use crate::input::Dice;
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
 use crate::protocol::step::StepContext;
 use crate::rules::Rules;
@@ -20,7 +21,7 @@ impl Rules {
     /// Whether a node invites a peer that answers and does not connect to it. The shell then fires
     /// [`Timer::HandshakeExpires`](crate::Timer::HandshakeExpires) for such a peer.
     pub const fn sends_invitations(&self) -> bool {
-        self.reset_nodes_rejoin || self.expired_handshakes_resume
+        self.reset_nodes_rejoin || self.expired_handshakes_resume || self.one_sided_peers_get_meet
     }
 }
 
@@ -44,12 +45,13 @@ fn bus_of(address: &Address) -> (Box<str>, u16) {
 impl NodeState {
     /// Handles that a peer has not completed the handshake in time. A placeholder is removed, and
     /// its address is remembered. A peer with a name has not connected to me, so it gets an
-    /// invitation: a PING whose only gossip entry has its name and the flag `meet`.
+    /// invitation: a PING whose only gossip entry has its name and the flag `meet`. Valkey sends it a
+    /// MEET, unless it suspects the peer.
     ///
     /// - **Source**: `clusterCron` (7.0:4032)
-    /// - **Switches**: `reset_nodes_rejoin`, `expired_handshakes_resume`
+    /// - **Switches**: `reset_nodes_rejoin`, `expired_handshakes_resume`, `one_sided_peers_get_meet`
     /// - **Worlds**: `gossip-handshake-expires`, `hardened-handshake-expires`, `gossip-reset-replica`,
-    ///   `hardened-reset-replica`
+    ///   `hardened-reset-replica`, `valkey-forgotten-returns`
     pub(crate) fn handshake_expires(&mut self, id: &NodeId, cx: &mut StepContext<'_>) {
         let Some(peer) = self.peer(id).filter(|p| p.id != self.me && !p.no_address()) else { return };
         if peer.in_handshake() {
@@ -63,6 +65,11 @@ impl NodeState {
                     self.expired_handshakes.pop_first();
                 }
                 self.expired_handshakes.insert(bus);
+            }
+        } else if cx.config.rules.one_sided_peers_get_meet {
+            if !peer.is_pfail() && !peer.is_fail() {
+                let message = self.heartbeat(Heartbeat::Meet, Some(*id), Dice::Least, cx.config);
+                cx.out.push(Effect::Send { to: To::Outbound(*id), message });
             }
         } else if cx.config.rules.sends_invitations() {
             let gossip = self.gossip_entry(id).map(|entry| GossipEntry { flags: Flags::MEET, ..entry });

@@ -106,6 +106,9 @@ impl NodeState {
         if !cx.config.rules.old_votes_count && !self.may_still_be_elected() {
             self.end_election(cx);
         }
+        if part == ManualFailover::Ready {
+            self.yield_to_manual_failover(cx);
+        }
         self.manual = part;
         self.arm(Timer::ManualFailoverEnds, Delay::ManualFailover, cx.out);
         cx.out.push(Effect::Log(Note::ManualFailover { forced: part == ManualFailover::Ready }));
@@ -185,6 +188,7 @@ impl NodeState {
             false => offset == needed,
         };
         if has_all || mutation!(cx.config, StartsBehind) {
+            self.yield_to_manual_failover(cx);
             self.manual = ManualFailover::Ready;
             cx.out.push(Effect::Log(Note::CaughtUp));
         }

@@ -8,6 +8,7 @@ pub(crate) mod election;
 pub(crate) mod empty_shard;
 pub(crate) mod epochs;
 pub(crate) mod failure;
+pub(crate) mod foreign_keys;
 pub(crate) mod gossip;
 pub(crate) mod invitation;
 pub(crate) mod manual_failover;

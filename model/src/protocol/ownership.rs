@@ -132,7 +132,7 @@ impl NodeState {
 
     /// Changes the target of my migrations from these nodes to the node that has replaced them: it
     /// has taken their last slots, or they follow it.
-    fn migrate_to_replacement(&mut self, replaced: &BTreeSet<NodeId>, by: NodeId) {
+    pub(crate) fn migrate_to_replacement(&mut self, replaced: &BTreeSet<NodeId>, by: NodeId) {
         let open = self.migrating.iter().filter(|(_, to)| replaced.contains(to));
         for slot in open.map(|(&slot, _)| slot).collect::<Vec<_>>() {
             self.set_migrating(slot, Some(by).filter(|id| *id != self.me));
@@ -374,9 +374,7 @@ impl NodeState {
         self.master_reports &= left == Some(master);
         self.false_offsets.retain(|_, _| left == Some(master));
         self.end_manual_failover(cx);
-        if !cx.config.rules.old_votes_count {
-            self.end_election(cx);
-        }
+        self.leave_election(cx);
         self.left_master(left.filter(|m| *m != master));
         self.joined_master(&master);
         self.routes_changed();
@@ -390,13 +388,19 @@ impl NodeState {
     }
 
     /// Notes that my data is not that of my new master, unless this master has just been promoted in
-    /// my own shard. I do not ask for votes then, until I have its data.
+    /// my own shard. I do not ask for votes then, until I have its data. Valkey only announces the
+    /// offset 0 meanwhile.
     ///
     /// - **Source**: none, Redis 7.0 has no such rule
-    /// - **Switches**: `new_shard_needs_data`
-    /// - **Worlds**: `failover-other-shard`, `hardened-other-shard`
+    /// - **Switches**: `new_shard_needs_data`, `new_shard_resets_offset`
+    /// - **Worlds**: `failover-other-shard`, `hardened-other-shard`, `valkey-other-shard`
     fn wait_for_data_of(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
-        if cx.config.rules.new_shard_needs_data && self.scratch.successor != Some(master) {
+        let rules = &cx.config.rules;
+        if (rules.new_shard_needs_data || rules.new_shard_resets_offset)
+            && self.scratch.successor != Some(master)
+        {
+            self.stands_without_data =
+                !rules.new_shard_needs_data && (!self.outdated || self.stands_without_data);
             self.outdated = true;
             self.myself_mut().offset = 0;
             cx.out.push(Effect::JoinedShard);

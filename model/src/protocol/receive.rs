@@ -153,8 +153,9 @@ impl NodeState {
         sender: &NodeId,
         header: &Header,
         brings_slots: bool,
-        cx: &StepContext<'_>,
+        cx: &mut StepContext<'_>,
     ) {
+        self.read_failed_master(sender, header, &cx.config.rules);
         self.current_epoch = self.current_epoch.max(header.current_epoch);
         let rules = &cx.config.rules;
         let believed = (rules.replica_header_raises_epoch || header.master.is_none())
@@ -166,6 +167,7 @@ impl NodeState {
         if believed && (newer || backwards) {
             peer.config_epoch = header.config_epoch;
             self.report_is_older(sender);
+            self.yield_to_epoch(header.config_epoch, cx);
             self.save_fsync();
         }
     }
@@ -296,6 +298,7 @@ impl NodeState {
         if cx.config.rules.any_heartbeat_moves_replicas {
             self.leave_demoted_master(cx);
         }
+        self.follow_slotless_failover(id, followed, header, cx);
         self.shorten_empty_chain(cx);
         self.break_empty_circle(cx);
         if header.config_epoch == self.myself().config_epoch
@@ -318,10 +321,11 @@ impl NodeState {
     }
 
     /// Begins a handshake with an unknown node that has sent a MEET. Its gossip can only refresh
-    /// what I know. Redis has no limit on the number of such nodes.
+    /// what I know, unless `meet_introduces_nodes` is on. Redis has no limit on the number of such nodes.
     ///
     /// - **Source**: `clusterProcessPacket` (7.0:2280)
-    /// - **Worlds**: `gossip-2`, `meet-from-centre`
+    /// - **Switches**: `meet_introduces_nodes`
+    /// - **Worlds**: `gossip-2`, `meet-from-centre`, `valkey-forgotten-returns`
     fn meet_from_stranger(&mut self, beat: &Beat<'_>, cx: &mut StepContext<'_>) {
         if self.peers.len() < MAX_NODES {
             self.start_handshake(
@@ -332,7 +336,8 @@ impl NodeState {
             );
             self.save();
         }
-        self.gossip(None, beat.gossip, beat.arrival.receipt, cx);
+        let introducer = Some(beat.header.sender).filter(|_| cx.config.rules.meet_introduces_nodes);
+        self.gossip(introducer, beat.gossip, beat.arrival.receipt, cx);
     }
 
     pub(crate) fn start_handshake(
@@ -378,6 +383,7 @@ impl NodeState {
             cx.out.push(Effect::Disconnect(to));
             self.routes_changed();
             self.save();
+            self.lost_its_address(i, cx);
             return None;
         }
         if sender.is_some() || name == self.me {

@@ -77,6 +77,7 @@ impl NodeState {
             Input::Replicated { offset, outdated } => {
                 self.myself_mut().offset = offset;
                 self.outdated = outdated;
+                self.stands_without_data &= outdated;
             }
             Input::ReplicaJoined => self.own_slots_changed(&mut cx),
             Input::MasterSlots(told) => self.told_by_master(&told, &mut cx),
@@ -115,6 +116,7 @@ impl NodeState {
         self.go_on_with_election(cx);
         self.look_for_orphan(cx);
         self.forget_old_vote();
+        self.forget_slotless_failover();
         let todo = core::mem::take(&mut self.todo);
         if todo.update_state {
             self.update_cluster_state(cx);
@@ -159,31 +161,13 @@ impl NodeState {
         }
     }
 
-    /// Starts the node, after nodes.conf and the data set have been loaded. With
-    /// `restart_opens_slots`, a master takes the slots of its keys that have no owner, without a
-    /// new epoch. It marks those that other nodes own as importing.
-    ///
-    /// - **Source**: `verifyClusterConfigWithData` (7.0:4547)
-    /// - **Switches**: `restart_opens_slots`
-    /// - **Worlds**: `migration-stolen-crash`, `hardened-old-data`
+    /// Starts the node, after nodes.conf and the data set have been loaded.
     fn start(&mut self, cx: &mut StepContext<'_>) {
         for p in self.peers.iter().filter(|p| p.is_fail()) {
             cx.out.push(Effect::Stamp { node: p.id, stamp: crate::effect::Stamp::Failed });
         }
-        if cx.config.rules.restart_opens_slots && self.is_master() && cx.keys.total_keys() > 0 {
-            let me = self.my_index();
-            for slot in (0..self.slot_count()).map(crate::types::slot::Slot::new) {
-                let owner = self.owner_index(slot);
-                if owner == Some(me) || self.importing.contains_key(&slot) || cx.keys.keys_in_slot(slot) == 0
-                {
-                    continue;
-                }
-                match owner {
-                    None => self.bind(slot, me),
-                    Some(other) => self.set_importing(slot, Some(self.peers[other].id)),
-                }
-                self.save_fsync();
-            }
+        if cx.config.rules.restart_opens_slots {
+            self.check_foreign_keys(cx);
         }
         if let Some(master) = self.myself().master
             && !self.is_master()

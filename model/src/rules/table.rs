@@ -10,7 +10,7 @@
 //! The value under `redis_7_0` never changes: a trace that does not name a switch means that value.
 
 use super::switch::{Need, Switch};
-use super::versions::{redis, redis_before, valkey};
+use super::versions::{redis, redis_before, valkey, valkey_between};
 
 switches! {
     "Members and connections" {
@@ -24,11 +24,17 @@ switches! {
         /// A peer that answers and does not connect is invited. It accepts the invitation of a
         /// master with slots if it has no peer, no slot and no key, as after CLUSTER RESET SOFT.
         reset_nodes_rejoin: off on, needed world(&["H59"], "hardened-reset-replica", "L2");
+        /// A node sends MEET again to a peer that answers and does not connect. The peer accepts it,
+        /// even if it has forgotten the sender (valkey #1307).
+        one_sided_peers_get_meet: off off, changed [valkey(8, 1, 0)];
+        /// A node learns of the nodes that the gossip in the MEET of an unknown node names
+        /// (valkey #778).
+        meet_introduces_nodes: off off, changed [valkey(8, 0, 0)];
         /// The gossip in a heartbeat does not name the receiver (redis #13046).
-        gossip_excludes_receiver: off off, changed [redis(7, 4, 0)];
+        gossip_excludes_receiver: off off, changed [redis(7, 4, 0), valkey(8, 0, 0)];
         /// A node ignores gossip about itself. If it is off, such gossip can refresh the PONG time
         /// that the node has recorded for itself.
-        gossip_ignores_myself: off off, changed [redis(7, 4, 0)];
+        gossip_ignores_myself: off off, changed [redis(7, 4, 0), valkey(8, 0, 0)];
         /// CLUSTER FORGET answers `+OK` if the node is unknown but on the blacklist.
         forget_tolerates_blacklisted: off off, changed [redis(7, 2, 0), valkey(7, 2, 5)];
         /// CLUSTER RESET empties the blacklist.
@@ -36,7 +42,7 @@ switches! {
         /// A message on the connection to a peer counts as a message of that peer, whatever name
         /// its header has. So epochs of another node can be recorded for the peer
         /// (`getNodeFromLinkAndMsg`, 2106, since 7.0). If it is off, only the name counts.
-        link_names_sender: on off, needed world(&[], "hardened-moved", "L2");
+        link_names_sender: on off, changed [redis_before(7, 0, 0)], needed world(&[], "hardened-moved", "L2");
         /// A node drops a connection on which a PING has been unanswered for half the node timeout,
         /// but only if it hears nothing else from the peer either (`clusterCron`, 4151). If it is
         /// off, it drops the connection in any case, so PFAIL does not stay forever.
@@ -58,6 +64,17 @@ switches! {
         /// If a node is the only master with slots, it marks a suspected peer as FAIL at once
         /// (redis #12824).
         single_voter_fails_at_once: off off, changed [redis(7, 2, 5), valkey(8, 0, 0)];
+        /// A master counts the failure reports about a peer when it begins to suspect the peer. If it
+        /// is off, it counts them when the next one arrives (valkey #1061).
+        suspicion_counts_reports: off off, changed [valkey(8, 1, 0)];
+        /// Gossip of any node that calls a peer down makes the receiver count the reports. Any node
+        /// can take its own report back, even if it has lost its slots since (valkey #1184).
+        any_gossip_recounts: off off, changed [valkey(8, 1, 0)];
+        /// A node stores failure reports about a peer that is FAIL already (changed by valkey #2434).
+        failed_nodes_get_reports: on on, changed [valkey(9, 0, 0)];
+        /// A node marks a peer FAIL and tells all nodes, as soon as another node answers at the
+        /// address of the peer (valkey #1191).
+        wrong_name_fails_at_once: off off, changed [valkey(8, 1, 0)];
         /// A master that was forgotten, or that has become a replica, counts as a voter until
         /// another node has its slots. Its replicas follow that node.
         former_owners_count: off on, needed world(&["H35"], "hardened-forgotten-reporter", "S5");
@@ -173,6 +190,11 @@ switches! {
         /// of the current request count. A manual failover then ends an election that is lost, and
         /// its requests skip the voters' check of FAIL only when the failover is ready.
         old_votes_count: on off, needed world(&["H28"], "hardened-late-votes", "S3");
+        /// After a vote, a master refuses all replicas of the same master for two node timeouts (3335;
+        /// removed by valkey #1305 and #1356).
+        second_vote_waits: on on, changed [valkey(8, 1, 0)];
+        /// A master votes in the first two seconds after its start (changed by valkey #1032).
+        starting_masters_vote: on on, changed [valkey(9, 1, 0)];
         /// A master gives no second vote about the same failed master within two node timeouts,
         /// although it has heard that the first winner has taken over (3335). If it is off, it may
         /// vote again as soon as it has heard of that.
@@ -180,15 +202,44 @@ switches! {
             needed world(&[], "hardened-three-failovers", "a failover is lost");
         /// If a master refuses its vote because the replica claims slots at an outdated epoch, it
         /// sends the replica an UPDATE about the owner.
-        denial_sends_update: off on, needed world(&["H33"], "hardened-old-epoch", "L4");
+        denial_sends_update: off on,
+            changed [valkey_between([7, 2, 11], [8, 0, 0]), valkey_between([8, 0, 5], [8, 1, 0]), valkey(8, 1, 4)],
+            needed world(&["H33"], "hardened-old-epoch", "L4");
         /// If a replica takes its failed master for a node without slots, other nodes tell it by an
         /// UPDATE which slots the master has. Otherwise the replica never asks for votes.
         replicas_learn_masters_slots: off on, needed world(&["H35"], "hardened-new-master-dies", "L4");
         /// A node that joins another shard does not replace its new master before it has the data
-        /// of that master, unless an operator forces it to (in another form in Valkey, valkey
-        /// #885). If it is off, the offset and the age of its former data count.
-        new_shard_needs_data: off on, changed [valkey(8, 0, 0)],
-            needed world(&["H50"], "hardened-foreign-data", "S6m");
+        /// of that master, unless an operator forces it to. If it is off, the offset and the age
+        /// of its former data count.
+        new_shard_needs_data: off on, needed world(&["H50"], "hardened-foreign-data", "S6m");
+        /// A node that joins another shard announces the offset 0 until it has the data of its new
+        /// master. It may still replace that master (valkey #885).
+        new_shard_resets_offset: off off, changed [valkey(8, 0, 0)];
+        /// A replica also replaces a master without slots, which may be importing its first ones
+        /// (valkey #445).
+        slotless_masters_are_replaced: off off, changed [valkey(8, 0, 0)];
+        /// A master refuses its vote to a replica that claims no slot, if it knows slots of that
+        /// replica's master. No node takes part in an election about a node that it takes for a replica.
+        slotless_claims_are_checked: off off;
+        /// A node that has replaced a master without slots says so in its headers. That master and its
+        /// other replicas follow the node, and migrations to that master go to the node.
+        slotless_shards_follow: off off;
+        /// Of two replicas with equal offsets, the one with the smaller name has the better rank
+        /// (valkey #762).
+        names_break_ties: off off, changed [valkey(8, 0, 0)];
+        /// The replica with the best rank asks for votes without a delay, once all replicas of its
+        /// master have announced a failed master. The voters do not check that the master is FAIL
+        /// (valkey #2227).
+        best_replica_asks_at_once: off off, changed [valkey(9, 1, 0)];
+        /// A node that has won an election or follows another master may begin the next election at
+        /// once (valkey #782).
+        new_role_resets_election: off off, changed [valkey(8, 0, 0)];
+        /// A candidate begins another election at once if a master announces a config epoch that is
+        /// not below the epoch of its election (valkey #1009).
+        newer_claim_resets_election: off off, changed [valkey(8, 1, 0)];
+        /// A manual failover that becomes ready begins a new election, also if one is under way
+        /// (valkey #1274).
+        manual_failover_resets_election: off off, changed [valkey(8, 1, 0)];
     }
 
     "Delays and repetitions in a failover" {
@@ -236,6 +287,12 @@ switches! {
         /// 4547). If it is off, a restart changes no slot, and the keys stay on the node until an
         /// operator decides.
         restart_opens_slots: on off, needed world(&["H16", "H44"], "hardened-misplaced-key", "L5");
+        /// A master that starts with keys of a slot that another node owns deletes them, and does not
+        /// import the slot. At a start this needs `restart_opens_slots`.
+        foreign_keys_are_deleted: off off, changed [redis(8, 4, 0), valkey(8, 0, 0)];
+        /// A replica that is promoted treats the keys of slots that it does not own as a master does
+        /// at its start.
+        promotion_checks_keys: off off, changed [valkey(9, 0, 0)];
         /// If a master deletes the keys of a slot that it has lost, it also deletes them in its
         /// append-only file and at its replicas (`delKeysInSlot`, redis #11084). If it is off, they
         /// are back after a restart.

@@ -28,8 +28,16 @@ impl Product {
     /// Returns the major and minor number of the newest version that the tables were compared with.
     pub const fn newest_known(self) -> [u16; 2] {
         match self {
-            Self::Redis => [8, 6],
+            Self::Redis => [8, 8],
             Self::Valkey => [9, 1],
+        }
+    }
+
+    /// Returns the oldest version that the tables were compared with.
+    pub const fn oldest_known(self) -> Version {
+        match self {
+            Self::Redis => [6, 2, 0],
+            Self::Valkey => [7, 2, 5],
         }
     }
 
@@ -55,12 +63,15 @@ pub struct ServerRules {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Coverage {
-    /// The model was written from this version.
+    /// Counterexamples and random walks are replayed on a server with this major and minor number.
     Exact,
-    /// The version also differs in ways for which there is no switch.
+    /// The switches follow from the history of the sources. The version may also differ in ways for
+    /// which there is no switch.
     Partial,
     /// The version is newer than [`Product::newest_known`]. It gets the rules of that version.
     Newer,
+    /// The version is older than [`Product::oldest_known`]. It gets the rules of that version.
+    Older,
 }
 
 impl Rules {
@@ -75,13 +86,15 @@ impl Rules {
     /// ```
     pub fn of(product: Product, version: Version) -> ServerRules {
         let mut rules = Self::redis_7_0();
+        let oldest = product.oldest_known();
         for switch in Self::SWITCHES {
-            if switch.changed.iter().any(|releases| releases.contain(product, version)) {
+            if switch.changed.iter().any(|releases| releases.contain(product, version.max(oldest))) {
                 switch.set(&mut rules, !switch.is_on(&Self::redis_7_0()));
             }
         }
         let coverage = match (product, [version[0], version[1]]) {
-            (Product::Redis, [7, 0]) => Coverage::Exact,
+            (Product::Redis, [7, 0] | [8, 8]) | (Product::Valkey, [9, 1]) => Coverage::Exact,
+            (_, series) if series < [oldest[0], oldest[1]] => Coverage::Older,
             (_, series) if series > product.newest_known() => Coverage::Newer,
             _ => Coverage::Partial,
         };
@@ -105,8 +118,14 @@ impl Releases {
 
 impl fmt::Display for Releases {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (word, [a, b, c]) = self.until.map_or(("since", self.from), |until| ("before", until));
-        write!(f, "{:?} {word} {a}.{b}.{c}", self.product)
+        write!(f, "{:?}", self.product)?;
+        let from = Some(self.from).filter(|from| *from != [0, 0, 0]);
+        for (word, version) in [("since", from), ("before", self.until)] {
+            if let Some([a, b, c]) = version {
+                write!(f, " {word} {a}.{b}.{c}")?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -120,6 +139,10 @@ pub(super) const fn redis_before(a: u16, b: u16, c: u16) -> Releases {
 
 pub(super) const fn valkey(a: u16, b: u16, c: u16) -> Releases {
     Releases { product: Product::Valkey, from: [a, b, c], until: None }
+}
+
+pub(super) const fn valkey_between(from: Version, until: Version) -> Releases {
+    Releases { product: Product::Valkey, from, until: Some(until) }
 }
 
 /// A bug that some versions of a server have.

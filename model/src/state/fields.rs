@@ -80,6 +80,12 @@ node_state! {
         /// The IP address and bus port of each handshake that has expired. An invitation from there
         /// begins it again.
         expired_handshakes: BTreeSet<(Box<str>, u16)>, since 17 => kept;
+        /// The nodes whose headers say that they have marked their master FAIL, myself included.
+        saw_master_fail: BTreeSet<NodeId>, since 17;
+        /// Whether I am a master that has replaced a master without slots, and announce it.
+        replaced_slotless: bool, since 17;
+        /// Whether I may ask for votes although I am outdated, because I have only changed my shard.
+        stands_without_data: bool, since 17;
     }
 
     // Traces and digests leave these out. They have their default values in a new node.

@@ -73,6 +73,9 @@ pub(crate) struct Scratch {
     pub(crate) announces_slots: bool,
     /// A replica of my shard that has become a master, as I have learned in this step.
     pub(crate) successor: Option<NodeId>,
+    /// Whether the shell is a world that keeps no offsets. Replicas that are not outdated then count
+    /// as having equal offsets above 0.
+    pub(crate) has_no_offsets: bool,
 }
 
 /// What a step has promised without a command. It is noted so that the promise can be taken back.
@@ -323,6 +326,7 @@ impl NodeState {
             out.push(Effect::Cancel(Timer::HandshakeExpires(*id)));
         }
         self.false_offsets.remove(id);
+        self.saw_master_fail.remove(id);
         if self.voted_about.remove(id) {
             out.push(Effect::Cancel(Timer::VoteExpires(*id)));
         }

@@ -149,7 +149,7 @@ impl In {
             Self::LinkUp(of) => (4, 0, of.into()),
             Self::Timer(n) => (5, 0, n.into()),
             Self::Overdue(peer) => (6, 0, peer.into()),
-            Self::Invite(peer) => (30, 0, peer.into()),
+            Self::Invite(peer) => (14, 0, peer.into()),
             Self::Command(n) => (7, 0, n.into()),
             Self::Restart(saved) => (8, saved, 0),
             Self::BeforeSleep => (9, 0, 0),
@@ -326,6 +326,7 @@ impl Contents {
         };
         // Stored states are equal whatever their scratch says, so the step must not depend on it.
         after.scratch.routes_changed = false;
+        after.scratch.has_no_offsets = !self.streams;
         let input = self.input(actor, key);
         let mut shell = match (key, &self.facts(state).shell.differing) {
             (In::Restart(_), _) => Executed::at_start(&after),
@@ -442,6 +443,7 @@ impl Contents {
             return Some(Sent::Pong { to: position_of(&id)?, header: self.headers.id(content) });
         }
         let beat = matches!(message.body, Body::Heartbeat { .. });
+        let is_meet = message.is_heartbeat(Heartbeat::Meet);
         let (whole, mut message) = (&message.header, message.clone());
         message.header.flags = Flags(message.header.flags.0 & Flags::MASTER.with(Flags::REPLICA).0);
         message.header.state_ok = false;
@@ -453,6 +455,8 @@ impl Contents {
             }
             message.header.flags = Flags::NONE;
         }
+        message.header.flags =
+            message.header.flags.set(Flags::MASTER_FAILED, whole.flags.any(Flags::MASTER_FAILED));
         if node.own_rule.is_some() {
             // An own rule may read any field.
             message.header = whole.clone();
@@ -467,7 +471,7 @@ impl Contents {
                     let to = by_ip(&node.peer(&id)?.address)?;
                     Some(Sent::HandshakeRequest { to, id: self.messages.id(message), placeholder })
                 }
-                (None, Some(to)) if !beat || is_invitation(&message) => {
+                (None, Some(to)) if !beat || is_meet || is_invitation(&message) => {
                     Some(Sent::Message { to, id: self.messages.id(message) })
                 }
                 _ => None,
@@ -513,6 +517,8 @@ impl Contents {
                 let mut header = self.headers.get(self.facts(state).header).header.clone();
                 header.sender = known.map_or(node.me(), |p| p.id);
                 (header.current_epoch, header.config_epoch) = (Epoch::ZERO, Epoch::ZERO);
+                header.flags =
+                    header.flags.set(Flags::MASTER_FAILED, node.saw_master_fail.contains(&header.sender));
                 let message = Message { header, body: Body::Fail(node_id(subject.into())) };
                 receive(Link::Inbound(Some(message.header.sender)), message, true)
             }
@@ -564,8 +570,8 @@ impl Contents {
         let rules = &self.configs[position_of(&state.me()).map_or(0, usize::from)].rules;
         let candidates = state.gossip_candidates(rules).filter(|_| self.gossip);
         if state.own_rule.is_none() {
-            header.flags =
-                Flags(header.flags.0 & Flags::MASTER.with(Flags::REPLICA).with(Flags::NOFAILOVER).0);
+            let of_failovers = Flags::NOFAILOVER.with(Flags::MASTER_FAILED).with(Flags::REPLACED_SLOTLESS);
+            header.flags = Flags(header.flags.0 & Flags::MASTER.with(Flags::REPLICA).with(of_failovers).0);
             header.state_ok = false;
         }
         header.offset = match (self.streams, header.paused) {

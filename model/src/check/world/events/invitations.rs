@@ -18,7 +18,7 @@ impl World {
         let inviting = (0..self.shape.nodes).filter(|&n| self.contents.configs[n].rules.sends_invitations());
         for node in inviting.filter(|&n| s.runs(n)) {
             for peer in (0..self.shape.nodes).filter(|&peer| knows(node, peer) && !knows(peer, node)) {
-                if !s.runs(peer) || !self.open_both(s, node, peer) {
+                if !s.runs(peer) || !self.open_both(s, node, peer) || self.spares_meet(s, node, peer) {
                     continue;
                 }
                 let input = In::Invite(peer as u8);
@@ -34,5 +34,14 @@ impl World {
                 }
             }
         }
+    }
+
+    /// Returns whether a node sends MEET in place of invitations, and has no reason to send one now.
+    /// Valkey sends it only to a peer that has this rule too. A peer that is in a handshake with the node
+    /// ignores it.
+    fn spares_meet(&self, s: &Rest, node: usize, peer: usize) -> bool {
+        let meets = |n: usize| self.contents.configs[n].rules.one_sided_peers_get_meet;
+        let handshakes = &self.contents.facts(s.nodes[peer].state).handshakes;
+        meets(node) && (!meets(peer) || handshakes.iter().any(|&(_, with)| usize::from(with) == node))
     }
 }

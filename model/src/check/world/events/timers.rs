@@ -140,6 +140,15 @@ impl World {
         let election = |n: usize| self.contents.facts(s.nodes[n].state).state.election();
         let others = || (0..self.shape.nodes).filter(|&n| n != node && s.runs(n));
         let is_asking = |n: usize| election(n).stage == ElectionStage::Asking;
+        if self
+            .contents
+            .facts(s.nodes[node].state)
+            .state
+            .is_best_candidate(&self.contents.configs[node].rules)
+        {
+            // It has no delay.
+            return Some(s.next());
+        }
         if self.scenario.streams.as_ref().is_some_and(|streams| streams.ranks_decide) {
             return self.asks_by_rank(s, node);
         }

@@ -36,7 +36,7 @@ impl World {
         let raises_epoch = header.current_epoch > node.current_epoch()
             || rules.any_message_raises_epoch
                 && recorded(&header.sender).is_none_or(|e| e < header.config_epoch);
-        if raises_epoch || header.paused {
+        if raises_epoch || header.paused || node.has_news_of_failed_master(&header.sender, header, rules) {
             return false;
         }
         let election = node.election();

@@ -204,6 +204,7 @@ impl Contents {
         if self.clear_reports && shell.differing.is_none() {
             state = state.without_reports_of_failed();
         }
+        state.scratch.has_no_offsets = !self.streams;
         if self.streams {
             forget_unread_offsets(&mut state);
         } else {

@@ -102,6 +102,11 @@ impl World {
                 let timers = &self.contents.facts(s.nodes[usize::from(node)].state).timers;
                 format!("at {}, {}", n(node), self.tell_timer(timers[usize::from(timer)]))
             }
+            Move::Invite { node, peer }
+                if self.contents.configs[usize::from(node)].rules.one_sided_peers_get_meet =>
+            {
+                format!("{} sends MEET to {}, which does not connect", n(node), n(peer))
+            }
             Move::Invite { node, peer } => format!("{} invites {}, which does not connect", n(node), n(peer)),
             Move::Pfail { node, peer } => format!("{} marks {} PFAIL", n(node), n(peer)),
             Move::BeforeSleep { node } => format!("{} does what it put off", n(node)),

@@ -43,8 +43,9 @@ pub(crate) fn ballot(taken: &Taken) -> Option<Ballot> {
     if matches!(&taken.input, Some(Input::Command { command, .. }) if *command == takeover) {
         return None;
     }
+    let is_victory = |effect: &Effect| matches!(effect, Effect::Log(crate::note::Note::ElectionWon(_)));
     let wins = taken.before.myself().is_replica()
-        && taken.after.myself().is_voting()
+        && (taken.after.myself().is_voting() || taken.effects.0.iter().any(is_victory))
         && taken.effects.0.contains(&Effect::Replicate(None));
     if wins {
         return Some(Ballot::Won(short(taken.after.myself().config_epoch)));
