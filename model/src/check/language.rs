@@ -14,6 +14,7 @@ pub use versions::{VERSION, current_name};
 const SOURCE: &str = concat!(
     include_str!("scenario.rs"),
     include_str!("scenario/clients.rs"),
+    include_str!("scenario/directives.rs"),
     include_str!("scenario/faults.rs"),
     include_str!("scenario/kinds.rs"),
     include_str!("scenario/node.rs"),
@@ -24,12 +25,13 @@ const SOURCE: &str = concat!(
 );
 
 /// The types, each with the table of a scenario file that it reads.
-const TABLES: [(&str, &str); 14] = [
+const TABLES: [(&str, &str); 15] = [
     ("Scenario", "a scenario"),
     ("NodeSpec", "[[node]]"),
     ("DiskSpec", "`disk` of a [[node]]"),
     ("ElectionSpec", "`election` of a [[node]]"),
     ("Belief", "[[node.believes]]"),
+    ("DirectiveSpec", "[[directives]]"),
     ("KeySpec", "[[key]]"),
     ("ClientSpec", "[[client]]"),
     ("OperatorSpec", "[[operator]]"),

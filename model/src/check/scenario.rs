@@ -6,6 +6,7 @@ mod bounds;
 mod built_in;
 mod changed;
 mod clients;
+mod directives;
 mod faults;
 mod file;
 mod kinds;
@@ -30,6 +31,7 @@ pub(crate) use bounds::MESSAGE_MILLIS;
 pub use built_in::BUILT_IN;
 pub(crate) use clients::Client;
 pub use clients::{ClientSpec, Does, Follows};
+pub use directives::DirectiveSpec;
 pub(crate) use faults::{Account, link_bit};
 pub use faults::{BudgetSpec, Budgets, MAX_BUDGETS};
 pub use kinds::Faults;
@@ -108,6 +110,9 @@ pub struct Scenario {
     /// durable at once.
     #[serde(default)]
     pub streams: Option<StreamSpec>,
+    /// Directives in which some nodes differ from the others.
+    #[serde(default)]
+    pub directives: Vec<DirectiveSpec>,
     /// Abstractions and capacities.
     #[serde(default)]
     pub options: Options,
@@ -584,6 +589,7 @@ impl Scenario {
         }
         self.check_start()?;
         self.check_split_votes()?;
+        self.check_directives()?;
         self.check_streams()?;
         self.forgotten.iter().try_for_each(|n| self.position(n).map(drop))?;
         self.accounts()?;

@@ -283,7 +283,7 @@ impl Scenario {
             return Some(format!("no node owns slot {slot} at the start"));
         }
         let client = untried.strip_prefix("client ")?.parse::<usize>().ok()?.checked_sub(1)?;
-        if self.options.require_full_coverage {
+        if (0..self.nodes.len()).all(|node| self.requires_full_coverage(node)) {
             let slot = (0..self.slots).find(has_no_owner)?;
             return Some(format!(
                 "no node owns slot {slot} at the start, and nodes refuse requests until all slots have one"

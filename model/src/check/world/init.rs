@@ -150,17 +150,16 @@ fn may_fail(world: &World, s: &WorldState) -> u8 {
 
 fn config(scenario: &Scenario, i: usize) -> Result<Config, ScenarioError> {
     let (ip, port) = address_of(i);
-    Ok(Config {
+    let config = Config {
         rules: scenario.rules_of(scenario.nodes[i].rules.as_deref())?,
         slots: scenario.slots,
         announce: Address { ip: ip.into(), port, pport: 0, cport: port + 10_000 },
-        allow_replica_migration: scenario.options.allow_replica_migration,
         replica_no_failover: scenario.nodes[i].no_failover,
-        require_full_coverage: scenario.options.require_full_coverage,
         split_before_sleep: scenario.options.split_before_sleep,
         mutation: scenario.nodes[i].mutation.or(scenario.mutation),
         ..Config::default()
-    })
+    };
+    Ok(scenario.with_directives(i, config))
 }
 
 fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>, ScenarioError> {

@@ -318,7 +318,7 @@ impl Contents {
         let mut after = match key {
             In::Restart(saved) => {
                 let mut started = NodeState::from_saved(self.saved.get(saved), config);
-                started.outdated = self.starts_outdated && started.myself().is_replica();
+                started.outdated = self.starts_outdated[at] && started.myself().is_replica();
                 started.own_rule = before.own_rule.as_ref().map(|own| own.restarted());
                 started
             }

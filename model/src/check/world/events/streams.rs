@@ -251,7 +251,7 @@ impl World {
             return Some(In::ReplicaJoined);
         }
         // The age of the data is 0 or has no bound, so the durations do not matter.
-        let factor = self.scenario.options.replica_validity_factor;
+        let factor = self.scenario.validity_factor(node);
         let validity = Validity { factor, node_timeout_ms: 0, ping_period_ms: 0 };
         let outdated = data.lineage.is_outdated(validity, if data.is_too_old { u64::MAX } else { 0 })
             || data.lineage.waits_for_link(core, &self.contents.configs[node].rules);

@@ -88,7 +88,7 @@ impl World {
             let Some(master) = facts.replica_of else { return };
             let is_linked =
                 self.source_of_data(s, node) == Some(master) && self.open_both(s, node, master.into());
-            if !is_linked && !facts.state.is_outdated() && self.contents.starts_outdated {
+            if !is_linked && !facts.state.is_outdated() && self.contents.starts_outdated[node] {
                 self.strikes(paid, FaultKind::OutdatedReplica.at(node), steps);
             }
         }

@@ -97,8 +97,8 @@ pub(crate) struct Contents {
     /// The input of each command in the scripts.
     pub(crate) commands: Vec<Input>,
     epoch_capacity: u64,
-    /// Whether a replica that has not reached its master since its start is no candidate.
-    pub(crate) starts_outdated: bool,
+    /// For each node, whether it is no candidate if it has not reached its master since its start.
+    pub(crate) starts_outdated: Vec<bool>,
     pub(crate) gossip: bool,
     pub(crate) gossip_sets: bool,
     /// Whether nodes keep offsets.
@@ -131,12 +131,14 @@ impl Contents {
             commands: Vec::new(),
             epoch_capacity: scenario.options.epoch_capacity,
             // The age of its data has no bound, so the durations do not matter.
-            starts_outdated: Validity {
-                factor: scenario.options.replica_validity_factor,
-                node_timeout_ms: 0,
-                ping_period_ms: 0,
-            }
-            .is_outdated(u64::MAX),
+            starts_outdated: (0..scenario.nodes.len())
+                .map(|n| Validity {
+                    factor: scenario.validity_factor(n),
+                    node_timeout_ms: 0,
+                    ping_period_ms: 0,
+                })
+                .map(|validity| validity.is_outdated(u64::MAX))
+                .collect(),
             gossip: scenario.options.gossip,
             gossip_sets: scenario.options.gossip_sets,
             streams: scenario.streams.is_some(),

@@ -40,7 +40,7 @@ impl World {
     /// assumes that it had connected to its new master, and a real node needs that to be a candidate.
     pub fn assumed_connections(&self) -> Option<String> {
         let names = self.names_of(self.tried.former_masters_elected());
-        (!names.is_empty() && self.scenario.options.replica_validity_factor != 0).then(|| {
+        (!names.is_empty() && self.contents.starts_outdated.contains(&true)).then(|| {
             format!(
                 "a master that fails before the former master {names} has connected to it as a replica, and is \
                  then not replaced; begin with `outdated = true` at that replica to try it"

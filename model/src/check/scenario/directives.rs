@@ -1,0 +1,77 @@
+//! The tables `[[directives]]`, which give some nodes other settings than the rest of a world.
+
+use serde::Deserialize;
+
+use super::{Scenario, ScenarioError};
+use crate::config::Config;
+
+/// Directives of some nodes. A later table overrides an earlier one.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DirectiveSpec {
+    /// The nodes that have these directives.
+    pub nodes: Vec<String>,
+    /// The directive `cluster-allow-replica-migration`. The default is the value in `[options]`.
+    pub allow_replica_migration: Option<bool>,
+    /// The directive `cluster-require-full-coverage`. The default is the value in `[options]`.
+    pub require_full_coverage: Option<bool>,
+    /// The directive `cluster-replica-validity-factor`. The default is the value in `[options]`.
+    pub replica_validity_factor: Option<u64>,
+    /// The directive `cluster-migration-barrier`. The default is 1.
+    pub migration_barrier: Option<u64>,
+    /// The directive `cluster-allow-reads-when-down`. The default is false.
+    pub allow_reads_when_down: Option<bool>,
+    /// The directive `cluster-start-asks-peers`. False turns off the rule of this name for these nodes.
+    /// The default is true.
+    pub start_asks_peers: Option<bool>,
+}
+
+impl Scenario {
+    /// Returns `cluster-allow-replica-migration` of the node at this position.
+    pub fn allows_replica_migration(&self, node: usize) -> bool {
+        self.directive(node, |it| it.allow_replica_migration).unwrap_or(self.options.allow_replica_migration)
+    }
+
+    pub(crate) fn requires_full_coverage(&self, node: usize) -> bool {
+        self.directive(node, |it| it.require_full_coverage).unwrap_or(self.options.require_full_coverage)
+    }
+
+    pub(crate) fn validity_factor(&self, node: usize) -> u64 {
+        self.directive(node, |it| it.replica_validity_factor).unwrap_or(self.options.replica_validity_factor)
+    }
+
+    /// Returns the configuration with the directives of the node at this position.
+    pub(crate) fn with_directives(&self, node: usize, mut config: Config) -> Config {
+        config.allow_replica_migration = self.allows_replica_migration(node);
+        config.require_full_coverage = self.requires_full_coverage(node);
+        config.migration_barrier =
+            self.directive(node, |it| it.migration_barrier).unwrap_or(config.migration_barrier);
+        config.allow_reads_when_down = self.directive(node, |it| it.allow_reads_when_down) == Some(true);
+        config.rules.start_asks_peers &= self.directive(node, |it| it.start_asks_peers) != Some(false);
+        config
+    }
+
+    pub(super) fn check_directives(&self) -> Result<(), ScenarioError> {
+        for name in self.directives.iter().flat_map(|table| &table.nodes) {
+            self.position(name)
+                .map_err(|ScenarioError(why)| ScenarioError(format!("[[directives]]: {why}")))?;
+        }
+        for group in &self.symmetric {
+            let is_split = |table: &DirectiveSpec| {
+                group.iter().any(|name| table.nodes.contains(name))
+                    && !group.iter().all(|name| table.nodes.contains(name))
+            };
+            if self.directives.iter().any(is_split) {
+                let text = "`symmetric`: a table [[directives]] must name all nodes of a group, or none";
+                return Err(ScenarioError(text.into()));
+            }
+        }
+        Ok(())
+    }
+
+    fn directive<T>(&self, node: usize, value: impl Fn(&DirectiveSpec) -> Option<T>) -> Option<T> {
+        let name = &self.nodes.get(node)?.name;
+        self.directives.iter().rev().filter(|table| table.nodes.contains(name)).find_map(value)
+    }
+}
