@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use slotproof::admin::manager::{Add, Reshard, Way};
-use slotproof::admin::planner::{Answer, By, Change, Faults, Limits, carry_out, plan_repair, report};
+use slotproof::admin::planner::{
+    Answer, By, Change, Faults, Limits, Strategy, Tool, carry_out, plan_repair, report_for,
+};
 use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
 
@@ -55,10 +57,14 @@ pub(crate) struct Plan {
     /// than the node timeout.
     #[arg(long, value_name = "N", default_value_t = 0, global = true, value_parser = clap::value_parser!(u8).range(0..=3))]
     cuts: u8,
-    /// The tool that would make the change: slotproof or redis-cli. They send commands in different
-    /// orders.
-    #[arg(long, value_name = "TOOL", default_value = "slotproof", global = true, value_parser = by)]
-    by: By,
+    /// The tool that would make the change: slotproof, redis-cli or valkey-cli. They send different
+    /// commands.
+    #[arg(long, value_name = "TOOL", default_value = "slotproof", global = true)]
+    by: Tool,
+    /// The way in which slots move: atomic, key-by-key, or auto. With auto both ways are compared, and the
+    /// verdict is about the one that the tool would take.
+    #[arg(long, value_name = "WAY", default_value = "auto", global = true)]
+    migration: Strategy,
     /// Time limit for all searches together, for example 45s.
     #[arg(long, value_name = "DURATION", default_value = "55s", global = true, value_parser = limits::duration)]
     max_time: Duration,
@@ -123,14 +129,6 @@ enum What {
     },
 }
 
-fn by(name: &str) -> Result<By, String> {
-    match name {
-        "slotproof" => Ok(By::Slotproof),
-        "redis-cli" => Ok(By::RedisCli),
-        _ => Err("it is slotproof or redis-cli".into()),
-    }
-}
-
 pub(crate) fn run(args: &Plan) -> ExitCode {
     match work(args) {
         Ok(status) => status,
@@ -144,7 +142,8 @@ pub(crate) fn run(args: &Plan) -> ExitCode {
 fn work(args: &Plan) -> io::Result<ExitCode> {
     let access = args.login.access(PATIENCE);
     let faults = Faults { crashes: args.crashes, power_failures: args.power_failures, cuts: args.cuts };
-    let limits = Limits { faults, by: args.by, time: args.max_time };
+    let by = if args.by == Tool::Slotproof { By::Slotproof } else { By::RedisCli };
+    let limits = Limits { faults, by, time: args.max_time };
     let change = match &args.what {
         What::Fix { yes } => return fix(args, &access, &limits, *yes),
         What::Reshard { from, to, slots } => {
@@ -162,7 +161,7 @@ fn work(args: &Plan) -> io::Result<ExitCode> {
         What::Failover { takeover: true, .. } => Change::Failover(Way::Takeover),
         What::Failover { .. } => Change::Failover(Way::Agreed),
     };
-    let report = report(&args.entry, &access, &change, &limits)?;
+    let report = report_for(&args.entry, &access, &change, &limits, args.by, args.migration)?;
     if let Some(dir) = &args.worlds {
         write_worlds(dir, &report.answer)?;
     }

@@ -7,6 +7,7 @@
 //! | subject | item |
 //! |---|---|
 //! | the move of a slot, and what follows when a master is replaced | [`SlotMove`] |
+//! | the move of slots by the atomic migration of a server | [`Atomic`] |
 //! | the wait for epochs | [`Epochs`] |
 //! | the repair of a slot | [`Trouble`] |
 //! | decisions for which a world lacks the facts | [`Settlement`], [`Course`], [`Exclusion`] |
@@ -21,12 +22,14 @@
 //! assert_eq!(lines[..3], ["B: SETSLOT 0 IMPORTING A", "A: SETSLOT 0 MIGRATING B", "A -> B: MOVE 0"]);
 //! ```
 
+mod atomic;
 mod choices;
 mod epochs;
 mod repair;
 mod script;
 mod slot_move;
 
+pub use atomic::Atomic;
 pub use choices::{Course, Exclusion, Keep, Readmission, Settlement};
 pub use epochs::Epochs;
 pub use repair::{Diagnosis, Masters, Need, Trouble, share_out, split_at_recovery};

@@ -16,7 +16,7 @@ pub enum Method {
     /// Key by key, with the waits of `slotproof cluster`.
     #[default]
     KeyByKey,
-    /// Key by key, without any wait, as `redis-cli --cluster` does it.
+    /// Key by key, without any wait, as `redis-cli --cluster` and `valkey-cli --cluster` do it.
     RedisCli,
 }
 

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::crashes::includes;
 use super::snapshot::Snapshot;
 use super::trial::{Cause, Finding, Harm, Tried};
-use super::{By, Faults, Limits};
+use super::{Faults, Limits, Tool};
 use crate::admin::manager::counted;
 
 /// The greatest number of counterexamples with several crashes whose steps are printed. The JSON has
@@ -69,7 +69,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    pub(super) fn new(snapshot: &Snapshot, entry: &str, limits: &Limits) -> Self {
+    pub(super) fn new(snapshot: &Snapshot, entry: &str, limits: &Limits, tool: Tool) -> Self {
         let mut servers = BTreeMap::new();
         snapshot
             .nodes
@@ -86,10 +86,6 @@ impl Answer {
                 "the end of a master without a replica, whose keys are lost in any case ({lonely} of {all} masters)"
             ));
         }
-        if snapshot.nodes.windows(2).any(|pair| pair[0].server.switches != pair[1].server.switches) {
-            let changes = "what later versions of Redis and Valkey have changed, where nodes of different versions meet";
-            not_tried.push(changes.into());
-        }
         let restarts = limits.faults.crashes > 0 || limits.faults.power_failures > 0;
         let volatile =
             snapshot.nodes.iter().filter(|n| restarts && n.is_master() && n.is_volatile && !n.is_down);
@@ -100,7 +96,7 @@ impl Answer {
             masters: snapshot.voters().count(),
             servers,
             change: Vec::new(),
-            by: if limits.by == By::Slotproof { "slotproof cluster" } else { "redis-cli --cluster" },
+            by: tool.command(),
             faults: limits.faults,
             safe: true,
             complete: true,
@@ -135,7 +131,7 @@ impl Answer {
     }
 
     /// Returns the worlds whose harm is due to the change, and is not known from a simpler world.
-    fn of_change(&self) -> impl Iterator<Item = &Tried> {
+    pub(super) fn of_change(&self) -> impl Iterator<Item = &Tried> {
         self.trials.iter().filter(|tried| tried.cause == Cause::Change)
     }
 
@@ -275,7 +271,7 @@ impl Answer {
 }
 
 /// Returns a fault as the beginning of a sentence.
-fn if_fault(fault: &str) -> String {
+pub(super) fn if_fault(fault: &str) -> String {
     if fault.is_empty() { "Without any fault".into() } else { format!("If {fault}") }
 }
 

@@ -21,7 +21,9 @@ use std::fmt::Write;
 
 use slotproof_model::{Flags, NodeId, Rules, SLOTS, Slot, SlotSet};
 
-use super::snapshot::{Node, Snapshot};
+use super::cluster::Cluster;
+use super::settings::Settings;
+use super::snapshot::Node;
 use super::words::Words;
 use crate::admin::manager::ranges_text;
 
@@ -64,6 +66,8 @@ pub(super) struct Cast<'a> {
     /// Sorted by name, because names decide which node takes a new epoch if two epochs collide. See
     /// also [`Self::by_role`].
     pub(super) nodes: Vec<&'a Node>,
+    /// The settings of each of these nodes.
+    pub(super) settings: Vec<Settings>,
     pub(super) classes: Vec<Class>,
     epochs: BTreeMap<u64, u64>,
     /// Masters that end for good, so that the operator promotes a replica in spite of
@@ -74,12 +78,13 @@ pub(super) struct Cast<'a> {
 impl<'a> Cast<'a> {
     /// Creates a cast of these nodes. `mark` separates slots that the change treats differently.
     /// Slots with a mark above 0 are included even if no node owns them.
-    pub(super) fn new(snapshot: &'a Snapshot, ids: &[NodeId], mark: impl Fn(u16) -> u8) -> Self {
+    pub(super) fn new(snapshot: &'a Cluster, ids: &[NodeId], mark: impl Fn(u16) -> u8) -> Self {
         let mut nodes: Vec<&Node> = snapshot.nodes.iter().filter(|n| ids.contains(&n.id)).collect();
         nodes.sort_by_key(|n| n.id);
         let classes = classes(&nodes, mark);
         let epochs = scale(&nodes);
-        Self { nodes, classes, epochs, forced: Vec::new() }
+        let settings = nodes.iter().map(|n| snapshot.settings_of(n)).collect();
+        Self { nodes, settings, classes, epochs, forced: Vec::new() }
     }
 
     /// Like [`Self::new`], but in the order of `ids` if the names of the nodes make no difference. Pairs
@@ -88,7 +93,7 @@ impl<'a> Cast<'a> {
     /// Names decide only if two masters have one epoch. If all have different ones and know the
     /// greatest, this can happen only to nodes that take a new epoch: `rising`. They keep their order.
     pub(super) fn by_role(
-        snapshot: &'a Snapshot,
+        snapshot: &'a Cluster,
         ids: &[NodeId],
         rising: &[NodeId],
         mark: impl Fn(u16) -> u8,
@@ -106,7 +111,8 @@ impl<'a> Cast<'a> {
         let mut classes = classes(&nodes, mark);
         classes.sort_by(|a, b| (b.mark, &a.owners).cmp(&(a.mark, &b.owners)));
         let epochs = scale(&nodes);
-        Self { nodes, classes, epochs, forced: Vec::new() }
+        let settings = nodes.iter().map(|n| snapshot.settings_of(n)).collect();
+        Self { nodes, settings, classes, epochs, forced: Vec::new() }
     }
 
     /// Returns the name of a node in the small cluster.
@@ -155,8 +161,16 @@ impl<'a> Cast<'a> {
 
     /// Returns the rules of the scenario. Only nodes with other rules name their own, so that
     /// `slotproof check --rules` can replace these.
-    pub(super) fn usual_rules(&self) -> &'static str {
-        if self.nodes.iter().all(|n| n.server.rules == "hardened") { "hardened" } else { "redis_7_0" }
+    pub(super) fn usual_rules(&self) -> String {
+        let mut all = self.nodes.iter().map(|n| n.server.rules_name());
+        let first = all.next();
+        first.filter(|first| all.all(|other| other == *first)).unwrap_or_else(|| "redis_7_0".into())
+    }
+
+    /// Returns the names of the nodes that run, each with its settings.
+    pub(super) fn running(&self) -> Vec<(String, Settings)> {
+        let all = self.nodes.iter().zip(&self.settings).filter(|(node, _)| !node.is_down);
+        all.map(|(node, settings)| (self.name(&node.id), *settings)).collect()
     }
 
     fn epoch(&self, epoch: u64) -> u64 {
@@ -183,8 +197,8 @@ impl<'a> Cast<'a> {
         let epoch = if node.is_master() { self.epoch(node.epoch) } else { 0 };
         let _ = writeln!(text, "[[node]]\nname = \"node_{i}\"\nepoch = {epoch}\nslots = {slots:?}");
         let _ = writeln!(text, "current_epoch = {}", self.epoch(node.current_epoch));
-        if rules.is_none() && node.server.rules != self.usual_rules() {
-            let _ = writeln!(text, "rules = \"{}\"", node.server.rules);
+        if rules.is_none() && node.server.rules_name() != self.usual_rules() {
+            let _ = writeln!(text, "rules = \"{}\"", node.server.rules_name());
         }
         if node.is_down {
             let _ = writeln!(text, "down = true");
@@ -265,10 +279,14 @@ impl<'a> Cast<'a> {
     }
 }
 
+/// Returns the rules of a node in a world. `rules` replaces the rules of all nodes.
+pub(super) fn rules_of(node: &Node, rules: Option<&str>) -> Rules {
+    rules.and_then(Rules::named).unwrap_or_else(|| node.server.all_rules())
+}
+
 /// Whether a replica is told of the open slots of its master.
 fn knows_open_slots(node: &Node, rules: Option<&str>) -> bool {
-    Rules::named(rules.unwrap_or(node.server.rules)).is_some_and(|rules| rules.replicas_know_open_slots)
-        || node.server.switches.contains(&("replicas_know_open_slots", true))
+    rules_of(node, rules).replicas_know_open_slots
 }
 
 /// Returns the classes of all slots that these nodes own, or that have a mark.

@@ -1,7 +1,7 @@
 //! Builds the worlds in which something is only slow: a heartbeat arrives late, or a replica does not
 //! confirm a step in time. No option asks for them, because they can happen in any healthy cluster.
 
-use slotproof_model::{NodeId, Rules};
+use slotproof_model::NodeId;
 
 use super::draft::Draft;
 use super::snapshot::{Node, Snapshot};
@@ -10,7 +10,7 @@ use super::trial::{Round, Trial};
 /// Returns the replica for which a master holds its replies during a move, if it has one. Other masters
 /// have no time limit that could end, and their replicas may lack any write in all worlds.
 pub(super) fn awaited_replica<'a>(snapshot: &'a Snapshot, master: &NodeId) -> Option<&'a Node> {
-    let rules = Rules::named(snapshot.node(master)?.server.rules)?;
+    let rules = snapshot.node(master)?.server.all_rules();
     snapshot.replica_of(master).filter(|_| rules.imports_reach_replicas)
 }
 

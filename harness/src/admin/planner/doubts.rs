@@ -1,8 +1,11 @@
 //! Names what the nodes have not reported, and replicas that cannot replace their masters. Where an
 //! answer is missing, the plan assumes the case in which more can be lost.
 
+use std::collections::BTreeSet;
+
 use slotproof_model::{Flags, NodeId};
 
+use super::cluster::Cluster;
 use super::report::Notes;
 use super::snapshot::{Facts, Node, Snapshot};
 use crate::admin::manager::counted;
@@ -28,7 +31,7 @@ pub(super) fn broken_replica(snapshot: &Snapshot, replica: &Node, write: &str) -
 }
 
 /// Returns the warnings that hold for any change of this cluster.
-pub(super) fn notes(snapshot: &Snapshot, facts: &Facts) -> Notes {
+pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
     let mut notes = Notes::default();
     let running = || snapshot.nodes.iter().filter(|n| !n.is_down);
     for replica in running() {
@@ -56,6 +59,17 @@ pub(super) fn notes(snapshot: &Snapshot, facts: &Facts) -> Notes {
         "The current epoch",
         "that it equals the config epoch",
     );
+    let unknown: BTreeSet<&str> = running().flat_map(|n| snapshot.settings_of(n).unknown()).collect();
+    if let Some(nodes) = several(running().filter(|n| snapshot.settings_of(n).unknown().next().is_some())) {
+        notes.warnings.push(format!(
+            "CONFIG GET at {nodes} does not show {}. Where that can matter, the plan explores the default and the \
+             opposite value. Allow CONFIG GET to plan with the real values",
+            unknown.into_iter().collect::<Vec<_>>().join(", ")
+        ));
+        notes
+            .not_tried
+            .push("nodes that differ from each other in a directive which they do not show".into());
+    }
     notes
 }
 

@@ -8,6 +8,7 @@ use slotproof_model::check::language;
 
 use super::cast::{Cast, Opened};
 use super::server::RulesUsed;
+use super::settings::{self, Events, Guess};
 
 /// A key of the scenario.
 #[derive(Clone, Debug)]
@@ -53,6 +54,8 @@ pub(super) struct Draft<'a> {
     pub(super) forgotten: Vec<String>,
     /// Conditions that must not hold at the end, each with its name.
     pub(super) never: Vec<(&'static str, &'static str)>,
+    /// Whether its commands can take the owner of a slot away, or all slots of a master.
+    pub(super) unbinds_slots: bool,
     /// The rules for all nodes. `None` leaves each node its own rules.
     pub(super) rules: Option<&'static str>,
 }
@@ -101,6 +104,7 @@ impl<'a> Draft<'a> {
             outsider: None,
             forgotten: Vec::new(),
             never: Vec::new(),
+            unbinds_slots: false,
             rules: None,
         }
     }
@@ -133,18 +137,32 @@ impl<'a> Draft<'a> {
         Self { keys, opened: None, script: Vec::new(), ..self.clone() }
     }
 
-    /// Returns the switches of the scenario. They hold for all nodes, so there are none where nodes of
-    /// different versions meet.
-    fn switches(&self) -> &[(&'static str, bool)] {
-        let mut all = self.cast.nodes.iter().map(|n| &n.server.switches[..]);
-        let first = all.next().unwrap_or_default();
-        if self.rules.is_none() && all.all(|switches| switches == first) { first } else { &[] }
-    }
-
     /// Returns the rules that each running server of the scenario gets.
     pub(super) fn rules_used(&self) -> Vec<RulesUsed> {
-        let running = self.cast.nodes.iter().filter(|n| !n.is_down);
-        running.map(|n| n.server.judged_with(self.switches())).collect()
+        let running = self.cast.nodes.iter().zip(&self.cast.settings).filter(|(n, _)| !n.is_down);
+        running.map(|(n, settings)| n.server.judged_with(*settings)).collect()
+    }
+
+    /// Returns the other values that this scenario needs for directives that are not known.
+    pub(super) fn guesses(&self) -> Vec<Guess> {
+        let nodes = &self.cast.nodes;
+        let may =
+            |kinds: &[&str]| self.faults.iter().any(|line| kinds.iter().any(|kind| line.starts_with(kind)));
+        let has_replicas = nodes.iter().any(|n| !n.is_master());
+        let has_failures = self.options.contains(&REPLACEMENT[0]) || nodes.iter().any(|n| n.is_down);
+        let restarts = has_replicas && may(&["crashes", "absences", "power_failures"]);
+        let has_last_slot = nodes.iter().any(|n| n.is_master() && self.cast.owned_by(&n.id).is_none());
+        let has_siblings = nodes
+            .iter()
+            .any(|a| !a.is_master() && nodes.iter().any(|b| a.id != b.id && a.master == b.master));
+        let unbinds = self.unbinds_slots || has_last_slot;
+        let events = Events {
+            changes_of_shard: unbinds || has_siblings || restarts && has_failures,
+            uncovered_slots: unbinds || has_failures,
+            restarts,
+            elections_after_restarts: restarts && has_failures,
+        };
+        settings::guesses(&self.cast.running(), events)
     }
 
     /// Returns the text of the scenario file.
@@ -154,7 +172,8 @@ impl<'a> Draft<'a> {
         let _ = writeln!(text, "name = \"plan\"\nfamily = \"slot-migration\"\nabout = {:?}", self.about);
         let slots = self.cast.classes.len().max(1);
         let _ = writeln!(text, "slots = {slots}\nstale_headers = {}\nclients = {}", self.d, self.clients);
-        let _ = writeln!(text, "rules = {:?}", self.rules.unwrap_or(self.cast.usual_rules()));
+        let _ =
+            writeln!(text, "rules = {:?}", self.rules.map_or_else(|| self.cast.usual_rules(), String::from));
         let is_part = |script: &Vec<String>| script.last().is_some_and(|line| line == NOT_FINISHED);
         if is_part(&self.script) {
             let never_ends = self.recover.iter().all(is_part).then_some("operator 1");
@@ -167,12 +186,8 @@ impl<'a> Draft<'a> {
         if !self.forgotten.is_empty() {
             let _ = writeln!(text, "forgotten = {:?}", self.forgotten);
         }
-        if !self.switches().is_empty() {
-            let switches: Vec<String> =
-                self.switches().iter().map(|(name, on)| format!("{name} = {on}")).collect();
-            let _ = writeln!(text, "switches = {{ {} }}", switches.join(", "));
-        }
         text += &self.cast.tables(self.rules, self.opened.as_ref());
+        text += &settings::tables(&self.cast.running());
         for Key { name, slot, at, exists } in &self.keys {
             let _ = writeln!(text, "[[key]]\nname = \"{name}\"\nslot = {slot}\nat = \"{at}\"");
             // The replicas have had time to receive a key that exists at the start. So its loss is never

@@ -7,10 +7,11 @@ use slotproof_model::check::scenario::MAX_NODES;
 use slotproof_model::{Flags, NodeId};
 
 use super::cast::Cast;
+use super::cluster::Cluster;
 use super::crashes::{Combination, Crash, End, combinations};
 use super::doubts::UNAPPLIED;
 use super::draft::{Draft, Key, REPLACEMENT};
-use super::snapshot::{Node, Snapshot};
+use super::snapshot::Node;
 use super::trial::Trial;
 use super::{Faults, Part, Way};
 use crate::admin::manager::{self, Survey};
@@ -95,7 +96,7 @@ impl Successor {
     }
 
     /// Returns the nodes of a world with this number of voting masters, or with all if there are fewer.
-    fn cast<'a>(&self, snapshot: &'a Snapshot, voters: usize) -> Cast<'a> {
+    fn cast<'a>(&self, snapshot: &'a Cluster, voters: usize) -> Cast<'a> {
         let mut ids = vec![self.master, self.replica];
         let partners = self.partners.iter().filter(|id| ![self.master, self.replica].contains(id));
         ids.extend(partners.take(MAX_PARTNERS));
@@ -110,7 +111,7 @@ impl Successor {
     }
 
     /// Returns the single crashes: of the master, of the replica, and of the other masters of a world.
-    fn crashes(&self, snapshot: &Snapshot, cast: &Cast<'_>) -> Vec<Crash> {
+    fn crashes(&self, snapshot: &Cluster, cast: &Cast<'_>) -> Vec<Crash> {
         let is_other = |n: &&&Node| n.is_master() && !n.is_down && n.id != self.master;
         let others: Vec<NodeId> = cast.nodes.iter().filter(is_other).map(|n| n.id).collect();
         let roles = [
@@ -185,6 +186,7 @@ impl Successor {
             keys,
             script: vec![format!("{replica}: FAILOVER{word}")],
             options: REPLACEMENT.to_vec(),
+            unbinds_slots: true,
             rules: way.rules,
             ..Draft::new(cast, "A replica replaces its master, as slotproof plan was asked.")
         }
@@ -192,7 +194,7 @@ impl Successor {
 }
 
 impl Part for Successor {
-    fn sentence(&self, snapshot: &Snapshot) -> String {
+    fn sentence(&self, snapshot: &Cluster) -> String {
         let open = if self.open.is_empty() {
             String::new()
         } else {
@@ -210,7 +212,7 @@ impl Part for Successor {
         )
     }
 
-    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
+    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
         let cast = self.cast(snapshot, 3);
         let quiet = self.draft(&cast, way);
         // S6m excuses writes that are lost because replication is asynchronous. If nothing fails,
@@ -234,7 +236,7 @@ impl Part for Successor {
         trials
     }
 
-    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
+    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
         let mut ways = Vec::new();
         if self.how != manager::Way::Agreed && !self.master_is_down {
             let text = "Use neither --force nor --takeover: the master then stops all writes until the replica has them";
@@ -244,14 +246,14 @@ impl Part for Successor {
         ways
     }
 
-    fn delays_left_out(&self, _: &Snapshot) -> Vec<&'static str> {
+    fn delays_left_out(&self, _: &Cluster, _: &Way) -> Vec<&'static str> {
         vec![
             "requests of clients together with a late heartbeat",
             "a slow replica, or another slow node that lets the failover run out of time",
         ]
     }
 
-    fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str> {
+    fn left_out(&self, snapshot: &Cluster, crashes: u8, _: &Way) -> Vec<&'static str> {
         let mut all = vec![
             "requests of clients during a restart or the end of another node than the master",
             "an election in another shard at the same time",

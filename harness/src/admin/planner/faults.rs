@@ -1,8 +1,8 @@
 //! The faults that a plan explores. Each kind has worlds of its own.
 
 use serde::Serialize;
-use slotproof_model::Rules;
 
+use super::cast::rules_of;
 use super::draft::Draft;
 use super::snapshot::Node;
 use super::trial::Trial;
@@ -109,9 +109,6 @@ impl Faults {
 
 /// Whether a power failure can undo a SETSLOT in this world (H21).
 fn can_forget_setslot(draft: &Draft<'_>) -> bool {
-    let forgets = |node: &&Node| {
-        let rules = Rules::named(draft.rules.unwrap_or(node.server.rules));
-        rules.is_none_or(|rules| !rules.setslot_fsyncs)
-    };
+    let forgets = |node: &&Node| !rules_of(node, draft.rules).setslot_fsyncs;
     draft.script.iter().any(|line| line.contains("SETSLOT")) && draft.cast.nodes.iter().any(forgets)
 }

@@ -3,36 +3,64 @@
 
 use std::io;
 
+use super::moves::{Choice, Moves};
 use super::trial::Harm;
-use super::{By, Faults, Limits};
+use super::{By, Faults, Limits, Strategy, Tool};
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, accepted};
 use crate::admin::reshard::{Checked, Move};
 
-/// Returns an error if the moves can lose keys, or hide them from clients. An operator at a
-/// terminal may accept what only happens if something crashes meanwhile.
-///
-/// # Errors
-/// When the moves are refused, or a node does not answer.
+/// Like [`choose`], for moves key by key.
 pub(crate) fn guard(
     console: &mut dyn Console,
     survey: &mut Survey,
     moves: &[Move],
     how: &MoveOptions,
 ) -> io::Result<Checked> {
+    Ok(choose(console, survey, moves, how, Strategy::KeyByKey)?.checked)
+}
+
+/// Returns the way in which the slots are to move. Returns an error if they can lose keys in this way,
+/// or hide them from clients. An operator at a terminal may accept what only happens if something crashes
+/// meanwhile.
+///
+/// # Errors
+/// When the moves are refused, or a node does not answer.
+pub(crate) fn choose(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    moves: &[Move],
+    how: &MoveOptions,
+    wanted: Strategy,
+) -> io::Result<Choice> {
+    let members = survey.members.len();
+    let is_whole = |survey: &Survey| survey.members.len() == members;
     let crashes = match how.plan_first {
-        PlanFirst::Nothing => return Ok(Checked::default()),
+        PlanFirst::Nothing if wanted == Strategy::KeyByKey => return Ok(Choice::default()),
+        PlanFirst::Nothing => {
+            return match Moves::read(survey, moves, Tool::Slotproof, wanted) {
+                Ok((moves, _)) => Ok(Choice { atomic: moves.atomic.ok(), ..Choice::default() }),
+                // A node that does not show its version may lack the atomic migration.
+                Err(_) if wanted == Strategy::Auto && is_whole(survey) => Ok(Choice::default()),
+                Err(e) => Err(e),
+            };
+        }
         PlanFirst::WithoutFaults => 0,
         PlanFirst::WithCrash => 1,
     };
     console.say(format_args!(">>> Planning: can clients lose keys while these slots move?"));
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
-    let (report, checked) = super::plan_moves(survey, moves, &limits).map_err(|e| {
-        let text = format!(
-            "{e}\nNo slot was moved. With --no-plan the slots are moved without a plan and its checks"
-        );
-        io::Error::new(e.kind(), text)
-    })?;
+    let read = Moves::read(survey, moves, Tool::Slotproof, wanted);
+    if let (Err(e), Strategy::Atomic) = (&read, wanted) {
+        return Err(io::Error::new(e.kind(), format!("{e}\nNo slot was moved")));
+    }
+    let (report, choice) =
+        read.and_then(|(moves, facts)| moves.plan(survey, &facts, &limits)).map_err(|e| {
+            let text = format!(
+                "{e}\nNo slot was moved. With --no-plan the slots are moved without a plan and its checks"
+            );
+            io::Error::new(e.kind(), text)
+        })?;
     let plan = format!("`slotproof plan {}` with the same change", survey.entry);
     console.say(format_args!("{}", report.briefly()));
     console.say(format_args!("{plan} shows the details, and has the options for other faults."));
@@ -43,7 +71,7 @@ pub(crate) fn guard(
                 "[WARNING] It is not known whether this is safe: not everything was explored in this time. --plan-time gives it more."
             ));
         }
-        return Ok(checked);
+        return Ok(choice);
     }
     if answer.without_faults >= Harm::Unreachable {
         return Err(io::Error::other(
@@ -52,7 +80,7 @@ pub(crate) fn guard(
         ));
     }
     if !how.yes && accepted(console, false, "Move the slots nevertheless (yes/no)? ")? {
-        return Ok(checked);
+        return Ok(choice);
     }
     Err(io::Error::other(
         "this would not be safe if something crashes meanwhile, so no slot was moved. \

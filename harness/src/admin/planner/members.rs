@@ -5,10 +5,10 @@ use std::io;
 use slotproof_model::NodeId;
 
 use super::cast::Cast;
+use super::cluster::Cluster;
 use super::crashes::{Crash, End, combinations};
 use super::draft::{Draft, Key};
 use super::report::Report;
-use super::snapshot::Snapshot;
 use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, answer, doubts};
 use crate::admin::manager::{Add, Survey};
@@ -37,7 +37,7 @@ pub(super) struct Leaver {
 ///
 /// # Errors
 /// When the node is not empty or knows other nodes, or there is no such master.
-pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits) -> io::Result<Report> {
+pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits, way: Way) -> io::Result<Report> {
     let mut new = Survey::take(&wanted.node, &survey.access)?;
     let joiner = new.members.first_mut().ok_or_else(|| io::Error::other("no node answers"))?;
     let (id, node) = (joiner.id, joiner.address());
@@ -58,10 +58,12 @@ pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits) -> io::Res
         None if wanted.replica => survey.neediest_master(&id).map(|m| m.id),
         None => None,
     };
-    let (mut snapshot, facts) = Snapshot::read_with_facts(survey)?;
+    let (mut snapshot, facts) = Cluster::read(survey)?;
     let notes = doubts::notes(&snapshot, &facts);
-    snapshot.nodes.extend(Snapshot::read(&mut new)?.nodes);
-    answer(&snapshot, &survey.entry, &[Box::new(Joiner { id, host, master })], limits, notes)
+    let (joining, _) = Cluster::read(&mut new)?;
+    snapshot.nodes.extend(joining.snapshot.nodes);
+    snapshot.settings.extend(joining.settings);
+    answer(&snapshot, &survey.entry, &[Box::new(Joiner { id, host, master })], (limits, way), notes)
 }
 
 /// Whether a node has keys, also ones that it hides because it does not own their slots.
@@ -99,13 +101,13 @@ fn a_key(cast: &Cast<'_>, not: &NodeId) -> Vec<Key> {
 }
 
 impl Part for Joiner {
-    fn sentence(&self, snapshot: &Snapshot) -> String {
+    fn sentence(&self, snapshot: &Cluster) -> String {
         let role =
             self.master.map_or(String::new(), |m| format!(" as a replica of {}", snapshot.address(&m)));
         format!("{} joins{role}: it meets {}", snapshot.address(&self.id), snapshot.address(&self.host))
     }
 
-    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
+    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
         let mut ids = vec![self.id, self.host];
         ids.extend(self.master);
         ids.extend(snapshot.voters().map(|n| n.id).find(|id| !ids.contains(id)));
@@ -131,11 +133,11 @@ impl Part for Joiner {
         trials(&draft, faults)
     }
 
-    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
+    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
         super::remedy::hardened(snapshot, way).into_iter().collect()
     }
 
-    fn left_out(&self, _: &Snapshot, _: u8) -> Vec<&'static str> {
+    fn left_out(&self, _: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
         vec![ELECTIONS]
     }
 }
@@ -167,14 +169,14 @@ impl Leaver {
 }
 
 impl Part for Leaver {
-    fn sentence(&self, snapshot: &Snapshot) -> String {
+    fn sentence(&self, snapshot: &Cluster) -> String {
         match snapshot.node(&self.id).map_or(("?", false), |n| (&n.address, n.is_down)) {
             (node, false) => format!("{node} leaves: all other nodes forget it, and it is reset"),
             (node, true) => format!("{node}, which does not answer, leaves: all other nodes forget it"),
         }
     }
 
-    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
+    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
         let mut ids = vec![self.id];
         let follower = snapshot.replica_of(&self.id).map(|n| n.id);
         ids.extend(follower);
@@ -204,11 +206,11 @@ impl Part for Leaver {
         trials(&draft, faults)
     }
 
-    fn other_ways(&self, _: &Snapshot, _: &Way) -> Vec<(String, Way)> {
+    fn other_ways(&self, _: &Cluster, _: &Way) -> Vec<(String, Way)> {
         Vec::new()
     }
 
-    fn left_out(&self, _: &Snapshot, _: u8) -> Vec<&'static str> {
+    fn left_out(&self, _: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
         vec![ELECTIONS]
     }
 }

@@ -7,6 +7,8 @@
 
 mod answer;
 mod cast;
+mod cluster;
+mod comparison;
 mod crashes;
 mod delays;
 mod doubts;
@@ -15,13 +17,16 @@ mod failover;
 mod faults;
 mod guard;
 mod members;
+mod moves;
 mod preflight;
 mod remedy;
 mod repair;
 mod report;
 mod server;
+mod settings;
 mod slots;
 mod snapshot;
+mod strategy;
 mod study;
 #[cfg(test)]
 mod tests;
@@ -31,17 +36,23 @@ mod words;
 use std::io;
 use std::time::Duration;
 
+use slotproof_model::recipe::Atomic;
+
 use crate::admin::manager::{self, Add, Health, Rebalance, Reshard, Survey};
-use crate::admin::reshard::{Access, Checked, Move};
+use crate::admin::reshard::{Access, Move};
 
 pub use answer::{Answer, Remedy};
+use cluster::Cluster;
+pub use comparison::{Comparison, Loss, Outcome, Safer};
 pub use faults::Faults;
 pub(crate) use guard::guard;
+use moves::Moves;
 pub(crate) use repair::{CheckedRepair, Checker};
 pub use repair::{Repair, Treatment, carry_out, plan_repair};
 pub use report::Report;
 pub use server::{RulesUsed, Server};
 pub use snapshot::{Node, Snapshot};
+pub use strategy::{Strategy, Tool};
 use study::answer;
 use trial::Trial;
 pub use trial::{Cause, Finding, Harm, Tried};
@@ -85,7 +96,9 @@ pub struct Limits {
 /// How a change is made.
 #[derive(Clone, Debug, Default)]
 struct Way {
-    by: By,
+    tool: Tool,
+    /// The atomic migration that moves the slots. With `None` they move key by key.
+    atomic: Option<Atomic>,
     /// The target of the slots takes a new epoch first.
     bump_first: bool,
     /// No replica may replace its master meanwhile.
@@ -99,21 +112,21 @@ struct Way {
 /// One part of a change, for which worlds are explored.
 trait Part {
     /// Describes the part as a sentence.
-    fn sentence(&self, snapshot: &Snapshot) -> String;
+    fn sentence(&self, snapshot: &Cluster) -> String;
 
     /// Returns its worlds. Their number, order and faults must not depend on `way`.
-    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial>;
+    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial>;
 
     /// Returns other ways to do it, each with a sentence that tells an operator what to do.
-    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)>;
+    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)>;
 
     /// Returns what its worlds leave out of late heartbeats and slow replicas.
-    fn delays_left_out(&self, _: &Snapshot) -> Vec<&'static str> {
+    fn delays_left_out(&self, _: &Cluster, _: &Way) -> Vec<&'static str> {
         vec!["a slow replica"]
     }
 
     /// Returns what its worlds leave out, if this number of crashes may happen.
-    fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str>;
+    fn left_out(&self, snapshot: &Cluster, crashes: u8, way: &Way) -> Vec<&'static str>;
 }
 
 /// Like [`report`], but returns only what the worlds have shown. Checks without a result are listed in
@@ -132,42 +145,49 @@ pub fn plan(entry: &str, access: &Access, change: &Change, limits: &Limits) -> i
 /// # Errors
 /// When the cluster is not in order, the change is not possible, or a node does not answer.
 pub fn report(entry: &str, access: &Access, change: &Change, limits: &Limits) -> io::Result<Report> {
+    report_for(entry, access, change, limits, limits.by.into(), Strategy::Auto)
+}
+
+/// Like [`report`], for a tool that replaces [`Limits::by`], and for the way in which it moves slots.
+///
+/// # Errors
+/// As [`report`], and when the slots cannot move in this way.
+pub fn report_for(
+    entry: &str,
+    access: &Access,
+    change: &Change,
+    limits: &Limits,
+    tool: Tool,
+    strategy: Strategy,
+) -> io::Result<Report> {
+    let way = Way { tool, ..Way::default() };
+    let plan_moves = |survey: &mut Survey, moves: &[Move]| {
+        let (moves, facts) = Moves::read(survey, moves, tool, strategy)?;
+        Ok(moves.plan(survey, &facts, limits)?.0)
+    };
     let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
     let part: Box<dyn Part> = match change {
         Change::Reshard(wanted) => {
             in_order(&survey, &health)?;
             survey.uses_one_database()?;
             let moves = wanted.moves(&survey)?;
-            return Ok(plan_moves(&mut survey, &moves, limits)?.0);
+            return plan_moves(&mut survey, &moves);
         }
         Change::Rebalance(wanted) => {
             in_order(&survey, &health)?;
             survey.uses_one_database()?;
             let moves = wanted.moves(&survey)?;
-            return Ok(plan_moves(&mut survey, &moves, limits)?.0);
+            return plan_moves(&mut survey, &moves);
         }
         Change::AddNode(wanted) => {
             in_order(&survey, &health)?;
-            return members::add(&mut survey, wanted, limits);
+            return members::add(&mut survey, wanted, limits, way);
         }
         Change::DelNode(name) => Box::new(members::Leaver::find(&mut survey, name)?),
         Change::Failover(way) => Box::new(failover::Successor::find(&mut survey, *way)?),
     };
-    let (snapshot, facts) = Snapshot::read_with_facts(&mut survey)?;
-    answer(&snapshot, entry, &[part], limits, doubts::notes(&snapshot, &facts))
-}
-
-/// Checks and explores moves, for `slotproof plan` and `slotproof cluster` alike.
-fn plan_moves(survey: &mut Survey, moves: &[Move], limits: &Limits) -> io::Result<(Report, Checked)> {
-    let (mut snapshot, facts) = Snapshot::read_with_facts(survey)?;
-    let mut notes = doubts::notes(&snapshot, &facts);
-    doubts::assume_silent_replicas_run(&mut snapshot, &mut notes);
-    notes.obstacles.extend(preflight::keys_at_targets(survey, moves)?);
-    let checked = preflight::check(survey, &snapshot, &facts, moves, &mut notes)?;
-    preflight::refuse(&notes.obstacles)?;
-    notes.not_tried.extend(slots::not_in_worlds(&snapshot, moves, limits.by));
-    let parts: Vec<_> = slots::pairs(moves).into_iter().map(|pair| Box::new(pair) as Box<dyn Part>).collect();
-    Ok((answer(&snapshot, &survey.entry, &parts, limits, notes)?, checked))
+    let (snapshot, facts) = Cluster::read(&mut survey)?;
+    answer(&snapshot, entry, &[part], (limits, way), doubts::notes(&snapshot, &facts))
 }
 
 /// Returns an error if slots cannot be moved in this cluster.

@@ -3,7 +3,7 @@
 
 use std::io;
 
-use super::snapshot::Snapshot;
+use super::cluster::Cluster;
 use super::trial::{Harm, Laboratory};
 use super::{Faults, Part, Remedy, Way};
 
@@ -15,7 +15,7 @@ use super::{Faults, Part, Remedy, Way};
 /// As [`Laboratory::one`].
 pub(super) fn find(
     laboratory: &mut Laboratory,
-    snapshot: &Snapshot,
+    snapshot: &Cluster,
     part: &dyn Part,
     (number, fault): (usize, &str),
     faults: Faults,
@@ -37,7 +37,7 @@ pub(super) fn find(
 }
 
 /// Proposes the hardened rules, if all nodes are Slotproof nodes and some have other rules.
-pub(super) fn hardened(snapshot: &Snapshot, way: &Way) -> Option<(String, Way)> {
+pub(super) fn hardened(snapshot: &Cluster, way: &Way) -> Option<(String, Way)> {
     let own = snapshot.nodes.iter().all(|n| n.server.is_slotproof());
     let text = "Start the nodes with cluster-rules hardened, one after the other";
     let some = snapshot.nodes.iter().any(|n| n.server.can_be_hardened());

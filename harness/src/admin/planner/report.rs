@@ -6,6 +6,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::Answer;
+use super::comparison::Comparison;
 use super::server::RulesUsed;
 use super::trial::Harm;
 
@@ -26,10 +27,13 @@ pub struct Report {
     pub warnings: Vec<String>,
     /// Checks that have no result because a node did not answer a request.
     pub unchecked: Vec<String>,
+    /// The way in which slots move, and how it compares with the other one. `None` if no slots move.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migration: Option<Comparison>,
 }
 
 /// What was found out beside the worlds. Each text is a sentence without its full stop.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Notes {
     /// Reasons for which the change is refused.
     pub(super) obstacles: Vec<String>,
@@ -55,6 +59,7 @@ impl Report {
             rules,
             warnings: notes.warnings,
             unchecked: notes.unchecked,
+            migration: None,
         }
     }
 
@@ -65,7 +70,8 @@ impl Report {
 
     /// Returns the lines that follow the verdict.
     fn remarks(&self) -> Vec<String> {
-        let rules = self.rules.iter().map(ToString::to_string);
+        let ways = self.migration.iter().flat_map(Comparison::lines);
+        let rules = ways.chain(self.rules.iter().map(ToString::to_string));
         let warnings = self.warnings.iter().map(|text| format!("[WARNING] {text}."));
         let unchecked = self.unchecked.iter().map(|text| format!("[WARNING] It is not known {text}."));
         rules.chain(self.answer.restart_warning()).chain(warnings).chain(unchecked).collect()

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Serialize;
-use slotproof_model::rules::{Coverage, Product, Rules, parse_version};
+use slotproof_model::recipe::Atomic;
+use slotproof_model::rules::{Coverage, Product, Rules, Version, parse_version};
 
+use super::settings::Settings;
 use crate::admin::reshard::info::version;
 use crate::admin::reshard::short;
 
@@ -14,7 +16,7 @@ use crate::admin::reshard::short;
 pub struct Server {
     /// Its name and version, like `redis 7.0.15`.
     pub name: String,
-    /// The name of its rules, one of [`Rules::NAMES`].
+    /// The set of rules that is nearest to its own, one of [`Rules::SETS`].
     pub rules: &'static str,
     /// The switches of these rules that differ in its version.
     pub switches: Vec<(&'static str, bool)>,
@@ -26,24 +28,27 @@ pub struct Server {
 pub struct RulesUsed {
     /// The name and version of the server.
     pub server: String,
-    /// The name of the rules, one of [`Rules::NAMES`].
+    /// The name of the rules in the worlds, such as `valkey_9_1` or `valkey_8_0_2`.
+    pub name: String,
+    /// The set of rules that is nearest to these, one of [`Rules::SETS`].
     pub rules: &'static str,
-    /// The switches that were changed in these rules, with their values.
+    /// The switches that differ from this set, with their values.
     pub switches: BTreeMap<&'static str, bool>,
     /// Whether these are the rules of the server's version. Otherwise they only stand in for them.
     pub exact: bool,
     /// Whether the server is newer than all versions that the table of switches was compared with.
     pub newer_than_known: bool,
+    /// The directives of the protocol that differ from their defaults, as in a configuration file.
+    pub settings: Vec<String>,
 }
 
 impl fmt::Display for RulesUsed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Rules for {}: {}", self.server, self.rules)?;
-        match self.switches.len() {
-            0 => f.write_str(".")?,
-            1 => f.write_str(" with 1 switch changed.")?,
-            n => write!(f, " with {n} switches changed.")?,
+        write!(f, "Rules for {}: {}", self.server, self.name)?;
+        if !self.settings.is_empty() {
+            write!(f, ", with {}", self.settings.join(", "))?;
         }
+        f.write_str(".")?;
         if self.newer_than_known {
             f.write_str(" This version is newer than the table of rules.")?;
         }
@@ -77,20 +82,40 @@ impl Server {
         };
         let [a, b, c] = version;
         let rules = Rules::of(product, version).rules;
-        let changed = rules.differences(Rules::redis_7_0());
+        let set = match product {
+            Product::Valkey => "valkey_9_1",
+            _ if a >= 8 => "redis_8",
+            _ => "redis_7_0",
+        };
+        let changed = rules.differences(Rules::named(set).unwrap_or_default());
         let switches = changed.map(|switch| (switch.name, switch.is_on(&rules))).collect();
         let name = format!("{product:?}").to_lowercase();
-        Self { name: format!("{name} {a}.{b}.{c}"), rules: "redis_7_0", switches }
+        Self { name: format!("{name} {a}.{b}.{c}"), rules: set, switches }
     }
 
-    /// Returns how well the switches describe it, if it is Redis or Valkey.
-    fn coverage(&self) -> Option<Coverage> {
+    /// Returns its product and version, if it is Redis or Valkey.
+    fn release(&self) -> Option<(Product, Version)> {
         let (product, version) = match self.name.split_once(' ')? {
             ("redis", version) => (Product::Redis, version),
             ("valkey", version) => (Product::Valkey, version),
             _ => return None,
         };
-        Some(Rules::of(product, parse_version(version)?).coverage)
+        Some((product, parse_version(version)?))
+    }
+
+    /// Returns the name under which a world has its rules.
+    pub(super) fn rules_name(&self) -> String {
+        if self.switches.is_empty() { self.rules.into() } else { self.name.replace([' ', '.'], "_") }
+    }
+
+    /// Returns its rules, with the switches of its version.
+    pub(super) fn all_rules(&self) -> Rules {
+        Rules::named(&self.rules_name()).unwrap_or_default()
+    }
+
+    /// Returns its atomic migration, if it has one.
+    pub(super) fn atomic(&self) -> Option<Atomic> {
+        self.release().and_then(|(product, version)| Atomic::of(product, version))
     }
 
     /// Whether it could follow the hardened rules, but does not.
@@ -112,17 +137,17 @@ impl Server {
         self.is_slotproof() && other.is_slotproof() || self.name == other.name && self.name != UNKNOWN_SERVER
     }
 
-    /// Describes its rules in a world that has these switches. The model has the rules of Slotproof and
-    /// of Redis 7.0. Of other versions it has only some changes.
-    pub(super) fn judged_with(&self, switches: &[(&'static str, bool)]) -> RulesUsed {
-        let is_modelled =
-            self.is_slotproof() && !self.hides_rules() || self.coverage() == Some(Coverage::Exact);
+    /// Describes the rules that a world has for it.
+    pub(super) fn judged_with(&self, settings: Settings) -> RulesUsed {
+        let coverage = self.release().map(|(product, version)| Rules::of(product, version).coverage);
         RulesUsed {
             server: self.name.clone(),
+            name: self.rules_name(),
             rules: self.rules,
-            switches: switches.iter().copied().collect(),
-            exact: is_modelled && switches == self.switches,
-            newer_than_known: self.coverage() == Some(Coverage::Newer),
+            switches: self.switches.iter().copied().collect(),
+            exact: self.is_slotproof() && !self.hides_rules() || coverage == Some(Coverage::Exact),
+            newer_than_known: coverage == Some(Coverage::Newer),
+            settings: settings.changed().collect(),
         }
     }
 }
@@ -144,14 +169,15 @@ mod tests {
         );
         let old = of(&[("redis_version", "7.0.11")], None);
         assert_eq!(old.switches, [("not_claiming", false)]);
-        let valkey = of(&[("redis_version", "7.2.4"), ("valkey_version", "9.1.2")], None);
-        assert!(valkey.switches.contains(&("replicas_know_open_slots", true)), "{valkey:?}");
+        assert_eq!(old.rules_name(), "redis_7_0_11");
+        let valkey = of(&[("redis_version", "7.2.4"), ("valkey_version", "8.0.2")], None);
+        assert_eq!(valkey.all_rules(), Rules::of(Product::Valkey, [8, 0, 2]).rules);
         let own = of(&[("redis_version", "7.0.15"), ("slotproof_version", "0.1.0")], Some("redis"));
         assert!(own.can_be_hardened());
         assert!(!redis.can_be_hardened());
-        assert_eq!(redis.judged_with(&[]).to_string(), "Rules for redis 7.0.15: redis_7_0.");
-        assert!(!valkey.judged_with(&valkey.switches).newer_than_known);
+        assert_eq!(redis.judged_with(Settings::defaults()).to_string(), "Rules for redis 7.0.15: redis_7_0.");
+        assert!(!valkey.judged_with(Settings::defaults()).newer_than_known);
         let future = of(&[("redis_version", "99.0.0")], None);
-        assert!(future.judged_with(&future.switches).to_string().contains("newer than the table"));
+        assert!(future.judged_with(Settings::defaults()).to_string().contains("newer than the table"));
     }
 }

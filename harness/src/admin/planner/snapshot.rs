@@ -8,6 +8,7 @@ use slotproof_model::{Flags, NodeId, SlotSet};
 
 use super::doubts::UNAPPLIED;
 use super::server::Server;
+use super::settings::Settings;
 use crate::admin::manager::info::Info;
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Member, Seen, Survey};
@@ -54,14 +55,17 @@ pub struct Snapshot {
 /// The fields of INFO and CLUSTER INFO of one node.
 type Fields = [Info; 2];
 
-/// The fields of all nodes that answer.
+/// The fields and the settings of all nodes that answer.
 #[derive(Debug, Default)]
-pub(super) struct Facts(BTreeMap<NodeId, Fields>);
+pub(super) struct Facts {
+    fields: BTreeMap<NodeId, Fields>,
+    pub(super) settings: BTreeMap<NodeId, Settings>,
+}
 
 impl Facts {
     /// Returns a field of a node, or `None` if the node has not reported it.
     pub(super) fn field(&self, node: &NodeId, name: &str) -> Option<&str> {
-        self.0.get(node)?.iter().find_map(|info| info.field(name))
+        self.fields.get(node)?.iter().find_map(|info| info.field(name))
     }
 }
 
@@ -72,7 +76,7 @@ impl Node {
     }
 
     /// Asks a member for the facts that a survey does not contain.
-    fn read(member: &mut Member) -> io::Result<(Self, Fields)> {
+    fn read(member: &mut Member) -> io::Result<(Self, Fields, Settings)> {
         let peer = &mut member.peer;
         let cluster = Info::ask(peer, &["CLUSTER", "INFO"])?;
         let cluster = cluster.map_err(|why| io::Error::other(format!("{}: {why}", peer.address())))?;
@@ -81,6 +85,7 @@ impl Node {
         let current = field("cluster_current_epoch").and_then(|n| n.parse().ok()).unwrap_or(0);
         let is_own = field("slotproof_version").is_some();
         let rules = if is_own { peer.directive("cluster-rules")? } else { None };
+        let settings = Settings::read(peer)?;
         let is_replica = member.flags.any(Flags::REPLICA);
         let lacks_a_write = field(UNAPPLIED).is_some_and(|write| !write.is_empty());
         let no_failover = is_replica && (member.flags.any(Flags::NOFAILOVER) || lacks_a_write);
@@ -100,7 +105,7 @@ impl Node {
             is_volatile: field("aof_enabled") != Some("1"),
             is_down: false,
         };
-        Ok((node, fields))
+        Ok((node, fields, settings))
     }
 
     /// Returns a node that does not answer, according to another node. Its view has only itself and
@@ -146,8 +151,9 @@ impl Snapshot {
         let read: Vec<_>;
         (survey.members, read) = answers.into_iter().flatten().unzip();
         for node in read {
-            let (node, fields) = node?;
-            facts.0.insert(node.id, fields);
+            let (node, fields, settings) = node?;
+            facts.fields.insert(node.id, fields);
+            facts.settings.insert(node.id, settings);
             nodes.push(node);
         }
         if nodes.len() < count {

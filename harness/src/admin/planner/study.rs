@@ -5,15 +5,17 @@
 use std::collections::{BTreeSet, HashSet};
 use std::io;
 
+use super::cluster::{Cluster, MAX_LINEUPS};
 use super::crashes::includes;
 use super::report::{Notes, Report};
 use super::server::RulesUsed;
-use super::snapshot::Snapshot;
 use super::trial::{Cause, Harm, Laboratory, Round, Trial, Tried};
 use super::{Answer, Limits, Part, Way, remedy};
 
 /// A world of one part of the change.
 struct World {
+    /// The position of the lineup that it was built from.
+    lineup: usize,
     /// The position of its part, and its own position among the worlds of that part.
     part: usize,
     number: usize,
@@ -22,7 +24,8 @@ struct World {
 
 /// A plan that is being made.
 struct Study<'a> {
-    snapshot: &'a Snapshot,
+    /// The cluster, once for each kind of its shards.
+    lineups: Vec<Cluster>,
     parts: &'a [Box<dyn Part>],
     limits: &'a Limits,
     way: Way,
@@ -33,19 +36,31 @@ struct Study<'a> {
 
 /// Explores the worlds of all parts. Where something is lost, explores other ways too.
 pub(super) fn answer(
-    snapshot: &Snapshot,
+    snapshot: &Cluster,
     entry: &str,
     parts: &[Box<dyn Part>],
-    limits: &Limits,
-    notes: Notes,
+    (limits, way): (&Limits, Way),
+    mut notes: Notes,
 ) -> io::Result<Report> {
+    let (lineups, left_out) = snapshot.lineups();
+    if lineups.len() > 1 {
+        notes.not_tried.push(
+            "every combination of different rules and settings at the nodes that take no part (each is tried in each role)"
+                .into(),
+        );
+    }
+    notes.unchecked.extend((left_out > 0).then(|| {
+        format!(
+            "what happens with {left_out} further combinations of rules and settings in a shard: a plan tries {MAX_LINEUPS}"
+        )
+    }));
     let mut study = Study {
-        snapshot,
+        lineups,
         parts,
         limits,
-        way: Way { by: limits.by, ..Way::default() },
         laboratory: Laboratory::new(limits.time),
-        answer: Answer::new(snapshot, entry, limits),
+        answer: Answer::new(snapshot, entry, limits, way.tool),
+        way,
         rules: BTreeSet::new(),
     };
     let worlds = study.worlds();
@@ -61,19 +76,22 @@ impl Study<'_> {
     /// explored.
     fn worlds(&mut self) -> Vec<World> {
         let (mut worlds, mut texts) = (Vec::new(), HashSet::new());
-        for (position, part) in self.parts.iter().enumerate() {
-            self.answer.change.push(part.sentence(self.snapshot));
-            self.answer.add_not_tried(part.delays_left_out(self.snapshot));
+        let all = self.lineups.iter().enumerate();
+        for ((lineup, cluster), (position, part)) in
+            all.flat_map(|it| self.parts.iter().enumerate().map(move |part| (it, part)))
+        {
+            self.answer.change.extend((lineup == 0).then(|| part.sentence(cluster)));
+            self.answer.add_not_tried(part.delays_left_out(cluster, &self.way));
             if self.limits.faults.crashes > 0 {
-                self.answer.add_not_tried(part.left_out(self.snapshot, self.limits.faults.crashes));
+                self.answer.add_not_tried(part.left_out(cluster, self.limits.faults.crashes, &self.way));
             }
-            for (number, trial) in
-                part.trials(self.snapshot, self.limits.faults, &self.way).into_iter().enumerate()
+            for (number, trial) in part.trials(cluster, self.limits.faults, &self.way).into_iter().enumerate()
             {
                 self.rules.extend(trial.rules.iter().cloned());
                 // Pairs of masters that differ only by their names have equal worlds.
-                match texts.insert(trial.text.clone()) {
-                    true => worlds.push(World { part: position, number, trial }),
+                let unknown = trial.guesses.last().map(|guess| guess.tables.clone());
+                match texts.insert((trial.text.clone(), unknown)) {
+                    true => worlds.push(World { lineup, part: position, number, trial }),
                     false => self.answer.alike += 1,
                 }
             }
@@ -94,12 +112,12 @@ impl Study<'_> {
         let mut results: Vec<(&World, Tried)> = worlds.into_iter().zip(results).collect();
         results.sort_by_key(|(world, _)| world.number);
         for (world, mut tried) in results {
-            tried.cause = self.cause(&world.trial, tried.harm())?;
+            tried.cause = self.cause(&world.trial, &tried)?;
             if tried.harm() >= Harm::Unreachable && tried.cause == Cause::Change {
                 let (part, place) = (&*self.parts[world.part], (world.number, tried.fault.as_str()));
                 let found = remedy::find(
                     &mut self.laboratory,
-                    self.snapshot,
+                    &self.lineups[world.lineup],
                     part,
                     place,
                     self.limits.faults,
@@ -126,7 +144,8 @@ impl Study<'_> {
     }
 
     /// Returns the cause of the harm that was found in a trial.
-    fn cause(&mut self, trial: &Trial, harm: Harm) -> io::Result<Cause> {
+    fn cause(&mut self, trial: &Trial, tried: &Tried) -> io::Result<Cause> {
+        let harm = tried.harm();
         if harm == Harm::None {
             return Ok(Cause::Change);
         }
@@ -134,7 +153,10 @@ impl Study<'_> {
             return Ok(Cause::FewerFaults);
         }
         let Some(text) = trial.without_change.clone() else { return Ok(Cause::Change) };
-        let unchanged = self.laboratory.one(&Trial { text, ..trial.clone() }, self.laboratory.left() / 4)?;
+        // The comparison needs the values of unknown directives with which the harm was found.
+        let text = text + tried.scenario.strip_prefix(&trial.text).unwrap_or_default();
+        let unchanged = Trial { text, guesses: Vec::new(), ..trial.clone() };
+        let unchanged = self.laboratory.one(&unchanged, self.laboratory.left() / 4)?;
         Ok(if unchanged.harm() >= harm { Cause::Cluster } else { Cause::Change })
     }
 }

@@ -8,6 +8,7 @@ use slotproof_model::{Address, Flags, NodeId, Rules, SlotSet};
 
 use super::crashes::{End, Kind, includes};
 use super::report::Notes;
+use super::settings::Settings;
 use super::slots::{Pair, pairs};
 use super::trial::{Laboratory, Round};
 use super::*;
@@ -15,7 +16,7 @@ use crate::admin::manager::{Seen, set_of};
 
 /// Returns a cluster in which all nodes agree. Each master has its slots and an epoch, and each
 /// replica follows a master.
-fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &str) -> Snapshot {
+fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &str) -> Cluster {
     let id = |n: usize| format!("{n:040x}").parse::<NodeId>().expect("a name");
     let nodes: Vec<(Option<usize>, SlotSet, u64)> = masters
         .iter()
@@ -48,7 +49,9 @@ fn cluster(masters: &[(std::ops::Range<u16>, u64)], replicas: &[usize], rules: &
         is_volatile: false,
         is_down: false,
     };
-    Snapshot { nodes: nodes.iter().enumerate().map(node).collect() }
+    let snapshot = Snapshot { nodes: nodes.iter().enumerate().map(node).collect() };
+    let settings = snapshot.nodes.iter().map(|n| (n.id, Settings::defaults())).collect();
+    Cluster { snapshot, settings, ..Cluster::default() }
 }
 
 /// Longer than any machine needs, so that a verdict does not depend on its speed.
@@ -59,7 +62,7 @@ const ONE_POWER_FAILURE: Faults = Faults { crashes: 0, power_failures: 1, cuts: 
 const ONE_CUT: Faults = Faults { crashes: 0, power_failures: 0, cuts: 1 };
 
 /// The first slots move from the first master to the second.
-fn pair(snapshot: &Snapshot, slots: u16) -> Pair {
+fn pair(snapshot: &Cluster, slots: u16) -> Pair {
     let (from, to) = (snapshot.nodes[0].id, snapshot.nodes[1].id);
     let moves: Vec<Move> = (0..slots).map(|slot| Move { slot, from, to }).collect();
     pairs(&moves).remove(0)
@@ -129,6 +132,7 @@ fn names_matter_only_for_nodes_that_take_new_epochs() {
             .iter_mut()
             .for_each(|seen| (seen.id, seen.master) = (renamed(seen.id), seen.master.map(renamed)));
     }
+    snapshot.settings = snapshot.nodes.iter().map(|n| (n.id, Settings::defaults())).collect();
     let [by_role, by_name] = [true, false].map(|by_role| {
         let mut pair = pair(&snapshot, 10);
         pair.by_role = by_role;
@@ -157,10 +161,16 @@ fn many_pairs_of_masters_have_few_worlds() {
 }
 
 /// Plans a reshard of the first slots from the first master to the second.
-fn planned(snapshot: &Snapshot, slots: u16, by: By, faults: Faults) -> Answer {
+fn planned(snapshot: &Cluster, slots: u16, by: By, faults: Faults) -> Answer {
     let limits = Limits { faults, by, time: UNLIMITED };
     let part = Box::new(pair(snapshot, slots));
-    let report = answer(snapshot, "10.0.0.1:7000", &[part], &limits, Notes::default());
+    let report = answer(
+        snapshot,
+        "10.0.0.1:7000",
+        &[part],
+        (&limits, Way { tool: by.into(), ..Way::default() }),
+        Notes::default(),
+    );
     report.unwrap_or_else(|e| panic!("{e}")).answer
 }
 
@@ -259,7 +269,7 @@ fn a_reshard_without_replicas_survives_two_crashes() {
 }
 
 /// Returns the worlds of a reshard in which exactly these crashes happen, one thing at a time.
-fn worlds_with(snapshot: &Snapshot, kinds: &[Kind]) -> Vec<Trial> {
+fn worlds_with(snapshot: &Cluster, kinds: &[Kind]) -> Vec<Trial> {
     let faults = Faults { crashes: kinds.len() as u8, ..ONE_CRASH };
     let mut trials = pair(snapshot, 10).trials(snapshot, faults, &Way::default());
     trials.retain(|it| {
@@ -356,7 +366,7 @@ fn a_new_master_is_not_replaced_before_it_has_a_slot() {
 #[test]
 fn no_failover_removes_no_crash_from_the_search() {
     let mut snapshot = cluster(&masters(5), &[0, 1], "redis_7_0");
-    let deaths = |snapshot: &Snapshot| {
+    let deaths = |snapshot: &Cluster| {
         let trials = pair(snapshot, 10).trials(snapshot, ONE_CRASH, &Way::default());
         let of_pair = |it: &Trial| matches!(it.crashes[..], [("source" | "target", End::Death)]);
         trials.into_iter().filter(of_pair).map(|it| it.text).collect::<Vec<_>>()

@@ -12,6 +12,7 @@ use slotproof_model::check::scenario::Scenario;
 use super::crashes::{Combination, End, Kind};
 use super::draft::{DESTROYED, Draft, MISSED, ONE_AT_A_TIME};
 use super::server::RulesUsed;
+use super::settings::Guess;
 use super::words::Words;
 use crate::report::check::limits::Limits;
 use crate::report::check::{Checked, check};
@@ -87,6 +88,8 @@ pub(super) struct Trial {
     pub(super) fault: String,
     /// The text of its scenario.
     pub(super) text: String,
+    /// The other values of unknown directives with which it is explored too.
+    pub(super) guesses: Vec<Guess>,
     pub(super) words: Words,
     /// The hazard that explains a loss in this world, if there is one.
     pub(super) hazard: Option<&'static str>,
@@ -201,6 +204,7 @@ impl Trial {
         Self {
             fault: fault.into(),
             text,
+            guesses: draft.guesses(),
             words,
             hazard: None,
             crashes: Vec::new(),
@@ -279,25 +283,50 @@ impl Laboratory {
     /// # Errors
     /// As [`Self::explore`].
     pub(super) fn one(&mut self, trial: &Trial, time: Duration) -> io::Result<Tried> {
-        let known = self.known.get(&trial.text).filter(|known| known.complete).cloned();
+        let begun = Instant::now();
+        let mut worst = self.exactly(trial, &trial.text, time)?;
+        for guess in &trial.guesses {
+            if !worst.complete || worst.harm() >= Harm::Unreachable {
+                break;
+            }
+            let text = format!("{}{}", trial.text, guess.tables);
+            let mut other = self.exactly(trial, &text, time.saturating_sub(begun.elapsed()))?;
+            for finding in &mut other.findings {
+                finding.complaint += &format!(", if the nodes have {}", guess.words.join(" and "));
+            }
+            if other.harm() > worst.harm() {
+                std::mem::swap(&mut worst, &mut other);
+            }
+            worst.states += other.states;
+            worst.seconds += other.seconds;
+            worst.unreplicated_writes_lost |= other.unreplicated_writes_lost;
+            if !other.complete {
+                (worst.complete, worst.depth, worst.bounds) = (false, other.depth, other.bounds);
+            }
+        }
+        Ok(worst)
+    }
+
+    /// Explores one scenario of a trial.
+    fn exactly(&mut self, trial: &Trial, text: &str, time: Duration) -> io::Result<Tried> {
+        let known = self.known.get(text).filter(|known| known.complete).cloned();
         let checked = match known {
             Some(known) => known,
             None => {
-                let wrong =
-                    |e| io::Error::other(format!("the plan's scenario is wrong: {e}\n{}", trial.text));
-                let scenario = Scenario::parse(&trial.text).map_err(wrong)?;
+                let wrong = |e| io::Error::other(format!("the plan's scenario is wrong: {e}\n{text}"));
+                let scenario = Scenario::parse(text).map_err(wrong)?;
                 let limits = Limits { time: Some(time), states: Some(MAX_STATES), ..Limits::default() };
                 let checked =
                     Result::new(check(&scenario, &[], self.threads, &limits, |_| ()).map_err(wrong)?);
-                self.known.insert(trial.text.clone(), Result::clone(&checked));
+                self.known.insert(text.into(), Result::clone(&checked));
                 checked
             }
         };
-        Ok(tried(trial, &checked))
+        Ok(tried(trial, text, &checked))
     }
 }
 
-fn tried(trial: &Trial, checked: &Checked) -> Tried {
+fn tried(trial: &Trial, text: &str, checked: &Checked) -> Tried {
     let mut findings = Vec::new();
     let told = |name: &str| {
         let run = checked.properties.iter().find(|p| p.name == name)?;
@@ -351,6 +380,6 @@ fn tried(trial: &Trial, checked: &Checked) -> Tried {
             .collect(),
         seconds: checked.seconds,
         unreplicated_writes_lost: checked.excused_writes,
-        scenario: trial.text.clone(),
+        scenario: text.into(),
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{Preflight, Transfer, bytes, key_name};
 use crate::admin::manager::counted;
+use crate::admin::planner::report::Notes;
 use crate::admin::planner::snapshot::Node;
 
 /// The assumed speed of MIGRATE, in bytes of memory for each millisecond.
@@ -15,11 +16,11 @@ const NOTICEABLE: Duration = Duration::from_millis(250);
 const MAX_NAMED: usize = 3;
 
 impl Preflight<'_> {
-    pub(super) fn keys_are_small(&mut self, transfer: &Transfer<'_>) {
+    pub(super) fn keys_are_small(&self, transfer: &Transfer<'_>, notes: &mut Notes) {
         let Transfer { source, target, keys, node_timeout } = transfer;
         let (from, to) = (&source.address, &target.address);
         if keys.refused > 0 {
-            self.notes.unchecked.push(format!(
+            notes.unchecked.push(format!(
                 "how large {} at {from} are, because it refuses to measure them (MEMORY USAGE). A large key can cost \
                  it its role",
                 counted(keys.refused, "key")
@@ -45,11 +46,11 @@ impl Preflight<'_> {
             longest.as_secs_f64()
         );
         let Some(too_long) = too_long else {
-            self.notes.warnings.push(blocks);
+            notes.warnings.push(blocks);
             let question = format!(
                 "whether a large key costs {from} its role, because it does not report cluster-node-timeout"
             );
-            return self.notes.unchecked.push(question);
+            return notes.unchecked.push(question);
         };
         let advice = format!(
             "Split or delete the key, or set cluster-node-timeout to {} or more at all nodes while the slots move",
@@ -58,13 +59,13 @@ impl Preflight<'_> {
         let is_replaceable =
             |master: &Node| self.snapshot.replica_of(&master.id).is_some_and(|n| !n.no_failover);
         if longest < too_long {
-            self.notes.warnings.push(blocks);
+            notes.warnings.push(blocks);
         } else if is_replaceable(source) || is_replaceable(target) {
-            self.notes
+            notes
                 .obstacles
                 .push(format!("{blocks}. A replica may replace its master in this time. {advice}"));
         } else {
-            self.notes.warnings.push(format!("{blocks}. The cluster may be down in this time. {advice}"));
+            notes.warnings.push(format!("{blocks}. The cluster may be down in this time. {advice}"));
         }
     }
 }

@@ -45,7 +45,8 @@ struct Transfer<'a> {
     node_timeout: Option<Duration>,
 }
 
-/// Checks these moves, and adds the results to `notes`.
+/// Checks these moves, and adds the results to `notes`. Those that concern only a move key by key go to
+/// `of_migrate`.
 ///
 /// # Errors
 /// When a node does not answer.
@@ -55,6 +56,7 @@ pub(super) fn check(
     facts: &Facts,
     moves: &[Move],
     notes: &mut Notes,
+    of_migrate: &mut Notes,
 ) -> io::Result<Checked> {
     let mut slots: BTreeMap<(NodeId, NodeId), Vec<u16>> = BTreeMap::new();
     moves.iter().for_each(|it| slots.entry((it.to, it.from)).or_default().push(it.slot));
@@ -77,7 +79,7 @@ pub(super) fn check(
     for transfer in &transfers {
         preflight.source_reaches_target(transfer)?;
         preflight.target_reads_keys(transfer)?;
-        preflight.keys_are_small(transfer);
+        preflight.keys_are_small(transfer, of_migrate);
     }
     for incoming in transfers.chunk_by(|a, b| a.target.id == b.target.id) {
         preflight.target_has_room(incoming);

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use slotproof_model::recipe::{Attempt, Diagnosis, Masters, Step, Trouble};
 use slotproof_model::{NodeId, SlotSet};
 
-use super::super::snapshot::Snapshot;
+use super::super::cluster::Cluster;
 use super::super::trial::{Harm, Laboratory};
 use super::search::{Executor, Explored, Patient};
 use crate::admin::manager::{Survey, set_of};
@@ -51,7 +51,7 @@ pub(crate) struct Checker {
     /// The time that searches have taken. Questions and real repairs do not count.
     spent: Duration,
     /// The cluster, or the reason for which it is not known.
-    snapshot: Result<Snapshot, String>,
+    snapshot: Result<Cluster, String>,
     pub(crate) masters: Masters,
     /// The slots with any trouble.
     broken: SlotSet,
@@ -61,7 +61,7 @@ pub(crate) struct Checker {
 impl Checker {
     pub(crate) fn new(time: Duration) -> Self {
         let (masters, broken, known) = (Masters::default(), set_of([]), BTreeMap::new());
-        Self { time, spent: Duration::ZERO, snapshot: Ok(Snapshot::default()), masters, broken, known }
+        Self { time, spent: Duration::ZERO, snapshot: Ok(Cluster::default()), masters, broken, known }
     }
 
     /// Begins with another state of the cluster.
@@ -70,7 +70,7 @@ impl Checker {
     /// When a node has not answered in time, so that the survey has lost it.
     pub(crate) fn look(&mut self, survey: &mut Survey, masters: Masters, broken: SlotSet) -> io::Result<()> {
         let members = survey.members.len();
-        self.snapshot = match Snapshot::read(survey) {
+        self.snapshot = match Cluster::read(survey).map(|(cluster, _)| cluster) {
             Err(e) if survey.members.len() < members => return Err(e),
             read => read.map_err(|e| e.to_string()),
         };

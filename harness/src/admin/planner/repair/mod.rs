@@ -16,6 +16,7 @@ use slotproof_model::{NodeId, SlotSet};
 
 use super::Limits;
 use super::cast::shown;
+use super::cluster::Cluster;
 use super::snapshot::Snapshot;
 use super::trial::Laboratory;
 use crate::admin::manager::hidden::{self, Hidden};
@@ -205,7 +206,7 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
         return Ok((survey, repair));
     }
     let held = trouble::held(&mut survey, &hidden)?;
-    let snapshot = Snapshot::read(&mut survey)?;
+    let (snapshot, _) = Cluster::read(&mut survey)?;
     let mut laboratory = Laboratory::new(limits.time);
     let troubles = trouble::kinds(&survey, &held);
     let masters = manager::troubles::masters(&survey, &health);

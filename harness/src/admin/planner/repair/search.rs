@@ -11,8 +11,9 @@ use slotproof_model::recipe::{Attempt, Command, Masters, Need, Script, Step, Tro
 use slotproof_model::{NodeId, Slot, SlotSet};
 
 use super::super::cast::{Cast, LEFT_OUT};
+use super::super::cluster::Cluster;
 use super::super::draft::{Draft, Key};
-use super::super::snapshot::{Node, Snapshot};
+use super::super::snapshot::Node;
 use super::super::trial::{Finding, Harm, Laboratory, Trial, Tried};
 
 /// The greatest number of nodes in a small world.
@@ -76,7 +77,7 @@ pub(super) struct Patient<'a> {
 impl<'a> Patient<'a> {
     /// `slots` have this trouble. `broken` contains the slots with any trouble.
     pub(super) fn new(
-        snapshot: &'a Snapshot,
+        snapshot: &'a Cluster,
         masters: &'a Masters,
         trouble: &'a Trouble,
         (slots, broken): (&SlotSet, &SlotSet),
@@ -95,13 +96,14 @@ impl<'a> Patient<'a> {
                 ids.push(id);
             }
         });
-        // The other masters differ only in the owner that they have recorded.
+        // The other masters differ only in the owner that they have recorded, their rules and their settings.
         let belief =
             |id: &NodeId| trouble.mistaken.iter().find(|(viewer, _)| viewer == id).map(|(_, seen)| *seen);
         let mut alike: Vec<Vec<NodeId>> = Vec::new();
         for node in snapshot.nodes.iter().filter(|n| masters.running.contains(&n.id) && !ids.contains(&n.id))
         {
-            match alike.iter_mut().find(|group| belief(&group[0]) == belief(&node.id)) {
+            let kind = |id: &NodeId| (belief(id), snapshot.node(id).map(|n| snapshot.kind(n)));
+            match alike.iter_mut().find(|group| kind(&group[0]) == kind(&node.id)) {
                 Some(group) => group.push(node.id),
                 None => alike.push(vec![node.id]),
             }
@@ -223,6 +225,7 @@ impl<'a> Patient<'a> {
             keys,
             properties: vec!["S6", "S7", "L1", "L2", "L5"],
             never: vec![("a command is refused, or a wait never ends", "!operator(1).done")],
+            unbinds_slots: true,
             ..Draft::new(&self.cast, "A slot is repaired.")
         };
         let later = laboratory.left().saturating_sub(time);

@@ -8,12 +8,13 @@ use slotproof_model::recipe::{Attempt, Epochs, Step, Wait};
 
 use super::Pair;
 use crate::admin::planner::cast::{Cast, Opened};
+use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::crashes::{Combination, Crash, End, combinations};
 use crate::admin::planner::delays::awaited_replica;
 use crate::admin::planner::draft::{Draft, NOT_FINISHED, ONE_AT_A_TIME};
-use crate::admin::planner::snapshot::{Node, Snapshot};
+use crate::admin::planner::snapshot::Node;
 use crate::admin::planner::trial::{Round, Trial};
-use crate::admin::planner::{By, Way};
+use crate::admin::planner::{Tool, Way};
 
 /// With this number of masters, a replica can be elected without the vote of the target, or while two
 /// masters are away.
@@ -22,7 +23,7 @@ const MANY_VOTERS: usize = 5;
 /// Makes the worlds of one pair of masters.
 pub(super) struct Worlds<'a> {
     pair: &'a Pair,
-    snapshot: &'a Snapshot,
+    snapshot: &'a Cluster,
     way: &'a Way,
     /// The masters that neither give nor take the slot.
     observers: &'a [&'a Node],
@@ -51,7 +52,7 @@ enum Voters {
 impl<'a> Worlds<'a> {
     pub(super) fn new(
         pair: &'a Pair,
-        snapshot: &'a Snapshot,
+        snapshot: &'a Cluster,
         way: &'a Way,
         observers: &'a [&'a Node],
         present: usize,
@@ -225,7 +226,7 @@ impl<'a> Worlds<'a> {
             let owns = quiet.script.iter().position(|line| line.contains(" NODE "));
             quiet.script.truncate(owns.map_or(0, |n| n + 1));
         }
-        if self.way.by == By::Slotproof {
+        if self.way.tool == Tool::Slotproof {
             quiet.recover = pair.commands(&cast).recoveries(&away, false);
         }
         let draft = quiet.with_noticed(crashes, &kept);

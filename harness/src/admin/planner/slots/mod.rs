@@ -8,15 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use slotproof_model::recipe::{SlotMove, Step, Wait};
-use slotproof_model::{NodeId, SlotSet};
+use slotproof_model::{NodeId, Slot, SlotSet};
 
-use super::cast::{Cast, shown};
+use super::cast::{Cast, LEFT_OUT, shown};
 use super::delays::awaited_replica;
 use super::draft::{Draft, Key};
 
+use super::cluster::Cluster;
 use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
-use super::{By, Faults, Part, Way};
+use super::{Faults, Part, Tool, Way};
 use crate::admin::manager::set_of;
 use crate::admin::reshard::Move;
 use script::Commands;
@@ -27,6 +28,8 @@ pub(super) struct Pair {
     pub(super) from: NodeId,
     pub(super) to: NodeId,
     pub(super) slots: SlotSet,
+    /// The slots that the source has given to other targets before, if this one is its last target.
+    given_before: SlotSet,
     /// Whether the nodes of its worlds stand in the order of their roles. A test compares both ways.
     pub(super) by_role: bool,
     /// Whether several slots move to the target.
@@ -49,7 +52,13 @@ pub(super) fn pairs(moves: &[Move]) -> Vec<Pair> {
     moves.iter().for_each(|it| *received.entry(it.to).or_default() += 1);
     let several = |to: NodeId| received.get(&to).is_some_and(|slots| *slots > 1);
     let masters: Rc<BTreeSet<NodeId>> = Rc::new(moves.iter().flat_map(|it| [it.from, it.to]).collect());
+    let last: BTreeMap<NodeId, NodeId> = moves.iter().map(|it| (it.from, it.to)).collect();
+    let given_before = |from: NodeId, to: NodeId| match last.get(&from) == Some(&to) {
+        true => set_of(moves.iter().filter(|it| it.from == from && it.to != to).map(|it| it.slot)),
+        false => set_of([]),
+    };
     let pair = |((from, to), slots)| Pair {
+        given_before: given_before(from, to),
         from,
         to,
         slots: set_of(slots),
@@ -61,7 +70,7 @@ pub(super) fn pairs(moves: &[Move]) -> Vec<Pair> {
 }
 
 /// Returns what `slotproof cluster` does in these moves, and no world has.
-pub(super) fn not_in_worlds(snapshot: &Snapshot, moves: &[Move], by: By) -> Vec<String> {
+pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way) -> Vec<String> {
     let followed: BTreeSet<NodeId> = snapshot.nodes.iter().filter_map(|n| n.master).collect();
     let waits = |it: &Move| {
         let is_wait = |step: &Step| matches!(step, Step::Wait(Wait::Replica(id)) if followed.contains(id));
@@ -79,13 +88,13 @@ pub(super) fn not_in_worlds(snapshot: &Snapshot, moves: &[Move], by: By) -> Vec<
         ),
     ];
     all.into_iter()
-        .filter(|(applies, _)| *applies && by == By::Slotproof)
+        .filter(|(applies, _)| *applies && way.tool == Tool::Slotproof && way.atomic.is_none())
         .map(|(_, text)| text.into())
         .collect()
 }
 
 impl Part for Pair {
-    fn sentence(&self, snapshot: &Snapshot) -> String {
+    fn sentence(&self, snapshot: &Cluster) -> String {
         let slots = if self.slots.len() == 1 { "slot" } else { "slots" };
         format!(
             "{slots} {} from {} to {}",
@@ -95,16 +104,19 @@ impl Part for Pair {
         )
     }
 
-    fn trials(&self, snapshot: &Snapshot, faults: Faults, way: &Way) -> Vec<Trial> {
+    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial> {
         let (observers, parts) = observers(snapshot, [&self.from, &self.to]);
         self.worlds(snapshot, faults, way, &observers, parts)
     }
 
-    fn other_ways(&self, snapshot: &Snapshot, way: &Way) -> Vec<(String, Way)> {
+    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
         let mut ways = Vec::new();
-        if way.by != By::Slotproof {
-            let text = "Use slotproof cluster in place of redis-cli: it waits until the target knows the epoch of the source, and goes on if a replica replaces a master";
-            ways.push((text.to_string(), Way { by: By::Slotproof, ..way.clone() }));
+        if way.tool != Tool::Slotproof {
+            let text = format!(
+                "Use slotproof cluster in place of {}: it waits until the target knows the epoch of the source, and goes on if a replica replaces a master",
+                way.tool.command().trim_end_matches(" --cluster")
+            );
+            ways.push((text, Way { tool: Tool::Slotproof, ..way.clone() }));
         }
         let target = snapshot.address(&self.to);
         ways.push((
@@ -128,7 +140,7 @@ impl Part for Pair {
         ways
     }
 
-    fn delays_left_out(&self, snapshot: &Snapshot) -> Vec<&'static str> {
+    fn delays_left_out(&self, snapshot: &Cluster, _: &Way) -> Vec<&'static str> {
         let masters = [self.from, self.to];
         let mut all = Vec::new();
         if masters.iter().any(|id| awaited_replica(snapshot, id).is_some()) {
@@ -147,7 +159,7 @@ impl Part for Pair {
         all
     }
 
-    fn left_out(&self, snapshot: &Snapshot, crashes: u8) -> Vec<&'static str> {
+    fn left_out(&self, snapshot: &Cluster, crashes: u8, _: &Way) -> Vec<&'static str> {
         let mut all = vec![
             "requests of clients while the target is replaced, or a replica starts again",
             "requests of clients together with commands, while another master is replaced",
@@ -186,7 +198,7 @@ impl Pair {
     /// observers.
     pub(super) fn worlds(
         &self,
-        snapshot: &Snapshot,
+        snapshot: &Cluster,
         faults: Faults,
         way: &Way,
         observers: &[&Node],
@@ -211,7 +223,7 @@ impl Pair {
 
     /// Returns the worlds with a late heartbeat or a slow replica, and no fault. Each has one of these
     /// observers or one replica, because a further node would make it many times as large.
-    fn with_delays(&self, snapshot: &Snapshot, way: &Way, observers: &[NodeId]) -> Vec<Trial> {
+    fn with_delays(&self, snapshot: &Cluster, way: &Way, observers: &[NodeId]) -> Vec<Trial> {
         let cast = |third: Option<NodeId>| {
             self.cast(snapshot, &[self.from, self.to].into_iter().chain(third).collect::<Vec<_>>())
         };
@@ -226,19 +238,22 @@ impl Pair {
     /// Returns these nodes as they are when another slot has moved to the target. The target has
     /// taken the greatest epoch, and the others may not have heard of it. So the target takes the
     /// next slot without a new epoch. In Redis this step is then not forced to the disk.
-    fn after_another_slot(&self, snapshot: &Snapshot, ids: &[NodeId]) -> Snapshot {
+    fn after_another_slot(&self, snapshot: &Cluster, ids: &[NodeId]) -> Cluster {
         let greatest = snapshot.nodes.iter().map(|n| n.current_epoch).max().unwrap_or(0);
         let mut nodes: Vec<Node> = snapshot.nodes.iter().filter(|n| ids.contains(&n.id)).cloned().collect();
         for target in nodes.iter_mut().filter(|n| n.id == self.to) {
             target.epoch = greatest.saturating_add(1);
             target.current_epoch = target.epoch;
         }
-        Snapshot { nodes }
+        Cluster { snapshot: Snapshot { nodes }, settings: snapshot.settings.clone(), ..Cluster::default() }
     }
 
-    fn cast<'a>(&self, snapshot: &'a Snapshot, ids: &[NodeId]) -> Cast<'a> {
-        let moves = |slot: u16| self.slots.contains(slotproof_model::Slot::new(slot));
-        let mark = |slot| if moves(slot) { MOVES } else { 0 };
+    fn cast<'a>(&self, snapshot: &'a Cluster, ids: &[NodeId]) -> Cast<'a> {
+        let mark = |slot| match Slot::new(slot) {
+            slot if self.slots.contains(slot) => MOVES,
+            slot if self.given_before.contains(slot) => LEFT_OUT,
+            _ => 0,
+        };
         let rises = |id: &NodeId| *id == self.to || snapshot.node(id).is_some_and(|n| !n.is_master());
         let rising: Vec<NodeId> = ids.iter().copied().filter(rises).collect();
         if self.by_role {
@@ -266,18 +281,17 @@ impl Pair {
     }
 }
 
-/// The greatest number of masters in a world that neither give nor take slots.
-const MAX_OBSERVERS: usize = 2;
-
 /// Returns the masters with slots that take no part in a move, and how many of them a world needs.
-/// A world needs one master of each kind: they differ by their rules, and by whether they have the
-/// epoch of one of the two moving masters. These masters come first in the list. Of each kind, the
-/// master with the greatest epoch is chosen.
-pub(super) fn observers<'a>(snapshot: &'a Snapshot, not: [&NodeId; 2]) -> (Vec<&'a Node>, usize) {
+/// A world needs one master of each kind: they differ by whether they have the epoch of one of the two
+/// moving masters. These masters come first in the list. Of each kind, the preferred master with the
+/// greatest epoch is chosen. Masters with other rules or settings are preferred in other lineups.
+pub(super) fn observers<'a>(snapshot: &'a Cluster, not: [&NodeId; 2]) -> (Vec<&'a Node>, usize) {
     let epochs = not.map(|id| snapshot.node(id).map_or(0, |n| n.epoch));
     let mut all: Vec<&Node> = snapshot.voters().filter(|n| !not.contains(&&n.id)).collect();
-    all.sort_by_key(|n| std::cmp::Reverse((epochs.contains(&n.epoch), n.epoch)));
-    let part = |n: &Node| (n.server.rules, epochs.contains(&n.epoch));
+    all.sort_by_key(|n| {
+        std::cmp::Reverse((epochs.contains(&n.epoch), snapshot.preferred.contains(&n.id), n.epoch))
+    });
+    let part = |n: &Node| epochs.contains(&n.epoch);
     let (mut parts, mut first, mut others) = (Vec::new(), Vec::new(), Vec::new());
     for node in all {
         if parts.contains(&part(node)) {
@@ -287,7 +301,7 @@ pub(super) fn observers<'a>(snapshot: &'a Snapshot, not: [&NodeId; 2]) -> (Vec<&
             first.push(node);
         }
     }
-    let count = first.len().min(MAX_OBSERVERS);
+    let count = first.len();
     first.extend(others);
     (first, count)
 }

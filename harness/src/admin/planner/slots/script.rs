@@ -5,7 +5,7 @@ use slotproof_model::recipe::{Attempt, Method, Script, SlotMove, Step, Wait};
 
 use crate::admin::planner::cast::Cast;
 use crate::admin::planner::draft::NOT_FINISHED;
-use crate::admin::planner::{By, Way};
+use crate::admin::planner::{Tool, Way};
 
 /// The move of one slot of a small world.
 #[derive(Clone, Copy, Debug)]
@@ -23,9 +23,9 @@ impl Commands<'_> {
         let masters = || self.cast.nodes.iter().filter(|n| n.is_master() && n.id != self.to).map(|n| n.id);
         let mut recipe =
             SlotMove::new(self.from, self.to).with_others(masters().filter(|id| *id != self.from));
-        recipe.method = match way.by {
-            By::Slotproof => Method::KeyByKey,
-            By::RedisCli => Method::RedisCli,
+        recipe.method = match way.tool {
+            Tool::Slotproof => Method::KeyByKey,
+            Tool::RedisCli | Tool::ValkeyCli => Method::RedisCli,
         };
         let mut script = Vec::new();
         if way.bump_first {

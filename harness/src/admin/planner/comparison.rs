@@ -1,0 +1,206 @@
+//! Compares the plans of the two ways to move slots, and says which is safer and why.
+
+use std::cmp::Ordering;
+
+use serde::Serialize;
+
+use super::answer::if_fault;
+use super::report::Report;
+use super::strategy::Strategy;
+use super::trial::Harm;
+
+/// The greatest number of faults that the text names for one way. The JSON has all of them.
+const MAX_NAMED: usize = 4;
+
+/// The ways in which the slots of a change can move.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Comparison {
+    /// The way that the rest of the report is about. It is never [`Strategy::Auto`].
+    pub planned: Strategy,
+    /// Which way is safer.
+    pub safer: Safer,
+    /// Why that is so, as a sentence without its full stop.
+    pub reason: String,
+    /// The versions and options that are assumed for another program than `slotproof cluster`.
+    pub program: Option<&'static str>,
+    /// The result of each way that was explored.
+    pub ways: Vec<Outcome>,
+    /// Whether the text leaves the comparison out, because no server has an atomic migration.
+    #[serde(skip)]
+    pub(super) is_trivial: bool,
+}
+
+/// The result of a comparison.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Safer {
+    /// The worst harm of the atomic migration is less.
+    Atomic,
+    /// The worst harm of a move key by key is less.
+    KeyByKey,
+    /// Both ways have the same worst harm.
+    Neither,
+    /// A search that is not complete could change the result.
+    Unknown,
+    /// Only one way is possible, or was asked for.
+    NotCompared,
+}
+
+/// What the plan of one way has found. Fields with the names of those of [`Report`] mean the same.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// The way. It is never [`Strategy::Auto`].
+    pub way: Strategy,
+    /// The verdict, in one line.
+    pub verdict: String,
+    /// Whether clients lost or missed no key in anything that was explored.
+    pub safe: bool,
+    /// Whether all worlds were explored completely, and all checks have a result.
+    pub complete: bool,
+    /// The worst that can happen without any fault.
+    pub without_faults: Harm,
+    /// The worst that can happen with or without a fault.
+    pub with_faults: Harm,
+    /// The faults after which clients notice harm, the worst first.
+    pub losses: Vec<Loss>,
+    /// Events that were not explored.
+    pub not_tried: Vec<String>,
+}
+
+/// A fault, and the worst harm that it can do.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Loss {
+    /// The fault, as part of a sentence. Empty if no fault is needed.
+    pub fault: String,
+    /// The harm.
+    pub harm: Harm,
+}
+
+impl Outcome {
+    pub(super) fn new(way: Strategy, report: &Report) -> Self {
+        let answer = &report.answer;
+        let mut all: Vec<_> = answer.of_change().filter(|tried| tried.harm() > Harm::Untidy).collect();
+        all.sort_by_key(|tried| std::cmp::Reverse(tried.harm()));
+        let mut losses: Vec<Loss> = Vec::new();
+        for tried in all {
+            if losses.iter().all(|known| known.fault != tried.fault) {
+                losses.push(Loss { fault: tried.fault.clone(), harm: tried.harm() });
+            }
+        }
+        Self {
+            way,
+            verdict: report.verdict.clone(),
+            safe: answer.safe,
+            complete: report.is_complete(),
+            without_faults: answer.without_faults,
+            with_faults: answer.with_faults,
+            losses,
+            not_tried: answer.not_tried.clone(),
+        }
+    }
+
+    /// Returns what decides a comparison: a loss that needs no fault, and then the worst harm that
+    /// clients notice.
+    fn rank(&self) -> (Harm, Harm) {
+        let from = |harm: Harm, least: Harm| if harm >= least { harm } else { Harm::None };
+        (from(self.without_faults, Harm::Unreachable), from(self.with_faults, Harm::KeyReturns))
+    }
+
+    /// Whether no further search could find a worse harm with a fault.
+    fn is_settled(&self) -> bool {
+        self.complete || self.with_faults == Harm::KeyLost
+    }
+
+    /// Describes the worst harm, as a part of a sentence.
+    fn worst(&self) -> String {
+        match self.rank() {
+            (Harm::None, Harm::None) if self.complete => "clients find every key".into(),
+            (Harm::None, Harm::None) => "no loss was found, but not everything was explored".into(),
+            (Harm::None, harm) => format!("at worst {}", harm.sentence()),
+            (harm, _) => format!("even without a fault {}", harm.sentence()),
+        }
+    }
+}
+
+/// Returns which way is safer, the reason, and the way that `slotproof cluster` takes. That is the one
+/// with less harm. If both have the same, it is the atomic one, unless only the other result is settled.
+pub(super) fn compare(atomic: &Outcome, key_by_key: &Outcome) -> (Safer, String, Strategy) {
+    let order = atomic.rank().cmp(&key_by_key.rank());
+    let safer = match order {
+        Ordering::Less if atomic.is_settled() => Safer::Atomic,
+        Ordering::Greater if key_by_key.is_settled() => Safer::KeyByKey,
+        Ordering::Equal if atomic.is_settled() && key_by_key.is_settled() => Safer::Neither,
+        _ => Safer::Unknown,
+    };
+    let reason = match safer {
+        Safer::Neither => format!("in both ways {}", atomic.worst()),
+        _ => format!("atomically, {}; key by key, {}", atomic.worst(), key_by_key.worst()),
+    };
+    let is_better = order.then(key_by_key.is_settled().cmp(&atomic.is_settled())).is_le();
+    (safer, reason, if is_better { Strategy::Atomic } else { Strategy::KeyByKey })
+}
+
+impl Comparison {
+    /// Returns the comparison as lines of text.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let mut lines: Vec<String> =
+            self.program.iter().map(|it| format!("The plan assumes {it}.")).collect();
+        if self.is_trivial {
+            return lines;
+        }
+        let result = match self.safer {
+            Safer::Atomic => "The atomic migration is safer on this cluster",
+            Safer::KeyByKey => "Key by key is safer on this cluster",
+            Safer::Neither => "Neither way is safer on this cluster",
+            Safer::Unknown => "It is not known which way is safer on this cluster",
+            Safer::NotCompared => "The other way was not explored",
+        };
+        let way = if self.planned == Strategy::Atomic { "by atomic migration" } else { "key by key" };
+        lines.push(format!("In this plan the slots move {way}. {result}: {}.", self.reason));
+        for other in self.ways.iter().filter(|it| it.way != self.planned && !it.losses.is_empty()) {
+            lines.push(format!("What the other way can do (--migration {} shows the steps):", other.way));
+            let named = other.losses.iter().take(MAX_NAMED);
+            lines.extend(named.map(|it| format!("    {}: {}.", if_fault(&it.fault), it.harm.sentence())));
+            if other.losses.len() > MAX_NAMED {
+                lines.push(format!("    And {} more.", other.losses.len() - MAX_NAMED));
+            }
+        }
+        lines
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_way_with_less_harm_is_taken_and_the_atomic_one_in_a_tie() {
+        use Harm::{KeyLost, KeyReturns, None, Untidy};
+        let outcome = |(without_faults, with_faults, complete)| Outcome {
+            way: Strategy::Atomic,
+            verdict: String::new(),
+            safe: with_faults < Harm::Unreachable,
+            complete,
+            without_faults,
+            with_faults,
+            losses: Vec::new(),
+            not_tried: Vec::new(),
+        };
+        for (atomic, key_by_key, safer, taken) in [
+            ((None, Untidy, true), (None, None, true), Safer::Neither, Strategy::Atomic),
+            ((None, None, true), (None, KeyReturns, true), Safer::Atomic, Strategy::Atomic),
+            ((None, KeyLost, true), (None, KeyReturns, true), Safer::KeyByKey, Strategy::KeyByKey),
+            ((KeyLost, KeyLost, true), (None, KeyLost, true), Safer::KeyByKey, Strategy::KeyByKey),
+            ((None, KeyLost, false), (None, KeyLost, true), Safer::Neither, Strategy::Atomic),
+            ((None, None, false), (None, None, true), Safer::Unknown, Strategy::KeyByKey),
+            ((None, None, false), (None, KeyLost, true), Safer::Unknown, Strategy::Atomic),
+        ] {
+            let (found, reason, way) = compare(&outcome(atomic), &outcome(key_by_key));
+            assert_eq!((found, way), (safer, taken), "{reason}");
+        }
+    }
+}
