@@ -15,6 +15,7 @@
 //! | [`Effects`] | what the shell has to do, in order | the step |
 //! | [`RouteTable`] | which node serves a client's request; routing reads nothing else | [`NodeState::route_table`], after [`Effect::RoutesChanged`] |
 //! | [`migrate::Transfer`] | which keys MIGRATE deletes, when it does so, and what it answers | the shell, one for each MIGRATE |
+//! | [`migration`] | the jobs of atomic slot migration, as Valkey and Redis run them | [`NodeState::job_step`] |
 //! | [`shard`] | whose data is newer, who copies whom, and who may join after a start | the shell, which moves the data |
 //! | [`OwnRule`] | a rule of your own, which stands between the input and the built-in rules | you; [`NodeState::follow_own_rule`] sets it |
 //! | [`wire`], [`nodes_conf`], [`view`] | messages as bytes, nodes.conf as text, what CLUSTER NODES, SLOTS, SHARDS and INFO show | |
@@ -141,6 +142,7 @@ mod effect;
 mod input;
 mod message;
 pub mod migrate;
+pub mod migration;
 mod note;
 mod protocol;
 pub mod recipe;

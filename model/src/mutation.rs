@@ -121,6 +121,10 @@ pub enum Mutation {
     ForgetsNewShard,
     /// A node does not emit the effect that notes the time of an import (S16).
     ForgetsImportTime,
+    /// The target of an atomic migration takes the slots as soon as it has the snapshot (S6).
+    TakesSlotsAfterSnapshot,
+    /// The target of an atomic migration takes the slots without a new config epoch (S6).
+    TakesSlotsWithoutEpoch,
 }
 
 impl Mutation {

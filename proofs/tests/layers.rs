@@ -22,10 +22,16 @@ const LAYERS: &[Layers] = &[
         package: "model",
         folder: "",
         order: "clone_in_place < types < mutation < rules < config < message < note < wire < input < effect \
-                < state < text < route < protocol < shard < migrate < recipe < check",
+                < state < text < route < protocol < migration < shard < migrate < recipe < check",
         // An input holds a command or a report, which stand beside their rules. Seeded faults name the
-        // effects that they drop.
-        exceptions: &["input.rs -> protocol", "mutation.rs -> effect", "mutation.rs -> input"],
+        // effects that they drop. The state holds the jobs of migrations.
+        exceptions: &[
+            "state/fields.rs -> migration",
+            "state/mod.rs -> migration",
+            "input.rs -> protocol",
+            "mutation.rs -> effect",
+            "mutation.rs -> input",
+        ],
     },
     Layers {
         package: "model",

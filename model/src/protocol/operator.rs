@@ -174,6 +174,7 @@ impl NodeState {
         if slot.index() >= self.owners.len() {
             return Err("Invalid or out of range slot".into());
         }
+        self.jobs_allow_setslot(slot)?;
         self.may_change_slots(cx)?;
         let mine = self.owner_index(slot) == Some(self.my_index());
         match action {

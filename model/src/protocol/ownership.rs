@@ -71,9 +71,14 @@ impl NodeState {
                 let known = self.peers[o].config_epoch;
                 known < epoch || known == epoch && yields
             });
-            if !(self.unclaimed(slot) || older || mutation!(cx.config, ClaimAtAnyEpoch)) {
+            if !(self.unclaimed(slot)
+                || older
+                || self.has_granted(slot)
+                || mutation!(cx.config, ClaimAtAnyEpoch))
+            {
                 continue;
             }
+            self.claim_moves(slot);
             if owner == Some(me) && cx.keys.keys_in_slot(slot) > 0 {
                 lost_with_keys.push(slot);
             }

@@ -40,6 +40,7 @@ impl NodeState {
     /// effects.
     pub fn step(&mut self, config: &Config, input: Input, keys: &dyn Keyspace, out: &mut Effects) {
         self.scratch.promise = Promise::default();
+        self.scratch.jobs = Default::default();
         match self.own_rule.take_if(|_| is_for_own_rule(&input)) {
             Some(own) => self.step_by_own_rule(own, input, Around { config, keys }, out),
             None => self.step_by_built_in_rules(config, input, keys, out),
@@ -60,6 +61,7 @@ impl NodeState {
         let was_stopped = self.successor().is_some();
         let was_held_back = self.is_held_back(config);
         let reported = self.report_that_may_change(&input, &config.rules);
+        let jobs = self.jobs_before(&input);
         match input {
             Input::Start => self.start(&mut cx),
             Input::Receive { link, message, receipt, dice } => {
@@ -99,6 +101,9 @@ impl NodeState {
         if sleeps {
             self.before_sleep(start, &mut cx);
         }
+        if let Some(before) = jobs {
+            self.jobs_after(before, start, &mut cx);
+        }
         if core::mem::take(&mut self.scratch.routes_changed) {
             out.push(Effect::RoutesChanged);
         }
@@ -111,7 +116,7 @@ impl NodeState {
     ///
     /// - **Source**: `clusterBeforeSleep` (7.0:4246)
     /// - **Worlds**: `migration-power`, `hardened-power`
-    fn before_sleep(&mut self, start: usize, cx: &mut StepContext<'_>) {
+    pub(crate) fn before_sleep(&mut self, start: usize, cx: &mut StepContext<'_>) {
         self.go_on_with_manual_failover(cx);
         self.go_on_with_election(cx);
         self.look_for_orphan(cx);

@@ -184,6 +184,16 @@ switches! {
         new_slots_reach_replicas: off on, needed world(&["H49"], "hardened-unheard-owner", "S12");
     }
 
+    "Atomic slot migration" {
+        /// A node has Valkey's atomic migration: CLUSTER MIGRATESLOTS at the source (valkey #1949).
+        exports_slots: off off, changed [valkey(9, 0, 0)];
+        /// A node has Redis's atomic migration: CLUSTER MIGRATION IMPORT at the target (redis #14414).
+        imports_slots: off off, changed [redis(8, 4, 0)];
+        /// The source of Redis's migration checks the time limit of its pause before it ends the
+        /// stream. If it is off, only the cron checks it (H04; redis #14791, fixed by redis #15629).
+        handoff_checks_pause: on on, changed [redis(8, 8, 0)];
+    }
+
     "Elections" {
         /// Votes for an earlier election count until the node asks for votes again, even if it has
         /// won that election (`failover_auth_count`, 3575). If it is off, only votes for the epoch

@@ -86,6 +86,8 @@ node_state! {
         replaced_slotless: bool, since 17;
         /// Whether I may ask for votes although I am outdated, because I have only changed my shard.
         stands_without_data: bool, since 17;
+        /// My atomic slot migrations. Worlds with one have no exchangeable nodes.
+        jobs: crate::migration::Jobs, since 17 => kept;
     }
 
     // Traces and digests leave these out. They have their default values in a new node.

@@ -9,7 +9,7 @@
 #[macro_use]
 mod node_state;
 
-mod digest;
+pub(crate) mod digest;
 mod failover;
 mod fields;
 pub(crate) mod own_rule;
@@ -69,6 +69,7 @@ pub(crate) struct Scratch {
     pub(crate) slots_digest: u64,
     pub(crate) routes_changed: bool,
     pub(crate) promise: Promise,
+    pub(crate) jobs: crate::migration::JobScratch,
     /// Whether this step ends with a heartbeat to all nodes about slots that I have taken.
     pub(crate) announces_slots: bool,
     /// A replica of my shard that has become a master, as I have learned in this step.

@@ -68,6 +68,9 @@ impl NodeState {
         if self.former_owners.keys().any(|s| self.owners.get(s.index()) != Some(&NO_OWNER)) {
             return Err("a node state with a former owner of a slot that is not without an owner".into());
         }
+        if !self.jobs.fits(self.owners.len()) {
+            return Err("a node state with a migration of a slot that does not exist".into());
+        }
         let owned: usize = self.peers.iter().map(|p| usize::from(p.slot_count)).sum();
         if owned != self.owners.iter().filter(|&&o| o != NO_OWNER).count() {
             return Err("a node state in which a slot's owner does not have the slot".into());

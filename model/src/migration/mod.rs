@@ -1,0 +1,67 @@
+//! Atomic slot migration: the jobs of Valkey (CLUSTER MIGRATESLOTS) and of Redis (CLUSTER MIGRATION).
+//!
+//! A *job* copies whole slots from a source to a target over a connection of its own, the *stream*.
+//! The source sends a snapshot and then its later writes. It pauses all writes, and the target takes
+//! the slots. Each side has a [`Job`] in its [`NodeState`](crate::NodeState), and both have the same
+//! [`JobName`]. The switches `exports_slots` (Valkey) and `imports_slots` (Redis) say which kind a
+//! node has. Both kinds follow their servers, with the faults of these.
+//!
+//! | | Valkey | Redis |
+//! |---|---|---|
+//! | the operator asks | the source | the target |
+//! | opener → other side | `Establish` | `Sync` |
+//! | other side → opener | `Established` | `SyncAccepted` |
+//! | | source: `Ack` | target: `RdbChannel`; source: `SnapshotBegins` |
+//! | source → target | snapshot, `SnapshotEof`, writes | snapshot, `SnapshotEof`, writes |
+//! | target → source | `RequestPause` | `Applied` |
+//! | source → target | `Paused` | `StreamEof` |
+//! | | target: `RequestFailover`; source: `FailoverGranted` | |
+//!
+//! # What a shell must do
+//!
+//! - **Steps.** [`NodeState::job_step`](crate::NodeState::job_step) takes a [`JobInput`], and emits
+//!   ordinary effects, such as `Persist` and `Send`. After *every* step of either kind the shell
+//!   executes those first. Then it executes
+//!   [`take_job_effects`](crate::NodeState::take_job_effects), because the bus ends jobs too.
+//! - **Connections.** A connection belongs to one job of this node, from [`JobEffect::Connect`] or
+//!   [`JobEffect::Accept`] until [`JobEffect::Close`] or [`JobInput::ConnectionLost`]. The shell
+//!   reports nothing about it afterwards. What was sent before a `Close` may still arrive. A message
+//!   for which [`Message::opens`] holds is given as [`JobInput::Opened`].
+//! - **Data.** On [`JobEffect::SendSnapshot`] the shell sends the keys of the job's slots, and then
+//!   [`Message::SnapshotEof`]. While [`Job::forwards_writes`] holds, each write to these slots follows
+//!   on the stream. The target executes the data of a stream without routing it, and passes it on to
+//!   its replicas. Redis uses a second connection for the snapshot, and executes the writes only after
+//!   it. One queue in this order is therefore equal to both connections.
+//! - **Waiting.** While [`Job::waits_for`] names something, the shell gives [`JobInput::Proceed`] as
+//!   soon as that has happened. A shell that never has to wait uses
+//!   [`job_step_promptly`](crate::NodeState::job_step_promptly).
+//! - **Pause.** Between [`JobEffect::PauseWrites`] with `true` and with `false`, no client writes to
+//!   any slot, and no key expires. This is independent of [`Effect::StopWrites`](crate::Effect). Unless
+//!   [`reads_imports`](crate::NodeState::reads_imports) holds, the shell reads nothing from the stream
+//!   of an import, and no `Establish`.
+//! - **Timers.** A timer runs while [`Job::runs`] holds for it. [`JobEffect::Arm`] starts it.
+//! - **Replicas.** A [`Notice`] travels in the replication stream, in order with the writes and the
+//!   deletions. A full copy of the data has [`job_notices`](crate::NodeState::job_notices), and the node
+//!   that loads it gets [`JobInput::Loaded`].
+//! - **Restart.** nodes.conf has no jobs. A node that starts from its files may get
+//!   [`JobInput::Loaded`] before [`Input::Start`](crate::Input).
+//!
+//! A job that has ended leaves the state. A shell that keeps a log of jobs reads [`JobEffect::Ended`].
+
+mod bus;
+mod export;
+mod import;
+mod job;
+mod redis_source;
+mod redis_target;
+mod step;
+mod vocabulary;
+mod words;
+
+pub(crate) use bus::JobScratch;
+pub(crate) use job::Jobs;
+pub use job::{Job, JobName, Role, Stage, Wait};
+pub use vocabulary::{End, Export, JobCommand, JobEffect, JobInput, JobTimer, Message, Notice, Task};
+
+/// The error text of a refused request, without `-ERR `.
+type Refusal = Box<str>;

@@ -1,0 +1,315 @@
+//! The entry points of jobs, and the primitives that both kinds of migration use.
+
+use super::job::{Job, JobName, Stage};
+use super::vocabulary::{End, JobCommand, JobEffect, JobInput, JobTimer, Message, Notice};
+use super::{Refusal, Role};
+use crate::config::{Config, Keyspace};
+use crate::effect::{Effect, Effects, Reply};
+use crate::input::Dice;
+use crate::protocol::step::{StepContext, mutation};
+use crate::state::NodeState;
+use crate::types::id::NodeId;
+use crate::types::slot::{Slot, SlotSet};
+
+impl NodeState {
+    /// Takes one input of the jobs, like [`Self::step`]. The shell executes `out`, and then
+    /// [`Self::take_job_effects`]. A node that can't execute the `Persist` of this step must end.
+    pub fn job_step(&mut self, config: &Config, input: JobInput, keys: &dyn Keyspace, out: &mut Effects) {
+        self.scratch.jobs = Default::default();
+        self.with_jobs(&mut StepContext { config, keys, out }, |node, cx| node.job_input(input, cx));
+    }
+
+    /// Takes one input like [`Self::job_step`], and lets all jobs proceed until none waits for
+    /// anything at this node.
+    pub fn job_step_promptly(
+        &mut self,
+        config: &Config,
+        input: JobInput,
+        keys: &dyn Keyspace,
+        out: &mut Effects,
+    ) {
+        self.scratch.jobs = Default::default();
+        self.with_jobs(&mut StepContext { config, keys, out }, |node, cx| {
+            node.job_input(input, cx);
+            node.proceed_with_all(cx);
+        });
+    }
+
+    /// Continues the last step, and lets all jobs proceed until none waits for anything at this node.
+    pub fn proceed_promptly(&mut self, config: &Config, keys: &dyn Keyspace, out: &mut Effects) {
+        if self.waiting_job().is_some() {
+            self.with_jobs(&mut StepContext { config, keys, out }, Self::proceed_with_all);
+        }
+    }
+
+    /// Returns what the last step has asked the shell to do for jobs, in order.
+    pub fn take_job_effects(&mut self) -> Vec<JobEffect> {
+        core::mem::take(&mut self.scratch.jobs).effects
+    }
+
+    /// The jobs that have not ended, sorted by name.
+    pub fn jobs(&self) -> &[Job] {
+        &self.jobs.open
+    }
+
+    /// Returns the job with this name, if it has not ended.
+    pub fn job(&self, name: &JobName) -> Option<&Job> {
+        self.jobs().iter().find(|job| job.name == *name)
+    }
+
+    /// Whether a job keeps all writes paused.
+    pub fn jobs_pause_writes(&self) -> bool {
+        self.jobs().iter().any(Job::pauses_writes)
+    }
+
+    /// Whether the streams of imports are read. They wait like clients while writes are paused, for
+    /// a job or for a manual failover.
+    pub fn reads_imports(&self) -> bool {
+        !self.jobs_pause_writes() && self.successor().is_none()
+    }
+
+    /// Returns what a full copy of my data says about jobs.
+    pub fn job_notices(&self) -> Vec<Notice> {
+        let of_jobs = self.jobs().iter().filter_map(|job| match job.stage {
+            Stage::Waiting | Stage::Failed => None,
+            stage if stage.is_of_redis() => Some(job.task(None)),
+            _ if job.role == Role::Source => None,
+            _ => Some(Notice::Importing { job: job.name, slots: job.slots.clone() }),
+        });
+        let of_master = self.jobs.of_master.iter().filter(|task| task.end.is_none());
+        of_jobs.chain(of_master.cloned().map(Notice::Task)).collect()
+    }
+
+    fn with_jobs(&mut self, cx: &mut StepContext<'_>, change: impl FnOnce(&mut Self, &mut StepContext<'_>)) {
+        let start = cx.out.0.len();
+        let was_paused = self.jobs_pause_writes();
+        change(self, cx);
+        self.trim_and_start(cx);
+        self.report_pause(was_paused);
+        self.before_sleep(start, cx);
+        if core::mem::take(&mut self.scratch.routes_changed) {
+            cx.out.push(Effect::RoutesChanged);
+        }
+    }
+
+    fn waiting_job(&self) -> Option<JobName> {
+        self.jobs().iter().find(|job| job.waits_for().is_some()).map(|job| job.name)
+    }
+
+    fn proceed_with_all(&mut self, cx: &mut StepContext<'_>) {
+        self.trim_and_start(cx);
+        while let Some(name) = self.waiting_job() {
+            self.job_event(name, Event::Proceed, cx);
+        }
+    }
+
+    fn job_input(&mut self, input: JobInput, cx: &mut StepContext<'_>) {
+        match input {
+            JobInput::Command { command, dice } => {
+                let reply = self.job_command(command, dice, cx).unwrap_or_else(Reply::Error);
+                cx.out.push(Effect::Reply(reply));
+            }
+            JobInput::Opened(message) => {
+                if let Err(text) = self.stream_opened(message, cx) {
+                    self.emit(JobEffect::Refuse(text));
+                }
+            }
+            JobInput::Received { job, message } => self.job_event(job, Event::Received(message), cx),
+            JobInput::Proceed(job) => self.job_event(job, Event::Proceed, cx),
+            JobInput::ConnectionLost(job) => self.job_event(job, Event::ConnectionLost, cx),
+            JobInput::DataRefused(job) => self.job_event(job, Event::DataRefused, cx),
+            JobInput::Timer { job, timer } => self.job_event(job, Event::Timer(timer), cx),
+            JobInput::FromMaster(_) if self.is_master() => {}
+            JobInput::FromMaster(notice) => self.notice(notice, cx),
+            JobInput::Loaded(notices) => {
+                self.fail_imports("Full resynchronization occurred", cx);
+                self.master_has_no_task();
+                self.jobs.to_trim.clear();
+                notices.into_iter().for_each(|notice| self.notice(notice, cx));
+            }
+            JobInput::Flushed => {
+                // The keys are gone already, so a trim has nothing to do.
+                self.cancel_task("FLUSHALL");
+                self.jobs.to_trim.clear();
+                for job in self.jobs().to_vec() {
+                    self.fail_job(&job, "Data was flushed", cx);
+                }
+            }
+        }
+    }
+
+    fn job_command(
+        &mut self,
+        command: JobCommand,
+        dice: Dice,
+        cx: &mut StepContext<'_>,
+    ) -> Result<Reply, Refusal> {
+        let rules = &cx.config.rules;
+        match command {
+            JobCommand::MigrateSlots(exports) if rules.exports_slots => self.migrate_slots(&exports, dice)?,
+            JobCommand::CancelSlotMigrations if rules.exports_slots => self.cancel_exports()?,
+            JobCommand::Import(slots) if rules.imports_slots => {
+                return Ok(Reply::Status(self.start_import(&slots, dice)?.as_str().into()));
+            }
+            JobCommand::Cancel(name) if rules.imports_slots => {
+                let is_meant = self.task().is_some_and(|job| name.is_none_or(|name| name == job.name));
+                if is_meant {
+                    self.cancel_task("user request");
+                }
+                return Ok(Reply::Status(u8::from(is_meant).to_string().into()));
+            }
+            other => return Err(format!("unknown subcommand '{}'. Try CLUSTER HELP.", other.name()).into()),
+        }
+        Ok(Reply::Ok)
+    }
+
+    fn stream_opened(&mut self, message: Message, cx: &mut StepContext<'_>) -> Result<(), Refusal> {
+        let rules = &cx.config.rules;
+        match message {
+            Message::Establish { job, source, slots } if rules.exports_slots => {
+                self.establish(job, source, &slots)
+            }
+            Message::Sync { job, target, slots } if rules.imports_slots => self.sync(job, target, &slots),
+            _ => Err("syntax error".into()),
+        }
+    }
+
+    fn notice(&mut self, notice: Notice, cx: &mut StepContext<'_>) {
+        let rules = &cx.config.rules;
+        match notice {
+            Notice::Importing { job, slots } if rules.exports_slots => self.track_import(job, &slots),
+            Notice::Finished { job, success } => self.finish_tracking(job, success),
+            Notice::Task(task) if rules.imports_slots => self.track_task(task),
+            Notice::Importing { .. } | Notice::Task(_) => {}
+        }
+    }
+
+    fn job_event(&mut self, name: JobName, event: Event, cx: &mut StepContext<'_>) {
+        let Some(job) = self.job(&name).cloned() else { return };
+        match (&event, job.stage.is_of_redis(), job.role) {
+            (Event::Timer(timer), ..) if !job.runs(*timer) => {}
+            (_, _, Role::Tracking) => {}
+            (_, false, Role::Source) => self.export_event(&job, event),
+            (_, false, Role::Target) => self.import_event(&job, event, cx),
+            (_, true, Role::Source) => self.source_event(&job, event, cx),
+            (_, true, Role::Target) => self.target_event(&job, event, cx),
+        }
+    }
+
+    /// Takes the slots of an import. The node raises its config epoch unless it has the greatest one
+    /// that it knows, saves this, and tells all nodes. It does not ask its replicas, and no message of
+    /// the stream has told it the epoch of the source.
+    ///
+    /// - **Source**: none, Redis 7.0 has no such rule. Valkey: `performSlotImportJobFailover`. Redis 8:
+    ///   `clusterAsmOnEvent`
+    /// - **Switches**: `exports_slots`, `imports_slots`
+    pub(super) fn take_slots(&mut self, job: &Job, cx: &mut StepContext<'_>) {
+        if !mutation!(cx.config, TakesSlotsWithoutEpoch) {
+            self.bump_epoch(cx.config);
+        }
+        let me = self.my_index();
+        for slot in job.slots.iter() {
+            self.del_slot(slot, cx);
+            self.bind(slot, me);
+        }
+        self.save_fsync();
+        self.todo.update_state = true;
+        self.own_slots_changed(cx);
+        self.broadcast_pong(Dice::Least, cx);
+    }
+
+    pub(super) fn emit(&mut self, effect: JobEffect) {
+        self.scratch.jobs.effects.push(effect);
+    }
+
+    pub(super) fn add_job(&mut self, job: Job) {
+        let at = self.jobs.open.partition_point(|other| other.name < job.name);
+        self.jobs.open.insert(at, job);
+    }
+
+    pub(super) fn enter(&mut self, job: &Job, stage: Stage) {
+        self.jobs.open.iter_mut().filter(|open| open.name == job.name).for_each(|open| open.stage = stage);
+    }
+
+    pub(super) fn send_and_enter(&mut self, job: &Job, message: Message, stage: Stage) {
+        self.emit(JobEffect::Send { job: job.name, message });
+        self.enter(job, stage);
+    }
+
+    pub(super) fn send_snapshot(&mut self, job: &Job, stage: Stage) {
+        self.emit(JobEffect::SendSnapshot { job: job.name, slots: job.slots.clone() });
+        self.enter(job, stage);
+    }
+
+    pub(super) fn remove_job(&mut self, job: &Job, end: End, message: &str) {
+        self.jobs.open.retain(|open| open.name != job.name);
+        self.emit(JobEffect::Ended { job: job.clone(), end, message: message.into() });
+    }
+
+    pub(super) fn report_pause(&mut self, was_paused: bool) {
+        if self.jobs_pause_writes() != was_paused {
+            self.emit(JobEffect::PauseWrites(!was_paused));
+        }
+    }
+
+    /// Deletes the keys of these slots. Slots that have none, or lose them in this step, are left out.
+    pub(super) fn delete_keys(&mut self, slots: impl IntoIterator<Item = Slot>, cx: &StepContext<'_>) {
+        let mut with_keys = SlotSet::new(self.slot_count());
+        for slot in slots.into_iter().filter(|slot| self.has_keys(*slot, cx)) {
+            with_keys.insert(slot);
+        }
+        self.scratch.jobs.emptied.extend(with_keys.iter());
+        if !with_keys.is_empty() {
+            self.emit(JobEffect::DeleteKeys(with_keys));
+        }
+    }
+
+    pub(super) fn has_keys(&self, slot: Slot, cx: &StepContext<'_>) -> bool {
+        cx.keys.keys_in_slot(slot) > 0 && !self.scratch.jobs.emptied.contains(&slot)
+    }
+
+    /// Returns the slots of a set that I do not own.
+    pub(super) fn foreign_slots(&self, slots: &SlotSet) -> Vec<Slot> {
+        slots.iter_beyond(&self.myself().slots).collect()
+    }
+
+    /// Returns these slots as a set of this cluster's size, so that equal sets are equal bit for bit.
+    pub(super) fn own_sized(&self, slots: &SlotSet) -> Result<SlotSet, Refusal> {
+        let mut sized = SlotSet::new(self.slot_count());
+        for slot in slots.iter() {
+            if slot.index() >= self.owners.len() {
+                return Err("Invalid or out of range slot".into());
+            }
+            sized.insert(slot);
+        }
+        Ok(sized)
+    }
+
+    /// Returns the node that owns all of these slots.
+    pub(super) fn sole_owner(&self, slots: &SlotSet) -> Result<NodeId, NoSoleOwner> {
+        let mut first = None;
+        for slot in slots.iter() {
+            let owner = self.owner(slot).ok_or(NoSoleOwner::Unowned(slot))?.id;
+            if *first.get_or_insert(owner) != owner {
+                return Err(NoSoleOwner::Several);
+            }
+        }
+        first.ok_or(NoSoleOwner::NoSlots)
+    }
+}
+
+/// What has happened to one job.
+pub(super) enum Event {
+    Received(Message),
+    Proceed,
+    ConnectionLost,
+    DataRefused,
+    Timer(JobTimer),
+}
+
+/// Why a set of slots does not belong to one node.
+pub(super) enum NoSoleOwner {
+    Unowned(Slot),
+    Several,
+    NoSlots,
+}

@@ -1,0 +1,282 @@
+//! The inputs and effects of jobs, the messages of a stream, and what replicas hear.
+
+use super::job::{Job, JobName, Role, Stage};
+use crate::input::Dice;
+use crate::types::id::NodeId;
+use crate::types::slot::SlotSet;
+
+/// One thing that has happened to the jobs of a node. An input about a job that the node does not
+/// have is ignored.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum JobInput {
+    /// A command of an operator. It is answered by [`Effect::Reply`](crate::Effect::Reply). The
+    /// name of a new import and the number of cancelled jobs come as a status.
+    Command {
+        /// The command.
+        command: JobCommand,
+        /// The source of the names of new jobs.
+        dice: Dice,
+    },
+    /// The first message of a connection that another node has opened. It is answered by
+    /// [`JobEffect::Accept`] or [`JobEffect::Refuse`].
+    Opened(Message),
+    /// A later message on a connection of a job.
+    Received {
+        /// The job.
+        job: JobName,
+        /// The message.
+        message: Message,
+    },
+    /// What the job waits for has happened ([`Job::waits_for`]).
+    Proceed(JobName),
+    /// The connection of the job could not be opened, or is closed.
+    ConnectionLost(JobName),
+    /// A command in the data of the job's stream was answered with an error.
+    DataRefused(JobName),
+    /// A timer of the job has run out.
+    Timer {
+        /// The job.
+        job: JobName,
+        /// The timer.
+        timer: JobTimer,
+    },
+    /// The replication stream of my master has brought a notice.
+    FromMaster(Notice),
+    /// My data has been replaced by a full copy or by my files, which had these notices.
+    Loaded(Vec<Notice>),
+    /// A client has executed FLUSHALL or FLUSHDB.
+    Flushed,
+}
+
+/// A command of an operator.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum JobCommand {
+    /// Valkey: CLUSTER MIGRATESLOTS, at the source. Each group becomes a job.
+    MigrateSlots(Vec<Export>),
+    /// Valkey: CLUSTER CANCELSLOTMIGRATIONS, at the source.
+    CancelSlotMigrations,
+    /// Redis: CLUSTER MIGRATION IMPORT, at the target.
+    Import(SlotSet),
+    /// Redis: CLUSTER MIGRATION CANCEL, at either side, with an ID or with ALL.
+    Cancel(Option<JobName>),
+}
+
+/// One group of CLUSTER MIGRATESLOTS.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Export {
+    /// The slots to give away.
+    pub slots: SlotSet,
+    /// The node that is to get them.
+    pub target: NodeId,
+}
+
+impl Export {
+    /// Returns the group that gives `slots` to `target`.
+    pub fn new(slots: SlotSet, target: NodeId) -> Self {
+        Self { slots, target }
+    }
+}
+
+/// A message of a stream that is not data. Most are sub-commands of CLUSTER SYNCSLOTS.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Message {
+    /// Valkey, from the source: ESTABLISH.
+    Establish {
+        /// The name of the job.
+        job: JobName,
+        /// The sender.
+        source: NodeId,
+        /// The slots of the job.
+        slots: SlotSet,
+    },
+    /// Valkey, from the target: the reply `+OK` to ESTABLISH.
+    Established,
+    /// Valkey, from either side: ACK. Only the first one of the source changes a state. The shell
+    /// sends the others, once a second while [`Job::sends_acks`] holds.
+    Ack,
+    /// Valkey, from the target: REQUEST-PAUSE.
+    RequestPause,
+    /// Valkey, from the source: PAUSED.
+    Paused,
+    /// Valkey, from the target: REQUEST-FAILOVER.
+    RequestFailover,
+    /// Valkey, from the source: FAILOVER-GRANTED.
+    FailoverGranted,
+    /// Redis, from the target: CONF NODE-ID and SYNC.
+    Sync {
+        /// The name of the job.
+        job: JobName,
+        /// The sender.
+        target: NodeId,
+        /// The slots of the job.
+        slots: SlotSet,
+    },
+    /// Redis, from the source: the reply `+RDBCHANNELSYNCSLOTS` to SYNC.
+    SyncAccepted,
+    /// Redis, from the target: RDBCHANNEL, the request for the snapshot. It is given as
+    /// [`JobInput::Received`], although it travels on a second connection.
+    RdbChannel,
+    /// Redis, from the source: the reply `+SLOTSSNAPSHOT` to RDBCHANNEL.
+    SnapshotBegins,
+    /// Redis, from the target: ACK, with an offset that is close enough for the pause to begin.
+    Applied,
+    /// Redis, from the source: STREAM-EOF.
+    StreamEof,
+    /// From the source: SNAPSHOT-EOF.
+    SnapshotEof,
+    /// An error in reply to ESTABLISH, SYNC or RDBCHANNEL, without `-ERR `.
+    Refused(Box<str>),
+    /// A sub-command that this version does not know.
+    Unknown,
+}
+
+impl Message {
+    /// Whether this message is the first one of a stream.
+    pub fn opens(&self) -> bool {
+        matches!(self, Self::Establish { .. } | Self::Sync { .. })
+    }
+}
+
+/// What a master tells its replicas about its jobs.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Notice {
+    /// Valkey: the ESTABLISH of an import.
+    Importing {
+        /// The name of the job.
+        job: JobName,
+        /// The slots of the job.
+        slots: SlotSet,
+    },
+    /// Valkey: FINISH. It moves no slot.
+    Finished {
+        /// The name of the job.
+        job: JobName,
+        /// Whether the master has taken the slots.
+        success: bool,
+    },
+    /// Redis: CONF ASM-TASK.
+    Task(Task),
+}
+
+/// What a replica of Redis keeps of the last job of its master.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Task {
+    /// The side of the master: [`Role::Source`] or [`Role::Target`].
+    pub role: Role,
+    /// The slots of the job.
+    pub slots: SlotSet,
+    /// How the job has ended, if it has. A cancelled job is reported as failed.
+    pub end: Option<End>,
+}
+
+/// A timer of a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum JobTimer {
+    /// The time limit of the pause: ten seconds by default. It must not be late for a message: once
+    /// its time is over, it fires before the next [`JobInput::Received`] or [`JobInput::Proceed`].
+    Pause,
+    /// Redis: the second after which a failed import starts again.
+    Retry,
+    /// `repl-timeout`. No effect arms it: the shell fires it if the other side has been silent for
+    /// that long.
+    Silence,
+}
+
+/// How a job has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum End {
+    /// The target has the slots, as far as this node knows.
+    Success,
+    /// The job has failed. A job of Redis then stays, in the stage [`Stage::Failed`].
+    Failed,
+    /// The job was cancelled.
+    Cancelled,
+}
+
+impl End {
+    /// Returns the state that the server shows for a job that has ended so in `stage`.
+    pub fn name(self, stage: Stage) -> &'static str {
+        match (self, stage.is_of_redis()) {
+            (Self::Success, false) => "success",
+            (Self::Success, true) => "completed",
+            (Self::Failed, _) => "failed",
+            (Self::Cancelled, false) => "cancelled",
+            (Self::Cancelled, true) => "canceled",
+        }
+    }
+}
+
+/// One thing that the shell has to do for a job.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum JobEffect {
+    /// Open a connection for the job to the client port of a node, and log in.
+    Connect {
+        /// The job.
+        job: JobName,
+        /// The other side.
+        to: NodeId,
+    },
+    /// The connection of [`JobInput::Opened`] belongs to this job from now on.
+    Accept(JobName),
+    /// Answer [`JobInput::Opened`] with [`Message::Refused`] and this text.
+    Refuse(Box<str>),
+    /// Send a message on the connection of the job, behind all earlier data.
+    Send {
+        /// The job.
+        job: JobName,
+        /// The message.
+        message: Message,
+    },
+    /// Send the keys that these slots have at this moment, and then [`Message::SnapshotEof`].
+    SendSnapshot {
+        /// The job.
+        job: JobName,
+        /// The slots of the job.
+        slots: SlotSet,
+    },
+    /// Close the connection of the job, if it has one.
+    Close(JobName),
+    /// Pause all writes (`true`), or let them go on (`false`).
+    PauseWrites(bool),
+    /// Start a timer of the job.
+    Arm {
+        /// The job.
+        job: JobName,
+        /// The timer.
+        timer: JobTimer,
+    },
+    /// Valkey: let [`JobTimer::Pause`] of the job run for at least two more seconds.
+    ExtendPause(JobName),
+    /// Delete all keys of these slots, also at the replicas and in the append-only file. Valkey
+    /// propagates one deletion for each key, and Redis one TRIMSLOTS. Each slot has keys.
+    DeleteKeys(SlotSet),
+    /// Write a notice into the replication stream.
+    TellReplicas(Notice),
+    /// A job has ended.
+    Ended {
+        /// The job, in its last stage.
+        job: Job,
+        /// The result.
+        end: End,
+        /// The server's text for the reason. It is empty if there is none.
+        message: Box<str>,
+    },
+}
