@@ -175,6 +175,7 @@ pub use types::address::{Address, Flags, MAX_IP_LEN};
 pub use types::files::{FileReport, Progress};
 pub use types::id::{Epoch, NodeId, ParseNodeIdError};
 pub use types::key_slot::{crc16, hash_tag, key_slot};
+pub use types::shard_id::ShardId;
 pub use types::slot::{SLOTS, Slot, SlotOutOfRange, SlotSet};
 
 #[cfg(feature = "check")]

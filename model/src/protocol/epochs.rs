@@ -73,6 +73,7 @@ impl NodeState {
         self.promises_epoch();
         self.current_epoch = next;
         self.myself_mut().config_epoch = next;
+        self.scratch.has_news = true;
         self.save_fsync();
         true
     }

@@ -33,7 +33,8 @@ impl NodeState {
             flags: me
                 .flags
                 .set(Flags::MASTER_FAILED, self.saw_master_fail.contains(&self.me))
-                .set(Flags::REPLACED_SLOTLESS, self.replaced_slotless && me.is_master()),
+                .set(Flags::REPLACED_SLOTLESS, self.replaced_slotless && me.is_master())
+                .set(super::publish::LIGHT_HEADER, config.rules.publish_has_light_header),
             state_ok: self.state_ok,
             paused: self.is_master() && self.manual != ManualFailover::None,
             force_ack: false,
@@ -74,6 +75,7 @@ impl NodeState {
     ) -> Box<Message> {
         let mut gossip = self.random_gossip(to, dice, config);
         gossip.extend(self.gossip_pfail(&config.rules));
+        gossip.extend(self.extensions(&config.rules).entries());
         let body = Body::Heartbeat { kind, gossip, hostname: config.hostname.clone() };
         Box::new(Message { header: self.header(config), body })
     }

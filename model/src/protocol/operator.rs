@@ -163,12 +163,12 @@ impl NodeState {
     /// slot to a node.
     ///
     /// - **Source**: `clusterCommand` (7.0:5428)
-    /// - **Switches**: `setslot_fsyncs`
+    /// - **Switches**: `setslot_fsyncs`, `setslot_refuses_myself`
     /// - **Worlds**: `power-loss-after-takeover`, `hardened-power-loss-after-takeover`,
-    ///   `abort-during-ask`
+    ///   `abort-during-ask`, `valkey-last-slot`
     /// - **Seeded faults**: `DropKeysOnMigrating` (S6), `StableKeepsOpen` (L5)
     fn set_slot(&mut self, slot: Slot, action: &SetSlot, cx: &mut StepContext<'_>) -> Result<(), Refusal> {
-        if !self.is_master() {
+        if !self.is_master() && !self.scratch.is_from_master {
             return Err("Please use SETSLOT only with masters.".into());
         }
         if slot.index() >= self.owners.len() {
@@ -178,11 +178,16 @@ impl NodeState {
         self.may_change_slots(cx)?;
         let mine = self.owner_index(slot) == Some(self.my_index());
         match action {
-            SetSlot::Migrating(_) if !mine => {
+            SetSlot::Migrating(_) if !mine && self.is_master() => {
                 return Err(format!("I'm not the owner of hash slot {slot}").into());
             }
             SetSlot::Importing(_) if mine => {
                 return Err(format!("I'm already the owner of hash slot {slot}").into());
+            }
+            SetSlot::Migrating(Ok(node)) | SetSlot::Importing(Ok(node))
+                if *node == self.me && cx.config.rules.setslot_refuses_myself =>
+            {
+                return Err("Target node is myself".into());
             }
             SetSlot::Migrating(node) => {
                 let target = self.master_named(node, "I don't know about node")?;
@@ -247,10 +252,15 @@ impl NodeState {
         if let Some(i) = self.index(&node) {
             self.bind(slot, i);
         }
-        let none_left = self.myself().slot_count == 0 && cx.config.allow_replica_migration;
-        if mine && !to_me && none_left && rules.setslot_last_slot_follows {
+        // A replica that repeats the command does for its shard what its master will do.
+        let master = self.top_master(&self.me);
+        let none_left = owner == Some(master) && self.peer(&master).is_some_and(|p| p.slot_count == 0);
+        if none_left && cx.config.allow_replica_migration && rules.setslot_last_slot_follows {
             self.set_master(node, cx);
             self.save_fsync();
+        }
+        if self.myself().master == Some(node) && self.importing.contains_key(&slot) {
+            self.set_importing(slot, None);
         }
         let importing = self.importing.contains_key(&slot);
         if to_me && rules.target_outbids_source {
@@ -304,17 +314,28 @@ impl NodeState {
         // A master that is FAIL has no vote any more.
         let voter = self.peer(&id).filter(|peer| !peer.is_fail());
         let slots: Vec<Slot> = voter.map_or(Vec::new(), |peer| peer.slots.iter().collect());
-        self.remove_peer(&id, cx.out);
+        self.forget_peer(&id, cx);
         self.has_left_slots(&id, &slots, cx);
-        self.save_update();
         Ok(())
+    }
+
+    /// Removes a forgotten node and its slots from the table.
+    pub(crate) fn forget_peer(&mut self, id: &NodeId, cx: &mut StepContext<'_>) {
+        for slot in self.peer(id).map_or(Vec::new(), |peer| peer.slots.iter().collect()) {
+            if cx.config.rules.del_slot_clears_not_claiming {
+                self.set_not_claiming(slot, false);
+            }
+        }
+        self.remove_peer(id, cx.out);
+        self.save_update();
     }
 
     /// CLUSTER REPLICATE: makes this node a replica. It must be empty, and take the other node for a
     /// master.
     ///
     /// - **Source**: `clusterCommand` (7.0:5710)
-    /// - **Worlds**: `replicate-chain`
+    /// - **Switches**: `replicate_skips_own_master`
+    /// - **Worlds**: `replicate-chain`, `valkey-circle`
     fn replicate(
         &mut self,
         node: &Result<NodeId, Box<str>>,
@@ -329,6 +350,9 @@ impl NodeState {
         }
         if self.myself().slot_count > 0 || (self.is_master() && cx.keys.total_keys() > 0) {
             return Err("To set a master the node must be empty and without assigned slots.".into());
+        }
+        if cx.config.rules.replicate_skips_own_master && self.myself().master == Some(id) {
+            return Ok(());
         }
         let is_empty = self.peer(&id).is_some_and(|p| p.slot_count == 0);
         self.has_left_master |= cx.config.rules.empty_circles_break && is_empty && !self.is_master();
@@ -398,6 +422,7 @@ impl NodeState {
             self.current_epoch = Epoch::ZERO;
             self.last_vote_epoch = Epoch::ZERO;
         }
+        self.reset_shard_id(hard, &cx.config.rules);
         if cx.config.rules.reset_clears_blacklist {
             for id in core::mem::take(&mut self.blacklist) {
                 cx.out.push(Effect::Cancel(Timer::BlacklistExpires(id)));

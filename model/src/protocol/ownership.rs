@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use crate::effect::{Effect, Stamp, To};
 use crate::input::{Arrival, Dice, Receipt, Timer};
 use crate::message::{Body, Header, Message};
+use crate::protocol::shard_roles::Demotion;
 use crate::protocol::step::{StepContext, mutation};
 use crate::rules::Rules;
 use crate::state::{NodeState, Peer};
@@ -48,15 +49,17 @@ impl NodeState {
         let mut lost_with_keys = Vec::new();
         let mut former = BTreeSet::new();
         let mut came_from_us = 0;
-        for slot in self.disputed(claimed, from) {
+        let is_of_my_shard = rules.shard_follows_its_master && self.in_same_shard(&sender, &self.me);
+        for slot in self.disputed(claimed, from, &rules) {
             let owner = self.owner_index(slot);
             if is_reported && owner == Some(from) {
                 continue;
             }
             if !claimed.contains(slot) {
-                if rules.not_claiming {
+                if rules.not_claiming && owner == Some(from) {
                     self.set_not_claiming(slot, true);
                 }
+                self.open_slot_is_not_claimed(slot, sender, epoch, cx);
                 continue;
             }
             if owner == Some(from) {
@@ -90,8 +93,10 @@ impl NodeState {
             if !mutation!(cx.config, RebindLosesSlot) {
                 self.bind(slot, from);
             }
-            // The import goes on from the new owner. If that is my master, the import is complete.
-            if self.importing.contains_key(&slot) {
+            if rules.open_slots_follow_shards {
+                self.open_slot_has_new_owner(slot, sender);
+            } else if self.importing.contains_key(&slot) {
+                // The import goes on from the new owner. If that is my master, the import is complete.
                 let is_mine = self.peers[me].master == Some(sender);
                 self.set_importing(slot, Some(sender).filter(|_| !is_mine));
             }
@@ -111,7 +116,13 @@ impl NodeState {
         let none_left = current.is_some_and(|c| self.peers[c].slot_count == 0);
         let all_came = || rules.follow_if_all_slots_came && claimed.len() == came_from_us;
         let above = self.master_above(cx).filter(|_| rules.follow_masters_master);
-        if came_from_us > 0 && none_left && (cx.config.allow_replica_migration || all_came()) {
+        let leads = || claimed.is_empty() && self.leads_my_empty_shard(&sender, epoch);
+        if is_of_my_shard && none_left && self.myself().slot_count == 0 && (came_from_us > 0 || leads()) {
+            // The new master goes on with the migrations of my shard, so they stay open here.
+            self.follow(sender, cx);
+            self.save_fsync();
+            self.todo.update_state = true;
+        } else if came_from_us > 0 && none_left && (cx.config.allow_replica_migration || all_came()) {
             let master = self.own_successor(cx).unwrap_or(sender);
             self.turn_to(master, cx);
         } else if let Some(above) = above {
@@ -367,14 +378,18 @@ impl NodeState {
     /// - **Switches**: `new_replicas_announce`, `old_votes_count`
     /// - **Worlds**: `failover-there-and-back`, `hardened-there-and-back`, `migration-last-slot`
     pub(crate) fn set_master(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
-        if master == self.me || self.myself().slot_count > 0 {
-            return;
+        if master != self.me && self.myself().slot_count == 0 {
+            self.close_all_slots();
+            self.follow(master, cx);
         }
+    }
+
+    /// Makes this node, which has no slots, a replica of another node. Its open slots stay open.
+    fn follow(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
         if self.is_master() {
             let me = self.myself_mut();
             me.flags = me.flags.without(Flags::MASTER.with(Flags::MIGRATE_TO)).with(Flags::REPLICA);
         }
-        self.close_all_slots();
         let left = self.myself_mut().master.replace(master);
         self.master_reports &= left == Some(master);
         self.false_offsets.retain(|_, _| left == Some(master));
@@ -387,6 +402,9 @@ impl NodeState {
         if left != Some(master) {
             self.wait_for_data_of(master, cx);
         }
+        let me = self.me;
+        self.update_shard_id(&me, self.shard_of(&master), &cx.config.rules);
+        self.scratch.has_news = true;
         if cx.config.rules.new_replicas_announce {
             self.broadcast_pong(Dice::Least, cx);
         }
@@ -401,9 +419,11 @@ impl NodeState {
     /// - **Worlds**: `failover-other-shard`, `hardened-other-shard`, `valkey-other-shard`
     fn wait_for_data_of(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
         let rules = &cx.config.rules;
-        if (rules.new_shard_needs_data || rules.new_shard_resets_offset)
-            && self.scratch.successor != Some(master)
-        {
+        let stays = match rules.shard_ids {
+            true => self.in_same_shard(&self.me, &master),
+            false => self.scratch.successor == Some(master),
+        };
+        if (rules.new_shard_needs_data || rules.new_shard_resets_offset) && !stays {
             self.stands_without_data =
                 !rules.new_shard_needs_data && (!self.outdated || self.stands_without_data);
             self.outdated = true;
@@ -412,21 +432,25 @@ impl NodeState {
         }
     }
 
-    /// Reads the role of the sender from a header.
+    /// Reads the role of the sender from a header. Returns `false` if the rest of the packet is dropped.
     ///
     /// - **Source**: `clusterProcessPacket` (7.0:2402)
     /// - **Switches**: `demotion_unbinds_slots`, `replicas_know_open_slots`
     /// - **Worlds**: `failover-chain`, `failover-chain-kept`, `failover-replica-with-slots`,
     ///   `hardened-moved-key`
-    pub(crate) fn sender_role(&mut self, sender: usize, header: &Header, cx: &StepContext<'_>) {
+    pub(crate) fn sender_role(&mut self, sender: usize, header: &Header, cx: &mut StepContext<'_>) -> bool {
         let Some(master) = header.master else {
             self.set_node_as_master(sender);
-            return;
+            return true;
         };
         let id = self.peers[sender].id;
         let was_master = self.peers[sender].is_master();
         if was_master {
-            if cx.config.rules.demotion_unbinds_slots {
+            let demotion = self.demotion(sender, header, cx);
+            if demotion == Demotion::Stale {
+                return false;
+            }
+            if demotion == Demotion::Leaves && cx.config.rules.demotion_unbinds_slots {
                 let slots: Vec<Slot> = self.peers[sender].slots.iter().collect();
                 slots.iter().for_each(|&slot| self.del_slot(slot, cx));
                 self.has_left_slots(&id, &slots, cx);
@@ -448,17 +472,25 @@ impl NodeState {
             if was_master && cx.config.rules.replicas_know_open_slots {
                 self.migrate_to_replacement(&BTreeSet::from([id]), master);
             }
+            self.leave_sub_replica(cx);
+            self.update_shard_id(&id, self.shard_of(&master), &cx.config.rules);
         }
+        true
     }
 
     /// The slots that a claim can change, ascending. These are slots that are either claimed or
     /// recorded, but not both. Slots that the owner had stopped claiming, and claims again, are
-    /// among them too. The function works on whole words, so a heartbeat without news costs little.
-    fn disputed(&self, claimed: &SlotSet, from: usize) -> Vec<Slot> {
+    /// among them too, and under the rules of Valkey the open slots. The function works on whole words, so a heartbeat without news costs little.
+    fn disputed(&self, claimed: &SlotSet, from: usize, rules: &Rules) -> Vec<Slot> {
         let (recorded, unclaimed) = (self.peers[from].slots.words(), self.not_claiming.words());
         let words = claimed.words().iter().zip(recorded).zip(unclaimed);
         let disputed = words.map(|((c, r), u)| (c ^ r) | (c & r & u)).collect();
-        let slots = SlotSet::from_words(disputed);
+        let mut slots = SlotSet::from_words(disputed);
+        if rules.open_slots_follow_shards || rules.importer_takes_unclaimed_slot {
+            for &open in self.migrating.keys().chain(self.importing.keys()) {
+                slots.insert(open);
+            }
+        }
         slots.iter().filter(|s| s.index() < self.owners.len()).collect()
     }
 

@@ -1,12 +1,26 @@
 //! Sends messages that clients publish on to other nodes.
 //!
 //! - **Source**: `clusterPropagatePublish` (7.0:3262)
-//! - **Worlds**: `migration-new-epoch`, `hardened-new-epoch`
+//! - **Switches**: `publish_has_light_header`
+//! - **Worlds**: `migration-new-epoch`, `hardened-new-epoch`, `valkey-failover`
 
 use crate::effect::{Effect, To};
 use crate::message::{Body, Message};
 use crate::protocol::step::StepContext;
+use crate::rules::Rules;
 use crate::state::NodeState;
+use crate::types::address::Flags;
+
+/// The flag with which Valkey says that it reads and writes light headers.
+pub(crate) const LIGHT_HEADER: Flags = Flags(2048);
+
+/// Whether a message travels with a light header, which has no epochs. That is so for a published
+/// message if both its sender and its receiver have the rule.
+pub(crate) fn is_light(message: &Message, receiver: &Rules) -> bool {
+    receiver.publish_has_light_header
+        && message.header.flags.any(LIGHT_HEADER)
+        && matches!(message.body, Body::Publish { .. })
+}
 
 impl NodeState {
     /// Sends a message of PUBLISH to every node, except myself and nodes in handshake.

@@ -4,8 +4,10 @@ use crate::effect::{Effect, Stamp, To};
 use crate::input::{Arrival, Delay, Dice, Link, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
 use crate::note::Note;
+use crate::protocol::extensions::Extensions;
 use crate::protocol::gossip::MAX_NODES;
 use crate::protocol::invitation::invited;
+use crate::protocol::publish::is_light;
 use crate::protocol::step::{StepContext, mutation};
 use crate::rules::Rules;
 use crate::state::{NodeState, Peer};
@@ -17,6 +19,7 @@ struct Beat<'a> {
     kind: Heartbeat,
     header: &'a Header,
     gossip: &'a [GossipEntry],
+    extensions: Extensions,
     hostname: &'a Option<Box<str>>,
     arrival: Arrival<'a>,
 }
@@ -37,7 +40,7 @@ impl NodeState {
         if header.sender == self.me {
             cx.out.push(Effect::Log(Note::OwnName));
         }
-        if let Some(id) = sender {
+        if let Some(id) = sender.filter(|_| !is_light(message, &cx.config.rules)) {
             let brings_slots = matches!(message.body, Body::Heartbeat { .. });
             self.note_lower_epoch(link, id, header, cx);
             self.header_of_known(&id, header, brings_slots, cx);
@@ -46,7 +49,8 @@ impl NodeState {
         }
         match &message.body {
             Body::Heartbeat { kind, gossip, hostname } => {
-                let beat = Beat { kind: *kind, header, gossip, hostname, arrival };
+                let (gossip, extensions) = Extensions::split(gossip);
+                let beat = Beat { kind: *kind, header, gossip, extensions, hostname, arrival };
                 self.heartbeat_arrived(link, sender, &beat, cx);
             }
             _ if sender.is_none() => {}
@@ -251,10 +255,12 @@ impl NodeState {
             cx.out.push(Effect::Stamp { node: self.peers[i].id, stamp: Stamp::PongReceived });
             self.pong_clears_failure(i, beat.arrival.receipt.fail_expired, cx);
         }
-        if let Some(id) = sender {
-            self.claims_of_known(id, beat.header, beat.arrival, cx);
+        if let Some(id) = sender
+            && self.claims_of_known(id, beat.header, beat.arrival, cx)
+        {
             self.gossip(Some(id), beat.gossip, beat.arrival.receipt, cx);
             self.learn_hostname(&id, beat.hostname);
+            self.read_extensions(&id, &beat.extensions, cx);
         }
     }
 
@@ -265,25 +271,31 @@ impl NodeState {
                 && self.accepts_invitation(beat.header, &sender_address(beat.header, beat.arrival), cx)
     }
 
-    /// Reads the role, the slots and the config epoch in a heartbeat of a known sender.
+    /// Reads the role, the slots and the config epoch in a heartbeat of a known sender. Returns
+    /// whether the rest of the heartbeat is read too.
     ///
     /// - **Source**: `clusterProcessPacket` (7.0:2402)
-    /// - **Switches**: `old_headers_move_slots`, `update_answers_replicas`
-    /// - **Worlds**: `migration-stale-header`, `hardened-stale-header`, `failover-chain-valkey`
+    /// - **Switches**: `old_headers_move_slots`, `update_answers_replicas`, `promotion_is_a_claim`
+    /// - **Worlds**: `migration-stale-header`, `hardened-stale-header`, `failover-chain-valkey`,
+    ///   `valkey-empty-shard`
     fn claims_of_known(
         &mut self,
         id: NodeId,
         header: &Header,
         arrival: Arrival<'_>,
         cx: &mut StepContext<'_>,
-    ) {
-        let Some(sender) = self.index(&id) else { return };
+    ) -> bool {
+        let Some(sender) = self.index(&id) else { return true };
         let followed = self.peers[sender].master;
-        self.sender_role(sender, header, cx);
+        let is_promoted = self.peers[sender].is_replica() && header.master.is_none();
+        if !self.sender_role(sender, header, cx) {
+            return false;
+        }
         self.replaces_source(sender, followed, arrival.receipt, cx);
         let p = &self.peers[sender];
         let recorded = if p.is_master() { Some(p) } else { p.master.and_then(|m| self.peer(&m)) };
-        let dirty = recorded.is_some_and(|r| r.slots != header.slots);
+        let dirty = recorded.is_some_and(|r| r.slots != header.slots)
+            || is_promoted && cx.config.rules.promotion_is_a_claim;
         let is_master = p.is_master();
         let is_old = header.config_epoch < p.config_epoch && !cx.config.rules.old_headers_move_slots;
         if dirty && is_master && !is_old {
@@ -306,6 +318,7 @@ impl NodeState {
         {
             self.resolve_collision(sender, cx);
         }
+        true
     }
 
     /// Takes over the address at which the sender has reached me. This happens on a MEET, or while

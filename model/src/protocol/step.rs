@@ -45,6 +45,7 @@ impl NodeState {
             Some(own) => self.step_by_own_rule(own, input, Around { config, keys }, out),
             None => self.step_by_built_in_rules(config, input, keys, out),
         }
+        self.scratch.is_from_master = false;
     }
 
     pub(crate) fn step_by_built_in_rules(
@@ -55,7 +56,7 @@ impl NodeState {
         out: &mut Effects,
     ) {
         let start = out.0.len();
-        self.scratch.successor = None;
+        (self.scratch.successor, self.scratch.has_news) = (None, false);
         let mut cx = StepContext { config, keys, out };
         let sleeps = !config.split_before_sleep || matches!(input, Input::BeforeSleep);
         let was_stopped = self.successor().is_some();
@@ -82,6 +83,7 @@ impl NodeState {
                 self.stands_without_data &= outdated;
             }
             Input::ReplicaJoined => self.own_slots_changed(&mut cx),
+            Input::MasterSlots(told) if self.scratch.is_from_master => self.open_slots_of_full_sync(&told),
             Input::MasterSlots(told) => self.told_by_master(&told, &mut cx),
             Input::Publish { sharded: false, channel, message } => self.publish(&channel, &message, &mut cx),
             Input::Publish { sharded: true, channel, message } => {
@@ -104,6 +106,7 @@ impl NodeState {
         if let Some(before) = jobs {
             self.jobs_after(before, start, &mut cx);
         }
+        self.announce_changes(start, &mut cx);
         if core::mem::take(&mut self.scratch.routes_changed) {
             out.push(Effect::RoutesChanged);
         }

@@ -105,9 +105,9 @@ switches! {
         /// A node also answers the outdated claim of a replica with an UPDATE, and not only that of
         /// a master (2120).
         update_answers_replicas: on on, changed [valkey(8, 0, 0)];
-        /// A master that becomes a replica loses all its recorded slots at once (2120, step "role";
-        /// changed by redis #13055).
-        demotion_unbinds_slots: on on, changed [redis(7, 4, 0), valkey(8, 0, 0)];
+        /// A master that becomes a replica loses all its recorded slots at once (2120, step "role").
+        /// `demotion_is_failover` makes an exception.
+        demotion_unbinds_slots: on on;
         /// A master gives up its slots if its replica has taken them over at the same epoch. If it
         /// is off, the names decide which of the two raises its epoch and wins
         /// (`clusterHandleConfigEpochCollision`, 1389).
@@ -117,14 +117,14 @@ switches! {
     "Which master a replica follows" {
         /// If SETSLOT NODE gives the last slot of a master to another node, the master follows that
         /// node (5428, since 7.0-rc3).
-        setslot_last_slot_follows: on on;
+        setslot_last_slot_follows: on on, changed [redis_before(7, 0, 0)];
         /// A master that loses its last slot to a packet follows the claiming node even if replica
         /// migration is not allowed. That is so if all slots in the packet came from this master
         /// (1964).
-        follow_if_all_slots_came: on on;
+        follow_if_all_slots_came: on on, changed [valkey(8, 0, 0)];
         /// If the master of a replica has become a replica itself, the replica follows its master's
         /// master (1964, since 7.0-rc3).
-        follow_masters_master: on on;
+        follow_masters_master: on on, changed [redis_before(7, 0, 0), valkey(8, 0, 0)];
         /// A replica follows its master's master after any heartbeat, but only if that one has
         /// slots. If it is off, the replica does so only after a heartbeat that changes slots, and
         /// even if that master has none.
@@ -147,6 +147,61 @@ switches! {
         replicas_check_name: off on, needed world(&["H56"], "hardened-taken-address-data", "S6");
     }
 
+    "Shards in Redis 7.2 and Valkey" {
+        /// Each node has a shard id, which it sends in its heartbeats and keeps in nodes.conf. A
+        /// replica takes the id of its master (redis #10536).
+        shard_ids: off off, changed [redis(7, 2, 0), valkey(7, 2, 5)];
+        /// A node ignores the shard id of a replica if it has recorded another one for its master
+        /// (valkey #573).
+        replicas_have_masters_shard_id: off off, changed [redis(8, 0, 0), valkey(8, 1, 0)];
+        /// A new shard id of a master is recorded for all its replicas at once. If it is off, only the
+        /// node itself takes the new id of its master.
+        shard_id_reaches_all_replicas: off off, changed [redis(8, 0, 0)];
+        /// CLUSTER RESET SOFT gives the node a new shard id (valkey #2283).
+        soft_reset_leaves_shard: off off, changed [valkey(9, 0, 0)];
+        /// If a master reports that it follows a node of its own shard, that node is recorded as a
+        /// master with the config epoch in the header. The slots keep an owner (redis #13055).
+        demotion_is_failover: off off, changed [redis(7, 4, 0), valkey(8, 0, 0)];
+        /// With `demotion_is_failover` the new master gets all slots of the old one. If it is off, they
+        /// stay with the old one until the new one claims them (valkey #2301).
+        demotion_moves_slots: off off, changed [redis(7, 4, 0), valkey(9, 0, 0)];
+        /// With `demotion_is_failover` a packet is dropped if one of the two nodes has a greater
+        /// recorded epoch than its header. A node that is a master already gets neither the slots nor
+        /// the epoch (valkey #1777).
+        stale_demotions_are_dropped: off off, changed [valkey(8, 1, 0)];
+        /// A node follows a master of its own shard that takes the last slot of the shard, even if
+        /// replica migration is not allowed. Its open slots stay open. In a shard without slots it
+        /// follows the master with the greater config epoch (valkey #445).
+        shard_follows_its_master: off off, changed [valkey(8, 0, 0)];
+        /// The first heartbeat in which a replica is a master is read as a claim, even if it has no
+        /// slots (valkey #445).
+        promotion_is_a_claim: off off, changed [valkey(8, 0, 0)];
+        /// A replica follows its master's master whenever it hears that a node follows another master
+        /// than before.
+        role_changes_move_replicas: off off, changed [valkey(8, 0, 0)];
+        /// CLUSTER REPLICATE does nothing if it names the master that the node follows already.
+        replicate_skips_own_master: off off, changed [valkey(8, 0, 0)];
+        /// A node sends a PONG to all nodes when it has taken a config epoch without a vote, or follows
+        /// another master (redis #14504, valkey #1295).
+        changes_are_announced: off off, changed [redis(8, 4, 0), valkey(8, 1, 0)];
+        /// Heartbeats name the nodes on the blacklist of the sender, and the receiver forgets them too
+        /// (redis #10869).
+        forget_spreads: off off, changed [redis(7, 2, 0), valkey(7, 2, 5)];
+        /// Between two nodes with this rule, a published message carries no epochs (valkey #654).
+        publish_has_light_header: off off, changed [valkey(8, 0, 0)];
+        /// A master executes SETSLOT when all its online replicas have executed it, and answers
+        /// NOREPLICAS after two seconds. A full synchronisation carries the open slots (valkey #445).
+        setslot_is_replicated: off off, changed [valkey(8, 0, 0)];
+        /// An open slot follows a failover in the shard of its source or target. It is closed when a
+        /// node of another shard gets the slot (valkey #445).
+        open_slots_follow_shards: off off, changed [valkey(8, 0, 0)];
+        /// A master that imports a slot takes it, with a new config epoch, when it reads a claim of the
+        /// source without that slot (valkey #445).
+        importer_takes_unclaimed_slot: off off, changed [valkey(8, 0, 0)];
+        /// SETSLOT MIGRATING and IMPORTING refuse the name of the node itself (valkey #3689).
+        setslot_refuses_myself: off off, changed [valkey(9, 1, 0)];
+    }
+
     "Slot migration" {
         /// While a node imports a slot, no packet changes the owner of the slot there
         /// (`clusterUpdateSlotsConfigWith`, 1867). If it is off, the node accepts a new owner, and
@@ -167,9 +222,8 @@ switches! {
         migrating_tryagain: on on, changed [redis_before(7, 0, 3)];
         /// A master reports its open slots to its replicas, in the stream of its data. A replica
         /// that replaces it continues the migrations, and so does the other node of each migration.
-        /// Valkey does so in another form.
-        replicas_know_open_slots: off on, changed [valkey(8, 0, 0)],
-            needed world(&["H05", "H11"], "hardened-target", "S6m");
+        /// Valkey has `setslot_is_replicated` instead.
+        replicas_know_open_slots: off on, needed world(&["H05", "H11"], "hardened-target", "S6m");
         /// A master that has stopped all writes, so that a replica can replace it, refuses commands
         /// that change its slots. The replica would not hear of the change in time.
         stopped_master_keeps_slots: off on, needed world(&["H05"], "hardened-stopped-master", "S12");

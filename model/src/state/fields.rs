@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Election, ManualFailover, NO_OWNER, Peer, Rejoin, Scratch, Todo};
 use crate::types::id::{Epoch, NodeId};
+use crate::types::shard_id::ShardId;
 use crate::types::slot::{Slot, SlotSet};
 
 node_state! {
@@ -88,6 +89,10 @@ node_state! {
         stands_without_data: bool, since 17;
         /// My atomic slot migrations. Worlds with one have no exchangeable nodes.
         jobs: crate::migration::Jobs, since 17 => kept;
+        /// The shard ids that I have heard or drawn ([`NodeState::shard_of`]).
+        shards: BTreeMap<NodeId, ShardId>, since 17;
+        /// How many further shard ids I have drawn for myself.
+        shard_draws: u32, since 17;
     }
 
     // Traces and digests leave these out. They have their default values in a new node.

@@ -72,6 +72,10 @@ pub(crate) struct Scratch {
     pub(crate) jobs: crate::migration::JobScratch,
     /// Whether this step ends with a heartbeat to all nodes about slots that I have taken.
     pub(crate) announces_slots: bool,
+    /// Whether I have taken a config epoch without a vote in this step, or follow another master.
+    pub(crate) has_news: bool,
+    /// Whether the input of this step has come in the replication stream.
+    pub(crate) is_from_master: bool,
     /// A replica of my shard that has become a master, as I have learned in this step.
     pub(crate) successor: Option<NodeId>,
     /// Whether the shell is a world that keeps no offsets. Replicas that are not outdated then count
@@ -328,6 +332,7 @@ impl NodeState {
         }
         self.false_offsets.remove(id);
         self.saw_master_fail.remove(id);
+        self.shards.remove(id);
         if self.voted_about.remove(id) {
             out.push(Effect::Cancel(Timer::VoteExpires(*id)));
         }

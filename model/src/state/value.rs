@@ -6,6 +6,7 @@ use std::fmt::Debug;
 
 use super::digest::Hash;
 use crate::types::id::{Epoch, NodeId};
+use crate::types::shard_id::ShardId;
 use crate::types::slot::Slot;
 
 /// A field that the released formats of traces do not have.
@@ -42,6 +43,12 @@ digested_as_word!(Epoch: |epoch| epoch.0, Slot: |slot| slot.index() as u64);
 impl Digested for NodeId {
     fn add_to(&self, h: &mut Hash) {
         h.id(self);
+    }
+}
+
+impl Digested for ShardId {
+    fn add_to(&self, h: &mut Hash) {
+        ((self.founder, self.drawn_by), self.number).add_to(h);
     }
 }
 
@@ -91,6 +98,7 @@ mod renaming {
     use crate::state::{Election, ManualFailover, Peer, Rejoin, Report, Todo};
     use crate::types::address::Address;
     use crate::types::id::{Epoch, NodeId};
+    use crate::types::shard_id::ShardId;
     use crate::types::slot::{Slot, SlotSet};
 
     /// One way in which nodes change places. Names, addresses, slots and config epochs move with
@@ -125,6 +133,12 @@ mod renaming {
     impl Renamed for NodeId {
         fn renamed(&self, by: &dyn Renaming) -> Self {
             by.name(*self)
+        }
+    }
+
+    impl Renamed for ShardId {
+        fn renamed(&self, by: &dyn Renaming) -> Self {
+            Self { founder: by.name(self.founder), drawn_by: by.name(self.drawn_by), number: self.number }
         }
     }
 

@@ -4,4 +4,5 @@ pub(crate) mod address;
 pub(crate) mod files;
 pub(crate) mod id;
 pub(crate) mod key_slot;
+pub(crate) mod shard_id;
 pub(crate) mod slot;
