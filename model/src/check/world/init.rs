@@ -1,5 +1,6 @@
 //! Builds the world of a scenario and its initial states.
 
+mod shards;
 mod streams;
 
 use std::collections::BTreeSet;
@@ -8,6 +9,7 @@ use super::reduce::symmetry::Symmetry;
 use super::shell::{ALL_DATA, In};
 use super::state::{Cell, Label, Life, OperatorCell, Rest, Shape, WorldState};
 use super::store::contents::Contents;
+use super::store::nodes_conf::NodesConf;
 use super::verdict::tried::Tried;
 use super::{World, node_id};
 use crate::check::scenario::{
@@ -167,14 +169,22 @@ fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>,
     let rest = Rest { budgets, ..Rest::default() };
     let mut first = WorldState { rest, ..WorldState::default() };
     for (i, spec) in scenario.nodes.iter().enumerate() {
-        let node = believes(scenario, i, spec, &world.contents.configs[i], Place::Memory)?;
+        let mut node = believes(scenario, i, spec, &world.contents.configs[i], Place::Memory)?;
+        if let Some(master) = spec.replica_of.as_deref().map(|name| scenario.position(name)).transpose()?
+            && [i, master].iter().all(|&n| world.contents.configs[n].rules.setslot_is_replicated)
+        {
+            let (spec, config) = (&scenario.nodes[master], &world.contents.configs[master]);
+            node.open_slots_of_full_sync(
+                &believes(scenario, master, spec, config, Place::Memory)?.own_slots(),
+            );
+        }
         let saved = match spec.on_disk() {
             _ if !world.shape.disks => 0,
             Some(older) => {
                 let older = believes(scenario, i, &older, &world.contents.configs[i], Place::Disk)?;
-                world.contents.saved.id(older.saved())
+                world.contents.saved.id(NodesConf::of(&older))
             }
-            None => world.contents.saved.id(node.saved()),
+            None => world.contents.saved.id(NodesConf::of(&node)),
         };
         let life = if spec.down { Life::Dead } else { Life::Up };
         let state = world.contents.intern(node);
@@ -301,6 +311,9 @@ fn believes(
         importing: open(&me.importing)?,
     };
     let mut state = NodeState::from_saved(&saved, config);
+    if config.rules.shard_ids {
+        shards::record_shards(scenario, &mut state);
+    }
     state.started = !me.just_started;
     let ids = |names: &[String]| -> Result<BTreeSet<NodeId>, ScenarioError> {
         names.iter().map(|name| scenario.position(name).map(node_id)).collect()

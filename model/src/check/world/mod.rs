@@ -159,6 +159,11 @@ pub(crate) enum Move {
     Command {
         operator: u8,
     },
+    /// A replica executes the next command of an operator before its master does.
+    Repeats {
+        node: u8,
+        operator: u8,
+    },
     /// The condition is met for which an operator has waited.
     WaitIsOver {
         operator: u8,
@@ -424,6 +429,7 @@ impl World {
             }
             if self.shape.streams {
                 self.data_moves(s, node, steps);
+                self.reads_open_slots(s, node, steps);
                 continue;
             }
             self.copies_data(s, node, steps);

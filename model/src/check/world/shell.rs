@@ -18,7 +18,9 @@ use crate::effect::{Effect, Effects, Reply, Stamp, To};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
 use crate::protocol::command::Command;
+use crate::protocol::extensions::Extensions;
 use crate::protocol::invitation::is_invitation;
+use crate::protocol::publish::LIGHT_HEADER;
 use crate::state::NodeState;
 use crate::types::address::{Address, Flags};
 use crate::types::id::{Epoch, NODE_ID_LEN, NodeId};
@@ -59,6 +61,9 @@ pub(crate) struct Shell {
     pub(crate) differing: Option<Arc<Executed>>,
     /// The sources of recent imports that ended more than one node timeout ago, as bits.
     pub(crate) old_imports: u8,
+    /// Whether the node is a replica that gets open slots from its master, and has not synchronised
+    /// with that master yet.
+    pub(crate) awaits_full_sync: bool,
 }
 
 /// The header and the gossip of a heartbeat, without the fields that no receiver reads.
@@ -69,6 +74,7 @@ pub(crate) struct HeaderContent {
     pub(crate) picks: Vec<GossipEntry>,
     /// Gossip entries that each heartbeat contains: those of PFAIL nodes.
     pub(crate) always: Vec<GossipEntry>,
+    pub(crate) extensions: Extensions,
 }
 
 /// The nodes that the gossip of a heartbeat names: the position of one of [`HeaderContent::picks`],
@@ -111,6 +117,10 @@ pub(crate) enum In {
     Invite(u8),
     /// The command with this number.
     Command(u16),
+    /// The command with this number, in the stream of the node's master.
+    Repeats(u16),
+    /// A full synchronisation with a master that has these slots.
+    FullSync(u32),
     /// The node starts with this `nodes.conf`.
     Restart(u32),
     /// The work that the node does before its event loop sleeps.
@@ -151,6 +161,8 @@ impl In {
             Self::Overdue(peer) => (6, 0, peer.into()),
             Self::Invite(peer) => (14, 0, peer.into()),
             Self::Command(n) => (7, 0, n.into()),
+            Self::Repeats(n) => (60, 0, n.into()),
+            Self::FullSync(id) => (61, id, 0),
             Self::Restart(saved) => (8, saved, 0),
             Self::BeforeSleep => (9, 0, 0),
             Self::WrongName(header, peer) => (10, header, peer.into()),
@@ -317,7 +329,7 @@ impl Contents {
         let before = Arc::clone(&self.facts(state).state);
         let mut after = match key {
             In::Restart(saved) => {
-                let mut started = NodeState::from_saved(self.saved.get(saved), config);
+                let mut started = self.saved.get(saved).load(config);
                 started.outdated = self.starts_outdated[at] && started.myself().is_replica();
                 started.own_rule = before.own_rule.as_ref().map(|own| own.restarted());
                 started
@@ -326,6 +338,7 @@ impl Contents {
         };
         // Stored states are equal whatever their scratch says, so the step must not depend on it.
         after.scratch.routes_changed = false;
+        after.scratch.is_from_master = matches!(key, In::Repeats(_) | In::FullSync(_));
         after.scratch.has_no_offsets = !self.streams;
         let input = self.input(actor, key);
         let mut shell = match (key, &self.facts(state).shell.differing) {
@@ -385,7 +398,14 @@ impl Contents {
         }
         let old_imports =
             self.facts(actor.state).shell.old_imports & sources(&taken.after) & !stamped(&taken.effects);
-        outcome.to = self.intern_with(taken.after, Shell { differing, old_imports });
+        let replicates_setslot = |node: usize| self.configs[node].rules.setslot_is_replicated;
+        let awaits_full_sync = match outcome.replicates {
+            Some(master) => {
+                replicates_setslot(actor.at) && master.is_some_and(|m| replicates_setslot(m.into()))
+            }
+            None => self.facts(actor.state).shell.awaits_full_sync && !matches!(key, In::FullSync(_)),
+        };
+        outcome.to = self.intern_with(taken.after, Shell { differing, old_imports, awaits_full_sync });
         outcome.epoch_beyond = self.facts(outcome.to).epoch_beyond;
         outcome
     }
@@ -453,7 +473,9 @@ impl Contents {
             if !matches!(message.body, Body::AuthRequest) {
                 message.header.slots = SlotSet::new(node.slot_count());
             }
-            message.header.flags = Flags::NONE;
+            let is_published = matches!(message.body, Body::Publish { .. });
+            message.header.flags =
+                Flags::NONE.set(LIGHT_HEADER, is_published && whole.flags.any(LIGHT_HEADER));
         }
         message.header.flags =
             message.header.flags.set(Flags::MASTER_FAILED, whole.flags.any(Flags::MASTER_FAILED));
@@ -500,6 +522,7 @@ impl Contents {
                 let picked = content.picks.iter().enumerate().filter(|(n, _)| self.is_picked(pick, *n));
                 let mut gossip: Vec<GossipEntry> = picked.map(|(_, entry)| entry.clone()).collect();
                 gossip.extend(content.always.iter().cloned());
+                gossip.extend(content.extensions.entries());
                 let kind = if reply { Heartbeat::Pong } else { Heartbeat::Ping };
                 let body = Body::Heartbeat { kind, gossip, hostname: None };
                 let link = if reply { Link::Outbound(sender) } else { Link::Inbound(Some(sender)) };
@@ -534,7 +557,7 @@ impl Contents {
             In::Timer(n) => Input::Timer(self.facts(state).timers[usize::from(n)]),
             In::Invite(peer) => Input::Timer(Timer::HandshakeExpires(node_id(peer.into()))),
             In::Overdue(peer) => Input::Timer(Timer::PongOverdue(node_id(peer.into()))),
-            In::Command(n) => self.commands[usize::from(n)].clone(),
+            In::Command(n) | In::Repeats(n) => self.commands[usize::from(n)].clone(),
             In::Restart(_) => Input::Start,
             In::BeforeSleep => Input::BeforeSleep,
             In::ReplicaJoined => Input::ReplicaJoined,
@@ -552,7 +575,9 @@ impl Contents {
                 Input::Replicated { offset: self.facts(state).state.myself().offset, outdated: true }
             }
             In::HeartbeatDue(peer) => Input::HeartbeatDue { to: node_id(peer.into()), dice: Dice::Least },
-            In::MasterSlots(id) => Input::MasterSlots(Box::new(self.own_slots.get(id).clone())),
+            In::MasterSlots(id) | In::FullSync(id) => {
+                Input::MasterSlots(Box::new(self.own_slots.get(id).clone()))
+            }
             In::HasAllData => Input::Replicated { offset: ALL_DATA, outdated: false },
             In::Replicated { offset, outdated } => Input::Replicated { offset: offset.into(), outdated },
         }
@@ -584,6 +609,7 @@ impl Contents {
             header,
             picks: candidates.filter_map(|id| state.gossip_entry(&id)).collect(),
             always: state.gossip_pfail(rules).collect(),
+            extensions: state.extensions(rules),
         }
     }
 }

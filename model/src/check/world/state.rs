@@ -194,6 +194,8 @@ pub(crate) struct OperatorCell {
     pub(crate) at: u8,
     pub(crate) phase: OperatorPhase,
     pub(crate) deaths: u8,
+    /// The replicas that have executed its next command before their master, as bits.
+    pub(crate) repeated: u8,
 }
 
 /// What an operator does next.
@@ -225,7 +227,7 @@ impl OperatorCell {
     /// Ends the operator. Its position and its remaining deaths are cleared, because they no longer
     /// matter.
     pub(crate) fn ends(&mut self, phase: OperatorPhase) {
-        *self = Self { at: 0, phase, deaths: 0 };
+        *self = Self { at: 0, phase, deaths: 0, repeated: 0 };
     }
 }
 
@@ -355,7 +357,7 @@ impl Rest {
             out.push(redirect.map_or(0, bits));
         }
         for op in &self.operators[..shape.operators] {
-            out.extend_from_slice(&[op.at, op.phase as u8 | op.deaths << 4]);
+            out.extend_from_slice(&[op.at, op.repeated, op.phase as u8 | op.deaths << 4]);
         }
         if shape.operators > 0 {
             out.push(self.transfers.len() as u8);
@@ -444,6 +446,7 @@ impl Rest {
         }
         for op in &mut state.operators[..shape.operators] {
             op.at = r.byte();
+            op.repeated = r.byte();
             let b = r.byte();
             op.phase = [
                 OperatorPhase::Works,

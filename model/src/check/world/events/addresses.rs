@@ -62,8 +62,12 @@ impl World {
         let config = &self.contents.configs[usize::from(incident.peer)];
         let name = NodeId::parse(&[b'n'; NODE_ID_LEN]).expect("forty letters");
         let header = NodeState::new(name, config).header(config);
-        let header =
-            self.contents.headers.id(HeaderContent { header, picks: Vec::new(), always: Vec::new() });
+        let header = self.contents.headers.id(HeaderContent {
+            header,
+            picks: Vec::new(),
+            always: Vec::new(),
+            extensions: Default::default(),
+        });
         Some((incident.node.into(), In::WrongName(header, incident.peer)))
     }
 }

@@ -120,6 +120,7 @@ impl World {
         // again.
         cell.disk = if for_good || cell.disk == Disk::Free { Disk::Free } else { Disk::Full };
         base.forget_pings(node);
+        self.drop_waiting_setslots(&mut base, node);
         let cell = &mut base.nodes[node];
         if kind == FaultKind::Power {
             cell.saved = cell.synced;

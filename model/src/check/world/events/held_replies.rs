@@ -162,6 +162,12 @@ impl World {
                 format!("no replica of {to} confirms {key} in time, and {from} hears {answer}{again}")
             }
             TimeLimit::SetSlot { operator } => {
+                if let Some((master, text)) = self.replicated_setslot(s, operator.into()) {
+                    let master = self.name(master as u8);
+                    return format!(
+                        "a replica of {master} does not acknowledge CLUSTER {text} in time -> refused: NOREPLICAS"
+                    );
+                }
                 let master = self.told_before(s, operator.into()).map_or("?", |(at, _)| self.name(at as u8));
                 format!("no replica of {master} confirms its new slot in time -> refused: NOREPLICAS")
             }

@@ -11,6 +11,7 @@ pub(super) mod invitations;
 pub(super) mod links;
 pub(super) mod operators;
 pub(super) mod pings;
+mod repeated_setslot;
 pub(super) mod replication;
 pub(super) mod retries;
 pub(super) mod streams;

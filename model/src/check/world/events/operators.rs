@@ -50,19 +50,25 @@ impl World {
                     return;
                 }
                 let held = self.told_before(s, who).map(|(_, announcement)| Reply::SetSlot(announcement));
-                if *refusal != Refusal::Waits && held.is_some_and(|reply| self.may_refuse(s, *node, reply)) {
+                let acks = self.replicas_repeat(s, who, steps);
+                if *refusal != Refusal::Waits && held.is_some_and(|reply| self.may_refuse(s, *node, reply))
+                    || acks.is_some_and(|acks| acks.may_time_out)
+                {
                     let mut next = s.next();
                     self.refused(&mut next, who);
                     let what = Move::TimeLimit(TimeLimit::SetSlot { operator: who as u8 });
                     steps.add(what, StepKind::Fair, &mut next);
                 }
-                if held.is_some_and(|reply| !self.may_reply(s, *node, reply)) {
+                if held.is_some_and(|reply| !self.may_reply(s, *node, reply))
+                    || acks.is_some_and(|acks| !acks.may_execute)
+                {
                     return;
                 }
                 let outcome = self.contents.step(s.actor(*node), In::Command(number));
                 let mut next = s.next();
+                next.operators[who].repeated = 0;
                 match (&outcome.refused, refusal) {
-                    (Some(_), Refusal::Waits) if !outcome.unsaved => return,
+                    (Some(_), Refusal::Waits) if !outcome.unsaved && acks.is_none() => return,
                     (Some(_), Refusal::Waits) => {}
                     (Some(_), Refusal::Stops) => self.stops(&mut next, who),
                     (Some(_), Refusal::Tolerated) | (None, _) => self.goes_to(&mut next, who, at + 1),
@@ -137,6 +143,7 @@ impl World {
 
     /// Lets an operator react to a step that was refused.
     fn refused(&self, s: &mut Rest, who: usize) {
+        s.operators[who].repeated = 0;
         let at = usize::from(s.operators[who].at);
         let refusal = match &self.scripts[who][at] {
             Some(ScriptStep::Move { refusal, .. } | ScriptStep::Command { refusal, .. }) => *refusal,
@@ -166,7 +173,7 @@ impl World {
             self.tried.operator_finished(who);
             return operator.ends(OperatorPhase::Done);
         }
-        operator.at = at as u8;
+        (operator.at, operator.repeated) = (at as u8, 0);
         operator.phase = OperatorPhase::Works;
     }
 
@@ -199,6 +206,7 @@ impl World {
             let mut next = s.next();
             if returns {
                 next.operators[who].deaths -= 1;
+                next.operators[who].repeated = 0;
                 next.operators[who].phase = OperatorPhase::Dead;
             } else {
                 next.operators[who].ends(OperatorPhase::Gone);

@@ -13,20 +13,25 @@ impl World {
     pub(crate) fn copies_data(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
         let Some(source) = self.source_of_data(s, node) else { return };
         let mut next = s.next();
-        for key in &mut next.keys {
-            key.memory[node] = key.memory[usize::from(source)];
-            if self.shape.disks {
-                key.disk[node] = key.memory[node];
-            }
-        }
+        self.copy_keys(&mut next, node, source.into());
         let at = node as u8;
         if self.contents.facts(s.nodes[node].state).replica_of != Some(source) {
             return steps.add(Move::WrongResync { node: at, there: source }, StepKind::Fair, &mut next);
         }
         let doing = (Move::Resync { node: at }, StepKind::Fair);
-        match self.told_of_slots(s, source) {
+        match self.full_sync(s, node).or_else(|| self.told_of_slots(s, source)) {
             Some(told) => self.take_step(next, node, told, doing, steps),
             None => steps.add(doing.0, doing.1, &mut next),
+        }
+    }
+
+    /// Gives a replica the keys of another node.
+    pub(crate) fn copy_keys(&self, s: &mut Rest, node: usize, source: usize) {
+        for key in &mut s.keys {
+            key.memory[node] = key.memory[source];
+            if self.shape.disks {
+                key.disk[node] = key.memory[node];
+            }
         }
     }
 
@@ -49,7 +54,9 @@ impl World {
         let has_all = |master: u8| {
             let changes = |told| self.contents.step(s.actor(node), told).changes(cell.state);
             let is_told = self.told_of_slots(s, master).is_none_or(|told| !changes(told));
-            is_told && s.keys.iter().all(|k| k.memory[node] == k.memory[usize::from(master)])
+            is_told
+                && !facts.shell.awaits_full_sync
+                && s.keys.iter().all(|k| k.memory[node] == k.memory[usize::from(master)])
         };
         let waits = matches!(facts.manual, ManualFailover::CatchingUp(_))
             || facts.state.is_outdated() && facts.replica_of.is_some_and(|m| s.runs(usize::from(m)));

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use crate::check::scenario::{MAX_NODES, Scenario, address_of};
 use crate::message::{Body, GossipEntry, Header, Message};
+use crate::protocol::extensions::Extensions;
 use crate::state::NodeState;
-use crate::state::value::Renaming as _;
+use crate::state::value::{Renamed, Renaming as _};
 use crate::types::address::Address;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
@@ -85,12 +86,17 @@ impl Renaming {
         renamed
     }
 
+    fn extensions(&self, e: &Extensions) -> Extensions {
+        Extensions { shard: e.shard.renamed(self), forgotten: e.forgotten.renamed(self) }
+    }
+
     /// Returns what a heartbeat can carry after the change.
     pub(crate) fn content(&self, c: &HeaderContent) -> HeaderContent {
         HeaderContent {
             header: self.header(&c.header),
             picks: self.entries(&c.picks),
             always: self.entries(&c.always),
+            extensions: self.extensions(&c.extensions),
         }
     }
 
@@ -104,7 +110,10 @@ impl Renaming {
                 slots: self.slots(slots),
             },
             Body::Heartbeat { kind, gossip, hostname } => {
-                Body::Heartbeat { kind: *kind, gossip: self.entries(gossip), hostname: hostname.clone() }
+                let (gossip, extensions) = Extensions::split(gossip);
+                let mut gossip = self.entries(gossip);
+                gossip.extend(self.extensions(&extensions).entries());
+                Body::Heartbeat { kind: *kind, gossip, hostname: hostname.clone() }
             }
             other => other.clone(),
         };

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use super::edit::Edit;
+use super::nodes_conf::NodesConf;
 use crate::check::explore::{Interner, Mix, Table};
 use crate::check::scenario::Scenario;
 use crate::check::world::shell::{
@@ -20,7 +21,7 @@ use crate::protocol::election::Validity;
 use crate::protocol::manual_failover::ManualFailover;
 use crate::protocol::own_slots::OwnSlots;
 use crate::route::RouteTable;
-use crate::state::{NodeState, Saved};
+use crate::state::NodeState;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
 
@@ -108,7 +109,7 @@ pub(crate) struct Contents {
     nodes: Table<(Arc<NodeState>, Shell), Facts>,
     pub(crate) headers: Interner<HeaderContent>,
     pub(crate) messages: Interner<Message>,
-    pub(crate) saved: Interner<Saved>,
+    pub(crate) saved: Interner<NodesConf>,
     /// What masters tell their replicas of their slots.
     pub(crate) own_slots: Interner<OwnSlots>,
     /// The changes that steps make to the messages.
@@ -167,7 +168,7 @@ impl Contents {
 
     /// Returns the number of what a content's `nodes.conf` contains.
     pub(crate) fn saved_of(&self, facts: &Facts) -> u32 {
-        *facts.saved.get_or_init(|| self.saved.id(facts.state.saved()))
+        *facts.saved.get_or_init(|| self.saved.id(NodesConf::of(&facts.state)))
     }
 
     /// Returns the number of what a master with this content has told its replicas of its slots.

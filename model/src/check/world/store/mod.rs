@@ -8,4 +8,5 @@ pub(super) mod edit;
 pub(super) mod few;
 pub(super) mod memo;
 pub(super) mod messages;
+pub(super) mod nodes_conf;
 pub(super) mod successors;

@@ -167,13 +167,15 @@ impl World {
             Move::RedirectedAgain { client } => self.request_again(s, client, None),
             Move::Fault(incident) => deed_of_fault(incident).unwrap_or(Deed::Nothing),
             Move::Restart { node } => {
-                let saved = self.contents.saved.get(s.nodes[n(node)].saved).clone();
+                let saved = Saved::clone(self.contents.saved.get(s.nodes[n(node)].saved));
                 Deed::Starts { node: n(node), saved: Box::new(saved) }
             }
             Move::WrongName { node, peer, there } => {
                 Deed::WrongName { node: n(node), peer: n(peer), there: n(there) }
             }
-            Move::Resync { node } | Move::WrongResync { node, .. } => Deed::Copies { node: n(node) },
+            Move::Resync { node } | Move::WrongResync { node, .. } | Move::Repeats { node, .. } => {
+                Deed::Copies { node: n(node) }
+            }
             Move::Fail { node, subject, .. } => Deed::ToldFail { node: n(node), subject: n(subject) },
             Move::SendHeader { .. }
             | Move::Data { .. }

@@ -237,13 +237,35 @@ impl World {
         if let Some(memory) = state.own_rule.as_ref().and_then(|own| own.kept.memory.as_deref()) {
             list.condition("rule's memory", self.with_names(memory));
         }
-        for field in state.added_fields() {
+        if self.contents.configs[node].rules.shard_ids {
+            self.shard_facts(state, &mut list);
+        }
+        if self.contents.facts(cell.state).shell.awaits_full_sync {
+            list.condition("", "waiting for the data of its master");
+        }
+        for field in state.added_fields().filter(|field| !matches!(field.name, "shards" | "shard_draws")) {
             if let Some(value) = field.value {
                 list.condition(field.name.replace('_', " "), self.with_names(value));
             }
         }
         list.0.extend(self.data_facts(s, node));
         list.0
+    }
+
+    /// Adds the shard ids that a node has recorded. A shard is named after the node for which its id
+    /// was drawn.
+    fn shard_facts(&self, state: &NodeState, list: &mut List) {
+        for peer in state.peers().iter().filter(|p| !p.in_handshake()) {
+            let id = state.shard_of(&peer.id);
+            let topic = if peer.id == state.me() { Topic::Own } else { Topic::Peer(self.named(&peer.id)) };
+            let founder = self.named(&id.founder);
+            let name = match (id.drawn_by == id.founder, id.number) {
+                (true, 0) => founder,
+                (true, resets) => format!("{founder}#{}", resets + 1),
+                (false, _) => format!("{founder} (an id drawn by {})", self.named(&id.drawn_by)),
+            };
+            list.add(topic, "shard", name);
+        }
     }
 
     /// Writes a value with the names that the scenario gives to the nodes.

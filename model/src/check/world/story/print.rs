@@ -113,6 +113,12 @@ impl World {
             Move::ReplicaJoins { master } => format!("a replica begins to read the stream of {}", n(master)),
             Move::HasAllData { node } => format!("{} has all data of its master", n(node)),
             Move::Command { operator } => self.tell_command(s, operator),
+            Move::Repeats { node, operator } => {
+                let text = self.replicated_setslot(s, operator.into()).map_or("?", |(_, text)| text);
+                let refused =
+                    refused(self.acted(s, s, what).and_then(|acted| self.outcome(acted).refused.clone()));
+                format!("{} executes CLUSTER {text} before its master{refused}", n(node))
+            }
             Move::WaitIsOver { operator } => {
                 let awaited = match self.script_step(s, operator) {
                     Some(ScriptStep::Wait(condition)) => &condition.text,

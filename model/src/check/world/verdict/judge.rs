@@ -373,8 +373,9 @@ impl World {
             Move::HasAllData { node } => (usize::from(node), In::HasAllData),
             Move::Resync { node } => {
                 let master = self.contents.facts(s.nodes[usize::from(node)].state).replica_of?;
-                (usize::from(node), self.told_of_slots(s, master)?)
+                (usize::from(node), self.full_sync(s, node.into()).or_else(|| self.told_of_slots(s, master))?)
             }
+            Move::Repeats { node, operator } => (usize::from(node), self.repetition(s, operator.into())),
             Move::Command { operator } => {
                 let who = usize::from(operator);
                 let step = usize::from(s.operators[who].at);

@@ -1,0 +1,136 @@
+//! The SETSLOT of Valkey, which the online replicas execute before their master
+//! (`protocol/open_slots.rs`).
+//!
+//! A replica is *online* if it runs and has synchronised with its master since it has started, or has
+//! begun to follow it. A replica that repeats a command has all earlier writes of its master. If its
+//! acknowledgement does not arrive, the master refuses the command, and the replica keeps the result.
+//!
+//! A partial synchronisation counts as a full one here: it brings the open slots of the master, and
+//! not the commands that the replica has missed.
+
+use crate::check::explore::StepKind;
+use crate::check::scenario::ScriptStep;
+use crate::check::world::shell::In;
+use crate::check::world::state::{OperatorPhase, Rest, WorldState};
+use crate::check::world::store::data::Link;
+use crate::check::world::store::successors::Events;
+use crate::check::world::{Move, Step, World};
+use crate::input::Input;
+use crate::protocol::command::Command;
+
+/// What a master can do now with a command that its replicas have to acknowledge.
+#[derive(Clone, Copy)]
+pub(crate) struct Acknowledgements {
+    pub(crate) may_execute: bool,
+    pub(crate) may_time_out: bool,
+}
+
+impl World {
+    /// Returns whether the master of a replica waits for it before it executes a SETSLOT.
+    pub fn is_online(&self, s: &WorldState, replica: usize) -> bool {
+        self.online_master(s, replica).is_some()
+    }
+
+    /// Returns the master and the words of the command, if a replica repeats a SETSLOT in this step.
+    pub fn repeated_command(&self, s: &WorldState, step: &Step) -> Option<(usize, String)> {
+        let Move::Repeats { operator, .. } = step.what else { return None };
+        self.replicated_setslot(s, operator.into()).map(|(master, text)| (master, text.to_owned()))
+    }
+
+    /// Returns the master and the words of the next command of an operator, if that is a SETSLOT
+    /// which the master replicates.
+    pub(crate) fn replicated_setslot(&self, s: &Rest, who: usize) -> Option<(usize, &str)> {
+        let operator = s.operators[who];
+        let step = self.scripts[who][usize::from(operator.at)].as_ref()?;
+        let ScriptStep::Command { at, text, input: Input::Command { command, .. }, .. } = step else {
+            return None;
+        };
+        let is_replicated = matches!(command, Command::SetSlot { .. })
+            && self.contents.configs[*at].rules.setslot_is_replicated
+            && operator.phase == OperatorPhase::Works;
+        is_replicated.then_some((*at, text))
+    }
+
+    /// Returns the input with which a replica repeats the next command of an operator.
+    pub(crate) fn repetition(&self, s: &Rest, who: usize) -> In {
+        In::Repeats(self.command_number(who, s.operators[who].at.into()))
+    }
+
+    /// Finds the steps in which a replica repeats the next command of an operator. Returns `None` if
+    /// the master does not replicate that command.
+    pub(crate) fn replicas_repeat(
+        &self,
+        s: &Rest,
+        who: usize,
+        steps: &mut Events<'_>,
+    ) -> Option<Acknowledgements> {
+        let (master, _) = self.replicated_setslot(s, who)?;
+        let (operator, nodes) = (s.operators[who], 0..self.shape.nodes);
+        let has_repeated = |node: usize| operator.repeated >> node & 1 == 1;
+        if self.holds_writes(s, master) {
+            return Some(Acknowledgements { may_execute: false, may_time_out: false });
+        }
+        let command = In::Command(self.command_number(who, operator.at.into()));
+        if operator.repeated == 0 && self.contents.step(s.actor(master), command).refused.is_some() {
+            return None;
+        }
+        let mut now = Acknowledgements { may_execute: true, may_time_out: false };
+        for node in nodes {
+            let is_online = self.online_master(s, node) == Some(master);
+            let is_reached = self.open_both(s, node, master);
+            if has_repeated(node) && !is_online {
+                // A replica that turns to another master closes its connection without an answer.
+                now.may_execute &= s.nodes[node].life.has_ended();
+                now.may_time_out = true;
+            } else if is_online {
+                // The master drops a connection that is cut for longer than `repl-timeout`.
+                now.may_execute &= has_repeated(node) || !is_reached;
+                now.may_time_out |= !is_reached || !s.runs(node);
+            }
+            let is_next = !self.shape.streams || self.unread_entries(s, node).is_some_and(<[_]>::is_empty);
+            if is_online && !has_repeated(node) && is_reached && s.runs(node) && is_next {
+                let mut next = s.next();
+                next.operators[who].repeated |= 1 << node;
+                if !self.shape.streams {
+                    self.copy_keys(&mut next, node, master);
+                }
+                let what = Move::Repeats { node: node as u8, operator: who as u8 };
+                self.take_step(next, node, self.repetition(s, who), (what, StepKind::Fair), steps);
+            }
+        }
+        Some(now)
+    }
+
+    /// Returns the input that gives a replica the open slots of its master, if it waits for them.
+    pub(crate) fn full_sync(&self, s: &Rest, replica: usize) -> Option<In> {
+        let facts = self.contents.facts(s.nodes[replica].state);
+        let master = facts.replica_of.filter(|_| facts.shell.awaits_full_sync)?;
+        Some(In::FullSync(self.contents.own_slots_of(s.nodes[usize::from(master)].state)))
+    }
+
+    /// Finds the step in which a replica with a stream reads the open slots of its master.
+    pub(crate) fn reads_open_slots(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+        if let Some(input) = self.full_sync(s, node).filter(|_| self.stream_flows(s, node)) {
+            self.take_step(s.next(), node, input, (Move::Resync { node: node as u8 }, StepKind::Fair), steps);
+        }
+    }
+
+    /// Ends the commands that wait at a master whose process ends. The operators send them again.
+    pub(crate) fn drop_waiting_setslots(&self, s: &mut Rest, master: usize) {
+        for who in 0..self.shape.operators {
+            if self.replicated_setslot(s, who).is_some_and(|(at, _)| at == master) {
+                s.operators[who].repeated = 0;
+            }
+        }
+    }
+
+    fn online_master(&self, s: &Rest, replica: usize) -> Option<usize> {
+        let facts = self.contents.facts(s.nodes[replica].state);
+        let master = facts.replica_of.filter(|&master| self.source_of_data(s, replica) == Some(master))?;
+        let is_online = self.contents.configs[replica].rules.setslot_is_replicated
+            && !facts.shell.awaits_full_sync
+            && !s.nodes[replica].life.has_ended()
+            && (!self.shape.streams || self.data(s, replica).link == Link::Up(master));
+        is_online.then_some(master.into())
+    }
+}

@@ -1,0 +1,54 @@
+//! The `nodes.conf` of a node in a world.
+
+use std::collections::BTreeMap;
+
+use crate::check::world::{World, WorldState};
+use crate::config::Config;
+use crate::state::{NodeState, Saved};
+use crate::types::id::NodeId;
+use crate::types::shard_id::ShardId;
+
+/// What every server saves, and the shard ids that Redis 7.2 and Valkey save too.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct NodesConf {
+    saved: Saved,
+    shards: BTreeMap<NodeId, ShardId>,
+    /// No file has this number. It keeps ids that are drawn after a restart apart from older ones.
+    shard_draws: u32,
+}
+
+impl NodesConf {
+    pub(crate) fn of(state: &NodeState) -> Self {
+        Self { saved: state.saved(), shards: state.shards.clone(), shard_draws: state.shard_draws }
+    }
+
+    /// Returns the state of a node that has read this file.
+    pub(crate) fn load(&self, config: &Config) -> NodeState {
+        let mut state = NodeState::from_saved(&self.saved, config);
+        if config.rules.shard_ids {
+            (state.shards, state.shard_draws) = (self.shards.clone(), self.shard_draws);
+            state.give_replicas_their_masters_shard();
+        }
+        state
+    }
+}
+
+impl core::ops::Deref for NodesConf {
+    type Target = Saved;
+
+    fn deref(&self) -> &Saved {
+        &self.saved
+    }
+}
+
+impl World {
+    /// Returns the shard id that a node will read for a peer from its `nodes.conf`.
+    pub fn saved_shard_of(&self, s: &WorldState, node: usize, peer: &NodeId) -> ShardId {
+        match self.shape.disks {
+            true => {
+                self.contents.saved.get(s.nodes[node].saved).load(&self.contents.configs[node]).shard_of(peer)
+            }
+            false => self.contents.facts(s.nodes[node].state).state.shard_of(peer),
+        }
+    }
+}
