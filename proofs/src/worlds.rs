@@ -7,10 +7,11 @@ use crate::pages::{grouped, table};
 use crate::{Row, built_in};
 
 /// The folders of `model/scenarios`, and what their worlds are about.
-const FAMILIES: [(&str, &str); 5] = [
+const FAMILIES: [(&str, &str); 6] = [
     ("gossip", "gossip: members, epochs, owners of slots"),
     ("failure", "failure detection by majority"),
     ("migration", "slot migration: SETSLOT, MIGRATE, redirections"),
+    ("atomic", "atomic slot migration of Valkey and of Redis"),
     ("failover", "failover: elections of replicas"),
     ("shard", "shard: replication streams, data files, restarts"),
 ];

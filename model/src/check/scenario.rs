@@ -9,6 +9,7 @@ mod clients;
 mod directives;
 mod faults;
 mod file;
+mod jobs;
 mod kinds;
 mod node;
 mod script;
@@ -375,6 +376,9 @@ pub struct Options {
     /// whether this is 0. With any other value, a replica that restarts is no candidate until it has
     /// the data of a running master.
     pub replica_validity_factor: u64,
+    /// How many writes and deletions the clients may do in one run, all together, if a script starts an
+    /// atomic migration. Each is an entry of the streams, so their number needs a bound. The default is 1.
+    pub migration_writes: u8,
 }
 
 impl Default for Options {
@@ -411,6 +415,7 @@ impl Default for Options {
             allow_replica_migration: true,
             require_full_coverage: true,
             replica_validity_factor: 10,
+            migration_writes: 1,
         }
     }
 }
@@ -591,6 +596,7 @@ impl Scenario {
         self.check_split_votes()?;
         self.check_directives()?;
         self.check_streams()?;
+        self.check_jobs()?;
         self.forgotten.iter().try_for_each(|n| self.position(n).map(drop))?;
         self.accounts()?;
         if !self.faults.nodes.is_empty() && self.faults.kinds().all(|(_, all)| all.0.is_empty()) {

@@ -11,7 +11,9 @@ const NUMBERS: [Fact; 4] = [Fact::Epoch, Fact::CurrentEpoch, Fact::LastVoteEpoch
 /// Facts that depend on which writes count as acknowledged.
 const WRITES: [Fact; 3] = [Fact::Written, Fact::Copy, Fact::Get];
 /// Facts that a dead node forgets if the option `keep_views_of_dead` is off.
-const VIEWS: [Fact; 7] = [
+const VIEWS: [Fact; 9] = [
+    Fact::HasJob,
+    Fact::PausesWrites,
     Fact::Sees,
     Fact::Owner,
     Fact::Migrating,

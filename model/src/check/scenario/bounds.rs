@@ -36,7 +36,7 @@ impl Scenario {
     }
 
     /// Returns the steps of all scripts.
-    fn all_steps(&self) -> impl Iterator<Item = ScriptStep> {
+    pub(super) fn all_steps(&self) -> impl Iterator<Item = ScriptStep> {
         let scripts =
             self.operators.iter().flat_map(|o| [&o.script].into_iter().chain(&o.resume).chain(&o.recover));
         scripts.filter_map(|script| self.script(script).ok()).flatten()
@@ -123,6 +123,7 @@ impl Scenario {
                 "more writes of clients than {now}; add `--sweep writes={now}..{next}` to try another one"
             ));
         }
+        all.extend(self.beyond_bounds_of_jobs());
         if self.streams.as_ref().is_some_and(|streams| streams.ranks_decide) {
             all.push("a replica that is so slow that one with a worse rank asks first; remove `ranks_decide` to try it".into());
         }

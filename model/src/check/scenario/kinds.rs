@@ -141,11 +141,12 @@ kinds! {
         );
 
     /// Replication connections that break, also within a dump. With the link `R -> A`, it is the one that
-    /// the replica R has opened to A. Only with `[streams]`.
+    /// the replica R has opened to A. Only with `[streams]`, or with an atomic migration. With the latter, the
+    /// replica then takes a full copy.
     stream_losses: StreamLoss = of_links("stream lost", "streams lost")
         .steps(&["the replication connection of {node} to {peer} breaks"])
-        .wants(|s| s.streams.is_some(), "a table [streams]")
-        .not_tried(|s| s.streams.is_some(), "a replication connection that breaks while both nodes run");
+        .wants(|s| s.streams.is_some() || s.has_jobs(), "a table [streams], or an atomic migration")
+        .not_tried(has_streams, "a replication connection that breaks while both nodes run");
 
     /// Backlogs that drop entries which a replica without a connection still needs. That replica takes a
     /// dump then. Only with `[streams]`.
@@ -200,6 +201,29 @@ kinds! {
     /// by the next cron. Only a replica with the hardened rules does so.
     repeated_requests: RepeatedRequest = of_nodes("MFSTART repeated", "MFSTARTs repeated")
         .steps(&["{node} asks {peer} again to stop all writes"]);
+
+    /// Connections of atomic migrations that break, or are silent for `repl-timeout`. Each side notices
+    /// it in a later step. The link `A -> B` leads from the source to the target.
+    job_losses: JobLoss = of_links("job connection lost", "job connections lost")
+        .wants(Scenario::has_jobs, "an atomic migration")
+        .not_tried(Scenario::has_jobs, "a connection of a job that breaks while both nodes run");
+
+    /// Pauses of an atomic migration whose time ends although the hand-over goes on. The fault strikes the
+    /// source. Without it, the time ends only when no message is under way and no heartbeat has news.
+    expired_pauses: ExpiredPause = of_nodes("pause out of time", "pauses out of time")
+        .wants(Scenario::has_jobs, "an atomic migration")
+        .not_tried(Scenario::has_jobs, "a pause of the source that ends before a late message arrives");
+
+    /// Sources of Redis's atomic migration that pause their writes, and then stall until the time of the
+    /// pause is over, before they have ended the stream.
+    stalled_handoffs: StalledHandoff = of_nodes("hand-over stalled", "hand-overs stalled")
+        .wants(Scenario::has_jobs, "an atomic migration")
+        .not_tried(Scenario::has_redis_jobs, "a source that stalls at the beginning of its pause");
+}
+
+/// Returns whether a replica reads a stream that can break.
+fn has_streams(s: &Scenario) -> bool {
+    s.streams.is_some() || s.has_jobs() && s.nodes.iter().any(|node| node.replica_of.is_some())
 }
 
 /// Returns whether a node may protect a slot that it has imported against the claim of its source.

@@ -1,6 +1,7 @@
 //! Reads the scripts of operators. All lines are checked when the scenario is read, so a typing
 //! error does not look like a refusal by a node.
 
+use super::jobs::JOB_COMMANDS;
 use super::{Scenario, ScenarioError, address_of, nearest};
 use crate::check::questions::Condition;
 use crate::input::{Dice, Input};
@@ -17,13 +18,18 @@ use crate::types::id::NodeId;
 ///   `[[reach]]`.
 /// - `A -> B: MOVE 0` and `A -> B: MOVE 0 REPLACE` repeat GETKEYSINSLOT and MIGRATE until A has no
 ///   key in the slot. With `A -> B~: MOVE 0` the operator tries again after a refusal.
+/// - `A: MIGRATESLOTS SLOTSRANGE 0 1 NODE B` and `A: CANCELSLOTMIGRATIONS` start and cancel Valkey's
+///   atomic migration. `B: MIGRATION IMPORT 0 1` and `B: MIGRATION CANCEL ALL` do so for Redis's. The
+///   operator does not wait for the end of the job.
+/// - `A -> B: MOVE 0 1 ATOMIC` moves the slots 0 and 1 with the atomic migration that the rules of
+///   the nodes have, and `A -> B: CANCEL` cancels it. Both are refused if the rules have none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScriptStep {
     /// A CLUSTER command, or PUBLISH.
     Command {
         /// The position of the node that gets the command.
         at: usize,
-        /// The input that the node receives.
+        /// The input that the node receives. It is a placeholder if [`ScriptStep::is_job_command`] holds.
         input: Input,
         /// The command as the script has it.
         text: String,
@@ -102,6 +108,8 @@ const SETSLOT: &str =
 
 const MOVE: &str = "`A -> B: MOVE 0` or `A -> B: MOVE 0 REPLACE`";
 
+const ATOMIC: &str = "`A -> B: MOVE 0 ATOMIC` or `A -> B: CANCEL`";
+
 impl Scenario {
     /// Reads the lines of a script.
     pub fn script(&self, lines: &[String]) -> Result<Vec<ScriptStep>, ScenarioError> {
@@ -151,11 +159,14 @@ impl Scenario {
                 "there is no command {word:?}: clients write and delete keys, so add `clients = 1`"
             ));
         }
+        if JOB_COMMANDS.iter().any(|(name, _)| *name == word) {
+            return self.job_step(at, what, refusal);
+        }
         let Some((_, form)) = COMMANDS.iter().find(|(name, _)| *name == word) else {
-            let names = COMMANDS.map(|(name, _)| name);
+            let names: Vec<&str> = COMMANDS.iter().chain(&JOB_COMMANDS).map(|(name, _)| *name).collect();
             return wrong(format!(
                 "there is no command {word:?}{}; there are {}",
-                nearest(&word, names),
+                nearest(&word, names.iter().copied()),
                 names.join(", ")
             ));
         };
@@ -189,6 +200,9 @@ impl Scenario {
             return Err(ScenarioError("`~` and `?` stand before the colon, as in `A -> B~: MOVE 0`".into()));
         }
         let (from, to) = (self.position(from)?, self.position(to)?);
+        if let Some(step) = self.portable_job_step((from, to), words, refusal) {
+            return step;
+        }
         let (slot, replace) = match words {
             [word, slot] if word.eq_ignore_ascii_case("MOVE") => (slot, false),
             [word, slot, last]
@@ -196,7 +210,7 @@ impl Scenario {
             {
                 (slot, true)
             }
-            _ => return Err(ScenarioError(format!("it reads {MOVE}"))),
+            _ => return Err(ScenarioError(format!("it reads {MOVE}; an atomic migration reads {ATOMIC}"))),
         };
         let slot =
             slot.parse().map_err(|_| ScenarioError(format!("{slot:?} is no slot; it reads {MOVE}")))?;

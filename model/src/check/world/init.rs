@@ -63,6 +63,13 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
             _ => Input::BeforeSleep,
         })
         .collect();
+    for (number, step) in (0..).zip(scripts.iter().flatten()) {
+        if let Some(step @ ScriptStep::Command { text, .. }) = step
+            && step.is_job_command()
+        {
+            contents.job_commands.insert(number, scenario.job_command(text, node_id)?);
+        }
+    }
     let accounts = scenario.accounts()?;
     let clients = scenario.all_clients()?;
     let has = |kind| accounts.iter().any(|(a, _)| a.kind == kind);
@@ -83,6 +90,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         link_cuts: has(FaultKind::LinkCut),
         fails: scenario.options.fail_bits,
         streams: scenario.streams.is_some(),
+        jobs: !contents.job_commands.is_empty(),
         pings: has(FaultKind::LostPing),
         ballots: scenario.expect.keys().any(|property| property == "S2" || property == "S3"),
     };
@@ -105,6 +113,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         scenario,
         contents,
         store: super::store::data::DataStore::new(),
+        traffics: super::store::traffic::Traffic::interner(),
         scripts,
         resumes,
         recoveries,
@@ -221,7 +230,7 @@ fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>,
     // With streams, the masters write the keys afterwards.
     let put = |w: &mut WorldState, node: usize, key: usize, label: Label| {
         if !world.shape.streams {
-            world.put(w, node, key, label);
+            world.set_copy(w, node, key, label);
         }
     };
     for (k, spec) in scenario.keys.iter().enumerate() {
@@ -262,6 +271,9 @@ fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>,
     }
     if world.shape.streams {
         worlds.iter_mut().try_for_each(|w| world.begin_streams(w))?;
+    }
+    if world.shape.jobs {
+        worlds.iter_mut().for_each(|w| world.begin_feeds(w));
     }
     Ok(worlds)
 }

@@ -29,7 +29,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use stateright::{Model, Property};
 
-use super::explore::{Explorable, Pair, Parts, StepKind, Successor, Taken, Visit};
+use super::explore::{Explorable, Interner, Pair, Parts, StepKind, Successor, Taken, Visit};
 use super::questions::Question;
 use super::scenario::{Account, Client, FaultKind, Incident, MAX_NODES, Scenario, ScenarioError, ScriptStep};
 use crate::input::Timer;
@@ -44,6 +44,7 @@ use store::edit::{Bound, Next, Only, Removal};
 use store::successors::{Events, Hop, Memory};
 pub use story::deeds::{Deed, Letter};
 pub use story::facts::{Change, Fact, Scene, Topic};
+pub use story::job_deeds::{JobConnection, JobDeed, JobItem, ReplicaEntry};
 pub use story::{Arrow, Event, LEGEND, Story};
 pub use verdict::findings::Findings;
 pub use verdict::for_stateright::COMPLETE;
@@ -55,6 +56,8 @@ pub struct World {
     contents: Contents,
     /// The streams and data files, if the scenario asks for them.
     store: store::data::DataStore,
+    /// The connections of jobs and the streams of replicas, in a world with an atomic migration.
+    traffics: Interner<store::traffic::Traffic>,
     /// The scripts of each operator, one behind the other. `None` ends each script.
     scripts: Vec<Vec<Option<ScriptStep>>>,
     /// The positions in `scripts` at which the scripts of `resume` begin.
@@ -227,6 +230,8 @@ pub(crate) enum Move {
         node: u8,
         step: events::streams::DataStep,
     },
+    /// A step of an atomic migration, or of a replication stream in a world with one.
+    Job(events::jobs::JobStep),
     Resync {
         node: u8,
     },
@@ -338,6 +343,9 @@ impl World {
         self.wrong_addresses(s, steps);
         self.invitations(s, steps);
         self.node_moves(s, steps);
+        if self.shape.jobs {
+            self.job_moves(s, steps);
+        }
         self.in_turn(s, steps, Self::operator_moves);
         (0..s.transfers.len()).for_each(|n| self.transfer_moves(s, n, steps));
         self.in_turn(s, steps, Self::client_moves);
@@ -378,6 +386,9 @@ impl World {
                         let input = In::Fail(peer as u8);
                         let mut next = s.next();
                         if self.scenario.options.late_failures && !self.is_marked(s, peer) {
+                            if self.jobs_are_busy(s) {
+                                continue;
+                            }
                             next.only(Only::Silence);
                         }
                         self.take_step(next, node, input, (what, StepKind::Fair), steps);
@@ -430,6 +441,10 @@ impl World {
             if self.shape.streams {
                 self.data_moves(s, node, steps);
                 self.reads_open_slots(s, node, steps);
+                continue;
+            }
+            if self.shape.jobs {
+                self.feed_moves(s, node, steps);
                 continue;
             }
             self.copies_data(s, node, steps);
@@ -576,6 +591,9 @@ impl World {
         }
         if outcome.unsaved {
             next.nodes[node].disk = state::Disk::Behind;
+        }
+        if self.shape.jobs {
+            self.execute_for_jobs(next, node, outcome);
         }
         let deletes = outcome.drops != 0 || outcome.flushes;
         for (k, spec) in self.scenario.keys.iter().enumerate().filter(|_| deletes) {

@@ -2,10 +2,12 @@
 //! effects, as `node/src/cluster` does for a real node.
 
 pub(super) mod executed;
+pub(super) mod jobs;
 
 use std::sync::Arc;
 
 use self::executed::{Executed, Version};
+use self::jobs::{ForJobs, Stepping};
 use super::state::{Actor, FULL_DISK};
 use super::store::contents::{Contents, Facts};
 use super::verdict::ballots::{Ballot, ballot};
@@ -17,6 +19,7 @@ use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply, Stamp, To};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
+use crate::migration::{JobEffect, JobInput};
 use crate::protocol::command::Command;
 use crate::protocol::extensions::Extensions;
 use crate::protocol::invitation::is_invitation;
@@ -140,6 +143,8 @@ pub(crate) enum In {
     /// It is time to send a PING to the node at this position. Of what the step sends, only messages
     /// beside that PING are queued.
     HeartbeatDue(u8),
+    /// The input of jobs with this number.
+    Job(u32),
 }
 
 /// The replication offset of a master that has stopped all writes, and of a replica that has all of
@@ -173,6 +178,7 @@ impl In {
             Self::Outdated => (22, 0, 0),
             Self::HeartbeatDue(peer) => (23, 0, peer.into()),
             Self::Replicated { offset, outdated } => (30, offset, outdated.into()),
+            Self::Job(id) => (70, id, 0),
             Self::ReplicaJoined => (31, 0, 0),
         };
         u64::from(id) << 32 | kind << 16 | of
@@ -228,6 +234,8 @@ pub(crate) struct Outcome {
     /// The data of the node belongs to another shard than its new master.
     pub(crate) joins_shard: bool,
     pub(crate) tells_replicas: bool,
+    /// What the shell has to do for jobs, after all other effects.
+    pub(crate) jobs: Vec<JobEffect>,
 }
 
 /// A step of a node with all details, which the properties of steps read.
@@ -237,6 +245,7 @@ pub(crate) struct Taken {
     pub(crate) input: Option<Input>,
     pub(crate) after: NodeState,
     pub(crate) effects: Effects,
+    job_effects: Vec<JobEffect>,
     unsaved: bool,
     asked_by: Option<(u8, u8)>,
     /// The shell before it executes the effects.
@@ -349,10 +358,25 @@ impl Contents {
         shell.begin_step(&before, &input);
         let mut effects = Effects::new();
         let mut unsaved = false;
-        after.step_and_save(config, input.clone(), &keys, &mut effects, |_, _| {
-            unsaved = mask & FULL_DISK != 0;
-            if unsaved { Err("the disk is full".into()) } else { Ok(()) }
-        });
+        let mut job_effects = Vec::new();
+        let mut step = Stepping {
+            node: &mut after,
+            config,
+            keys: &keys,
+            effects: &mut effects,
+            job_effects: &mut job_effects,
+        };
+        if let In::Restart(_) = key {
+            step.load_files(&before);
+        }
+        match self.input_of_jobs(key) {
+            Some(input) => step.handle(&input),
+            None => step.node.step_and_save(config, input.clone(), &keys, step.effects, |_, _| {
+                unsaved = mask & FULL_DISK != 0;
+                if unsaved { Err("the disk is full".into()) } else { Ok(()) }
+            }),
+        }
+        step.finish();
         let asked_by = match (&input, key) {
             (Input::Receive { message, .. }, In::HandshakeRequest(_, of)) => {
                 position_of(&message.header.sender).map(|from| (from, of))
@@ -360,7 +384,7 @@ impl Contents {
             _ => None,
         };
         let input = (!matches!(key, In::Restart(_))).then_some(input);
-        Taken { before, input, after, effects, unsaved, asked_by, shell }
+        Taken { before, input, after, effects, job_effects, unsaved, asked_by, shell }
     }
 
     pub(crate) fn compute(&self, actor: Actor, key: In) -> Outcome {
@@ -380,6 +404,7 @@ impl Contents {
             replicates: None,
             joins_shard: false,
             tells_replicas: false,
+            jobs: taken.job_effects.clone(),
             refused: None,
             wrong: WRONG
                 .iter()
@@ -391,6 +416,13 @@ impl Contents {
         let mut shell = taken.shell.clone();
         for effect in &taken.effects.0 {
             self.execute(effect, &taken, &mut shell, &mut outcome);
+        }
+        for effect in &taken.job_effects {
+            match effect {
+                JobEffect::PauseWrites(pauses) => shell.writes_paused = *pauses,
+                JobEffect::DeleteKeys(_) => outcome.wrong |= S10_APPLIES,
+                _ => {}
+            }
         }
         let differing = shell.end_step(&taken.after, &self.configs[actor.at]).map(Arc::new);
         if differing.is_some() {
@@ -414,7 +446,7 @@ impl Contents {
     /// `World::land` applies.
     fn execute(&self, effect: &Effect, taken: &Taken, shell: &mut Executed, outcome: &mut Outcome) {
         match effect {
-            Effect::Persist { fsync } => outcome.persist = Some(*fsync),
+            Effect::Persist { fsync } => outcome.persist = outcome.persist.max(Some(*fsync)),
             Effect::Send { to, message } => {
                 outcome.sent.extend(self.sent(&taken.after, *to, message, taken.asked_by));
             }
@@ -501,6 +533,17 @@ impl Contents {
         }
     }
 
+    fn input_of_jobs(&self, key: In) -> Option<ForJobs> {
+        match key {
+            In::Job(id) => Some(self.job_inputs.get(id).clone()),
+            In::Command(n) => {
+                let command = self.job_commands.get(&n)?.clone();
+                Some(ForJobs::Input(JobInput::Command { command, dice: Dice::Least }))
+            }
+            _ => None,
+        }
+    }
+
     fn input(&self, Actor { at, state, .. }: Actor, key: In) -> Input {
         let receive = |link: Link, message: Message, expired: bool| {
             let from = position_of(&message.header.sender).map_or(0, usize::from);
@@ -559,7 +602,8 @@ impl Contents {
             In::Overdue(peer) => Input::Timer(Timer::PongOverdue(node_id(peer.into()))),
             In::Command(n) | In::Repeats(n) => self.commands[usize::from(n)].clone(),
             In::Restart(_) => Input::Start,
-            In::BeforeSleep => Input::BeforeSleep,
+            // An input of jobs is no `Input`. Properties of steps see the work that ends its step.
+            In::BeforeSleep | In::Job(_) => Input::BeforeSleep,
             In::ReplicaJoined => Input::ReplicaJoined,
             In::SecondNode { header, name_is_in_use } => {
                 let mut header = self.headers.get(header).header.clone();
@@ -646,6 +690,10 @@ fn stamped(effects: &Effects) -> u8 {
 impl Outcome {
     /// Returns whether the step changes the node, its keys or its connections, or sends a message.
     pub(crate) fn changes(&self, from: u32) -> bool {
-        self.to != from || !self.sent.is_empty() || self.drops != 0 || self.closed != 0
+        self.to != from
+            || !self.sent.is_empty()
+            || self.drops != 0
+            || self.closed != 0
+            || !self.jobs.is_empty()
     }
 }

@@ -42,6 +42,9 @@ pub struct Rest {
     pub(crate) ballots: [Ballots; MAX_NODES],
     /// The number of the streams and data files ([`super::store::data`]). It is 0 in a world without them.
     pub(crate) shards: u32,
+    /// The number of the connections of jobs and the streams ([`super::store::traffic`]). It is 0 in a world
+    /// without an atomic migration.
+    pub(crate) traffic: u32,
 }
 
 /// A node in a world.
@@ -260,6 +263,8 @@ pub(crate) struct Shape {
     pub(crate) ballots: bool,
     /// Whether nodes have streams and data files.
     pub(crate) streams: bool,
+    /// Whether a script starts or cancels an atomic migration.
+    pub(crate) jobs: bool,
 }
 
 impl Deref for WorldState {
@@ -296,6 +301,7 @@ impl WorldState {
             pings: true,
             ballots: true,
             streams: true,
+            jobs: true,
         };
         let mut bytes = Vec::with_capacity(128);
         self.rest.encode(shape, &mut bytes);
@@ -341,6 +347,9 @@ impl Rest {
         }
         if shape.streams {
             number(self.shards, out);
+        }
+        if shape.jobs {
+            number(self.traffic, out);
         }
         for key in &self.keys[..shape.keys] {
             let pack = |labels: &[Label]| labels.iter().fold(0u16, |w, l| w << 2 | *l as u16);
@@ -417,6 +426,9 @@ impl Rest {
         }
         if shape.streams {
             state.shards = r.number();
+        }
+        if shape.jobs {
+            state.traffic = r.number();
         }
         const LABELS: [Label; 4] = [Label::None, Label::Latest, Label::Old, Label::Foreign];
         let unpack = |packed: u16, labels: &mut [Label]| {
@@ -553,6 +565,11 @@ impl Rest {
         let full = if self.nodes[node].disk == Disk::Free { 0 } else { FULL_DISK };
         let here = |key: &KeyCell| u8::from(key.memory[node] != Label::None);
         self.keys.iter().enumerate().fold(full, |m, (k, key)| m | here(key) << k)
+    }
+
+    /// Returns the keys on a node's disk as bits.
+    pub(crate) fn mask_on_disk(&self, node: usize) -> u8 {
+        self.keys.iter().enumerate().fold(0, |m, (k, key)| m | u8::from(key.disk[node] != Label::None) << k)
     }
 }
 

@@ -54,6 +54,7 @@ impl World {
             s.runs(n) && (facts.has_voted || facts.manual != ManualFailover::None)
         };
         if has_work
+            || self.jobs_are_busy(s)
             || retries
             || (0..self.shape.nodes).any(awaits_timer)
             || self.some_election_is(s, &UNDER_WAY)

@@ -24,9 +24,10 @@ impl World {
         facts.routes.route(kind, [key], |_| slot, |&k| s.keys[k].memory[at] != Label::None)
     }
 
-    /// Returns whether a node holds back all writes, because a replica is taking over.
+    /// Returns whether a node holds back all writes, because a replica or the target of a job is taking over.
     pub(crate) fn holds_writes(&self, s: &Rest, node: usize) -> bool {
-        self.contents.facts(s.nodes[node].state).writes_stopped
+        let facts = self.contents.facts(s.nodes[node].state);
+        facts.writes_stopped || facts.writes_paused
     }
 
     /// Returns the legitimate node for a slot. Of all nodes that claim the slot for themselves, it
@@ -132,6 +133,7 @@ impl World {
 
     /// Returns the world after the node has executed and acknowledged the operation.
     fn served(&self, s: &Rest, at: usize, key: usize, op: Op, legitimate: bool) -> Next {
+        let legitimate = legitimate || self.counts_across_shards(s, at, key);
         let mut next = s.next();
         let cell = &mut next.keys[key];
         if legitimate {
@@ -154,15 +156,29 @@ impl World {
             (Op::Write, true) => Label::Latest,
             (Op::Write, false) => Label::Foreign,
         };
-        self.put(&mut next, at, key, own);
+        if self.shape.jobs {
+            self.pay_for_write(&mut next, key, legitimate);
+            self.propagate_change(&mut next, at, key, own, legitimate);
+            self.set_copy(&mut next, at, key, own);
+        } else {
+            self.put(&mut next, at, key, own);
+        }
         next
     }
 
-    /// Sets the copy of a key at a node, in memory and on disk.
+    /// Changes a key at a master, which passes the change on if the world has streams.
     pub(crate) fn put(&self, s: &mut Rest, at: usize, key: usize, label: Label) {
         if self.shape.streams {
             return self.write(s, at, key, label);
         }
+        if self.shape.jobs {
+            self.propagate_change(s, at, key, label, false);
+        }
+        self.set_copy(s, at, key, label);
+    }
+
+    /// Sets the copy of a key at a node, in memory and on disk.
+    pub(crate) fn set_copy(&self, s: &mut Rest, at: usize, key: usize, label: Label) {
         s.keys[key].memory[at] = label;
         if self.shape.disks {
             s.keys[key].disk[at] = label;

@@ -59,6 +59,9 @@ impl World {
         if self.shape.streams {
             self.stream_faults(s, steps);
         }
+        if self.shape.jobs {
+            self.job_faults(s, steps);
+        }
         self.taken_addresses(s, steps);
         self.time_limits(s, steps);
     }
@@ -133,6 +136,9 @@ impl World {
         }
         if self.shape.streams {
             self.lose_memory(&mut base, node, kind == FaultKind::Power);
+        }
+        if self.shape.jobs {
+            self.lose_connections(&mut base, node);
         }
         base.remove(Removal::Crash(node as u8));
         let rest = &mut base.rest;

@@ -87,11 +87,13 @@ impl World {
                 now.may_execute &= has_repeated(node) || !is_reached;
                 now.may_time_out |= !is_reached || !s.runs(node);
             }
-            let is_next = !self.shape.streams || self.unread_entries(s, node).is_some_and(<[_]>::is_empty);
+            let is_next = !self.shape.streams || self.entries_ahead(s, node).is_some_and(<[_]>::is_empty);
+            let is_next =
+                is_next && self.traffic(s).feeds[node].as_ref().is_none_or(|it| it.unread.is_empty());
             if is_online && !has_repeated(node) && is_reached && s.runs(node) && is_next {
                 let mut next = s.next();
                 next.operators[who].repeated |= 1 << node;
-                if !self.shape.streams {
+                if !self.shape.streams && !self.shape.jobs {
                     self.copy_keys(&mut next, node, master);
                 }
                 let what = Move::Repeats { node: node as u8, operator: who as u8 };
@@ -130,6 +132,7 @@ impl World {
         let is_online = self.contents.configs[replica].rules.setslot_is_replicated
             && !facts.shell.awaits_full_sync
             && !s.nodes[replica].life.has_ended()
+            && (!self.shape.jobs || self.traffic(s).feeds[replica].is_some())
             && (!self.shape.streams || self.data(s, replica).link == Link::Up(master));
         is_online.then_some(master.into())
     }

@@ -13,7 +13,10 @@ impl World {
     pub(crate) fn copies_data(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
         let Some(source) = self.source_of_data(s, node) else { return };
         let mut next = s.next();
-        self.copy_keys(&mut next, node, source.into());
+        // In a world with jobs, keys come only with the stream.
+        if !self.shape.jobs {
+            self.copy_keys(&mut next, node, source.into());
+        }
         let at = node as u8;
         if self.contents.facts(s.nodes[node].state).replica_of != Some(source) {
             return steps.add(Move::WrongResync { node: at, there: source }, StepKind::Fair, &mut next);

@@ -84,7 +84,7 @@ impl World {
     pub(crate) fn input_of_data_step(&self, s: &Rest, node: usize, step: DataStep) -> Option<In> {
         match step {
             DataStep::TellsCore => self.news_for_core(s, node),
-            DataStep::Repeats => match self.unread_entries(s, node)?.first()? {
+            DataStep::Repeats => match self.entries_ahead(s, node)?.first()? {
                 Entry::Slots(report) => Some(In::MasterSlots(*report)),
                 Entry::Write(_) => None,
             },
@@ -157,7 +157,8 @@ impl World {
 
     /// Returns whether the budget `writes` allows another write or deletion of a client.
     pub(crate) fn may_write(&self, s: &Rest) -> bool {
-        !self.shape.streams || self.shards(s).requests_left > 0
+        (!self.shape.streams || self.shards(s).requests_left > 0)
+            && (!self.shape.jobs || self.traffic(s).writes_left > 0)
     }
 
     /// Pays for a write or deletion of a client. At a legitimate node it makes all values of the key old.

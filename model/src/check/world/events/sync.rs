@@ -110,14 +110,14 @@ impl World {
 
     /// Returns the entries that a connected replica has not repeated yet. `None` means that it is not
     /// connected, or that its source does not have its offset.
-    pub(crate) fn unread_entries(&self, s: &Rest, node: usize) -> Option<&[Entry]> {
+    pub(crate) fn entries_ahead(&self, s: &Rest, node: usize) -> Option<&[Entry]> {
         let data = self.data(s, node);
         let Link::Up(source) = data.link else { return None };
         self.data(s, source.into()).entries_after(data.stream.offset)
     }
 
     fn repeats(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
-        let Some(&entry) = self.unread_entries(s, node).and_then(<[Entry]>::first) else { return };
+        let Some(&entry) = self.entries_ahead(s, node).and_then(<[Entry]>::first) else { return };
         let (mut next, doing) = (s.next(), (DataStep::Repeats.at(node), StepKind::Fair));
         self.tried.property_tested("S17");
         self.repeat(&mut next, node, entry);
@@ -176,7 +176,7 @@ impl World {
         counts: impl Fn(Entry) -> bool,
     ) -> bool {
         self.data(s, replica).link.source() == Some(master)
-            && self.unread_entries(s, replica).is_some_and(|unread| !unread.iter().copied().any(counts))
+            && self.entries_ahead(s, replica).is_some_and(|unread| !unread.iter().copied().any(counts))
     }
 
     pub(crate) fn disconnect_replicas(&self, s: &mut Rest, source: usize) {

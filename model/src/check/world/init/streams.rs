@@ -119,7 +119,7 @@ impl World {
     }
 
     fn first_repeat(&self, s: &mut Rest, node: usize) {
-        let entry: Option<Entry> = self.unread_entries(s, node).and_then(<[Entry]>::first).copied();
+        let entry: Option<Entry> = self.entries_ahead(s, node).and_then(<[Entry]>::first).copied();
         entry.into_iter().for_each(|entry| self.repeat(s, node, entry));
     }
 

@@ -21,6 +21,8 @@ use crate::types::slot::Slot;
 pub(crate) struct Executed {
     pub(crate) timers: BTreeSet<Timer>,
     pub(crate) writes_stopped: bool,
+    /// Whether a job has paused all writes.
+    pub(crate) writes_paused: bool,
     /// The table with which clients are routed.
     pub(crate) routes: Version,
     /// What the replicas were told of this master's slots.
@@ -63,6 +65,7 @@ impl Executed {
         Self {
             timers: state.armed_timers().collect(),
             writes_stopped: state.successor().is_some(),
+            writes_paused: state.jobs_pause_writes(),
             routes: Version::Current,
             told: Version::Current,
             master: me.master.filter(|_| me.is_replica()),
@@ -143,6 +146,8 @@ impl Executed {
                 true => "takes its writes for stopped, but no effect has stopped them".into(),
                 false => "takes its writes for allowed, but an effect has stopped them".into(),
             }
+        } else if self.writes_paused != implied.writes_paused {
+            "and its effects disagree on whether a job has paused its writes".into()
         } else if let Some(&missing) = implied.timers.difference(&self.timers).next() {
             format!("waits for a timer that no effect has armed: {}", timer(missing))
         } else if let Some(&left) = self.timers.difference(&implied.timers).next() {

@@ -2,13 +2,14 @@
 //! called a *content*. Each step of a content is computed once, by `shell.rs`.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use super::edit::Edit;
 use super::nodes_conf::NodesConf;
 use crate::check::explore::{Interner, Mix, Table};
 use crate::check::scenario::Scenario;
+use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::{
     HeaderContent, In, Outcome, Pick, Shell, by_ip, placeholder_number, position_of,
 };
@@ -17,6 +18,7 @@ use crate::check::world::verdict::tried::Answers;
 use crate::config::Config;
 use crate::input::{Input, Timer};
 use crate::message::Message;
+use crate::migration::JobCommand;
 use crate::protocol::election::Validity;
 use crate::protocol::manual_failover::ManualFailover;
 use crate::protocol::own_slots::OwnSlots;
@@ -43,6 +45,8 @@ pub(crate) struct Facts {
     pub(crate) timers: Vec<Timer>,
     /// Whether an effect has stopped all writes.
     pub(crate) writes_stopped: bool,
+    /// Whether an effect of a job has paused all writes.
+    pub(crate) writes_paused: bool,
     /// Peers that are PFAIL or FAIL.
     pub(crate) suspects: u8,
     /// Peers about which it has failure reports.
@@ -97,6 +101,9 @@ pub(crate) struct Contents {
     pub(crate) key_slots: Vec<u16>,
     /// The input of each command in the scripts.
     pub(crate) commands: Vec<Input>,
+    /// The commands of atomic migrations, by their numbers. `commands` has placeholders for them.
+    pub(crate) job_commands: BTreeMap<u16, JobCommand>,
+    pub(crate) job_inputs: Interner<ForJobs>,
     epoch_capacity: u64,
     /// For each node, whether it is no candidate if it has not reached its master since its start.
     pub(crate) starts_outdated: Vec<bool>,
@@ -130,6 +137,8 @@ impl Contents {
             configs,
             key_slots: scenario.keys.iter().map(|k| k.slot).collect(),
             commands: Vec::new(),
+            job_commands: BTreeMap::new(),
+            job_inputs: Interner::new(),
             epoch_capacity: scenario.options.epoch_capacity,
             // The age of its data has no bound, so the durations do not matter.
             starts_outdated: (0..scenario.nodes.len())
@@ -268,6 +277,7 @@ impl Contents {
                 None => state.armed_timers().collect(),
             },
             writes_stopped: differing.map_or(state.successor().is_some(), |shell| shell.writes_stopped),
+            writes_paused: differing.map_or(state.jobs_pause_writes(), |shell| shell.writes_paused),
             suspects: mask(&|p| p.is_pfail() || p.is_fail()),
             reported: mask(&|p| !p.reports.is_empty()),
             held_fail: mask(&|p| p.is_fail() && p.is_master() && p.slot_count > 0),

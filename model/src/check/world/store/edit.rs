@@ -177,6 +177,8 @@ pub(crate) enum Bound {
     AnsweredUpdate,
     /// The greatest offset of a stream, or the number of writes.
     Offset,
+    /// The length of a stream in a world with an atomic migration.
+    Traffic,
 }
 
 impl Bound {
@@ -185,6 +187,7 @@ impl Bound {
         match self {
             Self::Epoch => "epoch",
             Self::Link => "link capacity",
+            Self::Traffic => "length of a stream",
             Self::Offset => "offset capacity",
             Self::AbandonedRequests => "requests astray",
             Self::AnsweredUpdate => "an answer to an UPDATE that is settled at once",

@@ -10,3 +10,4 @@ pub(super) mod memo;
 pub(super) mod messages;
 pub(super) mod nodes_conf;
 pub(super) mod successors;
+pub(super) mod traffic;

@@ -85,6 +85,9 @@ impl Events<'_> {
         if self.world.shape.streams && self.world.shards(next).is_beyond {
             return self.cut(what, kind, Bound::Offset, next);
         }
+        if self.world.shape.jobs && self.world.traffic(next).is_beyond() {
+            return self.cut(what, kind, Bound::Traffic, next);
+        }
         next.tidy(self.world.shape);
         if self.needs_silence {
             next.only(Only::Silence);

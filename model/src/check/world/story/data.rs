@@ -22,7 +22,7 @@ impl World {
             DataStep::DropsData => format!("has received the dump of {source}, and drops its own data"),
             DataStep::LoadsDump => "has loaded the dump".into(),
             DataStep::Repeats => {
-                let entry = self.unread_entries(s, node.into()).and_then(<[Entry]>::first);
+                let entry = self.entries_ahead(s, node.into()).and_then(<[Entry]>::first);
                 let write = entry.and_then(|entry| self.first_write_in_words(s, entry.writes()));
                 format!("gets {} from {source}", write.as_deref().unwrap_or("a report of slots"))
             }

@@ -91,7 +91,8 @@ pub enum Deed {
 }
 
 impl World {
-    /// Returns what a step means for the nodes.
+    /// Returns what a step means for the nodes. In a world with an atomic migration, ask
+    /// [`World::job_deed`] first.
     pub fn deed(&self, s: &WorldState, step: &Step) -> Deed {
         let n = usize::from;
         let transfer = |t: u8| s.transfers[n(t)];
@@ -179,6 +180,7 @@ impl World {
             Move::Fail { node, subject, .. } => Deed::ToldFail { node: n(node), subject: n(subject) },
             Move::SendHeader { .. }
             | Move::Data { .. }
+            | Move::Job(_)
             | Move::BeforeSleep { .. }
             | Move::ReplicaJoins { .. }
             | Move::WaitIsOver { .. }

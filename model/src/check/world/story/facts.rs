@@ -154,6 +154,7 @@ impl World {
         for item in s.messages.iter() {
             all.push(format!("on {}: {}", self.connection_of(item.link), self.tell_item(item.what)));
         }
+        all.extend(self.traffic_under_way(s));
         all
     }
 
@@ -243,12 +244,15 @@ impl World {
         if self.contents.facts(cell.state).shell.awaits_full_sync {
             list.condition("", "waiting for the data of its master");
         }
-        for field in state.added_fields().filter(|field| !matches!(field.name, "shards" | "shard_draws")) {
+        for field in
+            state.added_fields().filter(|field| !matches!(field.name, "shards" | "shard_draws" | "jobs"))
+        {
             if let Some(value) = field.value {
                 list.condition(field.name.replace('_', " "), self.with_names(value));
             }
         }
         list.0.extend(self.data_facts(s, node));
+        list.0.extend(self.job_facts(s, node));
         list.0
     }
 
@@ -270,8 +274,13 @@ impl World {
 
     /// Writes a value with the names that the scenario gives to the nodes.
     fn with_names(&self, value: &dyn fmt::Debug) -> String {
+        self.with_names_in(&format!("{value:-?}"))
+    }
+
+    /// Replaces the protocol names of nodes in a text by their names in the scenario.
+    pub(crate) fn with_names_in(&self, text: &str) -> String {
         let ids = (0..self.shape.nodes).map(crate::check::world::node_id);
-        ids.fold(format!("{value:-?}"), |text, id| text.replace(id.as_str(), &self.named(&id)))
+        ids.fold(text.into(), |text: String, id| text.replace(id.as_str(), &self.named(&id)))
     }
 
     /// Adds what a node has recorded of itself and of others, and its current epoch.

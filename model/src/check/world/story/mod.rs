@@ -4,6 +4,8 @@
 mod data;
 pub(super) mod deeds;
 pub(super) mod facts;
+pub(super) mod job_deeds;
+mod jobs;
 pub(super) mod print;
 
 use std::collections::HashSet;
@@ -72,7 +74,7 @@ pub struct Arrow {
     pub to: usize,
     /// The node that opened the connection.
     pub opener: usize,
-    /// Whether it is the connection of a MIGRATE, and not one of the cluster bus.
+    /// Whether it is the connection of a MIGRATE or of a job, and not one of the cluster bus.
     pub is_migrate: bool,
 }
 
@@ -149,7 +151,10 @@ impl World {
         let (changes, sent) = self.scene(from).changes(&scene);
         Event {
             text: self.text_of(from, &step.action),
-            arrow: arrow(from, step.action.what),
+            arrow: match step.action.what {
+                Move::Job(step) => self.arrow_of_job(from, step),
+                what => arrow(from, what),
+            },
             is_fault: step.kind == StepKind::Fault,
             is_deciding: false,
             changes,

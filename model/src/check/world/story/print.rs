@@ -227,6 +227,7 @@ impl World {
                     n(there)
                 )
             }
+            Move::Job(step) => self.tell_job_step(s, step),
             Move::Data { node, step } => self.tell_data_step(s, node, step),
             Move::Resync { node } => format!("{} takes over its master's data", n(node)),
         }
@@ -269,7 +270,7 @@ impl World {
         };
         let acted = self.acted(s, s, Move::Command { operator });
         let refused = refused(acted.and_then(|acted| self.outcome(acted).refused.clone()));
-        let family = if matches!(input, Input::Command { .. }) { "CLUSTER " } else { "" };
+        let family = if matches!(input, Input::Publish { .. }) { "" } else { "CLUSTER " };
         let (who, node) = (self.operator(operator), &self.scenario.nodes[*at].name);
         format!("{who} at {node}: {family}{text}{refused}")
     }

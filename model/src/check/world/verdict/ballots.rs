@@ -87,8 +87,12 @@ impl World {
         let elsewhere =
             |key: &KeyCell| (0..self.shape.nodes).any(|n| n != master && key.memory[n] == Label::Latest);
         let taken = |slot: u16| new.own >> slot & 1 == 1;
-        let keys = next.keys.iter_mut().zip(&self.scenario.keys);
-        for (key, _) in keys.filter(|(key, k)| taken(k.slot) || imported(k.slot) && !elsewhere(key)) {
+        for (k, spec) in self.scenario.keys.iter().enumerate() {
+            let is_moved = self.shape.jobs && !self.may_be_lag(before, next, (master, node), k);
+            let key = &mut next.keys[k];
+            if is_moved || !(taken(spec.slot) || imported(spec.slot) && !elsewhere(key)) {
+                continue;
+            }
             let (there, here) = (key.memory[master], key.memory[node]);
             let was_last = there == if key.written { Label::Latest } else { Label::None };
             if is_agreed || !was_last || there == here || key.confirmed {
@@ -96,15 +100,16 @@ impl World {
             }
             self.tried.write_excused();
             key.written = here != Label::None;
-            let kept = here;
-            for copy in key.memory.iter_mut().chain(&mut key.disk) {
-                *copy = match *copy {
-                    Label::Latest => Label::Old,
-                    copy if copy == kept && copy != Label::None => Label::Latest,
-                    copy => copy,
-                };
-            }
+            let relabel = |copy: Label| match copy {
+                Label::Latest => Label::Old,
+                copy if copy == here && copy != Label::None => Label::Latest,
+                copy => copy,
+            };
+            key.memory.iter_mut().chain(&mut key.disk).for_each(|copy| *copy = relabel(*copy));
             key.memory[node] = if here == Label::None { Label::None } else { Label::Latest };
+            if self.shape.jobs {
+                self.change_traffic(next, |traffic| traffic.relabel(k, relabel));
+            }
         }
     }
 

@@ -30,7 +30,7 @@ impl World {
             let data = self.data(s, node);
             let Link::Up(source) = data.link else { return None };
             let (replica, master) = (self.name(node as u8), self.name(source));
-            let Some(unread) = self.unread_entries(s, node) else {
+            let Some(unread) = self.entries_ahead(s, node) else {
                 return Some(format!("{replica} follows {master} at an offset that {master} does not have"));
             };
             let later = unread.iter().fold(0, |writes, entry| writes | entry.writes());

@@ -9,6 +9,8 @@ use crate::check::explore::Property;
 use crate::check::properties::{self as named, Cluster, Copy, KeyView, NodeStep, NodeView, Violation};
 use crate::check::questions::Asks;
 use crate::check::scenario::ScriptStep;
+use crate::check::world::events::feeds::FeedStep;
+use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::links::{is_reply, source, target};
 use crate::check::world::shell::{In, OF_ELECTIONS, Outcome, S5_APPLIES, S10_APPLIES, Taken, WRONG};
 use crate::check::world::state::{Actor, Label, Life, Rest, WorldState};
@@ -158,6 +160,8 @@ impl World {
     /// Judges a state by a property.
     fn judge(&self, s: &Rest, name: &str, property: OfCluster) -> Violation {
         let found = self.with_cluster(s, |all| of_each(all, name, property));
+        let found =
+            found.or_else(|| (self.shape.jobs && name == "L5").then(|| self.left_by_jobs(s)).flatten());
         found.map(|text| if name == "L4" && self.lacks_election(s) { text + OUT_OF_ELECTIONS } else { text })
     }
 
@@ -328,6 +332,10 @@ impl World {
     }
 
     fn s10(&self, from: &WorldState, step: &Step, to: &WorldState) -> Violation {
+        if self.shape.jobs {
+            let mut all = self.acted_in(from, to, step.what).into_iter();
+            return all.find_map(|acted| self.deletes_needed_key(from, to, acted.actor.at));
+        }
         if (0..self.shape.keys).all(|k| from.keys[k].memory == to.keys[k].memory) {
             return None;
         }
@@ -387,12 +395,19 @@ impl World {
                 }
             }
             Move::Data { node, step } => (usize::from(node), self.input_of_data_step(s, node.into(), step)?),
+            Move::Job(step) => self.input_of_job_step(s, step)?,
             Move::Fault(incident) => self.input_of_fault(s, incident)?,
             Move::Restart { node } => (usize::from(node), In::Restart(s.nodes[usize::from(node)].saved)),
             _ => return None,
         };
         let restarted = matches!(what, Move::Restart { .. });
-        let mask = if restarted { to.key_mask(at) } else { s.key_mask(at) };
+        let mask = match what {
+            // The node handles its input with the keys that it has just loaded.
+            Move::Job(JobStep::Feed { step: FeedStep::Syncs(master), .. }) => s.key_mask(master.into()),
+            Move::Restart { .. } if self.shape.jobs => s.mask_on_disk(at),
+            _ if restarted => to.key_mask(at),
+            _ => s.key_mask(at),
+        };
         Some(Acted { actor: Actor { mask, ..s.actor(at) }, input })
     }
 

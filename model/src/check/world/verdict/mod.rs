@@ -7,6 +7,7 @@ pub(super) mod data;
 pub(super) mod effects;
 pub(super) mod findings;
 pub(super) mod for_stateright;
+mod jobs;
 pub(super) mod judge;
 pub(super) mod moment;
 mod served;

@@ -106,6 +106,8 @@ impl At<'_> {
             Fact::Owner => self.named(state.owner(slot()).map(|p| &p.id)),
             Fact::Importing => self.named(state.importing().get(&slot())),
             Fact::Migrating => self.named(state.migrating().get(&slot())),
+            Fact::HasJob => state.jobs().iter().any(|job| job.slots.contains(slot())).into(),
+            Fact::PausesWrites => facts.writes_paused.into(),
             Fact::Has => (self.s.keys[with].memory[node] != Label::None).into(),
             Fact::Copy => self.s.keys[with].memory[node] as i64,
             Fact::Serves => (life == Life::Up && self.serves(node, with)).into(),

@@ -37,6 +37,8 @@ pub(crate) struct Tried {
     spent: [AtomicBool; MAX_BUDGETS],
     /// Whether an acknowledged write was lost that S6m excuses.
     excused: AtomicBool,
+    /// Whether the target of an atomic migration has taken slots.
+    handed_over: AtomicBool,
     /// Whether a replica has asked for votes.
     asked: AtomicBool,
     /// Whether a replica has won an election.
@@ -78,6 +80,10 @@ impl Tried {
 
     pub(crate) fn budget_spent(&self, budget: usize) {
         set(&self.spent[budget]);
+    }
+
+    pub(crate) fn slots_handed_over(&self) {
+        set(&self.handed_over);
     }
 
     pub(crate) fn write_excused(&self) {
@@ -199,6 +205,9 @@ impl World {
                 );
                 all.insert(name.clone(), what);
             }
+        }
+        if self.shape.jobs && !is(&self.tried.handed_over) {
+            all.insert("atomic migration".into(), "no atomic migration moves a slot in any run".into());
         }
         self.untried_steps(&mut all);
         for operator in (0..self.shape.operators).filter(|&n| !is(&self.tried.finished[n])) {

@@ -1,0 +1,60 @@
+//! The part of a node's shell that gives inputs to its jobs. The node never has to wait for itself:
+//! a snapshot, a drained buffer and the end of a turn are part of the step that causes them.
+
+use crate::config::{Config, Keyspace};
+use crate::effect::Effects;
+use crate::migration::{JobEffect, JobInput, JobName, JobTimer, Message, Notice};
+use crate::state::NodeState;
+
+/// What the jobs of a node handle in one step of a world.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum ForJobs {
+    Input(JobInput),
+    /// [`Message::Applied`] arrives, and the process stalls until the time of the pause is over.
+    Stall(JobName),
+}
+
+/// A node in one step, with all that the step has emitted so far.
+pub(super) struct Stepping<'a> {
+    pub(super) node: &'a mut NodeState,
+    pub(super) config: &'a Config,
+    pub(super) keys: &'a dyn Keyspace,
+    pub(super) effects: &'a mut Effects,
+    pub(super) job_effects: &'a mut Vec<JobEffect>,
+}
+
+impl Stepping<'_> {
+    pub(super) fn handle(&mut self, input: &ForJobs) {
+        match input {
+            ForJobs::Input(input) => self.give(input.clone()),
+            &ForJobs::Stall(job) => {
+                self.give(JobInput::Received { job, message: Message::Applied });
+                self.give(JobInput::Timer { job, timer: JobTimer::Pause });
+            }
+        }
+    }
+
+    /// Loads the append-only file of a process that has ended in the state `before`. The file has the
+    /// imports of Valkey. Redis writes no task into it.
+    pub(super) fn load_files(&mut self, before: &NodeState) {
+        let mut notices = before.job_notices();
+        notices.retain(|notice| matches!(notice, Notice::Importing { .. }));
+        if !notices.is_empty() {
+            self.give(JobInput::Loaded(notices));
+        }
+    }
+
+    /// Lets all jobs go on that wait for the node itself, and collects the effects of the last step.
+    pub(super) fn finish(&mut self) {
+        self.job_effects.append(&mut self.node.take_job_effects());
+        if self.node.jobs().iter().any(|job| job.waits_for().is_some()) {
+            self.node.proceed_promptly(self.config, self.keys, self.effects);
+            self.job_effects.append(&mut self.node.take_job_effects());
+        }
+    }
+
+    fn give(&mut self, input: JobInput) {
+        self.node.job_step(self.config, input, self.keys, self.effects);
+        self.job_effects.append(&mut self.node.take_job_effects());
+    }
+}

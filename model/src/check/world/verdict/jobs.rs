@@ -1,0 +1,110 @@
+//! What the properties mean in a world with jobs. There, a slot changes its owner without an election,
+//! and nodes keep copies of keys that they do not serve.
+
+use crate::check::properties::Violation;
+use crate::check::world::state::{Label, Life, Rest};
+use crate::check::world::{World, node_id};
+use crate::types::slot::Slot;
+
+impl World {
+    /// Returns whether a write at a node counts as acknowledged although the node is not legitimate.
+    /// It does if the legitimate node is of another shard: a migration must not lose a write, whichever
+    /// side has the greater epoch. Only a master that its own replica has replaced may lose writes.
+    pub(crate) fn counts_across_shards(&self, s: &Rest, node: usize, key: usize) -> bool {
+        let legitimate = self.legitimate(s, Slot::new(self.scenario.keys[key].slot));
+        self.shape.jobs
+            && legitimate.is_some_and(|it| self.scenario.shard_of(it) != self.scenario.shard_of(node))
+    }
+
+    /// Returns whether lag can explain that a promoted replica differs from its master in a key. It
+    /// cannot if the master had given the slot away, or if the promotion itself deletes the key.
+    pub(crate) fn may_be_lag(
+        &self,
+        before: &Rest,
+        after: &Rest,
+        (master, replica): (usize, usize),
+        key: usize,
+    ) -> bool {
+        let spec = &self.scenario.keys[key];
+        let facts = self.contents.facts(before.nodes[master].state);
+        let had_slot =
+            facts.own >> spec.slot & 1 == 1 || facts.state.importing().contains_key(&Slot::new(spec.slot));
+        had_slot && before.keys[key].memory[replica] == after.keys[key].memory[replica]
+    }
+
+    /// The part of L5 that is about jobs. If exactly one running node claims a slot, no running node
+    /// has a job for it. No replica keeps a key that its master lacks, and no master keeps a key of a
+    /// slot that it neither owns nor imports.
+    pub(crate) fn left_by_jobs(&self, s: &Rest) -> Violation {
+        let running = || (0..self.shape.nodes).filter(|&node| s.nodes[node].life == Life::Up);
+        let facts = |node: usize| self.contents.facts(s.nodes[node].state);
+        let claims = |node: usize, slot: Slot| facts(node).own >> slot.index() & 1 == 1;
+        let is_settled = |slot: &Slot| running().filter(|&node| claims(node, *slot)).count() == 1;
+        // A replica hears nothing more from a master that is gone. L4 asks for its promotion.
+        let is_orphan = |node: usize| {
+            facts(node).replica_of.is_some_and(|master| s.nodes[usize::from(master)].life != Life::Up)
+        };
+        running().filter(|&node| !is_orphan(node)).find_map(|node| {
+            let (name, state) = (self.name(node as u8), &facts(node).state);
+            // Redis keeps a failed export, which does nothing any more.
+            let mut jobs = state.jobs().iter().filter(|job| !is_only_listed(job));
+            let open = jobs.find_map(|job| Some((job.slots.iter().find(is_settled)?, job.stage.name())));
+            if let Some((slot, stage)) = open {
+                return Some(format!("{name} still has a job for slot {slot}, in the state `{stage}`"));
+            }
+            self.scenario.keys.iter().zip(&s.keys).find_map(|(spec, key)| {
+                let slot = Slot::new(spec.slot);
+                let belongs = match facts(node).replica_of {
+                    Some(master) => key.memory[usize::from(master)] != Label::None,
+                    None => claims(node, slot) || state.importing().contains_key(&slot),
+                };
+                (key.memory[node] != Label::None && !belongs && is_settled(&slot)).then(|| {
+                    format!("{name} keeps {}, a key of slot {slot}, which it does not serve", spec.name)
+                })
+            })
+        })
+    }
+
+    /// S10 for a step in which a node deletes keys. It may delete the latest value of a key only if a
+    /// node has it that claims the slot, or that can replace a dead node which does. A node that cleans
+    /// up after an import is not to blame if the shard of the owner is dead.
+    pub(crate) fn deletes_needed_key(&self, from: &Rest, to: &Rest, node: usize) -> Violation {
+        let facts = |s: &Rest, n: usize| self.contents.facts(s.nodes[n].state);
+        let lives = |n: usize| to.nodes[n].life != Life::Dead;
+        let nodes = || 0..self.shape.nodes;
+        if facts(from, node).replica_of.is_some() && facts(to, node).replica_of.is_some() {
+            return None;
+        }
+        self.scenario.keys.iter().enumerate().find_map(|(k, spec)| {
+            let was_down = from.nodes[node].life.has_ended();
+            let had = if was_down { from.keys[k].disk[node] } else { from.keys[k].memory[node] };
+            if had != Label::Latest || to.keys[k].memory[node] != Label::None || !to.keys[k].written {
+                return None;
+            }
+            let claims = |s: &Rest, n: usize| facts(s, n).own >> spec.slot & 1 == 1;
+            let asks = |owner: usize, n: usize| {
+                facts(to, owner).state.migrating().get(&Slot::new(spec.slot)) == Some(&node_id(n))
+            };
+            let stands_for = |n: usize, owner: usize| match lives(owner) {
+                true => n == owner || asks(owner, n),
+                false => facts(to, n).replica_of == Some(owner as u8),
+            };
+            let mut owners = nodes().filter(|&n| claims(to, n));
+            let has_it = |n: usize| lives(n) && to.keys[k].memory[n] == Label::Latest;
+            let is_kept = owners.clone().any(|owner| nodes().any(|n| has_it(n) && stands_for(n, owner)));
+            let is_other_shard = |owner: usize| facts(from, node).replica_of != Some(owner as u8);
+            let is_cleanup = !claims(from, node)
+                && owners.clone().next().is_some()
+                && owners.all(|owner| !lives(owner) && is_other_shard(owner));
+            (!is_kept && !is_cleanup).then(|| {
+                let (name, slot) = (self.name(node as u8), spec.slot);
+                format!("{name} deletes {}, whose latest value is not where slot {slot} is served", spec.name)
+            })
+        })
+    }
+}
+
+/// Returns whether a job has ended, and stays only so that an operator can read its error.
+fn is_only_listed(job: &crate::migration::Job) -> bool {
+    job.stage == crate::migration::Stage::Failed && job.role == crate::migration::Role::Source
+}
