@@ -17,6 +17,7 @@ impl NodeState {
         name: JobName,
         source: NodeId,
         slots: &SlotSet,
+        cx: &StepContext<'_>,
     ) -> Result<(), Refusal> {
         self.may_migrate()?;
         if self.peer(&source).is_none() {
@@ -31,6 +32,7 @@ impl NodeState {
         if owner != source {
             return Err("Target node does not agree about current slot ownership".into());
         }
+        self.require_no_keys(&slots, cx)?;
         self.emit(JobEffect::Accept(name));
         self.emit(JobEffect::Send { job: name, message: Message::Established });
         self.emit(JobEffect::TellReplicas(Notice::Importing { job: name, slots: slots.clone() }));
@@ -85,15 +87,19 @@ impl NodeState {
 
     /// Ends an import of Valkey. After a failure a master deletes the keys of the job's slots that it
     /// does not own. A replica that is promoted fails the imports that it tracks. So it deletes the
-    /// keys, even if its master had taken the slots (H02).
+    /// keys, even if its master had taken the slots (H02). With `import_assertions_abort`, a master
+    /// crashes if it has to tell its replicas of the end while its writes are paused (H75).
     ///
     /// - **Source**: none, Redis 7.0 has no such rule. Valkey: `finishSlotMigrationJob`
-    /// - **Switches**: `exports_slots`
+    /// - **Switches**: `exports_slots`, `import_assertions_abort`
     fn end_import(&mut self, job: &Job, end: End, message: &str, cx: &StepContext<'_>) {
         if job.role == Role::Target {
             self.emit(JobEffect::Close(job.name));
         }
         if self.is_master() {
+            if cx.config.rules.import_assertions_abort && !self.reads_imports() {
+                self.emit(JobEffect::Abort("!isPausedActions(PAUSE_ACTION_REPLICA)".into()));
+            }
             let success = end == End::Success;
             if !success {
                 self.delete_keys(self.foreign_slots(&job.slots), cx);
@@ -138,10 +144,22 @@ impl NodeState {
     }
 
     /// Notes an import of my master. The notice is ignored unless I know one node as the owner of all
-    /// its slots. The keys arrive in any case.
-    pub(super) fn track_import(&mut self, name: JobName, slots: &SlotSet) {
+    /// its slots, and have no key in them. The keys of the import arrive in any case.
+    pub(super) fn track_import(&mut self, name: JobName, slots: &SlotSet, cx: &StepContext<'_>) {
         let Ok(slots) = self.own_sized(slots) else { return };
-        if self.sole_owner(&slots).is_ok() && self.is_new_import(name, &slots).is_ok() {
+        if self.sole_owner(&slots).is_ok()
+            && self.is_new_import(name, &slots).is_ok()
+            && self.require_no_keys(&slots, cx).is_ok()
+        {
+            self.load_import(name, &slots);
+        }
+    }
+
+    /// Notes an import that a full copy of the data names.
+    pub(super) fn load_import(&mut self, name: JobName, slots: &SlotSet) {
+        if let Ok(slots) = self.own_sized(slots)
+            && self.is_new_import(name, &slots).is_ok()
+        {
             self.add_job(Job { name, role: Role::Tracking, peer: None, slots, stage: Stage::OnPrimary });
         }
     }
@@ -155,6 +173,16 @@ impl NodeState {
 
     pub(super) fn imports(&self) -> impl Iterator<Item = &Job> {
         self.jobs().iter().filter(|job| job.role != Role::Source && !job.stage.is_of_redis())
+    }
+
+    /// Refuses an import into slots that have keys. With `import_assertions_abort` the node crashes
+    /// instead (H74).
+    fn require_no_keys(&mut self, slots: &SlotSet, cx: &StepContext<'_>) -> Result<(), Refusal> {
+        let Some(slot) = slots.iter().find(|slot| self.has_keys(*slot, cx)) else { return Ok(()) };
+        if cx.config.rules.import_assertions_abort {
+            self.emit(JobEffect::Abort("!ht || hashtableSize(ht) == 0".into()));
+        }
+        Err(format!("Target node already has keys in slot {slot}").into())
     }
 
     /// Refuses a second import of a slot. Unlike Valkey, it also refuses a name that is in use.

@@ -83,10 +83,12 @@ impl NodeState {
     fn with_jobs(&mut self, cx: &mut StepContext<'_>, change: impl FnOnce(&mut Self, &mut StepContext<'_>)) {
         let start = cx.out.0.len();
         let was_paused = self.jobs_pause_writes();
+        (self.scratch.successor, self.scratch.has_news) = (None, false);
         change(self, cx);
         self.trim_and_start(cx);
         self.report_pause(was_paused);
         self.before_sleep(start, cx);
+        self.announce_changes(start, cx);
         if core::mem::take(&mut self.scratch.routes_changed) {
             cx.out.push(Effect::RoutesChanged);
         }
@@ -125,7 +127,14 @@ impl NodeState {
                 self.fail_imports("Full resynchronization occurred", cx);
                 self.master_has_no_task();
                 self.jobs.to_trim.clear();
-                notices.into_iter().for_each(|notice| self.notice(notice, cx));
+                for notice in notices {
+                    match notice {
+                        Notice::Importing { job, slots } if cx.config.rules.exports_slots => {
+                            self.load_import(job, &slots)
+                        }
+                        notice => self.notice(notice, cx),
+                    }
+                }
             }
             JobInput::Flushed => {
                 // The keys are gone already, so a trim has nothing to do.
@@ -167,7 +176,7 @@ impl NodeState {
         let rules = &cx.config.rules;
         match message {
             Message::Establish { job, source, slots } if rules.exports_slots => {
-                self.establish(job, source, &slots)
+                self.establish(job, source, &slots, cx)
             }
             Message::Sync { job, target, slots } if rules.imports_slots => self.sync(job, target, &slots),
             _ => Err("syntax error".into()),
@@ -177,7 +186,7 @@ impl NodeState {
     fn notice(&mut self, notice: Notice, cx: &mut StepContext<'_>) {
         let rules = &cx.config.rules;
         match notice {
-            Notice::Importing { job, slots } if rules.exports_slots => self.track_import(job, &slots),
+            Notice::Importing { job, slots } if rules.exports_slots => self.track_import(job, &slots, cx),
             Notice::Finished { job, success } => self.finish_tracking(job, success),
             Notice::Task(task) if rules.imports_slots => self.track_task(task),
             Notice::Importing { .. } | Notice::Task(_) => {}

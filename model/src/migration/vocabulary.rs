@@ -270,6 +270,9 @@ pub enum JobEffect {
     DeleteKeys(SlotSet),
     /// Write a notice into the replication stream.
     TellReplicas(Notice),
+    /// End the process at once, and execute no other effect of this step: an assertion of the server
+    /// has failed, with this text. Only a node with `import_assertions_abort` emits it.
+    Abort(Box<str>),
     /// A job has ended.
     Ended {
         /// The job, in its last stage.

@@ -241,6 +241,10 @@ switches! {
     "Atomic slot migration" {
         /// A node has Valkey's atomic migration: CLUSTER MIGRATESLOTS at the source (valkey #1949).
         exports_slots: off off, changed [valkey(9, 0, 0)];
+        /// The target of Valkey's migration crashes by a failed assertion if it has a key in a slot of a
+        /// new import (H74), or if an import ends while its writes are paused (H75). If it is off, it
+        /// refuses such an import, and an import may end during a pause.
+        import_assertions_abort: off off, changed [valkey(9, 0, 0)];
         /// A node has Redis's atomic migration: CLUSTER MIGRATION IMPORT at the target (redis #14414).
         imports_slots: off off, changed [redis(8, 4, 0)];
         /// The source of Redis's migration checks the time limit of its pause before it ends the
