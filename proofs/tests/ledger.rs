@@ -114,6 +114,7 @@ ledger! {
         abort_during_ask: ("abort-during-ask", 1, 23, 8, "S6 6, S7 7"),
         migration_late_ask: ("migration-late-ask", 0, 136, 17, "L5 12, S7 12, S8 12"),
         migration_equal_epochs: ("migration-equal-epochs", 0, 728, 17, "L1 9, L2 9, S9 3"),
+        migration_forgotten_epoch: ("migration-forgotten-epoch", 0, 1_758, 26, "S10 15"),
         migration_new_epoch: ("migration-new-epoch", 0, 2_053, 24, "L1 18, L2 18, S10 14, S6 18"),
         migration_stale_header: ("migration-stale-header", 1, 64_682, 31, "L1 19, L2 19, S10 16, S6 19"),
         migration_bystander: ("migration-bystander", 0, 472, 19, "L1 13, L2 13, S10 13, S6 13"),

@@ -57,15 +57,24 @@ fn counterexamples_of_all_other_worlds() {
     retrace(|world| !is_about_gossip(world) && !is_about_migrations(world));
 }
 
-/// Findings that no public list has are in a folder with their counterexample.
+/// A finding with a page is in a folder with its counterexample, or with a script that repeats it.
 #[test]
 fn findings_have_the_counterexamples_of_their_worlds() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+    let page = fs::read_to_string(docs.join("findings.md")).expect("docs/findings.md");
     let mut compared = 0;
     for finding in
         fs::read_dir(docs.join("findings")).expect("docs/findings").map(|e| e.expect("an entry").path())
     {
-        let text = fs::read_to_string(finding.join("counterexample.txt")).expect("a counterexample");
+        if !finding.is_dir() {
+            continue;
+        }
+        let name = finding.file_name().expect("a name").to_string_lossy().into_owned();
+        assert!(page.contains(&format!("(findings/{name}/README.md)")), "findings.md does not name {name}");
+        let Ok(text) = fs::read_to_string(finding.join("counterexample.txt")) else {
+            assert!(finding.join("repeat.sh").exists(), "{name} has no counterexample and no script");
+            continue;
+        };
         let told = &read(&text).expect("a text")[0];
         let (world, property) = (told.world.as_deref().expect("a world"), &told.properties[0].0);
         let stored = docs.join(format!("counterexamples/{world}/{property}.txt"));

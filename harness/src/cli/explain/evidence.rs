@@ -8,10 +8,11 @@ use super::{Entry, FINDINGS, HAZARDS, entries, row, sections};
 const REPLAYED: &str = include_str!("../../../../docs/replayed.md");
 
 /// The pages of findings, each with the name of its directory.
-const PAGES: [(&str, &str); 13] = [
+const PAGES: &[(&str, &str)] = &[
     ("dead-master", include_str!("../../../../docs/findings/dead-master/README.md")),
     ("demoted-voter", include_str!("../../../../docs/findings/demoted-voter/README.md")),
     ("epoch-not-known", include_str!("../../../../docs/findings/epoch-not-known/README.md")),
+    ("forgotten-epoch", include_str!("../../../../docs/findings/forgotten-epoch/README.md")),
     ("forgotten-mark", include_str!("../../../../docs/findings/forgotten-mark/README.md")),
     ("forgotten-pause", include_str!("../../../../docs/findings/forgotten-pause/README.md")),
     ("forgotten-voter", include_str!("../../../../docs/findings/forgotten-voter/README.md")),
@@ -86,7 +87,7 @@ fn of_hazard(hazard: Entry) -> Trouble {
 }
 
 fn of_finding(title: &str, text: &str) -> Trouble {
-    let page = PAGES.into_iter().find(|(name, _)| text.contains(&format!("findings/{name}/")));
+    let page = PAGES.iter().find(|(name, _)| text.contains(&format!("findings/{name}/")));
     let (source, mended_by) = match page {
         Some((_, page)) => (section(page, "Cause"), section(page, "What would prevent it")),
         None => {
