@@ -84,6 +84,20 @@ impl Cluster {
 
     /// Starts another node, and returns its position in `nodes`.
     pub fn add(&mut self, program: &Program) -> io::Result<usize> {
+        let mut node = self.new_node(program)?;
+        node.start()?;
+        self.nodes.push(node);
+        Ok(self.nodes.len() - 1)
+    }
+
+    /// Adds a node that has its ports and its directory. It runs after [`Node::restart`].
+    pub(crate) fn add_stopped(&mut self, program: &Program) -> io::Result<()> {
+        let node = self.new_node(program)?;
+        self.nodes.push(node);
+        Ok(())
+    }
+
+    fn new_node(&mut self, program: &Program) -> io::Result<Node> {
         let ports = ReservedPort::for_node()?;
         let port = ports[0].number;
         self.ports.extend(ports);
@@ -94,10 +108,7 @@ impl Cluster {
             extra.push("--trace".into());
         }
         let (program, leash) = (program.clone(), self.watchdog.leash());
-        let mut node = Node { program, port, dir, extra, leash, process: None, tracer: None, lives: 0 };
-        node.start()?;
-        self.nodes.push(node);
-        Ok(self.nodes.len() - 1)
+        Ok(Node { program, port, dir, extra, leash, process: None, tracer: None, lives: 0 })
     }
 
     /// Returns the directory that contains those of all nodes.

@@ -16,6 +16,7 @@ mod decode;
 mod encode;
 mod files;
 mod greeting;
+mod relay;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +26,7 @@ pub use decode::{PacketError, decode};
 pub use encode::{encode, encode_into};
 pub use files::{FILE_REPORT, file_report, put_file_report};
 pub use greeting::{PeerProgram, REPORT_VERSION, add_greeting, drop_foreign_flags, without_greeting};
+pub use relay::{encode_like, light_packet};
 
 use crate::message::{Body, Heartbeat, Message};
 
