@@ -1,12 +1,16 @@
 //! `slotproof replay`: repeats a counterexample in the model and with real nodes.
 
+mod many;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use slotproof::input::read_text;
 use slotproof::lab::cluster::Program;
-use slotproof::lab::replay::{Row, Setup, Verdict, files, live, replay_all, scenario, table};
+use slotproof::lab::replay::{
+    Row, Servers, Setup, Verdict, files, is_end_of_walk, live_on, replay_all_on, scenario_in, table,
+};
 use slotproof_model::check::explore::Counterexample;
 use slotproof_model::check::limits::{MAX_COUNTEREXAMPLE_BYTES, MAX_WORLD_BYTES};
 use slotproof_model::check::retrace::{Told, follow, read};
@@ -26,43 +30,73 @@ const OWN: &str = "slotproof";
 /// Repeat a counterexample step by step: in the model, and with --live also with real nodes.
 #[derive(Args, Debug)]
 #[command(after_help = STATUSES)]
+#[command(group = ArgGroup::new("found").args(["worlds", "walks"]).multiple(true).conflicts_with_all(["all", "world"]))]
+#[command(group = ArgGroup::new("many").args(["all", "worlds", "walks"]).multiple(true))]
 pub(crate) struct Replay {
     /// A file with the text of a counterexample: one from docs/counterexamples, or the saved output
     /// of `slotproof check`.
-    #[arg(required_unless_present = "all", conflicts_with = "all")]
+    #[arg(required_unless_present = "many", conflicts_with = "many")]
     file: Option<PathBuf>,
     /// The scenario file of the counterexample, if it is not a built-in scenario.
     #[arg(long, value_name = "FILE", conflicts_with = "all")]
     world: Option<PathBuf>,
-    /// The rules of the protocol that were given to `slotproof check --rules`, if any.
+    /// The rules of the protocol that were given to `slotproof check --rules`, if any. With `--worlds` and
+    /// `--walks`: the rules of the nodes, unless the server has its own.
     #[arg(long, value_name = "NAME", conflicts_with = "all")]
     rules: Option<String>,
     /// Also start real nodes, and repeat the counterexample with them.
     #[arg(long)]
     live: bool,
     /// The server that the real nodes run: `slotproof`, `redis-server` or the path of another one.
-    /// If several are given, they are tried in turn.
+    /// If several are given, they are tried in turn. A server runs the nodes that have its rules.
+    /// Servers that are joined by `+` run the nodes of a mixed world together.
     #[arg(long, value_name = "SERVER", value_delimiter = ',', default_value = OWN, requires = "live")]
     server: Vec<String>,
     /// The rules of the real Slotproof nodes, if they shall differ from those of the
     /// counterexample. This shows whether other rules prevent the fault.
     #[arg(long, value_name = "NAME", requires = "live")]
     cluster_rules: Option<String>,
-    /// Write the counterexample, its scenario and a log for each server into this directory.
+    /// Write the counterexample, its scenario and a log for each server into this directory. With
+    /// `--worlds` and `--walks`: each story from which the nodes differ, and its log [default:
+    /// slotproof-stories in the temporary directory].
     #[arg(long, value_name = "DIR", requires = "live", conflicts_with = "all")]
     keep: Option<PathBuf>,
     /// Repeat all counterexamples of a directory, and print a table.
     #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "docs/counterexamples")]
     all: Option<PathBuf>,
-    /// With `--all`: only repeat counterexamples of worlds whose names begin with this text.
-    #[arg(long, value_name = "TEXT", requires = "all", default_value = "", hide_default_value = true)]
+    /// Explore these worlds (files or built-in ones; default: all built-in ones) under the rules of the
+    /// server, and repeat each counterexample.
+    #[arg(long, value_name = "WORLD", num_args = 0..)]
+    worlds: Option<Vec<String>>,
+    /// With `--worlds`: end the search of a world at this number of states.
+    #[arg(long, value_name = "N", default_value_t = 300_000, requires = "worlds", conflicts_with = "walks")]
+    max_states: usize,
+    /// With `--worlds`: keep the stories in this directory, and do not explore a world again while they
+    /// fit it. Empty it after a change of the model, so that new counterexamples are found.
+    #[arg(long, value_name = "DIR", requires = "worlds", conflicts_with = "walks")]
+    cache: Option<PathBuf>,
+    /// Repeat this number of random walks through the worlds under the rules of the server.
+    #[arg(long, value_name = "N")]
+    walks: Option<usize>,
+    /// With `--walks`: the number of steps after which a walk ends.
+    #[arg(long, value_name = "N", default_value_t = 30, requires = "walks", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    steps: u16,
+    /// With `--walks`: the seed of the random numbers [default: the time].
+    #[arg(long, value_name = "N", requires = "walks")]
+    seed: Option<u64>,
+    /// With `--worlds` or `--walks`: how often a story is tried while the nodes differ from it.
+    #[arg(long, value_name = "N", default_value_t = 2, requires = "found", value_parser = clap::value_parser!(u8).range(1..))]
+    attempts: u8,
+    /// With `--all`, `--worlds` or `--walks`: only take worlds whose names begin with this text.
+    #[arg(long, value_name = "TEXT", requires = "many", default_value = "", hide_default_value = true)]
     only: String,
-    /// With `--all`: number of counterexamples that are repeated at the same time.
-    #[arg(long, value_name = "N", default_value_t = 4, requires = "all")]
+    /// With `--all`, `--worlds` or `--walks`: number of stories that are repeated at the same time.
+    #[arg(long, value_name = "N", default_value_t = 4, requires = "many")]
     jobs: usize,
-    /// With `--all`: also write the table into this Markdown file, between `<!-- replayed -->` and
-    /// `<!-- end -->`.
-    #[arg(long, value_name = "FILE", requires = "all")]
+    /// Also write the results into this Markdown file, between a mark and `<!-- end -->`. The mark is
+    /// `<!-- replayed -->` for `--all`, `<!-- counterexamples RULES -->` for `--worlds`, and
+    /// `<!-- walks RULES -->` for `--walks`.
+    #[arg(long, value_name = "FILE", requires = "many")]
     page: Option<PathBuf>,
 }
 
@@ -70,7 +104,7 @@ pub(crate) fn run(args: &Replay) -> ExitCode {
     let result = match (&args.all, &args.file) {
         (Some(directory), _) => all(args, directory),
         (None, Some(file)) => one(args, file),
-        (None, None) => Ok(true),
+        (None, None) => setups(args).and_then(|servers| many::run(args, servers)),
     };
     match result {
         Ok(true) => ExitCode::SUCCESS,
@@ -84,16 +118,16 @@ pub(crate) fn run(args: &Replay) -> ExitCode {
 
 type Failure = Box<dyn std::error::Error>;
 
-fn setups(args: &Replay) -> Result<Vec<Setup>, Failure> {
-    let tool = std::env::current_exe()?;
-    let setup = |name: &String| Setup {
-        tool: tool.clone(),
-        server: match name.as_str() {
-            OWN => None,
-            "redis-server" => Some(Program::Redis),
-            path => Some(Program::Compatible(path.into())),
-        },
-        rules: args.cluster_rules.clone(),
+fn setups(args: &Replay) -> Result<Vec<Servers>, Failure> {
+    let own = Setup { tool: std::env::current_exe()?, server: None, rules: args.cluster_rules.clone() };
+    let setup = |names: &String| {
+        // The path of a server may contain the sign that joins servers.
+        let names = if Path::new(names).exists() { vec![names.as_str()] } else { names.split('+').collect() };
+        names.into_iter().fold(Servers::from(&own), |servers, name| match name {
+            OWN => servers,
+            "redis-server" => servers.and(&Program::Redis),
+            path => servers.and(&Program::Compatible(path.into())),
+        })
     };
     Ok(if args.live { args.server.iter().map(setup).collect() } else { Vec::new() })
 }
@@ -108,7 +142,7 @@ fn one(args: &Replay, file: &Path) -> Result<bool, Failure> {
     let setups = setups(args)?;
     let mut good = true;
     for told in &stories {
-        let scenario = scenario(told, world.as_deref(), args.rules.as_deref())?;
+        let scenario = scenario_in(&text, told, world.as_deref(), args.rules.as_deref())?;
         if let Some(directory) = &args.keep {
             std::fs::create_dir_all(directory)?;
             let of_world = match &world {
@@ -118,7 +152,7 @@ fn one(args: &Replay, file: &Path) -> Result<bool, Failure> {
             std::fs::write(directory.join("world.toml"), of_world)?;
             std::fs::write(directory.join("counterexample.txt"), &text)?;
         }
-        good &= story(args, told, &World::new(scenario)?, &setups)?;
+        good &= story(args, &text, told, &World::new(scenario)?, &setups)?;
     }
     Ok(good)
 }
@@ -127,15 +161,16 @@ fn contents(file: &Path, max_bytes: usize) -> Result<String, Failure> {
     read_text(file, max_bytes).map_err(|e| format!("{}: {e}", file.display()).into())
 }
 
-fn story(args: &Replay, told: &Told, world: &World, setups: &[Setup]) -> Result<bool, Failure> {
+fn story(args: &Replay, text: &str, told: &Told, world: &World, setups: &[Servers]) -> Result<bool, Failure> {
     let name = &world.scenario().name;
     let (path, departure) = follow(world, told);
     let found = Counterexample { path, lasso: None };
     let property = told.properties.first().map_or("", |(name, _)| name.as_str());
-    let story = world.story(property, &found);
+    let is_walk = departure.as_ref().is_some_and(|it| is_end_of_walk(text, it));
+    let story = if is_walk { world.story_so_far(&found.path) } else { world.story(property, &found) };
     out::line(format_args!("{name} (rules: {})\n", world.scenario().rules_in_words()));
     out::line(story.steps());
-    if let Some(departure) = departure {
+    if let Some(departure) = departure.filter(|_| !is_walk) {
         out::line(departure);
         return Ok(false);
     }
@@ -151,7 +186,7 @@ fn story(args: &Replay, told: &Told, world: &World, setups: &[Setup]) -> Result<
     for (setup, server) in setups.iter().zip(&args.server) {
         out::line(format_args!("\nBetween real nodes ({server}):\n"));
         let mut log = format!("{name} on {server}\n\n");
-        let verdict = live(world, told, &found.path, setup, &mut |line| {
+        let verdict = live_on(world, told, &found.path, setup, &mut |line| {
             out::line(line);
             log += &format!("{line}\n");
         });
@@ -173,7 +208,7 @@ fn all(args: &Replay, directory: &Path) -> Result<bool, Failure> {
     files.retain(|file| world(file).is_some_and(|name| name.starts_with(&args.only)));
     let setups = setups(args)?;
     let servers: Vec<String> = args.server.iter().take(setups.len()).cloned().collect();
-    let rows = replay_all(&files, &setups, args.jobs, |row| {
+    let rows = replay_all_on(&files, &setups, args.jobs, |row| {
         let verdicts: Vec<String> = row
             .verdicts
             .iter()
@@ -187,7 +222,7 @@ fn all(args: &Replay, directory: &Path) -> Result<bool, Failure> {
     let summary = summary(&rows, &servers);
     out::line(&summary);
     if let Some(page) = &args.page {
-        write(page, &format!("{summary}\n\n{shown}")).map_err(|e| format!("{}: {e}", page.display()))?;
+        write(page, BEGIN, &format!("{summary}\n\n{shown}"))?;
     }
     Ok(rows.iter().flat_map(|row| &row.verdicts).all(|verdict| !matches!(verdict, Verdict::Differs { .. })))
 }
@@ -215,11 +250,12 @@ fn summary(rows: &[Row], servers: &[String]) -> String {
 const BEGIN: &str = "<!-- replayed -->";
 const END: &str = "<!-- end -->";
 
-/// Replaces the text between the marks of a page.
-fn write(page: &Path, text: &str) -> Result<(), Failure> {
-    let old = read_text(page, MAX_COUNTEREXAMPLE_BYTES)?;
-    let parts = old.split_once(BEGIN).and_then(|(head, rest)| Some((head, rest.split_once(END)?.1)));
-    let (head, tail) = parts.ok_or_else(|| format!("it has no {BEGIN} with an {END} behind it"))?;
-    std::fs::write(page, format!("{head}{BEGIN}\n\n{text}\n{END}{tail}"))?;
-    Ok(())
+/// Replaces the text of a page between a mark and the next end.
+fn write(page: &Path, begin: &str, text: &str) -> Result<(), Failure> {
+    let old = contents(page, MAX_COUNTEREXAMPLE_BYTES)?;
+    let parts = old.split_once(begin).and_then(|(head, rest)| Some((head, rest.split_once(END)?.1)));
+    let (head, tail) =
+        parts.ok_or_else(|| format!("{}: it has no {begin} with an {END} behind it", page.display()))?;
+    let new = format!("{head}{begin}\n\n{text}\n{END}{tail}");
+    Ok(std::fs::write(page, new).map_err(|e| format!("{}: {e}", page.display()))?)
 }

@@ -11,7 +11,7 @@ use slotproof_model::check::limits::MAX_COUNTEREXAMPLE_BYTES;
 use slotproof_model::check::retrace::{Told, follow, read};
 use slotproof_model::check::world::World;
 
-use super::{Setup, Verdict, live, scenario};
+use super::{Servers, Setup, Verdict, live_on, lock, scenario};
 use crate::input::{files_below, read_text};
 
 /// A counterexample, and the results of its replays.
@@ -48,6 +48,19 @@ pub fn replay_all(
     jobs: usize,
     tell: impl Fn(&Row) + Sync,
 ) -> io::Result<Vec<Row>> {
+    replay_all_on(files, &setups.iter().map(Servers::from).collect::<Vec<_>>(), jobs, tell)
+}
+
+/// Like [`replay_all`], with several servers for the nodes of mixed worlds.
+///
+/// # Errors
+/// If a file is no counterexample, or does not fit its world.
+pub fn replay_all_on(
+    files: &[PathBuf],
+    setups: &[Servers],
+    jobs: usize,
+    tell: impl Fn(&Row) + Sync,
+) -> io::Result<Vec<Row>> {
     let next = AtomicUsize::new(0);
     let done = Mutex::new(BTreeMap::new());
     let failed = Mutex::new(None);
@@ -77,11 +90,7 @@ pub fn replay_all(
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}
-
-fn replay_file(file: &Path, setups: &[Setup]) -> io::Result<Vec<Row>> {
+fn replay_file(file: &Path, setups: &[Servers]) -> io::Result<Vec<Row>> {
     let text = read_text(file, MAX_COUNTEREXAMPLE_BYTES)?;
     let stories = read(&text).map_err(io::Error::other)?;
     if stories.is_empty() {
@@ -90,7 +99,7 @@ fn replay_file(file: &Path, setups: &[Setup]) -> io::Result<Vec<Row>> {
     stories.iter().map(|told| replay_story(told, setups)).collect()
 }
 
-fn replay_story(told: &Told, setups: &[Setup]) -> io::Result<Row> {
+fn replay_story(told: &Told, setups: &[Servers]) -> io::Result<Row> {
     let world =
         World::new(scenario(told, None, None).map_err(io::Error::other)?).map_err(io::Error::other)?;
     let (path, departure) = follow(&world, told);
@@ -106,7 +115,7 @@ fn replay_story(told: &Told, setups: &[Setup]) -> io::Result<Row> {
     };
     for setup in setups {
         let mut log = String::new();
-        row.verdicts.push(live(&world, told, &path, setup, &mut |line| {
+        row.verdicts.push(live_on(&world, told, &path, setup, &mut |line| {
             log.push_str(line);
             log.push('\n');
         }));
@@ -131,14 +140,14 @@ pub fn table(rows: &[Row], servers: &[String]) -> String {
     text
 }
 
-fn cell(verdict: &Verdict) -> String {
+pub(super) fn cell(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Same => "the same".into(),
         Verdict::SameWithEarlierEnd(step) => {
             format!("the same, but the node with the full disk ends at step {step}")
         }
-        Verdict::SameUnderRedis => "the same, under the rules of Redis".into(),
-        Verdict::HoldsUnderRedis => "nothing to replay: holds under the rules of Redis".into(),
+        Verdict::SameUnderRedis => "the same, under its own rules".into(),
+        Verdict::HoldsUnderRedis => "nothing to replay: holds under its own rules".into(),
         Verdict::Differs { step, why } => format!("**not the same**, step {step}: {}", why.replace('|', "/")),
         Verdict::Impossible { why, .. } => format!("not tried: {}", why.replace('|', "/")),
     }

@@ -3,18 +3,19 @@
 //! lets it arrive.
 //!
 //! All messages on a line come from real nodes, with two exceptions: a FAIL that a world
-//! presupposes, and messages without content, which show a node that another one runs. Addresses in
-//! heartbeats are changed, so that nodes keep using their lines.
+//! presupposes, and messages without content, which show a node that another one runs and what it
+//! understands. Addresses in heartbeats are changed, so that nodes keep using their lines.
 
 use std::io::{self, Write};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 
 use slotproof_model::check::world::Letter;
-use slotproof_model::wire::encode;
 use slotproof_model::{Body, Flags, GossipEntry, Heartbeat, Message, NodeId};
 
-use super::lines::{Line, PATIENCE, Shared, State, frames};
+use super::data::DataLines;
+use super::frame::{Frame, frames};
+use super::lines::{Line, PATIENCE, Shared, State};
 use crate::lab::proxy::{Proxy, cut, dial};
 
 /// All lines. A line is identified by the node that opens the connection, and the node that it
@@ -27,14 +28,22 @@ pub(super) struct Bus {
 
 impl Bus {
     /// Creates the lines between nodes with these names, which listen at these ports.
-    pub(super) fn new(names: Vec<NodeId>, nodes: Vec<u16>) -> io::Result<Self> {
+    pub(super) fn new(names: Vec<NodeId>, nodes: Vec<u16>, data: Option<&DataLines>) -> io::Result<Self> {
         let all = names.len() * names.len();
+        let client_ports =
+            data.map(|data| (0..all).map(|n| data.port(n / names.len(), n % names.len())).collect());
         let proxies: Vec<Proxy> = (0..all).map(|_| Proxy::listen()).collect::<io::Result<_>>()?;
         let lines = proxies.iter().map(Proxy::port).collect();
         let line = |n: usize| Line { leads_to: n % names.len(), ..Line::default() };
         let state = State { lines: (0..all).map(line).collect(), ..State::default() };
-        let shared =
-            Arc::new(Shared { names, nodes, lines, state: Mutex::new(state), changed: Condvar::new() });
+        let shared = Arc::new(Shared {
+            names,
+            nodes,
+            lines,
+            client_ports,
+            state: Mutex::new(state),
+            changed: Condvar::new(),
+        });
         let proxies = proxies.into_iter().enumerate().map(|(line, proxy)| {
             let shared = Arc::clone(&shared);
             proxy.serve(move |near| shared.accepted(near, line))
@@ -68,7 +77,7 @@ impl Bus {
 
     /// Makes a node send a new PING, and returns it. For this its connection is closed, and the
     /// node opens it again.
-    pub(super) fn ping(&self, from: usize, to: usize) -> io::Result<Message> {
+    pub(super) fn ping(&self, from: usize, to: usize) -> io::Result<Frame> {
         let line = self.shared.line(from, to);
         let old = {
             let mut state = self.shared.state();
@@ -81,7 +90,7 @@ impl Bus {
         };
         self.shared.wait("the node sent no PING", |state| {
             let sent = &mut state.lines[line].sent;
-            let is_new = |(life, m): &(u64, Message)| *life > old && m.is_heartbeat(Heartbeat::Ping);
+            let is_new = |(life, m): &(u64, Frame)| *life > old && m.is_heartbeat(Heartbeat::Ping);
             let at = sent.iter().position(is_new)?;
             sent.remove(at).map(|(_, message)| message)
         })
@@ -89,13 +98,13 @@ impl Bus {
 
     /// Makes a node send a new PONG, and returns it. The node answers a PING from an unknown node,
     /// from which it learns nothing.
-    pub(super) fn pong(&self, from: usize) -> io::Result<Message> {
+    pub(super) fn pong(&self, from: usize) -> io::Result<Frame> {
         let mut stream = dial(self.shared.nodes[from])?;
         stream.set_read_timeout(Some(PATIENCE))?;
         let body = Body::Heartbeat { kind: Heartbeat::Ping, gossip: Vec::new(), hostname: None };
-        let mut ping = self.shared.without_content(from, body);
+        let mut ping = self.shared.without_content(&self.shared.state(), (from, from), body);
         ping.header.sender = NodeId::from_seed(u128::MAX);
-        stream.write_all(&encode(&ping))?;
+        stream.write_all(&ping.encode())?;
         let mut pong = None;
         let read = frames(stream, |message| {
             pong = Some(message).filter(|m| m.is_heartbeat(Heartbeat::Pong));
@@ -106,7 +115,7 @@ impl Bus {
 
     /// Delivers a message to the node at the end of a line. For a PING or MEET, returns the PONG
     /// that answers it.
-    pub(super) fn deliver(&self, from: usize, to: usize, message: &Message) -> io::Result<Option<Message>> {
+    pub(super) fn deliver(&self, from: usize, to: usize, message: &Frame) -> io::Result<Option<Frame>> {
         let line = self.shared.line(from, to);
         let mut state = self.shared.state();
         let before = state.lines[line].answers.len();
@@ -125,7 +134,7 @@ impl Bus {
     }
 
     /// Delivers a message to the node that opened a connection.
-    pub(super) fn answer(&self, opener: usize, other: usize, message: &Message) -> io::Result<()> {
+    pub(super) fn answer(&self, opener: usize, other: usize, message: &Frame) -> io::Result<()> {
         let line = self.shared.line(opener, other);
         self.shared
             .wait("the connection was not opened", |state| state.lines[line].near.as_ref().map(|_| ()))?;
@@ -133,12 +142,12 @@ impl Bus {
     }
 
     /// Keeps an answer until the story lets it arrive.
-    pub(super) fn keep_answer(&self, opener: usize, other: usize, message: Message) {
+    pub(super) fn keep_answer(&self, opener: usize, other: usize, message: Frame) {
         self.shared.state().lines[self.shared.line(opener, other)].answers.push_back(message);
     }
 
     /// Removes a message from its line, and returns it.
-    pub(super) fn take(&self, letter: &Letter) -> io::Result<Message> {
+    pub(super) fn take(&self, letter: &Letter) -> io::Result<Frame> {
         let shared = &self.shared;
         let what = format!("no {} came", kind_name(letter.kind));
         if letter.reply {
@@ -154,7 +163,7 @@ impl Bus {
     }
 
     /// Puts a message back, because the story lets it arrive again.
-    pub(super) fn put_back(&self, letter: &Letter, message: Message) {
+    pub(super) fn put_back(&self, letter: &Letter, message: Frame) {
         let mut state = self.shared.state();
         if letter.reply {
             state.lines[self.shared.line(letter.to, letter.from)].answers.push_front(message);
@@ -209,7 +218,8 @@ impl Bus {
 
     /// Delivers a FAIL message about `subject`, as `teller` has sent it or would send it.
     pub(super) fn fail(&self, to: usize, subject: usize, teller: usize) -> io::Result<()> {
-        let message = self.shared.without_content(teller, Body::Fail(self.shared.names[subject]));
+        let body = Body::Fail(self.shared.names[subject]);
+        let message = self.shared.without_content(&self.shared.state(), (teller, to), body);
         self.deliver(teller, to, &message).map(drop)
     }
 
@@ -244,6 +254,24 @@ impl Bus {
         self.shared.assure(&mut state, node, &others);
         state.pulses.retain(|(known, _)| *known != node);
         state.pulses.push((node, others));
+        self.shared.changed.notify_all();
+    }
+
+    /// Tells a node once that these other nodes run and what they understand. It then has a connection
+    /// of each of them, as a member of a running cluster has.
+    pub(super) fn greet(&self, node: usize, others: &[usize]) {
+        self.shared.assure(&mut self.shared.state(), node, others);
+    }
+
+    /// Waits until a node has sent a message, which shows what it understands.
+    pub(super) fn has_spoken(&self, node: usize) -> io::Result<()> {
+        self.shared.wait("the node sent no PING", |state| state.samples.get(&node).map(|_| ()))
+    }
+
+    /// Sets the replication offset that forged messages of a node carry.
+    pub(super) fn set_offset(&self, node: usize, offset: u64) {
+        let all = (0..self.shared.names.len()).map(|to| ((node, to), (offset, false)));
+        self.shared.state().told.extend(all);
     }
 
     /// Lets every message pass from now on. Connections are closed, so that nodes open them again

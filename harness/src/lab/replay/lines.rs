@@ -1,7 +1,7 @@
 //! The state of the lines of the bus: their connections, the messages that were sent on each line,
 //! and the answers.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Write};
 use std::net::TcpStream;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -9,13 +9,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use slotproof_model::check::world::Letter;
-use slotproof_model::wire::{decode, encode};
-use slotproof_model::{Address, Body, Epoch, Flags, Header, Message, NodeId, SlotSet};
+use slotproof_model::{Address, Body, Message, NodeId};
 
-use crate::lab::proxy::{Unit, cut, dial};
+use super::frame::{Frame, MASTER_FAILED, frames};
+use crate::lab::proxy::{cut, dial};
 
 /// How long to wait for a message. Nodes open a lost connection again within a tenth of a second.
-pub(super) const PATIENCE: Duration = Duration::from_secs(4);
+pub(super) const PATIENCE: Duration = Duration::from_secs(8);
 /// The pause between two messages that show a node that others run, while its node timeout is
 /// short.
 const PULSE: Duration = Duration::from_millis(40);
@@ -27,6 +27,8 @@ pub(super) struct Shared {
     pub(super) nodes: Vec<u16>,
     /// The port at which each line accepts connections.
     pub(super) lines: Vec<u16>,
+    /// The port of the [data line](super::data) that belongs to each line, if there are any.
+    pub(super) client_ports: Option<Vec<u16>>,
     pub(super) state: Mutex<State>,
     pub(super) changed: Condvar,
 }
@@ -39,6 +41,11 @@ pub(super) struct State {
     pub(super) is_closed: bool,
     /// Nodes that are told again and again that others run, each with these others.
     pub(super) pulses: Vec<(usize, Vec<usize>)>,
+    /// A message of each node that has sent one. It shows what the node understands.
+    pub(super) samples: BTreeMap<usize, Frame>,
+    /// For a sender and a receiver, the offset and the flag [`MASTER_FAILED`] of the last header that
+    /// has arrived. A forged message repeats them, because the receiver takes them from each header.
+    pub(super) told: BTreeMap<(usize, usize), (u64, bool)>,
 }
 
 #[derive(Debug, Default)]
@@ -52,9 +59,9 @@ pub(super) struct Line {
     /// The number of connections so far.
     pub(super) lives: u64,
     /// Messages that were sent and have not arrived, each with the number of its connection.
-    pub(super) sent: VecDeque<(u64, Message)>,
+    pub(super) sent: VecDeque<(u64, Frame)>,
     /// Messages that came back and have not arrived.
-    pub(super) answers: VecDeque<Message>,
+    pub(super) answers: VecDeque<Frame>,
     /// Whether a PING on it was lost. Then the connection must stay open.
     pub(super) is_unanswered: bool,
 }
@@ -92,21 +99,29 @@ impl Shared {
         }
     }
 
-    /// Encodes a message, with the addresses at which its receiver reaches the nodes.
-    pub(super) fn addressed(&self, message: &Message, receiver: usize) -> Vec<u8> {
+    /// Encodes a message that is about to arrive, with the addresses at which its receiver reaches the
+    /// nodes.
+    fn addressed(&self, state: &mut State, message: &Frame, receiver: usize) -> Vec<u8> {
         let mut message = message.clone();
         let here = |id: &NodeId| self.position(id).filter(|&n| n != receiver);
+        let lead = |address: &mut Address, node: usize| {
+            let line = self.line(receiver, node);
+            address.cport = self.lines[line];
+            address.port = self.client_ports.as_ref().map_or(address.port, |ports| ports[line]);
+        };
         if let Some(sender) = here(&message.header.sender) {
-            message.header.address.cport = self.lines[self.line(receiver, sender)];
+            let header = &mut message.header;
+            state.told.insert((sender, receiver), (header.offset, header.flags.any(MASTER_FAILED)));
+            lead(&mut header.address, sender);
         }
         if let Body::Heartbeat { gossip, .. } = &mut message.body {
             for entry in gossip {
                 if let Some(node) = here(&entry.node) {
-                    entry.address.cport = self.lines[self.line(receiver, node)];
+                    lead(&mut entry.address, node);
                 }
             }
         }
-        encode(&message)
+        message.encode()
     }
 
     /// Delivers a message to the node at the end of a line.
@@ -114,7 +129,7 @@ impl Shared {
         self: &Arc<Self>,
         state: &mut State,
         line: usize,
-        message: &Message,
+        message: &Frame,
     ) -> io::Result<()> {
         let receiver = state.lines[line].leads_to;
         if state.lines[line].far.is_none() {
@@ -125,7 +140,7 @@ impl Shared {
             let shared = Arc::clone(self);
             thread::spawn(move || shared.read(far, line, life, false));
         }
-        let bytes = self.addressed(message, receiver);
+        let bytes = self.addressed(state, message, receiver);
         let Some((_, far)) = &mut state.lines[line].far else {
             return Err(io::ErrorKind::NotConnected.into());
         };
@@ -137,8 +152,8 @@ impl Shared {
     }
 
     /// Delivers a message to the node that opened the connection.
-    pub(super) fn answer(&self, state: &mut State, line: usize, message: &Message) -> io::Result<()> {
-        let bytes = self.addressed(message, line / self.names.len());
+    pub(super) fn answer(&self, state: &mut State, line: usize, message: &Frame) -> io::Result<()> {
+        let bytes = self.addressed(state, message, line / self.names.len());
         match &mut state.lines[line].near {
             Some((_, near)) => near.write_all(&bytes),
             None => Err(io::Error::other("the connection is not there")),
@@ -159,12 +174,15 @@ impl Shared {
 
     pub(super) fn came(
         self: &Arc<Self>,
-        message: Message,
+        message: Frame,
         line: usize,
         life: u64,
         is_near: bool,
     ) -> io::Result<()> {
         let mut state = self.state();
+        if let Some(sender) = self.position(&message.header.sender) {
+            state.samples.entry(sender).or_insert_with(|| message.clone());
+        }
         let is_open = state.is_open;
         match (is_open, is_near) {
             (true, true) => self.deliver(&mut state, line, &message)?,
@@ -199,42 +217,36 @@ impl Shared {
             for (node, others) in state.pulses.clone() {
                 self.assure(&mut state, node, &others);
             }
-            drop(state);
-            thread::park_timeout(PULSE);
+            if state.pulses.iter().all(|(_, others)| others.is_empty()) {
+                drop(self.changed.wait(state));
+            } else {
+                drop(state);
+                thread::sleep(PULSE);
+            }
         }
     }
 
     /// Tells a node that others run.
     pub(super) fn assure(self: &Arc<Self>, state: &mut State, node: usize, others: &[usize]) {
         for &other in others {
-            let body = Body::Publish { sharded: false, channel: [].into(), message: [].into() };
-            // A node that cannot be reached now receives the next message.
-            let _ = self.deliver(state, self.line(other, node), &self.without_content(other, body));
+            let line = self.line(other, node);
+            if state.lines[line].leads_to == node {
+                let body = Body::Publish { sharded: false, channel: [].into(), message: [].into() };
+                let message = self.without_content(state, (other, node), body);
+                // A node that cannot be reached now receives the next message.
+                let _ = self.deliver(state, line, &message);
+            }
         }
     }
 
-    /// Returns a message whose header contains no news about its sender.
-    pub(super) fn without_content(&self, from: usize, body: Body) -> Message {
-        let header = Header {
-            sender: self.names[from],
-            current_epoch: Epoch::ZERO,
-            config_epoch: Epoch::ZERO,
-            offset: 0,
-            slots: SlotSet::new(slotproof_model::SLOTS),
-            master: None,
-            address: Address::default(),
-            flags: Flags::MASTER,
-            state_ok: true,
-            paused: false,
-            force_ack: false,
-        };
-        Message { header, body }
+    /// Returns a message from one node to another whose header contains no news about its sender.
+    pub(super) fn without_content(&self, state: &State, (from, to): (usize, usize), body: Body) -> Frame {
+        let mut message = Frame::forged(self.names[from], body, state.samples.get(&from));
+        let (offset, master_failed) = state.told.get(&(from, to)).copied().unwrap_or_default();
+        message.header.offset = offset;
+        message.header.flags = message.header.flags.set(MASTER_FAILED, master_failed);
+        message
     }
-}
-
-/// Reads messages until one is invalid or the connection ends.
-pub(super) fn frames(stream: TcpStream, mut came: impl FnMut(Message) -> io::Result<()>) -> io::Result<()> {
-    Unit::Frames.each(stream, |frame| came(decode(frame).map_err(io::Error::other)?))
 }
 
 impl Shared {
@@ -251,7 +263,7 @@ impl Shared {
     /// returns a letter for which there is no message.
     pub(super) fn places<'a>(
         &self,
-        sent: &VecDeque<(u64, Message)>,
+        sent: &VecDeque<(u64, Frame)>,
         wanted: &[&'a Letter],
     ) -> Result<Vec<usize>, &'a Letter> {
         let mut places = Vec::new();

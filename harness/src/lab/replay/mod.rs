@@ -8,28 +8,40 @@
 mod all;
 mod bus;
 mod courier;
+mod data;
+mod frame;
+mod keys;
 mod lines;
 mod people;
 mod player;
 mod reading;
+mod replicas;
 mod rest;
+mod server;
 mod stage;
 mod time;
+mod trial;
 mod variant;
+mod walk;
+mod worlds;
 
 use std::fmt;
 use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use slotproof_model::check::explore::Path;
 use slotproof_model::check::retrace::Told;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::World;
 
-pub use all::{Row, files, replay_all, table};
+pub use all::{Row, files, replay_all, replay_all_on, table};
 use player::Player;
-pub use stage::Setup;
-use stage::Stage;
+pub use server::{Servers, Setup};
+pub use trial::{Trial, Trials, is_end_of_walk, scenario_in};
 pub use variant::Variant;
+use variant::with_rules_alone;
+pub use walk::{Walked, replay_walks};
+pub use worlds::{Replayed, replay_worlds};
 
 /// The result of replaying a story with real nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,10 +51,10 @@ pub enum Verdict {
     /// The nodes behaved like the model, with one difference: the process of a node ended at this
     /// step, because it could not write its nodes.conf. In the story the node crashes a little later.
     SameWithEarlierEnd(usize),
-    /// The server does not have the rules of the story. Under those of Redis 7.0 the world violates
+    /// The server does not have the rules of the story. Under its own rules the world violates
     /// the property too, and in that story the nodes behaved like the model.
     SameUnderRedis,
-    /// The server does not have the rules of the story. Under those of Redis 7.0 the property holds
+    /// The server does not have the rules of the story. Under its own rules the property holds
     /// in this world, so there is nothing to replay.
     HoldsUnderRedis,
     /// The nodes behaved differently.
@@ -106,10 +118,10 @@ impl fmt::Display for Verdict {
                 "The real nodes did the same, but the node with the full disk ended by itself, at step {step}."
             ),
             Self::SameUnderRedis => {
-                f.write_str("The real nodes did the same as the model under the rules of Redis 7.0.")
+                f.write_str("The real nodes did the same as the model under the rules of their server.")
             }
             Self::HoldsUnderRedis => {
-                f.write_str("There is nothing to replay: under the rules of Redis 7.0 the property holds.")
+                f.write_str("There is nothing to replay: under the rules of this server the property holds.")
             }
             Self::Differs { step: 0, why } => {
                 write!(f, "The real nodes do not begin as the story does: {why}")
@@ -158,13 +170,30 @@ pub fn live(
     setup: &Setup,
     tell: &mut dyn FnMut(&str),
 ) -> Verdict {
-    if setup.server.is_some() && !variant::has_redis_node(world.scenario()) {
-        tell("        this server has other rules, so the world is explored with those of Redis 7.0");
-        return match variant::under_redis(world.scenario(), told) {
-            Ok(Some((world, told, path))) => match live(&world, &told, &path, setup, tell) {
+    live_on(world, told, path, &setup.into(), tell)
+}
+
+/// Like [`live`], with several servers for the nodes of a mixed world. If none of them has the rules
+/// of any node, the world is explored again under the rules of the first one. A story without a property
+/// and a question is a random walk.
+pub fn live_on(
+    world: &World,
+    told: &Told,
+    path: &Path<World>,
+    servers: &Servers,
+    tell: &mut dyn FnMut(&str),
+) -> Verdict {
+    let is_walk = told.properties.is_empty() && told.question.is_none();
+    if let Some(rules) = servers.rules().filter(|_| !servers.run_a_node_of(world.scenario())) {
+        if is_walk {
+            return Trouble::Impossible(format!("this server has other rules than the walk: {rules}")).at(0);
+        }
+        tell(&format!("        this server has other rules, so the world is explored with {rules}"));
+        return match variant::under_rules(world.scenario(), told, &rules) {
+            Ok(Some((world, told, path))) => match live_on(&world, &told, &path, servers, tell) {
                 Verdict::Same => Verdict::SameUnderRedis,
                 Verdict::Differs { step, why } => {
-                    Verdict::Differs { step, why: format!("{why} (in the story for the rules of Redis 7.0)") }
+                    Verdict::Differs { step, why: format!("{why} (in the story for the rules {rules})") }
                 }
                 other => other,
             },
@@ -176,17 +205,23 @@ pub fn live(
     if let Some((step, why)) = numbered.find_map(|(n, step)| Some((n, world.cannot_replay(&step.action)?))) {
         return Verdict::Impossible { step, why };
     }
-    let stage = match Stage::start(world, &path.start, setup) {
-        Ok(stage) => stage,
+    let mut player = match Player::start_nodes(world, path, servers) {
+        Ok(player) => player,
         Err(trouble) => return trouble.at(0),
     };
     tell("     0  the nodes run, and show what the story begins with");
-    let mut player = Player::new(stage, path);
-    let verdict = play(&mut player, told, tell);
+    let mut verdict = play(&mut player, told, tell);
+    if is_walk && verdict.is_same() {
+        verdict = player.stands_still().map_or_else(|trouble| trouble.at(told.steps.len() + 1), |()| verdict);
+    }
     for (node, line) in player.views() {
         tell(&format!("        {node}: {line}"));
     }
     verdict
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn play(player: &mut Player<'_>, told: &Told, tell: &mut dyn FnMut(&str)) -> Verdict {

@@ -1,12 +1,9 @@
 //! Sends the commands of operators and clients in a live replay.
 
-use std::time::{Duration, Instant};
-
 use slotproof_model::check::properties::Copy;
 
-use super::Trouble;
 use super::player::Player;
-use super::stage::LONG_PATIENCE;
+use super::{Trouble, time};
 use crate::admin::resp::Value;
 
 impl Player<'_> {
@@ -25,7 +22,7 @@ impl Player<'_> {
             let id = stage.ids[other].to_string();
             let address = [
                 "127.0.0.1".into(),
-                stage.cluster.nodes[other].port.to_string(),
+                stage.client_port(at, other).to_string(),
                 stage.bus.port(at, other).to_string(),
             ];
             let known = if command == "MEET" { address.to_vec() } else { vec![id] };
@@ -35,10 +32,14 @@ impl Player<'_> {
             "PUBLISH" => words.extend(["channel".into(), "message".into()]),
             _ => words.insert(0, "CLUSTER".into()),
         }
-        if command == "FAILOVER" && words.len() == 2 {
+        if command == "FAILOVER" && words.len() == 2 && stage.data.is_none() {
             self.follows_closely(at)?;
         }
-        let reply = stage.cluster.nodes[at].connect()?.call(&words)?;
+        let reply = if command == "SETSLOT" && stage.is_valkey_since(at, 8, 0) {
+            self.replicated_setslot(at, words, refused.is_some_and(|why| why.starts_with("NOREPLICAS")))?
+        } else {
+            stage.cluster.nodes[at].connect()?.call(&words)?
+        };
         match (reply, refused) {
             // Other servers get one command for each slot, as `slotproof cluster` sends them.
             (Value::Error(e), _) if command == "SETSLOTSRANGE" && e.starts_with("ERR unknown subcommand") => {
@@ -60,20 +61,9 @@ impl Player<'_> {
     /// Waits until a replica has the data of its master. Otherwise a manual failover could run out
     /// of time.
     fn follows_closely(&self, replica: usize) -> Result<(), Trouble> {
-        let until = Instant::now() + LONG_PATIENCE;
-        loop {
-            let info = self.stage.cluster.nodes[replica].ask("INFO replication")?.text().unwrap_or_default();
-            if info.contains("master_link_status:up") {
-                return Ok(());
-            }
-            if Instant::now() > until {
-                return Err(Trouble::Differs(format!(
-                    "{} does not get the data of its master",
-                    self.name(replica)
-                )));
-            }
-            std::thread::park_timeout(Duration::from_millis(10));
-        }
+        time::wait(&format!("{} gets the data of its master", self.name(replica)), || {
+            Ok(self.stage.text(replica, &["INFO", "replication"])?.contains("master_link_status:up"))
+        })
     }
 
     /// Changes a key as a client that the node must serve.
@@ -104,7 +94,7 @@ impl Player<'_> {
     /// Sends a request that the node must redirect to another node.
     pub(super) fn sent_on(&self, at: usize, key: usize, asking: bool, to: usize) -> Result<(), Trouble> {
         let reply = self.stage.request(at, &["SET", &self.stage.keys[key], "sent on"], asking)?;
-        let address = self.stage.cluster.nodes[to].address();
+        let address = format!(":{}", self.stage.client_port(at, to));
         match &reply {
             Value::Error(e) if e.ends_with(&address) => Ok(()),
             Value::Error(e) => Err(Trouble::Differs(format!("{} answers the client: {e}", self.name(at)))),

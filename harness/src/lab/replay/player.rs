@@ -1,14 +1,18 @@
 //! Makes the steps of a story happen with real nodes. After each step it checks whether the nodes
 //! behave like the model.
 
+use std::time::Instant;
+
 use slotproof_model::check::explore::Path;
 use slotproof_model::check::properties::Copy;
 use slotproof_model::check::world::{Deed, Letter, World, WorldState};
-use slotproof_model::{Message, NodeId, Saved, Slot, Timer};
+use slotproof_model::{NodeId, Saved, Slot, Timer};
 
 use super::bus::{kind_name, names_only};
 use super::courier::Courier;
-use super::reading::{comparable, parse};
+use super::frame::Frame;
+use super::reading::{comparable, parse, without_open_slots_of_replica};
+use super::server::Servers;
 use super::stage::{LONG_PATIENCE, LONG_VALIDITY, PATIENCE, Stage, VALIDITY_FACTOR};
 use super::{Trouble, time};
 use crate::admin::resp::Value;
@@ -24,48 +28,63 @@ pub(super) struct Player<'a> {
     pub(super) deeds: Vec<Deed>,
     /// Heartbeats that were sent earlier and have not arrived, each with its letter (its
     /// description in the story).
-    pub(super) parked: Vec<(Letter, Message)>,
+    pub(super) parked: Vec<(Letter, Frame)>,
     pub(super) couriers: Vec<Courier>,
     /// All contents of each node's nodes.conf so far, each with the step after which it was read.
     pub(super) files: Vec<Vec<(usize, Saved, String)>>,
     /// For each node, whether a power failure has ended it.
     pub(super) unplugged: Vec<bool>,
+    /// The number of steps that have begun.
+    played: usize,
     /// The number of changes by clients so far.
     pub(super) writes: usize,
     /// The replicas whose connections to their masters are cut.
     cut_off: Vec<usize>,
+    /// For each node, since when it has had failure reports.
+    pub(super) reports_since: Vec<Option<Instant>>,
 }
 
 impl<'a> Player<'a> {
-    pub(super) fn new(stage: Stage<'a>, path: &'a Path<World>) -> Self {
-        let world = stage.world;
+    /// Starts the nodes in the first state of a story.
+    pub(super) fn start_nodes(
+        world: &'a World,
+        path: &'a Path<World>,
+        servers: &Servers,
+    ) -> Result<Self, Trouble> {
         let states: Vec<&WorldState> =
             std::iter::once(&path.start).chain(path.steps.iter().map(|step| &step.state)).collect();
-        let deeds =
+        let deeds: Vec<Deed> =
             path.steps.iter().zip(&states).map(|(step, from)| world.deed(from, &step.action)).collect();
         let nodes = world.scenario().nodes.len();
         let mut player = Self {
-            stage,
+            stage: Stage::start(world, &path.start, &deeds, servers)?,
             states,
             deeds,
             parked: Vec::new(),
             couriers: Vec::new(),
             files: vec![Vec::new(); nodes],
             unplugged: vec![false; nodes],
+            played: 0,
             writes: 0,
             cut_off: Vec::new(),
+            reports_since: vec![None; nodes],
         };
         player.remember_files(0);
-        player
+        Ok(player)
     }
 
     /// Makes the step at this position happen.
     pub(super) fn play(&mut self, n: usize) -> Result<(), Trouble> {
-        if n == 0 {
+        self.played = n + 1;
+        if n == 0 && self.stage.data.is_none() {
             self.leave_replicas_behind()?;
         }
         self.write_old_heartbeats(n)?;
-        self.cut_streams(n)?;
+        if self.stage.data.is_none() {
+            self.cut_streams(n)?;
+        }
+        time::note_reports(self, n);
+        time::holds_back(self, n)?;
         let deed = self.deeds[n].clone();
         let hurried = time::forgives(self, n)?;
         time::allow_prompt_election(self, n)?;
@@ -81,9 +100,15 @@ impl<'a> Player<'a> {
         let letters = self.stage.world.letters(self.states[n + 1 + later]);
         // A node rarely has a connection to a node that it has just found to be failing.
         let is_sure = |l: &Letter| !l.is_routine && l.about != Some(l.to);
-        let letters: Vec<Letter> = letters.into_iter().filter(is_sure).collect();
+        let mut letters: Vec<Letter> = letters.into_iter().filter(is_sure).collect();
+        if later > 0 && self.stage.data.is_some() {
+            // A later step may need data that is still held back.
+            let now = self.stage.world.letters(self.states[n + 1]);
+            letters.retain(|letter| now.contains(letter));
+        }
         let is_eager = self.is_eager(n + 1);
-        self.stage.bus.expect(&letters, !is_eager).map_err(|letter| {
+        let forgets = !is_eager && (later == 0 || self.stage.data.is_none());
+        self.stage.bus.expect(&letters, forgets).map_err(|letter| {
             let (from, to) = (self.name(letter.from), self.name(letter.to));
             Trouble::Differs(format!("{from} was to send {} to {to}, and did not", named(letter.kind)))
         })?;
@@ -93,6 +118,10 @@ impl<'a> Player<'a> {
         self.stage.look(&self.states[n + 1..=n + 1 + later + usize::from(is_eager)], patience)?;
         hurried.map(|node| time::calm_down(self, node)).transpose()?;
         self.remember_files(n + 1);
+        time::after_promotion(self, n)?;
+        if self.deeds.get(n + 1).is_some() && later == 0 && !is_eager {
+            self.stage.keep_replicas_in_step(self.states[n + 1])?;
+        }
         self.mend_streams(n)?;
         Ok(())
     }
@@ -214,13 +243,16 @@ impl<'a> Player<'a> {
 
     /// Returns the master that a node follows in a state of the story.
     fn master_of(&self, at: usize, node: usize) -> Option<usize> {
-        let master = self.stage.world.node_states(self.states[at])[node].0.myself().master?;
-        self.stage.ids.iter().position(|id| *id == master)
+        self.stage.master_of(self.states[at], node)
     }
 
     /// Whether a step happens by itself, so that it may come early.
     fn follows(&self, n: usize) -> bool {
-        matches!(&self.deeds[n], Deed::HasAllData { .. } | Deed::Copies { .. } | Deed::Nothing)
+        match self.deeds[n] {
+            Deed::Copies { .. } => self.stage.data.is_none(),
+            Deed::HasAllData { .. } | Deed::Nothing => true,
+            _ => false,
+        }
     }
 
     /// Whether this step is a heartbeat that a candidate receives directly after its election
@@ -269,7 +301,7 @@ impl<'a> Player<'a> {
         to: usize,
         reply: bool,
         gossip: &[usize],
-    ) -> Result<Message, Trouble> {
+    ) -> Result<Frame, Trouble> {
         let state = &self.stage.world.node_states(self.states[n])[from].0;
         let mut wanted: Vec<NodeId> = gossip.iter().map(|&node| self.stage.ids[node]).collect();
         wanted.extend(state.peers().iter().filter(|p| p.is_pfail() && !p.is_fail()).map(|p| p.id));
@@ -279,7 +311,7 @@ impl<'a> Player<'a> {
         for _ in 0..TRIES {
             let mut message = match (reply, is_answer) {
                 (false, _) => self.stage.ping(from, to)?,
-                (true, false) => self.stage.bus.pong(from)?,
+                (true, false) => self.stage.pong(self.states[n], from, to)?,
                 (true, true) => {
                     let mut ping = self.stage.ping(to, from)?;
                     names_only(&mut ping, &[]);
@@ -358,8 +390,9 @@ impl<'a> Player<'a> {
                 self.unplugged[*node] = *power;
             }
             Deed::Starts { node, saved } => {
-                self.start(*node, saved)?;
+                self.start(n, *node, saved)?;
                 self.stage.connects(self.states[n + 1], *node)?;
+                self.stage.greet(self.states[n + 1], *node);
                 time::starts(self, n, *node)?;
             }
             Deed::Disk { node, full: true } => self.stage.cluster.nodes[*node].fill_disk()?,
@@ -368,19 +401,20 @@ impl<'a> Player<'a> {
             Deed::Pause { node, goes_on: false } => self.stage.cluster.nodes[*node].pause()?,
             Deed::Pause { node, goes_on: true } => self.stage.cluster.nodes[*node].resume()?,
             Deed::Breaks { from, to } => {
+                self.stage.greet(self.states[n], *from);
                 self.stage.bus.break_line(*from, *to);
                 self.stage.bus.is_connected(*from, *to)?;
             }
             Deed::LosesPing { from, to } => self.stage.bus.lose_ping(*from, *to),
             Deed::WrongName { node, peer, .. } => {
                 let bus = &self.stage.bus;
-                let mut ping = bus.ping(*node, *peer)?;
+                let mut ping = self.stage.ping(*node, *peer)?;
                 names_only(&mut ping, &[]);
                 if let Some(mut pong) = bus.deliver(*node, *peer, &ping)? {
                     names_only(&mut pong, &[]);
                     bus.answer(*node, *peer, &pong)?;
                 }
-                bus.lead(*node, *peer, *peer);
+                self.stage.lead(*node, *peer, *peer);
             }
             Deed::ToldFail { node, subject } => {
                 let teller = self.others(n, *node).into_iter().find(|other| other != subject);
@@ -392,8 +426,8 @@ impl<'a> Player<'a> {
                 self.stage.bus.fail(*node, *subject, teller)?;
             }
             Deed::Connects { node, to } => self.connect(n, *node, *to)?,
-            Deed::HasAllData { .. } | Deed::Copies { .. } | Deed::SentOn { to: None, .. } | Deed::Nothing => {
-            }
+            Deed::HasAllData { node } | Deed::Copies { node } => self.copies(n, *node)?,
+            Deed::SentOn { to: None, .. } | Deed::Nothing => {}
         }
         Ok(())
     }
@@ -403,7 +437,7 @@ impl<'a> Player<'a> {
     fn connect(&self, n: usize, node: usize, to: usize) -> Result<(), Trouble> {
         let is_first = |l: &Letter| !l.reply && !l.is_routine && (l.from, l.to, l.kind) == (node, to, 0);
         if let Some(letter) = self.stage.world.letters(self.states[n + 1]).into_iter().find(is_first) {
-            let message = self.stage.bus.ping(node, to)?;
+            let message = self.stage.ping(node, to)?;
             self.stage.bus.put_back(&letter, message);
         }
         Ok(())
@@ -459,7 +493,7 @@ impl<'a> Player<'a> {
         for node in 0..self.files.len() {
             let text = std::fs::read_to_string(self.stage.file(node)).unwrap_or_default();
             if let Ok(saved) = parse(&text, slots) {
-                self.files[node].push((step, saved, text));
+                self.files[node].push((step, without_open_slots_of_replica(saved), text));
             }
         }
     }
@@ -467,9 +501,10 @@ impl<'a> Player<'a> {
     /// Starts a node again. After a power failure, its nodes.conf has the contents that were last
     /// forced to disk. A node for which the world describes an older file starts from the file of
     /// the model.
-    fn start(&mut self, node: usize, saved: &Saved) -> Result<(), Trouble> {
+    fn start(&mut self, n: usize, node: usize, saved: &Saved) -> Result<(), Trouble> {
         if std::mem::take(&mut self.unplugged[node]) {
             let wanted = comparable(saved.clone(), self.stage.world.scenario().slots);
+            let wanted = without_open_slots_of_replica(wanted);
             let found = self.files[node].iter().rev().find(|(_, known, _)| *known == wanted);
             let Some((_, _, text)) = found else {
                 let why = format!("{} never had the nodes.conf with which it is to start", self.name(node));
@@ -477,7 +512,7 @@ impl<'a> Player<'a> {
             };
             std::fs::write(self.stage.file(node), text)?;
         } else if self.stage.world.scenario().nodes[node].disk.is_some() {
-            self.stage.replace_file(node, saved)?;
+            self.stage.replace_file(self.states[n], node, saved)?;
         }
         Ok(self.stage.cluster.nodes[node].restart()?)
     }
@@ -486,6 +521,9 @@ impl<'a> Player<'a> {
     pub(super) fn views(&self) -> Vec<(String, String)> {
         let mut all = Vec::new();
         for (n, node) in self.stage.cluster.nodes.iter().enumerate() {
+            if !self.stage.answers(self.states[self.played], n) {
+                continue;
+            }
             let view = node.ask("CLUSTER NODES").ok().and_then(|view| view.text()).unwrap_or_default();
             for line in view.lines() {
                 // The address is left out, because it differs in each replay.

@@ -4,24 +4,14 @@ use std::io;
 
 use slotproof_model::check::properties::Copy;
 use slotproof_model::check::scenario::Scenario;
-use slotproof_model::check::world::{World, WorldState};
-use slotproof_model::{
-    Address, Epoch, Flags, NodeId, NodeState, Saved, SavedNode, Slot, SlotSet, nodes_conf,
-};
+use slotproof_model::{Address, Epoch, Flags, NodeId, Saved, SavedNode, Slot, SlotSet, nodes_conf};
 
-use crate::admin::resp::Value;
-use crate::lab::cluster::Node;
+use crate::admin::resp::{Value, info_field};
 
 /// Reduces a node's state to the part that both a world and CLUSTER NODES contain.
 pub(super) fn comparable(mut saved: Saved, slots: u16) -> Saved {
     const SHOWN: Flags = Flags::MASTER.with(Flags::REPLICA).with(Flags::PFAIL).with(Flags::FAIL);
     saved.last_vote_epoch = Epoch::ZERO;
-    let me = saved.me;
-    if saved.nodes.iter().any(|node| node.id == me && node.flags.any(Flags::REPLICA)) {
-        // A replica knows the open slots of its master, and does not show them.
-        saved.migrating.clear();
-        saved.importing.clear();
-    }
     for node in &mut saved.nodes {
         let mut own = SlotSet::new(slots);
         node.slots.iter().filter(|slot| slot.index() < usize::from(slots)).for_each(|slot| {
@@ -33,11 +23,19 @@ pub(super) fn comparable(mut saved: Saved, slots: u16) -> Saved {
     saved
 }
 
-/// Reads the state of a real node.
-pub(super) fn read(node: &Node, slots: u16) -> io::Result<Saved> {
-    let text = node.ask("CLUSTER NODES")?.text().unwrap_or_default();
-    let epoch = node.info("cluster_current_epoch")?;
-    parse(&format!("{text}vars currentEpoch {epoch} lastVoteEpoch 0\n"), slots)
+/// Removes the open slots from the state of a replica. Only Valkey shows them.
+pub(super) fn without_open_slots_of_replica(mut saved: Saved) -> Saved {
+    if saved.nodes.iter().any(|node| node.id == saved.me && node.flags.any(Flags::REPLICA)) {
+        saved.migrating.clear();
+        saved.importing.clear();
+    }
+    saved
+}
+
+/// Reads the state of a real node from its replies to CLUSTER NODES and CLUSTER INFO.
+pub(super) fn read(nodes: &str, info: &str, slots: u16) -> io::Result<Saved> {
+    let epoch = info_field(info, "cluster_current_epoch").unwrap_or_default();
+    parse(&format!("{nodes}vars currentEpoch {epoch} lastVoteEpoch 0\n"), slots)
 }
 
 /// Reads the state from the text of a nodes.conf.
@@ -119,17 +117,14 @@ pub(super) fn key_name(name: &str, slot: u16) -> String {
     format!("{name}{{{tag}}}")
 }
 
-/// Returns a digest of a key's value at a node, or `None` if the node has no such key. It does not
-/// matter which node owns the slot.
-pub(super) fn digest(node: &Node, key: &str, slot: u16) -> io::Result<Option<String>> {
-    let Value::Array(keys) = node.ask(&format!("CLUSTER GETKEYSINSLOT {slot} 100"))? else { return Ok(None) };
-    if keys.iter().all(|found| found.text().as_deref() != Some(key)) {
-        return Ok(None);
-    }
-    match node.ask(&format!("DEBUG DIGEST-VALUE {key}"))? {
-        Value::Array(all) => Ok(all.first().and_then(Value::text)),
-        _ => Ok(None),
-    }
+/// Reads the reply to DEBUG DIGEST-VALUE: for each key the digest of its value, or `None` if the node has
+/// no such key. This command also sees the keys of other nodes' slots, which Redis 8 hides elsewhere.
+pub(super) fn digests(reply: Value) -> io::Result<Vec<Option<String>>> {
+    let Value::Array(all) = reply.ok()? else { return Err(io::Error::other("no digests came")) };
+    Ok(all
+        .iter()
+        .map(|digest| digest.text().filter(|text| text.bytes().any(|digit| digit != b'0')))
+        .collect())
 }
 
 /// Rates the copy of a key, given the digest of its latest value.
@@ -141,10 +136,4 @@ pub(super) fn worth(found: Option<&String>, latest: Option<&String>, expected: O
         (Some(_), Some(other)) if other != Copy::Latest => Some(other),
         (Some(_), _) => Some(Copy::Old),
     }
-}
-
-/// Returns the states of the world's nodes in the form in which real nodes show them.
-pub(super) fn expected(world: &World, state: &WorldState) -> Vec<Saved> {
-    let slots = world.scenario().slots;
-    world.node_states(state).iter().map(|(node, _)| comparable(NodeState::saved(node), slots)).collect()
 }

@@ -9,7 +9,7 @@ use slotproof_model::check::world::judge_nodes;
 use slotproof_model::{Config, Effects, Input, NoKeys, NodeState, RouteTable, Saved, Slot, Timer};
 
 use super::player::Player;
-use super::reading::{self, worth};
+use super::reading::worth;
 use super::stage::PATIENCE;
 use super::{Trouble, time};
 
@@ -80,7 +80,19 @@ impl Player<'_> {
         self.stage.look(&self.states[end..], PATIENCE)
     }
 
+    /// Checks that the nodes still show the last state a little later. This finds a change that they
+    /// make by themselves.
+    pub(super) fn stands_still(&self) -> Result<(), Trouble> {
+        std::thread::sleep(time::CRON * 2);
+        self.stage.look(&self.states[self.states.len() - 1..], PATIENCE)
+    }
+
     fn let_messages_flow(&self) {
+        let (stage, end) = (&self.stage, self.states[self.states.len() - 1]);
+        for node in 0..stage.ids.len() {
+            stage.data.iter().for_each(|data| data.let_flow(node, true));
+            stage.greet(end, node);
+        }
         for _ in 0..ROUNDS {
             self.stage.bus.open();
             std::thread::sleep(FREE / ROUNDS);
@@ -89,9 +101,7 @@ impl Player<'_> {
 
     /// Reads the state of each node, with `None` for nodes that do not run.
     fn read(&self, running: &[usize]) -> io::Result<Vec<Option<Saved>>> {
-        let slots = self.stage.world.scenario().slots;
-        let read =
-            |n| running.contains(&n).then(|| reading::read(&self.stage.cluster.nodes[n], slots)).transpose();
+        let read = |n| running.contains(&n).then(|| Ok(self.stage.read(n)?.0)).transpose();
         (0..self.stage.ids.len()).map(read).collect()
     }
 

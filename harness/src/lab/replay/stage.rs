@@ -1,26 +1,27 @@
 //! Starts real nodes in the initial state of a world.
 
+use std::cell::RefCell;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use slotproof_model::check::properties::Copy;
-use slotproof_model::check::world::{World, WorldState};
-use slotproof_model::mutation::Mutation;
-use slotproof_model::{Address, Message, NoStamps, NodeId, Rules, Saved, nodes_conf};
+use slotproof_model::check::world::{Deed, World, WorldState};
+use slotproof_model::{Address, Body, Heartbeat, NoStamps, NodeId, Saved, Timer, nodes_conf};
 
 use super::bus::Bus;
+use super::data::DataLines;
+use super::frame::Frame;
 use super::reading::{self, Names, key_name};
-use super::{Trouble, Variant};
-use crate::admin::resp::Value;
-use crate::lab::cluster::{Cluster, Program};
+use super::server::{Server, Servers};
+use super::time::Pace;
+use super::{Trouble, time};
+use crate::admin::resp::{Connection, Value, info_field};
+use crate::lab::cluster::{Cluster, Node};
 
 /// The usual `cluster-node-timeout`, in milliseconds. It is so long that no node suspects another
 /// one by itself.
-const CALM: &str = "3600000";
-/// The same for Valkey. It waits for a part of this time before it opens a lost connection again.
-const CALM_OF_VALKEY: &str = "40000";
+pub(super) const CALM: &str = "3600000";
 /// The directive that says how old the data of a candidate may be. It is 0 for most nodes: a world
 /// assumes that a replica has had a master which is down from the start, and the real replica has not.
 pub(super) const VALIDITY_FACTOR: &str = "cluster-replica-validity-factor";
@@ -31,71 +32,78 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 /// Like [`PATIENCE`], for nodes that must wait for a timer, or for the data of their master.
 pub(super) const LONG_PATIENCE: Duration = Duration::from_secs(15);
 
-/// The server that the nodes run.
-#[derive(Clone, Debug)]
-pub struct Setup {
-    /// The tool `slotproof`, which runs nodes.
-    pub tool: PathBuf,
-    /// Another server for the nodes. `None` stands for Slotproof.
-    pub server: Option<Program>,
-    /// The rules of Slotproof nodes. `None` stands for those of the story.
-    pub rules: Option<String>,
-}
-
 /// The nodes of a world.
 pub(super) struct Stage<'a> {
     pub(super) world: &'a World,
     pub(super) cluster: Cluster,
-    /// The usual `cluster-node-timeout`.
-    pub(super) calm: &'static str,
+    /// The server of each node. `None` stands for Slotproof.
+    pub(super) servers: Vec<Option<Server>>,
     pub(super) bus: Bus,
+    /// Present if replicas get data only when the story says so.
+    pub(super) data: Option<DataLines>,
     pub(super) ids: Vec<NodeId>,
-    /// Whether nodes continue to run if their disks are full. Redis ends.
-    survives_full_disks: bool,
+    /// The connection on which each node is read.
+    readers: RefCell<Vec<Option<Connection>>>,
     /// The real names of the keys.
     pub(super) keys: Vec<String>,
     /// The digest of the latest value of each key.
     pub(super) latest: Vec<Option<String>>,
 }
 
-impl Setup {
-    /// Returns the usual node timeout for this server.
-    fn calm(&self) -> &'static str {
-        let Some(Program::Compatible(path)) = &self.server else { return CALM };
-        let version = Command::new(path).arg("--version").output();
-        let is_valkey = version.is_ok_and(|out| out.stdout.starts_with(b"Valkey"));
-        if is_valkey { CALM_OF_VALKEY } else { CALM }
-    }
-
-    /// Returns the program of the node at a position. Another server runs only the nodes that
-    /// follow the protocol of Redis.
-    fn program(&self, world: &World, node: usize) -> Result<Program, Trouble> {
-        let mut variant = Variant::of(world.scenario(), node)?;
-        if let Some(server) = self.server.as_ref().filter(|_| variant.is_redis()) {
-            let has_room = world.scenario().faults.full_disks.0.is_empty();
-            return Ok(if has_room { server.clone() } else { without_file_signal(server) });
-        }
-        if matches!(variant.mutation, Some(Mutation::MigrateKeepsKey | Mutation::MigrateDeletesOnError)) {
-            return Err(Trouble::Impossible("no fault can be seeded into the MIGRATE of a node".into()));
-        }
-        if let Some(name) = &self.rules {
-            let unknown =
-                || Trouble::Impossible(format!("no rules {name:?}; there are {}", Rules::NAMES.join(", ")));
-            variant.rules = Rules::named(name).ok_or_else(unknown)?;
-        }
-        let variant = serde_json::to_string(&variant).map_err(io::Error::other)?;
-        Ok(Program::Slotproof(self.tool.clone(), vec!["variant-node".into(), variant]))
-    }
-}
-
 impl<'a> Stage<'a> {
-    /// Starts the nodes in the initial state of the world.
-    pub(super) fn start(world: &'a World, start: &WorldState, setup: &Setup) -> Result<Self, Trouble> {
+    /// Starts the nodes in the initial state of the world. `deeds` are the steps of the story.
+    pub(super) fn start(
+        world: &'a World,
+        start: &WorldState,
+        deeds: &[Deed],
+        servers: &Servers,
+    ) -> Result<Self, Trouble> {
+        let mut stage = Self::stopped(world, start, servers)?;
+        let (scenario, states) = (world.scenario(), world.node_states(start));
+        let running: Vec<usize> = (0..states.len()).filter(|&n| !world.is_down(start, n)).collect();
+        // A master that is down from the start runs for a moment, so that its replicas get its data.
+        let has_copied = |replica: &&usize| stage.data.is_some() && !scenario.nodes[**replica].outdated;
+        let masters: Vec<usize> =
+            running.iter().filter(has_copied).filter_map(|&n| stage.master_of(start, n)).collect();
+        let visitors: Vec<usize> =
+            (0..states.len()).filter(|n| masters.contains(n) && !running.contains(n)).collect();
+        for (node, (state, _)) in states.iter().enumerate() {
+            stage.replace_file(start, node, &state.saved())?;
+        }
+        let started = [&running[..], &visitors].concat();
+        for &node in &started {
+            stage.cluster.nodes[node].restart()?;
+            stage.configure(node, deeds)?;
+        }
+        running.iter().try_for_each(|&node| stage.connects(start, node))?;
+        let serves = |node: &&usize| states[**node].0.state_ok();
+        started.iter().filter(serves).try_for_each(|&node| stage.is_ok(node))?;
+        stage.fill(start, &started)?;
+        for &node in &started {
+            if stage.data.is_some() && states[node].0.peers().len() > 1 {
+                stage.bus.has_spoken(node)?;
+                stage.bus.set_offset(node, stage.offset(node)?);
+            }
+        }
+        for &node in &visitors {
+            stage.cluster.nodes[node].kill();
+            stage.bus.ended(node);
+            stage.replace_file(start, node, &states[node].0.saved())?;
+        }
+        running.iter().for_each(|&node| stage.greet(start, node));
+        stage.look(&[start], LONG_PATIENCE)?;
+        Ok(stage)
+    }
+
+    /// Creates the nodes and the lines between them. No node runs yet.
+    fn stopped(world: &'a World, start: &WorldState, all: &Servers) -> Result<Self, Trouble> {
         let scenario = world.scenario();
+        let nodes = 0..scenario.nodes.len();
+        let servers: Vec<Option<Server>> = nodes.clone().map(|n| all.of_node(scenario, n).cloned()).collect();
+        let holds_data = servers.iter().flatten().any(Server::has_shard_ids);
         let yes_no = |yes: bool| if yes { "yes" } else { "no" };
-        let calm = setup.calm();
-        let options = [
-            ("--cluster-node-timeout", calm),
+        let mut options = vec![
+            ("--cluster-node-timeout", CALM),
             ("--appendonly", "yes"),
             ("--appendfsync", "always"),
             // Only the slots of the world have owners.
@@ -107,164 +115,170 @@ impl<'a> Stage<'a> {
             ("--repl-diskless-sync-delay", "0"),
             ("--enable-debug-command", "yes"),
         ];
+        if holds_data {
+            // A stream that is held back must neither grow by itself nor time out.
+            options.extend([("--repl-ping-replica-period", "3600"), ("--repl-timeout", "7200")]);
+        }
         let words: Vec<&str> = options.iter().flat_map(|(name, value)| [*name, *value]).collect();
-        let programs: Vec<Program> =
-            (0..scenario.nodes.len()).map(|n| setup.program(world, n)).collect::<Result<_, _>>()?;
         let mut cluster = Cluster::new(&words, false)?;
-        for program in &programs {
-            cluster.add(program)?;
+        for node in nodes.clone() {
+            cluster.add_stopped(&all.program(scenario, node)?)?;
         }
-        let states = world.node_states(start);
-        let ids: Vec<NodeId> = states.iter().map(|(state, _)| state.me()).collect();
-        let bus =
-            Bus::new(ids.clone(), cluster.nodes.iter().map(crate::lab::cluster::Node::bus_port).collect())?;
-        cluster.nodes.iter_mut().for_each(crate::lab::cluster::Node::kill);
-        for (i, (state, _)) in states.iter().enumerate() {
-            let text = file_text(&cluster, &bus, &ids, i, state.saved());
-            std::fs::write(cluster.nodes[i].dir.join("nodes.conf"), text)?;
-        }
-        let running: Vec<usize> = (0..ids.len()).filter(|&n| !world.is_down(start, n)).collect();
-        for &node in &running {
-            cluster.nodes[node].restart()?;
-        }
+        let ids: Vec<NodeId> = world.node_states(start).iter().map(|(state, _)| state.me()).collect();
+        let data = holds_data.then(|| DataLines::new(cluster.nodes.iter().map(|n| n.port).collect()));
+        let data = data.transpose()?;
+        let bus = Bus::new(ids.clone(), cluster.nodes.iter().map(Node::bus_port).collect(), data.as_ref())?;
         let keys: Vec<String> = scenario.keys.iter().map(|k| key_name(&k.name, k.slot)).collect();
-        let latest = vec![None; keys.len()];
-        let survives_full_disks = setup.server.is_none();
-        let mut stage = Self { world, cluster, calm, bus, ids, survives_full_disks, keys, latest };
-        running.iter().try_for_each(|&node| stage.connects(start, node))?;
-        for &node in running.iter().filter(|&&node| scenario.nodes[node].outdated) {
-            stage.set(node, VALIDITY_FACTOR, LONG_VALIDITY)?;
+        let (latest, readers) = (vec![None; keys.len()], RefCell::new(nodes.map(|_| None).collect()));
+        Ok(Self { world, cluster, servers, bus, data, ids, readers, keys, latest })
+    }
+
+    /// Sets the directives that only some nodes have.
+    fn configure(&mut self, node: usize, deeds: &[Deed]) -> io::Result<()> {
+        if self.world.scenario().nodes[node].outdated {
+            self.set(node, VALIDITY_FACTOR, LONG_VALIDITY)?;
         }
-        let states = world.node_states(start);
-        let serves = |node: &usize| states[*node].0.state_ok();
-        running.iter().copied().filter(serves).try_for_each(|node| stage.is_ok(node))?;
-        stage.fill(start)?;
-        stage.look(&[start], LONG_PATIENCE)?;
-        Ok(stage)
+        let ends = deeds.contains(&Deed::Timer { node, timer: Timer::ManualFailoverEnds });
+        if self.is_valkey_since(node, 8, 1) && !ends {
+            self.cluster.nodes[node].set("cluster-manual-failover-timeout", CALM)?;
+        }
+        Ok(())
+    }
+
+    /// Whether a node runs Valkey in this version or a later one.
+    pub(super) fn is_valkey_since(&self, node: usize, major: u16, minor: u16) -> bool {
+        self.servers[node].as_ref().is_some_and(|server| server.is_valkey_since(major, minor))
+    }
+
+    fn has_shard_ids(&self, node: usize) -> bool {
+        self.servers[node].as_ref().is_some_and(Server::has_shard_ids)
+    }
+
+    /// Returns the master that a node follows in a state.
+    pub(super) fn master_of(&self, state: &WorldState, node: usize) -> Option<usize> {
+        let master = self.world.node_states(state)[node].0.myself().master?;
+        self.ids.iter().position(|id| *id == master)
+    }
+
+    /// Returns the port that a node takes for the client port of another one.
+    pub(super) fn client_port(&self, from: usize, to: usize) -> u16 {
+        let line = self.data.as_ref().filter(|_| from != to);
+        line.map_or(self.cluster.nodes[to].port, |data| data.port(from, to))
+    }
+
+    /// Makes the address at which a node looks for a peer lead to the node `there`.
+    pub(super) fn lead(&self, node: usize, peer: usize, there: usize) {
+        self.bus.lead(node, peer, there);
+        self.data.iter().for_each(|data| data.lead(node, peer, there));
     }
 
     /// Waits until a node reports the cluster state ok. A master does not do so in its first two
     /// seconds.
     pub(super) fn is_ok(&self, node: usize) -> Result<(), Trouble> {
-        let until = Instant::now() + LONG_PATIENCE;
-        while self.cluster.nodes[node].info("cluster_state")? != "ok" {
-            if Instant::now() > until {
-                let name = &self.world.scenario().nodes[node].name;
-                return Err(Trouble::Differs(format!("the cluster is not ok for {name}")));
-            }
-            std::thread::park_timeout(Duration::from_millis(10));
-        }
-        Ok(())
+        time::wait(&format!("the cluster is ok for {}", self.world.scenario().nodes[node].name), || {
+            Ok(info_field(&self.text(node, &["CLUSTER", "INFO"])?, "cluster_state") == Some("ok"))
+        })
     }
 
-    /// Returns a new PING of a node. Valkey may open a lost connection too late for that.
-    pub(super) fn ping(&self, from: usize, to: usize) -> Result<Message, Trouble> {
-        self.bus.ping(from, to).map_err(|e| match self.calm {
-            CALM_OF_VALKEY => Trouble::Impossible("this server opens a lost connection only later".into()),
-            _ => e.into(),
-        })
+    /// Gives a node a connection of each peer. Newer servers learn from it that the peer understands
+    /// extensions and light headers. Without it, Valkey waits before it opens its own connection again.
+    pub(super) fn greet(&self, state: &WorldState, node: usize) {
+        if self.has_shard_ids(node) && self.world.is_up(state, node) {
+            let known = &self.world.node_states(state)[node].0;
+            let is_known = |other: &usize| *other != node && known.peer(&self.ids[*other]).is_some();
+            self.bus.greet(node, &(0..self.ids.len()).filter(is_known).collect::<Vec<_>>());
+        }
+    }
+
+    /// Returns a new PING of a node.
+    pub(super) fn ping(&self, from: usize, to: usize) -> Result<Frame, Trouble> {
+        if self.has_shard_ids(from) {
+            self.bus.greet(from, &[to]);
+        }
+        Ok(self.bus.ping(from, to)?)
+    }
+
+    /// Returns a new PONG of a node. An unknown node may get one without extensions. So the PONG for a
+    /// peer is made of a PING, which differs only in its type.
+    pub(super) fn pong(&self, state: &WorldState, from: usize, to: usize) -> Result<Frame, Trouble> {
+        let sender = &self.world.node_states(state)[from].0;
+        let is_connected = sender.peer(&self.ids[to]).is_some_and(|peer| !peer.no_address());
+        if !self.has_shard_ids(from) || self.is_valkey_since(from, 9, 0) || !is_connected {
+            return Ok(self.bus.pong(from)?);
+        }
+        let mut message = self.ping(from, to)?;
+        if let Body::Heartbeat { kind, .. } = &mut message.body {
+            *kind = Heartbeat::Pong;
+        }
+        Ok(message)
     }
 
     /// Waits until a node has opened its connections to all nodes that it knows.
     pub(super) fn connects(&self, state: &WorldState, node: usize) -> Result<(), Trouble> {
         let known = &self.world.node_states(state)[node].0;
-        let is_known = |other: &usize| *other != node && known.peer(&self.ids[*other]).is_some();
+        let is_known =
+            |&other: &usize| other != node && known.peer(&self.ids[other]).is_some_and(|it| !it.no_address());
         (0..self.ids.len()).filter(is_known).try_for_each(|other| Ok(self.bus.is_connected(node, other)?))
-    }
-
-    /// Writes the keys to the nodes that hold them at the start.
-    fn fill(&mut self, start: &WorldState) -> Result<(), Trouble> {
-        for key in 0..self.keys.len() {
-            let copies = self.world.copies(start, key);
-            for (node, copy) in copies.iter().enumerate() {
-                let me = self.world.node_states(start)[node].0.myself().clone();
-                let master = self.ids.iter().position(|id| me.master == Some(*id));
-                if copy.is_some() && master.is_some_and(|master| self.world.is_down(start, master)) {
-                    let why = "a replica can't get its keys from a master that is down from the start";
-                    return Err(Trouble::Impossible(why.into()));
-                }
-                let is_replica = me.is_replica();
-                if copy.is_none() || is_replica || self.world.is_down(start, node) {
-                    continue;
-                }
-                self.put(start, node, key)?;
-                if *copy == Some(Copy::Latest) {
-                    self.latest[key] = self.digest(node, key)?;
-                }
-            }
-        }
-        (0..self.ids.len()).try_for_each(|node| self.forget_data(start, node))
-    }
-
-    /// If the disk of a node lacks some of its keys, prevents the node from loading any at its next
-    /// start.
-    fn forget_data(&mut self, start: &WorldState, node: usize) -> Result<(), Trouble> {
-        let scenario = self.world.scenario();
-        let is_unsaved = |key: &usize| scenario.keys[*key].unsaved_at.contains(&scenario.nodes[node].name);
-        let held: Vec<usize> =
-            (0..self.keys.len()).filter(|&key| self.world.copies(start, key)[node].is_some()).collect();
-        if !held.iter().any(is_unsaved) {
-            return Ok(());
-        }
-        if !held.iter().all(is_unsaved) {
-            let why = "a node that has saved only some of its keys is not brought about";
-            return Err(Trouble::Impossible(why.into()));
-        }
-        Ok(self.cluster.nodes[node].set("appendonly", "no")?)
-    }
-
-    /// Writes a key to a node, also if the node does not own its slot.
-    fn put(&self, start: &WorldState, node: usize, key: usize) -> Result<(), Trouble> {
-        let slot = self.world.scenario().keys[key].slot;
-        let state = &self.world.node_states(start)[node].0;
-        let at = slotproof_model::Slot::new(slot);
-        let owns = state.owner(at).is_some_and(|owner| owner.id == state.me());
-        let is_open = owns || state.importing().contains_key(&at);
-        let target = state.migrating().get(&at);
-        let real = &self.cluster.nodes[node];
-        let other =
-            self.ids.iter().find(|id| **id != state.me()).map(ToString::to_string).unwrap_or_default();
-        if !is_open {
-            real.ask(&format!("CLUSTER SETSLOT {slot} IMPORTING {other}"))?;
-        } else if target.is_some() {
-            // Otherwise the node would redirect the client to the target.
-            real.ask(&format!("CLUSTER SETSLOT {slot} STABLE"))?;
-        }
-        let reply = self.request(node, &["SET", &self.keys[key], "at the start"], !owns)?;
-        if !is_open {
-            real.ask(&format!("CLUSTER SETSLOT {slot} STABLE"))?;
-        } else if let Some(target) = target {
-            real.ask(&format!("CLUSTER SETSLOT {slot} MIGRATING {target}"))?;
-        }
-        reply.ok()?;
-        Ok(())
     }
 
     /// Sends a request of a client. Repeats it while the node does not serve clients yet.
     pub(super) fn request(&self, node: usize, words: &[&str], asking: bool) -> io::Result<Value> {
         let mut client = self.cluster.nodes[node].connect()?;
-        let until = Instant::now() + LONG_PATIENCE;
+        let mut pace = Pace::up_to(LONG_PATIENCE);
         loop {
             if asking {
                 client.ask(&["ASKING"])?;
             }
             match client.call(words)? {
-                Value::Error(e) if e.starts_with("CLUSTERDOWN") && Instant::now() < until => {
-                    std::thread::park_timeout(Duration::from_millis(20));
-                }
+                Value::Error(e) if e.starts_with("CLUSTERDOWN") && pace.pause() => {}
                 reply => return Ok(reply),
             }
         }
     }
 
+    /// Sends requests that only read, in one round trip, on a connection that stays open.
+    fn query(&self, node: usize, requests: &[&[&str]]) -> io::Result<Vec<Value>> {
+        let ask = |mut connection: Connection| {
+            requests.iter().for_each(|words| connection.push(words));
+            connection.flush()?;
+            let replies = connection.read_all(requests.len())?;
+            self.readers.borrow_mut()[node] = Some(connection);
+            Ok(replies)
+        };
+        let known = self.readers.borrow_mut()[node].take();
+        // The node may have started again since the connection was opened.
+        known.and_then(|known| ask(known).ok()).map_or_else(|| ask(self.cluster.nodes[node].connect()?), Ok)
+    }
+
+    /// Returns the text that a node answers to a request which may be repeated.
+    pub(super) fn text(&self, node: usize, words: &[&str]) -> io::Result<String> {
+        Ok(self.query(node, &[words])?.remove(0).ok()?.text().unwrap_or_default())
+    }
+
+    /// Reads the state of a node, and the digest of each key there.
+    pub(super) fn read(&self, node: usize) -> io::Result<(Saved, Vec<Option<String>>)> {
+        let keys = self.keys.iter().map(String::as_str);
+        let digests: Vec<&str> = ["DEBUG", "DIGEST-VALUE"].into_iter().chain(keys).collect();
+        let mut replies = self.query(node, &[&["CLUSTER", "NODES"], &["CLUSTER", "INFO"], &digests])?;
+        let digests = reading::digests(replies.remove(2))?;
+        let [nodes, info] = [0, 1].map(|n| replies[n].text().unwrap_or_default());
+        Ok((self.shown(node, reading::read(&nodes, &info, self.world.scenario().slots)?), digests))
+    }
+
+    /// Returns the part of a state that the server of a node shows.
+    fn shown(&self, node: usize, saved: Saved) -> Saved {
+        if self.is_valkey_since(node, 8, 0) { saved } else { reading::without_open_slots_of_replica(saved) }
+    }
+
     pub(super) fn digest(&self, node: usize, key: usize) -> io::Result<Option<String>> {
-        reading::digest(&self.cluster.nodes[node], &self.keys[key], self.world.scenario().keys[key].slot)
+        let reply = self.query(node, &[&["DEBUG", "DIGEST-VALUE", &self.keys[key]]])?.remove(0);
+        Ok(reading::digests(reply)?.pop().flatten())
     }
 
     /// Waits until the nodes show one of these states of the world. The error describes the
     /// difference from the first one.
     pub(super) fn look(&self, states: &[&WorldState], patience: Duration) -> Result<(), Trouble> {
-        let until = Instant::now() + patience;
+        let mut pace = Pace::up_to(patience);
         loop {
             let mut first = None;
             for state in states {
@@ -274,68 +288,65 @@ impl<'a> Stage<'a> {
                 }
                 first.get_or_insert(differences);
             }
-            if Instant::now() > until {
+            if !pace.pause() {
                 return Err(Trouble::Differs(first.unwrap_or_default().join("; ")));
             }
-            std::thread::park_timeout(Duration::from_millis(10));
         }
     }
 
     /// Whether a node that runs in the model has to have ended, because it could not save its state.
+    /// Only Slotproof runs on.
     pub(super) fn has_ended(&self, state: &WorldState, node: usize) -> bool {
-        !self.survives_full_disks && self.world.is_unsaved(state, node)
+        self.servers[node].is_some() && self.world.is_unsaved(state, node)
+    }
+
+    /// Whether a node answers requests in a state.
+    pub(super) fn answers(&self, state: &WorldState, node: usize) -> bool {
+        self.world.is_up(state, node) && !self.world.is_blocked(state, node) && !self.has_ended(state, node)
     }
 
     /// Describes how the real nodes differ from a state of the world.
     fn differences(&self, state: &WorldState) -> io::Result<Vec<String>> {
         let names = Names { scenario: self.world.scenario(), ids: &self.ids };
-        let answers = |&node: &usize| {
-            self.world.is_up(state, node)
-                && !self.world.is_blocked(state, node)
-                && !self.has_ended(state, node)
-        };
         let ended = (0..self.ids.len()).filter(|&node| self.has_ended(state, node));
         let alive = ended.filter(|&node| self.cluster.nodes[node].connect().is_ok());
         let mut all: Vec<String> = alive
             .map(|node| format!("{} runs on with its full disk", names.scenario.nodes[node].name))
             .collect();
-        for (node, expected) in reading::expected(self.world, state).iter().enumerate() {
-            if answers(&node) {
-                match reading::read(&self.cluster.nodes[node], self.world.scenario().slots) {
-                    Ok(found) => all.extend(names.differences(expected, &found)),
-                    Err(e) => all.push(format!("{} does not answer: {e}", names.scenario.nodes[node].name)),
-                }
-            }
-        }
-        for key in 0..self.keys.len() {
-            let copies = self.world.copies(state, key);
-            for (node, expected) in copies.iter().copied().enumerate() {
-                if !answers(&node) {
+        let states = self.world.node_states(state);
+        for node in (0..self.ids.len()).filter(|&node| self.answers(state, node)) {
+            let name = &names.scenario.nodes[node].name;
+            let (found, digests) = match self.read(node) {
+                Ok(read) => read,
+                Err(e) => {
+                    all.push(format!("{name} does not answer: {e}"));
                     continue;
                 }
-                // A node that does not answer was reported above.
-                let Ok(found) = self.digest(node, key) else { continue };
-                let found = reading::worth(found.as_ref(), self.latest[key].as_ref(), expected);
-                if found != expected && !self.is_ahead(state, node, |master| found == copies[master]) {
-                    let (key, node) = (&names.scenario.keys[key].name, &names.scenario.nodes[node].name);
-                    all.push(format!("{node} has {} of {key}, and not {}", copy(found), copy(expected)));
+            };
+            let expected = reading::comparable(states[node].0.saved(), names.scenario.slots);
+            all.extend(names.differences(&self.shown(node, expected), &found));
+            for (key, digest) in digests.iter().enumerate() {
+                let copies = self.world.copies(state, key);
+                let found = reading::worth(digest.as_ref(), self.latest[key].as_ref(), copies[node]);
+                if found != copies[node] && !self.is_ahead(state, node, |master| found == copies[master]) {
+                    let key = &names.scenario.keys[key].name;
+                    all.push(format!("{name} has {} of {key}, and not {}", copy(found), copy(copies[node])));
                 }
             }
         }
         Ok(all)
     }
 
-    /// Whether a node is a replica that already has the data of its master. A real replica copies
-    /// data at once, and not only when the story says so.
+    /// Whether a node is a replica that already has the data of its master. Without data lines a
+    /// replica copies data at once, and not only when the story says so.
     fn is_ahead(&self, state: &WorldState, node: usize, is_same: impl Fn(usize) -> bool) -> bool {
-        let master = self.world.node_states(state)[node].0.myself().master;
-        let master = master.and_then(|id| self.ids.iter().position(|known| *known == id));
+        let master = self.master_of(state, node).filter(|_| self.data.is_none());
         master.is_some_and(|master| self.world.is_up(state, master) && is_same(master))
     }
 
     /// Sets a directive of a running node.
     pub(super) fn set(&self, node: usize, directive: &str, value: &str) -> io::Result<()> {
-        self.cluster.nodes[node].ask(&format!("CONFIG SET {directive} {value}")).map(drop)
+        self.text(node, &["CONFIG", "SET", directive, value]).map(drop)
     }
 
     /// Returns the path of a node's nodes.conf.
@@ -343,41 +354,40 @@ impl<'a> Stage<'a> {
         Path::new(&self.cluster.nodes[node].dir).join("nodes.conf")
     }
 
-    /// Replaces the nodes.conf of a node that is down.
-    pub(super) fn replace_file(&self, node: usize, saved: &Saved) -> io::Result<()> {
-        let text = file_text(&self.cluster, &self.bus, &self.ids, node, saved.clone());
+    /// Replaces the nodes.conf of a node that does not run in a state. The file gets the addresses of
+    /// the real nodes.
+    pub(super) fn replace_file(&self, state: &WorldState, node: usize, saved: &Saved) -> io::Result<()> {
+        let mut saved = saved.clone();
+        for peer in &mut saved.nodes {
+            let Some(other) = self.ids.iter().position(|id| *id == peer.id) else { continue };
+            // An address may belong to another node.
+            let there = machine(&peer.address).unwrap_or(other);
+            let port = self.client_port(node, if self.data.is_some() { other } else { there });
+            let cport =
+                if other == node { self.cluster.nodes[there].bus_port() } else { self.bus.port(node, other) };
+            peer.address = Address { ip: "127.0.0.1".into(), port, pport: 0, cport };
+            if there != other {
+                self.lead(node, other, there);
+            }
+        }
+        let mut text = nodes_conf::render(&saved, &NoStamps);
+        for peer in saved.nodes.iter().filter(|_| self.has_shard_ids(node)) {
+            let address = format!("{} 127.0.0.1:{}@{}", peer.id, peer.address.port, peer.address.cport);
+            let shard = self.shard_id(state, node, &peer.master.unwrap_or(peer.id));
+            text = text.replace(&format!("{address} "), &format!("{address},,shard-id={shard} "));
+        }
         // A Slotproof node refuses a file that is older than its durable copy.
         let _ = std::fs::remove_file(self.file(node).with_extension("conf.durable"));
         std::fs::write(self.file(node), text)
     }
-}
 
-/// Returns a program that runs a server, and ignores the signal SIGXFSZ. A limit on the size of files
-/// stands for a full disk, and the server must get an error from it, not a signal.
-fn without_file_signal(server: &Program) -> Program {
-    let path = match server {
-        Program::Redis => "redis-server".into(),
-        Program::Compatible(path) => path.to_string_lossy().into_owned(),
-        Program::Slotproof(..) => return server.clone(),
-    };
-    Program::Slotproof("sh".into(), vec!["-c".into(), r#"trap '' XFSZ; exec "$0" "$@""#.into(), path])
-}
-
-/// Returns the text of a nodes.conf for the node at position `i`, with the addresses of the real
-/// nodes.
-fn file_text(cluster: &Cluster, bus: &Bus, ids: &[NodeId], i: usize, mut saved: Saved) -> String {
-    for node in &mut saved.nodes {
-        let Some(other) = ids.iter().position(|id| *id == node.id) else { continue };
-        // An address may belong to another node.
-        let there = machine(&node.address).unwrap_or(other);
-        let port = cluster.nodes[there].port;
-        let cport = if other == i { cluster.nodes[there].bus_port() } else { bus.port(i, other) };
-        node.address = Address { ip: "127.0.0.1".into(), port, pport: 0, cport };
-        if there != other {
-            bus.lead(i, other, there);
-        }
+    /// Returns the shard id that a node has recorded for a peer.
+    fn shard_id(&self, _: &WorldState, _: usize, peer: &NodeId) -> String {
+        let scenario = self.world.scenario();
+        let master = |node| scenario.position(scenario.shard_of(node)).ok();
+        let master = self.ids.iter().position(|id| id == peer).and_then(master);
+        master.map_or(*peer, |master| self.ids[master]).to_string()
     }
-    nodes_conf::render(&saved, &NoStamps)
 }
 
 /// Returns the position of the node that lives at an address of the model.

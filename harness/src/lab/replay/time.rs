@@ -2,21 +2,21 @@
 //! itself. If the story needs a timeout, one node gets a short node timeout for a while.
 
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use slotproof_model::check::world::Deed;
-use slotproof_model::{ManualFailover, Timer};
+use slotproof_model::{ElectionStage, ManualFailover, Timer};
 
 use super::Trouble;
 use super::bus::kind_name;
 use super::player::Player;
-use super::stage::LONG_PATIENCE;
-use crate::lab::cluster::Node;
+use super::stage::{CALM, LONG_PATIENCE};
+use crate::lab::cluster::{Node, parse_view};
 
 const NODE_TIMEOUT: &str = "cluster-node-timeout";
 const NO_FAILOVER: &str = "cluster-replica-no-failover";
-/// The node timeout of a node that shall suspect another one, in milliseconds.
-const HASTY: &str = "300";
+/// The shortest node timeout of a node that shall suspect another one.
+const HASTY: Duration = Duration::from_millis(700);
 /// The node timeout of a replica whose election shall fail, in milliseconds. Its time for votes is
 /// then two seconds.
 const ELECTION: &str = "1000";
@@ -27,7 +27,7 @@ const BLACKLIST: Duration = Duration::from_secs(61);
 /// Slightly more than the time limit of a manual failover.
 const MANUAL: Duration = Duration::from_millis(5_200);
 /// Slightly more than the time between two runs of a node's cron.
-const CRON: Duration = Duration::from_millis(150);
+pub(super) const CRON: Duration = Duration::from_millis(150);
 /// The log messages of servers when a replica starts to wait before it asks for votes.
 const DELAYED: [&str; 2] = ["Start of election delayed", "I ask for votes soon"];
 
@@ -153,32 +153,85 @@ fn votes_later(deeds: &[Deed], node: usize) -> bool {
 /// nodes except the suspected one.
 pub(super) fn suspects(player: &Player<'_>, n: usize, node: usize, peer: usize) -> Result<(), Trouble> {
     let stage = &player.stage;
-    let others = player.others(n, node).into_iter().filter(|other| *other != peer).collect();
-    stage.bus.assure(node, others);
-    stage.set(node, NODE_TIMEOUT, HASTY)?;
+    stage.bus.assure(node, unsuspected(player, n, node).into_iter().filter(|other| *other != peer).collect());
+    // A failure report counts for two node timeouts, and those that the node has must outlast this step.
+    let timeout = HASTY + player.reports_since[node].map_or(Duration::ZERO, |since| since.elapsed());
+    stage.set(node, NODE_TIMEOUT, &timeout.as_millis().to_string())?;
     let id = stage.ids[peer].to_string();
     let is_suspected = || {
-        let view = stage.cluster.nodes[node].view()?;
+        let view = parse_view(&stage.text(node, &["CLUSTER", "NODES"])?)?;
         let fails = |flags: &str| flags.split(',').any(|flag| matches!(flag, "fail" | "fail?"));
         Ok(view.iter().any(|seen| seen.id == id && fails(&seen.flags)))
     };
-    wait("the node suspects the other one", is_suspected)?;
+    wait_up_to(LONG_PATIENCE + timeout * 2, "the node suspects the other one", is_suspected)?;
     calm_down(player, node)?;
+    stage.greet(player.states[n], node);
     // The node may have closed a silent connection, which it opens again in its next cron run.
     pass(CRON);
     Ok(stage.bus.is_connected(node, peer)?)
 }
 
+/// Returns the peers that a node must not begin to suspect in a step: those that run, and those that
+/// it does not suspect after the step.
+fn unsuspected(player: &Player<'_>, n: usize, node: usize) -> Vec<usize> {
+    let (running, after) = (player.others(n, node), player.stage.world.node_states(player.states[n + 1]));
+    let is_trusted = |other: usize| {
+        after[node].0.peer(&player.stage.ids[other]).is_some_and(|peer| !peer.is_pfail() && !peer.is_fail())
+    };
+    (0..after.len())
+        .filter(|&other| other != node && (running.contains(&other) || is_trusted(other)))
+        .collect()
+}
+
+/// Notes since when each node has had failure reports, if this step may bring its first one.
+pub(super) fn note_reports(player: &mut Player<'_>, n: usize) {
+    let after = player.stage.world.node_states(player.states[n + 1]);
+    for ((state, _), since) in after.iter().zip(&mut player.reports_since) {
+        let has_reports = state.peers().iter().any(|peer| !peer.reports.is_empty());
+        let is_suspecting = matches!(player.deeds[n], Deed::Suspects { .. });
+        *since = if has_reports {
+            since.or_else(|| Some(Instant::now()))
+        } else {
+            since.filter(|_| is_suspecting)
+        };
+    }
+}
+
+/// Holds a candidate back whose election is reset in this step. It would ask again by itself.
+pub(super) fn holds_back(player: &Player<'_>, n: usize) -> io::Result<()> {
+    let [before, after] = [n, n + 1].map(|at| player.stage.world.node_states(player.states[at]));
+    for (node, ((before, _), (after, _))) in before.iter().zip(&after).enumerate() {
+        let is_reset = before.election().stage == ElectionStage::Asking
+            && matches!(after.election().stage, ElectionStage::None | ElectionStage::Delayed)
+            && after.myself().is_replica();
+        if is_reset && [n, n + 1].iter().all(|&at| player.stage.answers(player.states[at], node)) {
+            player.stage.set(node, NO_FAILOVER, "yes")?;
+        }
+    }
+    Ok(())
+}
+
+/// Holds a node back that this step has promoted, because it may become a replica again.
+pub(super) fn after_promotion(player: &Player<'_>, n: usize) -> io::Result<()> {
+    let [before, after] = [n, n + 1].map(|at| player.stage.world.node_states(player.states[at]));
+    let is_promoted = |&node: &usize| {
+        before[node].0.myself().is_replica()
+            && after[node].0.myself().is_master()
+            && player.stage.answers(player.states[n + 1], node)
+    };
+    (0..before.len()).filter(is_promoted).try_for_each(|node| player.stage.set(node, NO_FAILOVER, "yes"))
+}
+
 /// Gives a node a short node timeout, so that elections run out soon. Meanwhile it hears from all
 /// other nodes, so that it suspects none.
 fn hurry(player: &Player<'_>, n: usize, node: usize) -> io::Result<()> {
-    player.stage.bus.assure(node, player.others(n, node));
+    player.stage.bus.assure(node, unsuspected(player, n, node));
     player.stage.set(node, NODE_TIMEOUT, ELECTION)
 }
 
 /// Gives a node its long node timeout again.
 pub(super) fn calm_down(player: &Player<'_>, node: usize) -> io::Result<()> {
-    player.stage.set(node, NODE_TIMEOUT, player.stage.calm)?;
+    player.stage.set(node, NODE_TIMEOUT, CALM)?;
     player.stage.bus.assure(node, Vec::new());
     Ok(())
 }
@@ -230,13 +283,43 @@ fn delays(node: &Node) -> io::Result<usize> {
 }
 
 /// Checks a condition again and again until it is true.
-pub(super) fn wait(what: &str, mut fact: impl FnMut() -> io::Result<bool>) -> Result<(), Trouble> {
-    let until = std::time::Instant::now() + LONG_PATIENCE;
+pub(super) fn wait(what: &str, fact: impl FnMut() -> io::Result<bool>) -> Result<(), Trouble> {
+    wait_up_to(LONG_PATIENCE, what, fact)
+}
+
+fn wait_up_to(
+    limit: Duration,
+    what: &str,
+    mut fact: impl FnMut() -> io::Result<bool>,
+) -> Result<(), Trouble> {
+    let mut pace = Pace::up_to(limit);
     while !fact()? {
-        if std::time::Instant::now() > until {
+        if !pace.pause() {
             return Err(Trouble::Differs(format!("waited in vain: {what}")));
         }
-        std::thread::park_timeout(Duration::from_millis(5));
     }
     Ok(())
+}
+
+/// The pauses between two checks of a condition. They grow, so that a long wait takes little processor
+/// time.
+pub(super) struct Pace {
+    until: Instant,
+    next: Duration,
+}
+
+impl Pace {
+    pub(super) fn up_to(limit: Duration) -> Self {
+        Self { until: Instant::now() + limit, next: Duration::from_millis(4) }
+    }
+
+    /// Pauses before the next check. Returns false if the time is over.
+    pub(super) fn pause(&mut self) -> bool {
+        if Instant::now() > self.until {
+            return false;
+        }
+        pass(self.next);
+        self.next = (self.next * 2).min(CRON);
+        true
+    }
 }

@@ -1,7 +1,7 @@
 //! Variants of the protocol in a live replay: rules with switches of their own, and seeded faults.
 //!
 //! A Slotproof node can run each of them. Another server has its own rules only, so it gets the
-//! counterexample that the same world has under the rules of Redis 7.0.
+//! counterexample that the same world has under these rules.
 
 use std::process::ExitCode;
 use std::str::FromStr;
@@ -14,7 +14,7 @@ use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::World;
 use slotproof_model::mutation::Mutation;
 
-/// The search for a counterexample under the rules of Redis ends at this number of states.
+/// The search for a counterexample under the rules of a server ends at this number of states.
 const MOST_STATES: usize = 5_000_000;
 
 /// The protocol that one node follows. It reaches the process of the node as JSON.
@@ -34,11 +34,6 @@ impl Variant {
         })
     }
 
-    /// Whether this is the protocol of Redis 7.0.
-    pub(super) fn is_redis(&self) -> bool {
-        self.rules == Rules::redis_7_0() && self.mutation.is_none()
-    }
-
     /// Runs a node with this variant until it ends. `args` are those of redis-server.
     pub fn run(self, args: &[String]) -> ExitCode {
         slotproof_node::run_variant(args, move |config| {
@@ -55,21 +50,32 @@ impl FromStr for Variant {
     }
 }
 
-/// Whether any node of a scenario follows the protocol of Redis 7.0.
-pub(super) fn has_redis_node(scenario: &Scenario) -> bool {
-    (0..scenario.nodes.len()).any(|node| Variant::of(scenario, node).is_ok_and(|variant| variant.is_redis()))
-}
-
-/// Explores a scenario under the rules of Redis 7.0. Returns that world with a counterexample of
-/// one of the told properties that is violated there, or `None` if all of them hold.
-pub(super) fn under_redis(
-    scenario: &Scenario,
-    told: &Told,
-) -> Result<Option<(World, Told, Path<World>)>, ScenarioError> {
-    let mut scenario = Scenario { rules: "redis_7_0".into(), mutation: None, ..scenario.clone() };
+/// Returns a scenario in which all nodes follow the rules with this name, without switches and
+/// without the seeded fault of the world. A node that breaks a rule on purpose still does.
+fn with_rules(scenario: &Scenario, rules: &str) -> Scenario {
+    let mut scenario = Scenario { rules: rules.into(), mutation: None, ..scenario.clone() };
     scenario.switches.clear();
     scenario.nodes.iter_mut().for_each(|node| node.rules = None);
-    if !has_redis_node(&scenario) {
+    scenario
+}
+
+/// Returns a scenario in which all nodes follow the rules with this name and nothing else: it has no
+/// switches and no seeded faults.
+pub(super) fn with_rules_alone(scenario: &Scenario, rules: &str) -> Scenario {
+    let mut scenario = with_rules(scenario, rules);
+    scenario.nodes.iter_mut().for_each(|node| node.mutation = None);
+    scenario
+}
+
+/// Explores a scenario under the rules of a server. Returns that world with a counterexample of
+/// one of the told properties that is violated there, or `None` if all of them hold.
+pub(super) fn under_rules(
+    scenario: &Scenario,
+    told: &Told,
+    rules: &str,
+) -> Result<Option<(World, Told, Path<World>)>, ScenarioError> {
+    let scenario = with_rules(scenario, rules);
+    if scenario.nodes.iter().all(|node| node.mutation.is_some()) {
         return Err(ScenarioError("each node breaks a rule on purpose, which this server can't do".into()));
     }
     let world = World::new(scenario)?;
@@ -86,8 +92,8 @@ pub(super) fn under_redis(
         _ => None,
     });
     let Some((name, found)) = violated else {
-        let why = "under the rules of Redis 7.0 the world was not explored to its end";
-        return if is_complete { Ok(None) } else { Err(ScenarioError(why.into())) };
+        let why = format!("under the rules {rules} the world was not explored to its end");
+        return if is_complete { Ok(None) } else { Err(ScenarioError(why)) };
     };
     let path = &found.path;
     let before = std::iter::once(&path.start).chain(path.steps.iter().map(|step| &step.state));

@@ -1,0 +1,151 @@
+//! The connections between the client ports of the nodes. Each node reaches every other one through a
+//! proxy, which holds the replication stream back until the story lets the replica have it.
+
+use std::io::{self, Write};
+use std::net::TcpStream;
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+use super::lock;
+use crate::lab::proxy::{Proxy, Unit, cut, dial};
+
+/// The first request of a replica.
+const HANDSHAKE: &[u8] = b"*1\r\n$4\r\nPING\r\n";
+
+/// The proxies of all ordered pairs of nodes.
+#[derive(Debug)]
+pub(super) struct DataLines {
+    nodes: usize,
+    proxies: Vec<Proxy>,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// The client port of each node.
+    ports: Vec<u16>,
+    /// The node at the end of each line.
+    leads_to: Vec<usize>,
+    /// For each node, whether it gets the stream of its master.
+    flows: Vec<bool>,
+    /// For each node, whether the acknowledgements of its replicas are held back.
+    holds_acks: Vec<bool>,
+    connections: Vec<Connection>,
+    next_number: u64,
+}
+
+#[derive(Debug)]
+struct Connection {
+    number: u64,
+    from: usize,
+    to: usize,
+    /// Whether `from` is a replica that reads the stream of `to`. `None` before its first request.
+    is_replication: Option<bool>,
+    /// The sockets to `from` and to `to`, each with the bytes that wait for it.
+    ends: [(TcpStream, Vec<u8>); 2],
+}
+
+impl DataLines {
+    /// Creates the lines between nodes that listen at these ports. No stream flows yet.
+    pub(super) fn new(ports: Vec<u16>) -> io::Result<Self> {
+        let nodes = ports.len();
+        let state = Arc::new(Mutex::new(State {
+            ports,
+            leads_to: (0..nodes * nodes).map(|line| line % nodes).collect(),
+            flows: vec![false; nodes],
+            holds_acks: vec![false; nodes],
+            connections: Vec::new(),
+            next_number: 0,
+        }));
+        let proxy = |line: usize| {
+            let state = Arc::clone(&state);
+            // If the node at the end is down, the connection is closed.
+            Ok(Proxy::listen()?.serve(move |near| drop(accepted(&state, near, line))))
+        };
+        let proxies = (0..nodes * nodes).map(proxy).collect::<io::Result<_>>()?;
+        Ok(Self { nodes, proxies, state })
+    }
+
+    /// Returns the port at which a node reaches the client port of another one.
+    pub(super) fn port(&self, from: usize, to: usize) -> u16 {
+        self.proxies[from * self.nodes + to].port()
+    }
+
+    /// Makes a line lead to another node, because an address may belong to a different node.
+    pub(super) fn lead(&self, from: usize, to: usize, there: usize) {
+        lock(&self.state).leads_to[from * self.nodes + to] = there;
+    }
+
+    /// Returns the node at the end of a line.
+    pub(super) fn leads_to(&self, from: usize, to: usize) -> usize {
+        lock(&self.state).leads_to[from * self.nodes + to]
+    }
+
+    /// Lets a replica get the stream of its master, or holds the stream back.
+    pub(super) fn let_flow(&self, replica: usize, flows: bool) {
+        let mut state = lock(&self.state);
+        state.flows[replica] = flows;
+        state.pass_on();
+    }
+
+    /// Holds back what replicas send to a master, or lets it arrive.
+    pub(super) fn hold_acks(&self, master: usize, holds: bool) {
+        let mut state = lock(&self.state);
+        state.holds_acks[master] = holds;
+        state.pass_on();
+    }
+}
+
+impl Drop for DataLines {
+    fn drop(&mut self) {
+        self.proxies.clear();
+        lock(&self.state).connections.clear();
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.ends.iter().for_each(|(socket, _)| cut(socket));
+    }
+}
+
+impl State {
+    /// Writes all bytes that may pass.
+    fn pass_on(&mut self) {
+        for Connection { from, to, is_replication, ends, .. } in &mut self.connections {
+            let may_pass = [self.flows[*from], !self.holds_acks[*to]];
+            for ((socket, held), may_pass) in ends.iter_mut().zip(may_pass) {
+                if may_pass || *is_replication != Some(true) {
+                    // After an error the reader of this socket ends the connection.
+                    let _ = socket.write_all(&std::mem::take(held));
+                }
+            }
+        }
+    }
+}
+
+fn accepted(shared: &Arc<Mutex<State>>, near: TcpStream, line: usize) -> io::Result<()> {
+    let mut state = lock(shared);
+    let (from, to, number) = (line / state.ports.len(), state.leads_to[line], state.next_number);
+    let far = dial(state.ports[to])?;
+    let ends = [(near.try_clone()?, Vec::new()), (far.try_clone()?, Vec::new())];
+    state.next_number += 1;
+    state.connections.push(Connection { number, from, to, is_replication: None, ends });
+    for (receiver, socket) in [far, near].into_iter().enumerate() {
+        let shared = Arc::clone(shared);
+        thread::spawn(move || {
+            // Every error ends the connection, and the bytes that were held back are lost with it.
+            let _ = Unit::Bytes.each(socket, |bytes| {
+                let mut state = lock(&shared);
+                let connection = state.connections.iter_mut().find(|it| it.number == number);
+                let connection = connection.ok_or(io::ErrorKind::NotConnected)?;
+                connection.is_replication.get_or_insert(bytes.starts_with(HANDSHAKE));
+                connection.ends[receiver].1.extend(bytes);
+                state.pass_on();
+                Ok(())
+            });
+            lock(&shared).connections.retain(|it| it.number != number);
+        });
+    }
+    Ok(())
+}

@@ -1,0 +1,95 @@
+//! Says which steps a random walk may take: those that a replay can force.
+
+use slotproof_model::check::world::{Deed, Step, World, WorldState};
+use slotproof_model::{ManualFailover, Timer};
+
+use crate::lab::replay::bus::kind_name;
+
+/// What a step is for a walk.
+pub(super) enum Rating {
+    /// It may be chosen. The text is its kind.
+    Free(&'static str),
+    /// Real nodes take it by themselves, so it comes before all free steps.
+    Urgent(&'static str),
+    /// A replay cannot force it. The text names such steps.
+    LeftOut(String),
+}
+
+/// Whether a running node takes part in a manual failover.
+pub(super) fn has_manual_failover(world: &World, state: &WorldState) -> bool {
+    let nodes = world.node_states(state);
+    (0..nodes.len()).any(|n| !world.is_down(state, n) && nodes[n].0.manual_failover() != ManualFailover::None)
+}
+
+pub(super) fn rate(world: &World, from: &WorldState, step: &Step) -> Rating {
+    use Rating::{Free, LeftOut, Urgent};
+    if let Some(why) = world.cannot_replay(step) {
+        return LeftOut(why);
+    }
+    let deed = world.deed(from, step);
+    let is_slow =
+        matches!(deed, Deed::Suspects { .. } | Deed::Starts { .. } | Deed::BreaksOff { timed_out: true, .. })
+            || matches!(deed, Deed::Timer { timer: Timer::RejoinDelay, .. });
+    if is_slow && has_manual_failover(world, from) {
+        return LeftOut("a step that takes seconds, during a manual failover".into());
+    }
+    match deed {
+        Deed::Hears { .. } => Free("a new heartbeat arrives"),
+        Deed::Receives { letter, .. } => Free(match kind_name(letter.kind) {
+            "ping" | "pong" if letter.is_routine => "an old heartbeat arrives",
+            "ping" | "pong" | "meet" => "a MEET, an answer or a broadcast PONG arrives",
+            "fail" => "a FAIL arrives",
+            "auth-req" => "a request for votes arrives",
+            "auth-ack" => "a vote arrives",
+            "update" => "an UPDATE arrives",
+            _ => "an MFSTART or a PUBLISH arrives",
+        }),
+        Deed::ToldFail { .. } => Free("a FAIL arrives"),
+        Deed::Loses { .. } | Deed::LosesPing { .. } | Deed::Breaks { .. } => Free("messages are lost"),
+        Deed::Connects { .. } => Urgent("a node connects to a new peer"),
+        Deed::WrongName { .. } => Free("another node answers at an address"),
+        Deed::Timer { node, timer } => rate_timer(world.node_states(from)[node].0.manual_failover(), timer),
+        Deed::Suspects { .. } => Free("a node suspects a peer"),
+        Deed::HasAllData { .. } => Urgent("a replica has all data"),
+        Deed::Copies { node } => {
+            let nodes = world.node_states(from);
+            let is_master = |id| nodes.iter().any(|(it, _)| it.me() == id && it.myself().is_master());
+            match nodes[node].0.myself().master.is_some_and(is_master) {
+                true => Free("a replica copies its master"),
+                false => LeftOut("a replica copies another replica".into()),
+            }
+        }
+        Deed::Command { refused: None, .. } => Free("a command is accepted"),
+        Deed::Command { .. } => Free("a command is refused"),
+        Deed::Migrates { .. } | Deed::Restores { .. } | Deed::Answered { .. } | Deed::BreaksOff { .. } => {
+            Free("a step of MIGRATE")
+        }
+        Deed::Changes { .. } => Free("a client changes a key"),
+        Deed::SentOn { to: Some(_), .. } => Free("a client is redirected"),
+        Deed::Crashes { .. } => Free("a node crashes"),
+        Deed::Starts { .. } => Free("a node starts"),
+        Deed::Pause { .. } => Free("a node is paused or resumed"),
+        Deed::Disk { .. } => LeftOut("a full disk, with which Redis and Valkey end".into()),
+        Deed::SentOn { to: None, .. } | Deed::Nothing => Free("nothing that a node notices"),
+    }
+}
+
+fn rate_timer(manual: ManualFailover, timer: Timer) -> Rating {
+    let left_out = match timer {
+        Timer::ElectionDelay if manual == ManualFailover::None => {
+            return Rating::Free("a replica asks for votes");
+        }
+        Timer::ElectionDelay => return Rating::Urgent("a replica asks for votes"),
+        Timer::StartupDelay => return Rating::Urgent("a delay after a start or a partition ends"),
+        Timer::RejoinDelay => return Rating::Free("a delay after a start or a partition ends"),
+        Timer::ReplicaMigration => return Rating::Urgent("a replica moves to another master"),
+        Timer::ElectionTimeout | Timer::ElectionRetry | Timer::AskForVotesAgain => "an election",
+        Timer::VoteExpires(_) => "a vote",
+        Timer::ReportExpires { .. } => "a failure report",
+        Timer::BlacklistExpires(_) => "an entry of the blacklist",
+        Timer::HandshakeExpires(_) => "a handshake",
+        Timer::ManualFailoverEnds => "a manual failover",
+        Timer::PongOverdue(_) => "a PING",
+    };
+    Rating::LeftOut(format!("the time of {left_out} runs out"))
+}
