@@ -26,7 +26,7 @@ struct State {
     ports: Vec<u16>,
     /// The node at the end of each line.
     leads_to: Vec<usize>,
-    /// For each node, whether it gets the stream of its master.
+    /// For each ordered pair of nodes, whether the first gets the stream of the second.
     flows: Vec<bool>,
     /// For each node, whether the acknowledgements of its replicas are held back.
     holds_acks: Vec<bool>,
@@ -41,6 +41,8 @@ struct Connection {
     to: usize,
     /// Whether `from` is a replica that reads the stream of `to`. `None` before its first request.
     is_replication: Option<bool>,
+    /// Whether `from` has closed it while its acknowledgements were held back. They still arrive.
+    is_closed: bool,
     /// The sockets to `from` and to `to`, each with the bytes that wait for it.
     ends: [(TcpStream, Vec<u8>); 2],
 }
@@ -52,7 +54,7 @@ impl DataLines {
         let state = Arc::new(Mutex::new(State {
             ports,
             leads_to: (0..nodes * nodes).map(|line| line % nodes).collect(),
-            flows: vec![false; nodes],
+            flows: vec![false; nodes * nodes],
             holds_acks: vec![false; nodes],
             connections: Vec::new(),
             next_number: 0,
@@ -82,9 +84,9 @@ impl DataLines {
     }
 
     /// Lets a replica get the stream of its master, or holds the stream back.
-    pub(super) fn let_flow(&self, replica: usize, flows: bool) {
+    pub(super) fn let_flow(&self, replica: usize, master: usize, flows: bool) {
         let mut state = lock(&self.state);
-        state.flows[replica] = flows;
+        state.flows[replica * self.nodes + master] = flows;
         state.pass_on();
     }
 
@@ -93,6 +95,13 @@ impl DataLines {
         let mut state = lock(&self.state);
         state.holds_acks[master] = holds;
         state.pass_on();
+        state.connections.retain(|it| !it.is_closed || it.to != master || holds);
+    }
+
+    /// Lets everything pass from now on.
+    pub(super) fn open(&self) {
+        lock(&self.state).flows.fill(true);
+        (0..self.nodes).for_each(|master| self.hold_acks(master, false));
     }
 }
 
@@ -113,7 +122,7 @@ impl State {
     /// Writes all bytes that may pass.
     fn pass_on(&mut self) {
         for Connection { from, to, is_replication, ends, .. } in &mut self.connections {
-            let may_pass = [self.flows[*from], !self.holds_acks[*to]];
+            let may_pass = [self.flows[*from * self.ports.len() + *to], !self.holds_acks[*to]];
             for ((socket, held), may_pass) in ends.iter_mut().zip(may_pass) {
                 if may_pass || *is_replication != Some(true) {
                     // After an error the reader of this socket ends the connection.
@@ -130,11 +139,11 @@ fn accepted(shared: &Arc<Mutex<State>>, near: TcpStream, line: usize) -> io::Res
     let far = dial(state.ports[to])?;
     let ends = [(near.try_clone()?, Vec::new()), (far.try_clone()?, Vec::new())];
     state.next_number += 1;
-    state.connections.push(Connection { number, from, to, is_replication: None, ends });
+    state.connections.push(Connection { number, from, to, is_replication: None, is_closed: false, ends });
     for (receiver, socket) in [far, near].into_iter().enumerate() {
         let shared = Arc::clone(shared);
         thread::spawn(move || {
-            // Every error ends the connection, and the bytes that were held back are lost with it.
+            // Every error ends the connection, and the part of the stream that was held back is lost.
             let _ = Unit::Bytes.each(socket, |bytes| {
                 let mut state = lock(&shared);
                 let connection = state.connections.iter_mut().find(|it| it.number == number);
@@ -144,7 +153,12 @@ fn accepted(shared: &Arc<Mutex<State>>, near: TcpStream, line: usize) -> io::Res
                 state.pass_on();
                 Ok(())
             });
-            lock(&shared).connections.retain(|it| it.number != number);
+            let mut state = lock(&shared);
+            let lingers = receiver == 1 && state.holds_acks[to];
+            state.connections.retain_mut(|it| {
+                it.is_closed |= it.number == number;
+                it.number != number || lingers
+            });
         });
     }
     Ok(())

@@ -7,8 +7,8 @@ use super::{Trouble, time};
 use crate::admin::resp::Value;
 
 impl Player<'_> {
-    /// Sends a command of an operator, and checks whether it is accepted or refused as expected.
-    pub(super) fn command(&self, at: usize, text: &str, refused: Option<&str>) -> Result<(), Trouble> {
+    /// Returns the request for a command of a script, with the names and addresses of the real nodes.
+    pub(super) fn words(&self, at: usize, text: &str) -> Vec<String> {
         let stage = &self.stage;
         let mut words: Vec<String> = text.split_whitespace().map(str::to_string).collect();
         let command = words[0].to_ascii_uppercase();
@@ -32,13 +32,20 @@ impl Player<'_> {
             "PUBLISH" => words.extend(["channel".into(), "message".into()]),
             _ => words.insert(0, "CLUSTER".into()),
         }
-        if command == "FAILOVER" && words.len() == 2 && stage.data.is_none() {
+        words
+    }
+
+    /// Sends a command of an operator, and checks whether it is accepted or refused as expected.
+    pub(super) fn command(&mut self, at: usize, text: &str, refused: Option<&str>) -> Result<(), Trouble> {
+        let words = self.words(at, text);
+        let command = text.split_whitespace().next().unwrap_or_default().to_ascii_uppercase();
+        if command == "FAILOVER" && words.len() == 2 && self.stage.data.is_none() {
             self.follows_closely(at)?;
         }
-        let reply = if command == "SETSLOT" && stage.is_valkey_since(at, 8, 0) {
-            self.replicated_setslot(at, words, refused.is_some_and(|why| why.starts_with("NOREPLICAS")))?
+        let reply = if command == "SETSLOT" && self.stage.is_valkey_since(at, 8, 0) {
+            self.replicated_setslot(at, &words, refused)?
         } else {
-            stage.cluster.nodes[at].connect()?.call(&words)?
+            self.stage.cluster.nodes[at].connect()?.call(&words)?
         };
         match (reply, refused) {
             // Other servers get one command for each slot, as `slotproof cluster` sends them.

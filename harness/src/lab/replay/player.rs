@@ -5,13 +5,14 @@ use std::time::Instant;
 
 use slotproof_model::check::explore::Path;
 use slotproof_model::check::properties::Copy;
-use slotproof_model::check::world::{Deed, Letter, World, WorldState};
+use slotproof_model::check::world::{Deed, Letter, Step, World, WorldState};
 use slotproof_model::{NodeId, Saved, Slot, Timer};
 
 use super::bus::{kind_name, names_only};
 use super::courier::Courier;
 use super::frame::Frame;
 use super::reading::{comparable, parse, without_open_slots_of_replica};
+use super::replicas::SetSlot;
 use super::server::Servers;
 use super::stage::{LONG_PATIENCE, LONG_VALIDITY, PATIENCE, Stage, VALIDITY_FACTOR};
 use super::{Trouble, time};
@@ -25,11 +26,13 @@ const TRIES: usize = 40;
 pub(super) struct Player<'a> {
     pub(super) stage: Stage<'a>,
     pub(super) states: Vec<&'a WorldState>,
+    pub(super) steps: Vec<Step>,
     pub(super) deeds: Vec<Deed>,
     /// Heartbeats that were sent earlier and have not arrived, each with its letter (its
     /// description in the story).
     pub(super) parked: Vec<(Letter, Frame)>,
     pub(super) couriers: Vec<Courier>,
+    pub(super) waiting: Vec<SetSlot>,
     /// All contents of each node's nodes.conf so far, each with the step after which it was read.
     pub(super) files: Vec<Vec<(usize, Saved, String)>>,
     /// For each node, whether a power failure has ended it.
@@ -59,9 +62,11 @@ impl<'a> Player<'a> {
         let mut player = Self {
             stage: Stage::start(world, &path.start, &deeds, servers)?,
             states,
+            steps: path.actions(),
             deeds,
             parked: Vec::new(),
             couriers: Vec::new(),
+            waiting: Vec::new(),
             files: vec![Vec::new(); nodes],
             unplugged: vec![false; nodes],
             played: 0,
@@ -120,7 +125,7 @@ impl<'a> Player<'a> {
         self.remember_files(n + 1);
         time::after_promotion(self, n)?;
         if self.deeds.get(n + 1).is_some() && later == 0 && !is_eager {
-            self.stage.keep_replicas_in_step(self.states[n + 1])?;
+            self.stage.keep_replicas_in_step(self.states[n + 1], &self.waiting)?;
         }
         self.mend_streams(n)?;
         Ok(())
@@ -386,6 +391,7 @@ impl<'a> Player<'a> {
                 self.prepare_restart(n, *node)?;
                 self.stage.cluster.nodes[*node].kill();
                 self.stage.bus.ended(*node);
+                self.drop_waiting(*node);
                 self.couriers.retain_mut(|courier| courier.survives(*node));
                 self.unplugged[*node] = *power;
             }
@@ -512,7 +518,9 @@ impl<'a> Player<'a> {
             };
             std::fs::write(self.stage.file(node), text)?;
         } else if self.stage.world.scenario().nodes[node].disk.is_some() {
-            self.stage.replace_file(self.states[n], node, saved)?;
+            let shard_of =
+                |peer: &NodeId| self.stage.world.saved_shard_of(self.states[n], node, peer).to_string();
+            self.stage.replace_file(node, saved, &shard_of)?;
         }
         Ok(self.stage.cluster.nodes[node].restart()?)
     }

@@ -4,7 +4,9 @@ use std::io;
 
 use slotproof_model::check::properties::Copy;
 use slotproof_model::check::scenario::Scenario;
-use slotproof_model::{Address, Epoch, Flags, NodeId, Saved, SavedNode, Slot, SlotSet, nodes_conf};
+use slotproof_model::{
+    Address, Epoch, Flags, NodeId, NodeState, Saved, SavedNode, Slot, SlotSet, nodes_conf,
+};
 
 use crate::admin::resp::{Value, info_field};
 
@@ -85,6 +87,19 @@ impl Names<'_> {
         all
     }
 
+    /// Describes the first two nodes that share a shard in a reply to CLUSTER SHARDS and not in a state,
+    /// or the reverse.
+    pub(super) fn other_shards(&self, expected: &NodeState, reply: &Value) -> Option<String> {
+        let Value::Array(shards) = reply else { return Some("CLUSTER SHARDS is refused".into()) };
+        let shard_of = |id: &NodeId| shards.iter().position(|shard| lists(shard, id));
+        let known = self.ids.iter().filter(|id| expected.peer(id).is_some());
+        let all: Vec<_> = known.map(|id| (id, shard_of(id), expected.shard_of(id))).collect();
+        let mut pairs = all.iter().flat_map(|a| all.iter().map(move |b| (a, b)));
+        let (a, b) = pairs.find(|(a, b)| a.0 < b.0 && (a.1 == b.1) != (a.2 == b.2))?;
+        let (me, how) = (self.of(&expected.me()), if a.1 == b.1 { "one shard" } else { "two shards" });
+        Some(format!("{me} has {} and {} in {how}", self.of(a.0), self.of(b.0)))
+    }
+
     fn compare(&self, me: &str, expected: &SavedNode, shown: &SavedNode, all: &mut Vec<String>) {
         let whose =
             if self.of(&expected.id) == me { String::new() } else { format!("{}'s ", self.of(&expected.id)) };
@@ -108,6 +123,13 @@ impl Names<'_> {
         };
         say("status", status(shown), status(expected));
     }
+}
+
+/// Whether an entry of CLUSTER SHARDS lists a node. The id of the shard itself does not count.
+fn lists(shard: &Value, id: &NodeId) -> bool {
+    let Value::Array(fields) = shard else { return false };
+    let is_it = |node: &Value| matches!(node, Value::Array(it) if it.get(1).and_then(Value::text).as_deref() == Some(id.as_str()));
+    fields.iter().any(|field| matches!(field, Value::Array(nodes) if nodes.iter().any(is_it)))
 }
 
 /// Extends the name of a key by a hash tag, so that the key is in this slot.

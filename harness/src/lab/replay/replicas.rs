@@ -7,9 +7,17 @@ use slotproof_model::check::explore::{Explorable, Taken};
 use slotproof_model::check::world::{Deed, WorldState};
 
 use super::player::Player;
-use super::stage::Stage;
+use super::stage::{CALM, Stage};
 use super::{Trouble, time};
 use crate::admin::resp::{Connection, Value, info_field};
+
+/// A SETSLOT that a Valkey master has sent to its replicas, and has not run itself.
+pub(super) struct SetSlot {
+    master: usize,
+    words: Vec<String>,
+    /// The connection on which the master answers.
+    operator: Connection,
+}
 
 impl Stage<'_> {
     /// Returns the node from which a replica gets its data in a state, if both answer.
@@ -21,11 +29,11 @@ impl Stage<'_> {
     /// Lets the stream of a replica flow until it has all data of a node, on its disk too.
     pub(super) fn sync(&self, replica: usize, source: usize) -> Result<(), Trouble> {
         let Some(data) = &self.data else { return Ok(()) };
-        data.let_flow(replica, true);
+        data.let_flow(replica, source, true);
         let nodes = &self.world.scenario().nodes;
         let what = format!("{} gets the data of {}", nodes[replica].name, nodes[source].name);
         let result = time::wait(&what, || self.is_in_step(replica, source));
-        data.let_flow(replica, false);
+        data.let_flow(replica, source, false);
         result
     }
 
@@ -47,12 +55,6 @@ impl Stage<'_> {
         info.contains(&format!("port={},state=online", self.cluster.nodes[replica].port))
     }
 
-    /// Returns the replicas that a master waits for.
-    fn online_replicas(&self, master: usize) -> io::Result<Vec<usize>> {
-        let info = self.text(master, &["INFO", "replication"])?;
-        Ok((0..self.ids.len()).filter(|&node| self.is_listed_online(&info, node)).collect())
-    }
-
     /// Returns the replication offset of a node.
     pub(super) fn offset(&self, node: usize) -> io::Result<u64> {
         let info = self.text(node, &["INFO", "replication"])?;
@@ -62,17 +64,21 @@ impl Stage<'_> {
 
     /// Synchronises each replica that the model takes to be up to date. It has no step for that, because
     /// the step would change nothing.
-    pub(super) fn keep_replicas_in_step(&self, state: &WorldState) -> Result<(), Trouble> {
+    pub(super) fn keep_replicas_in_step(
+        &self,
+        state: &WorldState,
+        waiting: &[SetSlot],
+    ) -> Result<(), Trouble> {
         let states = self.world.node_states(state);
         let follows_master = |replica: usize| {
             let source = self.source_of(state, replica)?;
             let is_usual = states[source].0.myself().is_master() && !states[replica].0.is_outdated();
-            is_usual.then_some((replica, source))
+            (is_usual && waiting.iter().all(|it| it.master != source)).then_some((replica, source))
         };
         let mut pairs: Vec<(usize, usize)> = (0..self.ids.len()).filter_map(follows_master).collect();
         if !pairs.is_empty() {
             self.world.for_each_step(state, &mut |step, Taken { to, .. }| {
-                if to != Some(state) {
+                if to != Some(state) && self.world.repeated_command(state, &step).is_none() {
                     let deed = self.world.deed(state, &step);
                     pairs.retain(|&(node, _)| deed != Deed::Copies { node });
                 }
@@ -83,30 +89,79 @@ impl Stage<'_> {
 }
 
 impl Player<'_> {
-    /// Lets a replica copy the data of its master in this step.
-    pub(super) fn copies(&self, n: usize, replica: usize) -> Result<(), Trouble> {
+    /// Lets a replica copy the data of its master in this step, or run a SETSLOT before its master.
+    pub(super) fn copies(&mut self, n: usize, replica: usize) -> Result<(), Trouble> {
+        if let Some((master, text)) = self.stage.world.repeated_command(self.states[n], &self.steps[n]) {
+            return self.repeats(n, replica, master, &text);
+        }
         let source = self.stage.source_of(self.states[n], replica);
         source.map_or(Ok(()), |source| self.stage.sync(replica, source))
     }
 
-    /// Sends a SETSLOT to Valkey, which answers when its online replicas have run the command. With
-    /// `times_out` they do not get it in time.
+    fn repeats(&mut self, n: usize, replica: usize, master: usize, text: &str) -> Result<(), Trouble> {
+        let (stage, words) = (&self.stage, self.words(master, text));
+        let Some(data) = &stage.data else { return Ok(()) };
+        if !self.waiting.iter().any(|it| it.master == master && it.words == words) {
+            let is_run = self.deeds[n..].iter().find_map(|deed| match deed {
+                Deed::Command { at, text: it, refused } if *at == master && it == text => {
+                    Some(!is_timeout(refused.as_deref()))
+                }
+                Deed::Crashes { node, .. } if *node == master => Some(false),
+                _ => None,
+            });
+            let (mut operator, before) = (stage.cluster.nodes[master].connect()?, stage.offset(master)?);
+            data.hold_acks(master, true);
+            operator.push(&with_timeout(&words, if is_run == Some(true) { CALM } else { "1" }));
+            operator.flush()?;
+            time::wait("the master sends SETSLOT to its replicas", || Ok(stage.offset(master)? > before))?;
+            if is_run != Some(true) {
+                time::wait("SETSLOT times out", || {
+                    Ok(info_field(&stage.text(master, &["INFO", "clients"])?, "blocked_clients") == Some("0"))
+                })?;
+                data.hold_acks(master, false);
+            }
+            self.waiting.push(SetSlot { master, words, operator });
+        }
+        let follows = format!("master_port:{}\r", stage.client_port(replica, master));
+        data.let_flow(replica, master, true);
+        // The command may make the replica follow another master.
+        let result = time::wait("the replica runs SETSLOT", || {
+            Ok(stage.is_in_step(replica, master)?
+                || !stage.text(replica, &["INFO", "replication"])?.contains(&follows))
+        });
+        data.let_flow(replica, master, false);
+        result
+    }
+
+    /// Returns the answer of Valkey to a SETSLOT. It comes when the online replicas have acknowledged
+    /// the command. `refused` is the answer that the story expects.
     pub(super) fn replicated_setslot(
-        &self,
+        &mut self,
         master: usize,
-        mut words: Vec<String>,
-        times_out: bool,
+        words: &[String],
+        refused: Option<&str>,
     ) -> io::Result<Value> {
         let stage = &self.stage;
-        let mut operator: Connection = stage.cluster.nodes[master].connect()?;
-        let Some(data) = &stage.data else { return operator.call(&words) };
-        words.extend(["TIMEOUT".into(), if times_out { "200" } else { "9000" }.into()]);
-        let online = stage.online_replicas(master)?;
-        data.hold_acks(master, times_out);
-        online.iter().for_each(|&replica| data.let_flow(replica, !times_out));
-        let reply = operator.call(&words);
-        data.hold_acks(master, false);
-        online.iter().for_each(|&replica| data.let_flow(replica, false));
-        reply
+        if let Some(at) = self.waiting.iter().position(|it| it.master == master && it.words == words) {
+            stage.data.iter().for_each(|data| data.hold_acks(master, false));
+            return self.waiting.remove(at).operator.read();
+        }
+        // No replica has run it in the story, so none gets it here.
+        let timeout = if is_timeout(refused) { "1" } else { "2000" };
+        stage.cluster.nodes[master].connect()?.call(&with_timeout(words, timeout))
     }
+
+    /// Forgets the commands that wait at a node which has ended.
+    pub(super) fn drop_waiting(&mut self, node: usize) {
+        self.waiting.retain(|it| it.master != node);
+        self.stage.data.iter().for_each(|data| data.hold_acks(node, false));
+    }
+}
+
+fn is_timeout(refused: Option<&str>) -> bool {
+    refused.is_some_and(|why| why.starts_with("NOREPLICAS"))
+}
+
+fn with_timeout(words: &[String], millis: &str) -> Vec<String> {
+    [words, &["TIMEOUT".into(), millis.into()]].concat()
 }

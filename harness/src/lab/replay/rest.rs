@@ -8,6 +8,7 @@ use slotproof_model::check::properties::{Cluster, KeyView, NodeView};
 use slotproof_model::check::world::judge_nodes;
 use slotproof_model::{Config, Effects, Input, NoKeys, NodeState, RouteTable, Saved, Slot, Timer};
 
+use super::data::DataLines;
 use super::player::Player;
 use super::reading::worth;
 use super::stage::PATIENCE;
@@ -89,10 +90,8 @@ impl Player<'_> {
 
     fn let_messages_flow(&self) {
         let (stage, end) = (&self.stage, self.states[self.states.len() - 1]);
-        for node in 0..stage.ids.len() {
-            stage.data.iter().for_each(|data| data.let_flow(node, true));
-            stage.greet(end, node);
-        }
+        stage.data.iter().for_each(DataLines::open);
+        (0..stage.ids.len()).for_each(|node| stage.greet(end, node));
         for _ in 0..ROUNDS {
             self.stage.bus.open();
             std::thread::sleep(FREE / ROUNDS);

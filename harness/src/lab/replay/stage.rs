@@ -68,7 +68,7 @@ impl<'a> Stage<'a> {
         let visitors: Vec<usize> =
             (0..states.len()).filter(|n| masters.contains(n) && !running.contains(n)).collect();
         for (node, (state, _)) in states.iter().enumerate() {
-            stage.replace_file(start, node, &state.saved())?;
+            stage.replace_file(node, &state.saved(), &|peer| state.shard_of(peer).to_string())?;
         }
         let started = [&running[..], &visitors].concat();
         for &node in &started {
@@ -88,7 +88,8 @@ impl<'a> Stage<'a> {
         for &node in &visitors {
             stage.cluster.nodes[node].kill();
             stage.bus.ended(node);
-            stage.replace_file(start, node, &states[node].0.saved())?;
+            let state = &states[node].0;
+            stage.replace_file(node, &state.saved(), &|peer| state.shard_of(peer).to_string())?;
         }
         running.iter().for_each(|&node| stage.greet(start, node));
         stage.look(&[start], LONG_PATIENCE)?;
@@ -101,14 +102,12 @@ impl<'a> Stage<'a> {
         let nodes = 0..scenario.nodes.len();
         let servers: Vec<Option<Server>> = nodes.clone().map(|n| all.of_node(scenario, n).cloned()).collect();
         let holds_data = servers.iter().flatten().any(Server::has_shard_ids);
-        let yes_no = |yes: bool| if yes { "yes" } else { "no" };
         let mut options = vec![
             ("--cluster-node-timeout", CALM),
             ("--appendonly", "yes"),
             ("--appendfsync", "always"),
             // Only the slots of the world have owners.
             ("--cluster-require-full-coverage", "no"),
-            ("--cluster-allow-replica-migration", yes_no(scenario.options.allow_replica_migration)),
             ("--cluster-replica-validity-factor", "0"),
             // The story decides when a replica asks for votes.
             ("--cluster-replica-no-failover", "yes"),
@@ -135,7 +134,16 @@ impl<'a> Stage<'a> {
 
     /// Sets the directives that only some nodes have.
     fn configure(&mut self, node: usize, deeds: &[Deed]) -> io::Result<()> {
-        if self.world.scenario().nodes[node].outdated {
+        let scenario = self.world.scenario();
+        if !scenario.allows_replica_migration(node) {
+            self.cluster.nodes[node].set("cluster-allow-replica-migration", "no")?;
+        }
+        let mut barriers =
+            scenario.directives.iter().filter(|it| it.nodes.contains(&scenario.nodes[node].name));
+        if let Some(barrier) = barriers.find_map(|it| it.migration_barrier) {
+            self.cluster.nodes[node].set("cluster-migration-barrier", &barrier.to_string())?;
+        }
+        if scenario.nodes[node].outdated {
             self.set(node, VALIDITY_FACTOR, LONG_VALIDITY)?;
         }
         let ends = deeds.contains(&Deed::Timer { node, timer: Timer::ManualFailoverEnds });
@@ -325,6 +333,10 @@ impl<'a> Stage<'a> {
             };
             let expected = reading::comparable(states[node].0.saved(), names.scenario.slots);
             all.extend(names.differences(&self.shown(node, expected), &found));
+            if self.has_shard_ids(node) && states[node].0.peers().len() > 1 {
+                let shards = self.query(node, &[&["CLUSTER", "SHARDS"]])?.remove(0);
+                all.extend(names.other_shards(&states[node].0, &shards));
+            }
             for (key, digest) in digests.iter().enumerate() {
                 let copies = self.world.copies(state, key);
                 let found = reading::worth(digest.as_ref(), self.latest[key].as_ref(), copies[node]);
@@ -354,9 +366,14 @@ impl<'a> Stage<'a> {
         Path::new(&self.cluster.nodes[node].dir).join("nodes.conf")
     }
 
-    /// Replaces the nodes.conf of a node that does not run in a state. The file gets the addresses of
+    /// Replaces the nodes.conf of a node that does not run. The file gets the addresses of
     /// the real nodes.
-    pub(super) fn replace_file(&self, state: &WorldState, node: usize, saved: &Saved) -> io::Result<()> {
+    pub(super) fn replace_file(
+        &self,
+        node: usize,
+        saved: &Saved,
+        shard_of: &dyn Fn(&NodeId) -> String,
+    ) -> io::Result<()> {
         let mut saved = saved.clone();
         for peer in &mut saved.nodes {
             let Some(other) = self.ids.iter().position(|id| *id == peer.id) else { continue };
@@ -373,20 +390,12 @@ impl<'a> Stage<'a> {
         let mut text = nodes_conf::render(&saved, &NoStamps);
         for peer in saved.nodes.iter().filter(|_| self.has_shard_ids(node)) {
             let address = format!("{} 127.0.0.1:{}@{}", peer.id, peer.address.port, peer.address.cport);
-            let shard = self.shard_id(state, node, &peer.master.unwrap_or(peer.id));
+            let shard = shard_of(&peer.id);
             text = text.replace(&format!("{address} "), &format!("{address},,shard-id={shard} "));
         }
         // A Slotproof node refuses a file that is older than its durable copy.
         let _ = std::fs::remove_file(self.file(node).with_extension("conf.durable"));
         std::fs::write(self.file(node), text)
-    }
-
-    /// Returns the shard id that a node has recorded for a peer.
-    fn shard_id(&self, _: &WorldState, _: usize, peer: &NodeId) -> String {
-        let scenario = self.world.scenario();
-        let master = |node| scenario.position(scenario.shard_of(node)).ok();
-        let master = self.ids.iter().position(|id| id == peer).and_then(master);
-        master.map_or(*peer, |master| self.ids[master]).to_string()
     }
 }
 
