@@ -160,17 +160,18 @@ document.title = [heads.slice(1, 4).map(head => head.textContent).join(), first(
 
 #[test]
 #[ignore = "needs chromium"]
-fn the_report_of_all_has_both_sets_of_rules_and_can_be_sorted() -> io::Result<()> {
+fn the_report_of_all_has_four_sets_of_rules_and_can_be_sorted() -> io::Result<()> {
     let dir = tempfile::tempdir()?;
     let worlds = ["failover-late-votes", "liar-old-slots", "failover-chain-kept"];
     let out = dir.path().to_string_lossy();
     let words = [&["check", "--all", "--quiet", "--html", &out], &worlds[..]].concat();
     run(&tool().to_string_lossy(), &words, "", Duration::from_secs(300))?.success()?;
     let page = std::fs::read_to_string(dir.path().join("index.html"))?;
-    assert!(page.contains(">S3</a></td><td><a href=\"world-failover-late-votes-2.html\">nothing<"), "{page}");
+    assert!(page.contains("</td><td><a href=\"world-failover-late-votes-4.html\">nothing<"), "{page}");
+    assert!(page.contains("<td><a href=\"world-failover-late-votes.html\">S3</a></td>"), "{page}");
     assert!(page.contains(">L2</a> (with demotion_unbinds_slots off"), "{page}");
     let found = looked_at(&page, SORTS, false)?;
-    assert_eq!(found[0], "violated by redis_7_0,violated by hardened,outdated heartbeats");
+    assert_eq!(found[0], "violated by redis_7_0,violated by redis_8,violated by valkey_9_1");
     assert_eq!(found[1..], ["liar-old-slots", "failover-late-votes"]);
     Ok(())
 }

@@ -6,6 +6,7 @@ pub mod counterexamples;
 pub mod pages;
 pub mod rules;
 pub mod seeded;
+pub mod sets;
 pub mod worlds;
 
 use std::sync::Arc;

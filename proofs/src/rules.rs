@@ -147,16 +147,20 @@ pub fn of_switches() -> String {
         let rules = all.iter().filter(|card| card.switches.iter().any(|name| name == switch.name));
         let rules: Vec<String> = rules.map(|card| format!("`{}`", card.name)).collect();
         let worlds: Vec<String> = worlds_with_other_value(switch.name).iter().map(|w| link(w)).collect();
-        let [redis, hardened] = [Rules::redis_7_0(), Rules::hardened()].map(|set| on_or_off(switch, &set));
+        let sets = [Rules::redis_7_0(), Rules::redis_8(), Rules::valkey_9_1(), Rules::hardened()];
+        let [redis, redis_8, valkey, hardened] = sets.map(|set| on_or_off(switch, &set));
         // The anchor is the target of links to this switch.
         let name = format!("`{0}` <a id=\"{0}\"></a>", switch.name);
         let versions = switch.changed_in().join(", ");
-        [name, switch.text().into(), redis, hardened, versions, rules.join(", "), worlds.join(", ")]
+        let (rules, worlds) = (rules.join(", "), worlds.join(", "));
+        [name, switch.text().into(), redis, redis_8, valkey, hardened, versions, rules, worlds]
     };
     let columns = [
         "switch",
         "if it is on",
         "redis_7_0",
+        "redis_8",
+        "valkey_9_1",
         "hardened",
         "not as in redis_7_0",
         "used by",

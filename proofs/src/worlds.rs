@@ -1,10 +1,11 @@
 //! The built-in worlds as tables, with the counts of the ledger.
 
+use slotproof_model::Rules;
 use slotproof_model::check::scenario::{Expect, Scenario};
 
 use crate::counterexamples::links;
 use crate::pages::{grouped, table};
-use crate::{Row, built_in};
+use crate::{Row, built_in, sets};
 
 /// The folders of `model/scenarios`, and what their worlds are about.
 const FAMILIES: [(&str, &str); 6] = [
@@ -82,27 +83,21 @@ pub fn in_full(rows: &[Row], further: &[Row], left: &[(&str, &str)]) -> String {
     let mut text = String::new();
     let all = worlds(rows);
     let more = worlds(further);
-    let columns = [
-        "world",
-        "about",
-        "nodes",
-        "events",
-        "stale_headers",
-        "states",
-        "depth",
-        "holds",
-        "violated",
-        "hardened",
-    ];
+    let [redis_7_0, redis_8, valkey, hardened] = Rules::SETS.try_into().expect("four sets");
+    let own = ["world", "about", "nodes", "events", "stale_headers", "states", "depth", "holds", "violated"];
+    let columns: [&str; 13] = joined(own, [redis_7_0, redis_8, valkey, hardened]);
+    let others = sets::read();
     let line = |world: &World| {
-        let hardened = match left.iter().find(|(name, _)| *name == world.row.0) {
-            Some((_, violated)) => violated,
-            None if has_own_rules(&world.scenario) => "",
-            None => "all hold",
+        let name = world.row.0;
+        let under = |set: &str| match others.get(&(name.into(), set.into())) {
+            _ if set == world.scenario.rules => "own".into(),
+            _ if set == hardened && !has_own_rules(&world.scenario) => {
+                left.iter().find(|row| row.0 == name).map_or("all hold", |row| row.1).into()
+            }
+            Some(found) if has_files(world) => found.cell(),
+            _ => String::new(),
         };
-        let mut line = line(world).to_vec();
-        line.push(hardened.to_string());
-        <[String; 10]>::try_from(line).expect("one more than nine")
+        joined::<_, 13>(line(world), [redis_7_0, redis_8, valkey, hardened].map(under))
     };
     let only_with_all = |world: &World| {
         let mut line = line(world);
@@ -119,6 +114,11 @@ pub fn in_full(rows: &[Row], further: &[Row], left: &[(&str, &str)]) -> String {
         text.push_str(&format!("## {about}\n\n{}\n", table(columns, lines)));
     }
     text
+}
+
+fn joined<T, const N: usize>(first: [T; 9], second: [T; 4]) -> [T; N] {
+    let all: Vec<T> = first.into_iter().chain(second).collect();
+    all.try_into().unwrap_or_else(|_| panic!("a row has {N} cells"))
 }
 
 /// Whether the counterexamples of a row are in `docs/counterexamples`. It has those of each world

@@ -18,6 +18,7 @@ mod manual;
 mod mixed;
 mod retrace;
 mod rules;
+mod sets;
 mod tables;
 mod walks;
 

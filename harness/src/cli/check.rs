@@ -50,12 +50,12 @@ pub(crate) struct Check {
     /// explain` says more.
     #[arg(long, value_name = "KEY")]
     explain: Option<String>,
-    /// Use these rules of the protocol, redis_7_0 or hardened, instead of those that the scenario
-    /// names.
+    /// Use these rules of the protocol instead of those that the scenario names: redis_7_0, redis_8,
+    /// valkey_9_1, hardened, or those of a release, such as valkey_8_0_2.
     #[arg(long, value_name = "NAME")]
     pub(super) rules: Option<String>,
     /// Explore each scenario under several sets of rules, and print one table: `--compare
-    /// redis_7_0,hardened`.
+    /// redis_7_0,redis_8,valkey_9_1,hardened`.
     #[arg(long, value_name = "RULES", value_delimiter = ',', conflicts_with_all = ["rules", "list", "all"])]
     pub(super) compare: Vec<String>,
     /// Explore each scenario with several values of one key of its file, and print one table:
@@ -90,8 +90,7 @@ pub(crate) struct Check {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["all", "list", "compare", "sweep"])]
     svg: Option<PathBuf>,
     /// Write a report into this directory: `index.html` lists all scenarios, and each has a page
-    /// with pictures. With `--all` or `--compare redis_7_0,hardened` both sets of rules stand side
-    /// by side.
+    /// with pictures. With `--all` or `--compare` the sets of rules stand side by side.
     #[arg(long, value_name = "DIR", conflicts_with = "list")]
     pub(super) html: Option<PathBuf>,
     /// Print neither counterexamples nor a message for each violation that is found.
@@ -218,8 +217,9 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         let violated = checked.properties.iter().find(|p| p.outcome == "violated");
         named = named.or(violated.or(checked.properties.first()).map(|p| p.name.clone()));
         if args.html.is_some() {
+            let others = under_other_sets(args, scenario, checked.states, &limits)?;
             reported.push(checked);
-            reported.extend(hardened_too(args, scenario, &limits)?);
+            reported.extend(others);
         }
     }
     if let Some(directory) = &args.html {
@@ -241,21 +241,27 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
     })
 }
 
-/// Explores a world of the rules of Redis under the hardened rules too, for the report of `--all`. What
-/// the world expects is meant for its own rules, so the result does not change the exit status.
-fn hardened_too(
+/// Explores a world under the other sets of rules too, for the report of `--all`. What the world expects
+/// is meant for its own rules, so the results do not change the exit status. Its bounds are meant for
+/// them too, so a search ends if it grows far beyond the `states` under these.
+fn under_other_sets(
     args: &Check,
     scenario: &Scenario,
+    states: usize,
     limits: &Limits,
-) -> Result<Option<Checked>, ScenarioError> {
-    if !args.all || args.rules.is_some() || scenario.rules_in_words() != Rules::NAMES[0] {
-        return Ok(None);
+) -> Result<Vec<Checked>, ScenarioError> {
+    if !args.all || args.rules.is_some() {
+        return Ok(Vec::new());
     }
-    let hardened = Scenario { rules: Rules::NAMES[1].into(), ..scenario.clone() };
-    let checked =
-        check(&hardened, &args.without, args.threads.max(1), limits, |news| progress(scenario, &news));
-    out::passed();
-    checked.map(Some)
+    let limits = Limits { states: limits.states.or(Some((4 * states).max(1_000_000))), ..limits.clone() };
+    let under = |set: &&str| {
+        let other = Scenario { rules: (*set).into(), ..scenario.clone() };
+        let checked =
+            check(&other, &args.without, args.threads.max(1), &limits, |news| progress(scenario, &news));
+        out::passed();
+        checked
+    };
+    Rules::SETS.iter().filter(|set| **set != scenario.rules).map(under).collect()
 }
 
 /// Shows progress in a line that the next one overwrites. Ignores violations.

@@ -27,6 +27,12 @@ const WORLDS: &str = include_str!("../../../docs/worlds.md");
 const REDIS: &str = "\
 The rules of Redis 7.0.15, with their known problems. Worlds have these rules, unless they name others.
 A Slotproof node follows them if its directive `cluster-rules` is `redis_7_0`.";
+const REDIS_8: &str = "\
+The rules of Redis 8.8, with their known problems and its atomic migration.
+Another release has a name with three numbers, such as redis_7_2_4.";
+const VALKEY: &str = "\
+The rules of Valkey 9.1.0, with their known problems and its atomic migration.
+Another release has a name with three numbers, such as valkey_8_0_2.";
 const HARDENED: &str = "\
 The rules of Redis 7.0.15, with fixes for known problems. docs/hardened.md says which faults they prevent.
 A Slotproof node follows them by default. It can share a cluster with nodes of Redis.";
@@ -208,15 +214,21 @@ fn first_sentence(text: &str) -> String {
 /// Describes a set of rules, and lists the switches in which the sets differ.
 fn rule_set(word: &str) -> Option<String> {
     let wanted = word.strip_suffix("_rules").unwrap_or(word);
-    let name = Rules::NAMES.into_iter().find(|set| set.eq_ignore_ascii_case(wanted))?;
-    let about = if name == "hardened" { HARDENED } else { REDIS };
-    let sets = Rules::NAMES.join(" and ");
+    let name = *Rules::SETS.iter().find(|set| set.eq_ignore_ascii_case(wanted))?;
+    let (about, other) = match name {
+        "redis_7_0" => (REDIS, "hardened"),
+        "redis_8" => (REDIS_8, name),
+        "valkey_9_1" => (VALKEY, name),
+        _ => (HARDENED, name),
+    };
+    let compared = ["redis_7_0", other];
+    let sets = compared.join(" and ");
     let mut text = format!(
         "{name}, a set of rules\n\n{about}\n\n\
          These switches differ between {sets}. The text says what happens if a switch is on.\n\n"
     );
     for item in cards::switches() {
-        let values = Rules::NAMES.map(|set| (set, is_on(set, &item.name)));
+        let values = compared.map(|set| (set, is_on(set, &item.name)));
         if values.iter().any(|(_, on)| *on != values[0].1) {
             let values = values.map(|(set, on)| format!("{set}: {}", if on { "on" } else { "off" }));
             let meaning = first_sentence(&item.text);
@@ -248,7 +260,7 @@ fn as_key(fault: &str) -> String {
 fn switch(word: &str) -> Option<String> {
     let item = cards::switches().into_iter().find(|item| item.name.eq_ignore_ascii_case(word))?;
     let mut text = format!("{}, a switch of the rules\n\n{}\n\n", item.name, item.text);
-    for set in Rules::NAMES {
+    for set in Rules::SETS {
         text.push_str(&format!("- {set}: {}\n", if is_on(set, &item.name) { "on" } else { "off" }));
     }
     let row = Rules::switch(&item.name)?;
@@ -474,7 +486,7 @@ fn list() -> String {
     text.push_str("\nSwitches, where versions of the protocol differ\n");
     let names: Vec<String> = cards::switches().into_iter().map(|item| item.name).collect();
     text.push_str(&format!("    {}\n", names.join(", ")));
-    text.push_str(&format!("\nSets of rules, which differ in switches\n    {}\n", Rules::NAMES.join(", ")));
+    text.push_str(&format!("\nSets of rules, which differ in switches\n    {}\n", Rules::SETS.join(", ")));
     text.push_str("\nKeys of the scenario language\n");
     let keys = language::keys();
     for table in keys.chunk_by(|a, b| a.table == b.table) {
@@ -497,7 +509,7 @@ fn unknown(word: &str) -> String {
     known.extend(BUILT_IN.iter().map(|(name, _)| (*name).to_string()));
     known.extend(language::keys().into_iter().map(|k| k.name));
     known.extend(questions::NAMES.iter().map(|n| n.name.to_string()));
-    known.extend(Rules::NAMES.map(str::to_string));
+    known.extend(Rules::SETS.iter().map(ToString::to_string));
     known.extend(cards::switches().into_iter().map(|item| item.name));
     known.extend(cards::cards().into_iter().map(|card| card.name));
     known.sort_by_cached_key(|name| strsim::levenshtein(&wanted, &name.to_ascii_lowercase()));

@@ -19,7 +19,7 @@ use super::out;
 pub(crate) struct Explore {
     /// The name of a built-in scenario, or a file.
     scenario: String,
-    /// Use these rules of the protocol, redis_7_0 or hardened, instead of those that the scenario
+    /// Use these rules of the protocol, such as valkey_9_1 or hardened, instead of those that the scenario
     /// names.
     #[arg(long, value_name = "NAME")]
     rules: Option<String>,

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use slotproof::report::check::{Checked, Property};
 use slotproof::report::picture::{escaped, picture};
+use slotproof_model::Rules;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::Story;
 
@@ -100,6 +101,8 @@ fn index(all: &[Checked]) -> String {
             None => rows.push(vec![i]),
         }
     }
+    let place = |name: &str| Rules::SETS.iter().position(|set| *set == name).unwrap_or(usize::MAX);
+    rules.sort_by_key(|name| place(name));
     let violated = rules.iter().map(|rules| format!("violated by {rules}"));
     let others = ["outdated heartbeats", "states", "explored", "seconds", "MB", "verdict"].map(String::from);
     let columns = std::iter::once("world".to_string()).chain(violated).chain(others);
@@ -121,8 +124,8 @@ fn index(all: &[Checked]) -> String {
             let _ = write!(body, "<td>{cell}</td>");
         }
         let each = |value: &dyn Fn(&Checked) -> String| {
-            let values: Vec<String> = row.iter().map(|&i| value(&all[i])).collect();
-            values.join(" / ")
+            let in_order = rules.iter().filter_map(|rules| row.iter().find(|&&i| all[i].rules == *rules));
+            in_order.map(|&i| value(&all[i])).collect::<Vec<_>>().join(" / ")
         };
         // The expectations of a world are meant for its own rules, which come first.
         let class = if first.as_expected() { "" } else { " class=\"wrong\"" };
@@ -186,7 +189,11 @@ fn replays(c: &Checked, p: &Property) -> Vec<Replay> {
 fn violated_by(c: &Checked) -> String {
     let names: Vec<String> = c.violated().map(escaped).collect();
     let names = if names.is_empty() { "nothing".into() } else { names.join(" ") };
-    if c.complete { names } else { names + " so far" }
+    match (c.complete, c.untried.is_empty()) {
+        (false, _) => names + " so far",
+        (true, false) => names + " (not all was tried)",
+        (true, true) => names,
+    }
 }
 
 fn world(c: &Checked) -> String {

@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 use slotproof::report::check::limits::Limits;
 use slotproof::report::check::{Checked, check};
-use slotproof_model::Rules;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 
 use super::check::{Check, NOT_FINISHED, progress, text_of};
@@ -179,7 +178,8 @@ fn text(name: &str, columns: &[Column]) -> String {
     for what in first.checked.beyond_bounds.iter().filter(is_common) {
         text.push_str(&format!("\nNOT TRIED: {what}"));
     }
-    for of_rules in Rules::NAMES.map(|rules| columns.iter().filter(move |c| c.checked.rules == rules)) {
+    // The columns of one set of rules stand together.
+    for of_rules in columns.chunk_by(|a, b| a.checked.rules == b.checked.rules).map(<[_]>::iter) {
         let Some(first) = of_rules.clone().next() else { continue };
         let is_in_all = |what: &&String| of_rules.clone().all(|c| c.checked.beyond_bounds.contains(what));
         for what in first.checked.beyond_bounds.iter().filter(|what| is_in_all(what) && !is_common(what)) {

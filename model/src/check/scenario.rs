@@ -710,7 +710,8 @@ impl Scenario {
     pub fn rules_of(&self, name: Option<&str>) -> Result<Rules, ScenarioError> {
         let name = name.unwrap_or(&self.rules);
         let mut rules = Rules::named(name).ok_or_else(|| {
-            ScenarioError(format!("no rules {name:?}; there are {}", Rules::NAMES.join(", ")))
+            let sets = Rules::SETS.join(", ");
+            ScenarioError(format!("no rules {name:?}; there are {sets}, and releases such as valkey_8_0_2"))
         })?;
         for (name, on) in &self.switches {
             let Some(switch) = Rules::switch(name) else {

@@ -1,0 +1,110 @@
+//! What each built-in world violates under the sets of rules that it does not name. The results are
+//! in `proofs/by-rules.tsv`, from which `docs/worlds.md` gets a column for each set.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use slotproof_model::Rules;
+use slotproof_model::check::explore::{Explorable, Explorer, Outcome};
+use slotproof_model::check::scenario::Scenario;
+use slotproof_model::check::world::World;
+
+use crate::{built_in, pages};
+
+/// A search under another set of rules ends at this number of states.
+pub const MOST_STATES: usize = 500_000;
+
+/// The command that writes the file again.
+pub const COMMAND: &str =
+    "SLOTPROOF_LONG=1 SLOTPROOF_WRITE_TABLES=1 cargo test -p slotproof-proofs sets:: -- --ignored";
+
+const FILE: &str = "proofs/by-rules.tsv";
+const HEAD: &str = "world\trules\tstates\tviolated\tremarks\n";
+
+/// The result of one search.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Found {
+    /// The number of states.
+    pub states: usize,
+    /// The violated properties and `[[never]]`s, each with the steps of its shortest counterexample.
+    pub violated: String,
+    /// What the search lacks: `cut off`, `not all tried`, both or nothing.
+    pub remarks: String,
+}
+
+/// The results by the names of world and set.
+pub type Results = BTreeMap<(String, String), Found>;
+
+/// Returns the sets under which a world is explored here. The ledger has its own rules, and the
+/// hardened rules for a world that has those of Redis 7.0 unchanged.
+pub fn others(scenario: &Scenario) -> impl Iterator<Item = &'static str> {
+    let is_plain = scenario.rules_in_words() == "redis_7_0";
+    Rules::SETS.iter().copied().filter(move |set| *set != scenario.rules && !(is_plain && *set == "hardened"))
+}
+
+/// Explores a built-in world under a set of rules, as `slotproof check --compare` does.
+///
+/// # Panics
+/// If the world cannot be built with these rules.
+pub fn explore(name: &str, set: &str) -> Found {
+    let mut scenario = built_in(name);
+    scenario.rules = set.into();
+    let world = World::new(scenario).unwrap_or_else(|e| panic!("{name} under {set}: {e}"));
+    let search = Explorer::new(&world).properties(world.all_properties()).max_states(MOST_STATES);
+    let report = World::explored(search, 1);
+    let properties = world.expectations(&report).into_iter().map(|(name, _)| name);
+    let denied = world.questions().iter().filter(|question| question.expected == Some(false));
+    let violated = properties.chain(denied.map(|question| question.name.as_str())).filter_map(|name| {
+        let Outcome::Violated(found) = report.outcome(name)? else { return None };
+        Some(format!("{name} {}", found.path.steps.len()))
+    });
+    let violated = violated.collect::<Vec<_>>().join(", ");
+    let is_untried = world.untried().keys().any(|what| !world.scenario().untried.contains(what));
+    let remarks = [(!report.complete(), "cut off"), (is_untried, "not all tried")];
+    let remarks: Vec<&str> = remarks.into_iter().filter_map(|(is_so, text)| is_so.then_some(text)).collect();
+    Found { states: report.states, violated, remarks: remarks.join(", ") }
+}
+
+impl Found {
+    /// Returns the result as a cell of a table. It says "all hold" only of a complete search.
+    pub fn cell(&self) -> String {
+        match (self.violated.as_str(), self.remarks.as_str()) {
+            ("", "") => "all hold".into(),
+            ("", remarks) => format!("none found ({remarks})"),
+            (violated, "") => violated.into(),
+            (violated, remarks) => format!("{violated} ({remarks})"),
+        }
+    }
+}
+
+/// Reads the file.
+///
+/// # Panics
+/// If it is damaged.
+pub fn read() -> Results {
+    let text = pages::read(FILE);
+    let row = |line: &str| {
+        let [world, set, states, violated, remarks] = line.split('\t').collect::<Vec<_>>()[..] else {
+            panic!("{FILE}: {line:?} has not five cells");
+        };
+        let states = states.parse().expect("a number of states");
+        let [violated, remarks] = [violated, remarks].map(|cell| if cell == "-" { "" } else { cell }.into());
+        ((world.into(), set.into()), Found { states, violated, remarks })
+    };
+    text.lines().skip(1).map(row).collect()
+}
+
+/// Writes the file.
+///
+/// # Panics
+/// If it cannot be written.
+pub fn write(results: &Results) {
+    let lines = results.iter().map(|((world, set), found)| {
+        let [violated, remarks] =
+            [&found.violated, &found.remarks].map(|it| if it.is_empty() { "-" } else { it });
+        format!("{world}\t{set}\t{}\t{violated}\t{remarks}\n", found.states)
+    });
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(FILE);
+    std::fs::write(path, std::iter::once(HEAD.to_string()).chain(lines).collect::<String>())
+        .expect("the file");
+}
