@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use slotproof_model::Rules;
-use slotproof_model::check::explore::{Explorable, Explorer, Outcome};
+use slotproof_model::check::explore::{Explorer, Outcome};
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 
