@@ -302,6 +302,8 @@ impl World {
             JobEffect::Accept(_) | JobEffect::Refuse(_) => {}
             // The shell of the node has executed it, for S16.
             JobEffect::PauseWrites(_) => {}
+            // The node ends, which is handled before its effects are executed.
+            JobEffect::Abort(_) => {}
             // A world has no clock and no log.
             JobEffect::Arm { .. } | JobEffect::ExtendPause(_) | JobEffect::Ended { .. } => {}
         }
