@@ -70,6 +70,7 @@ fn described_with(
             "CLUSTER INFO" => bulk(&format!("cluster_state:ok\r\ncluster_current_epoch:{masters}\r\n")),
             "INFO" | "INFO keyspace" => bulk(info),
             "CONFIG GET cluster-rules" => format!("*2\r\n{}{}", bulk("cluster-rules"), bulk("hardened")),
+            "CLUSTER GETSLOTMIGRATIONS" | "CLUSTER MIGRATION STATUS ALL" => "*0\r\n".into(),
             _ => ":0\r\n".into(),
         };
         scripted(listener, 'n', &heard, move |request, _| {

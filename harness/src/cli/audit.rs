@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use slotproof::admin::audit::{audit, kinds};
+use slotproof::admin::audit::{Level, audit_with_migrations, kinds};
 use slotproof::report::check::limits;
 
 use super::entry::{Entry, Login};
@@ -19,9 +19,9 @@ Exit status:
 /// Read every node of a cluster and report what is wrong. Nothing is changed.
 ///
 /// The report names facts on which nodes disagree, slots that are open or have no owner, and keys
-/// that no client finds. It also names replicas without data, and hosts whose loss would cost a
-/// whole shard or the majority of the masters. `slotproof cluster fix` repairs most of these
-/// faults.
+/// that no client finds. It lists atomic migrations that run, are stuck or have failed. It also names
+/// replicas without data, and hosts whose loss would cost a whole shard or the majority of the
+/// masters. `slotproof cluster fix` repairs most of these faults.
 #[derive(Args, Debug)]
 #[command(after_help = STATUSES)]
 pub(crate) struct Audit {
@@ -43,17 +43,17 @@ pub(crate) struct Audit {
 
 pub(crate) fn run(args: &Audit) -> ExitCode {
     let access = args.login.access(args.timeout.max(Duration::from_secs(1)));
-    let mut report = match audit(&args.at.address(), &access) {
-        Ok(report) => report,
+    let mut audit = match audit_with_migrations(&args.at.address(), &access) {
+        Ok(audit) => audit,
         Err(e) => {
             out::mistake(e);
             return ExitCode::from(2);
         }
     };
-    report.findings.retain(|finding| !args.ignore.iter().any(|name| name == finding.kind));
+    audit.report.findings.retain(|finding| !args.ignore.iter().any(|name| name == finding.kind));
     match args.json {
-        false => out::line(&report),
-        true => match serde_json::to_string_pretty(&report) {
+        false => out::line(&audit),
+        true => match serde_json::to_string_pretty(&audit) {
             Ok(text) => out::line(text),
             Err(e) => {
                 out::mistake(e);
@@ -61,7 +61,22 @@ pub(crate) fn run(args: &Audit) -> ExitCode {
             }
         },
     }
-    if report.findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if audit.report.findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Describes a kind of finding, for `slotproof explain`.
+pub(super) fn explain(name: &str) -> Option<String> {
+    let about = kinds().into_iter().find(|about| about.name.eq_ignore_ascii_case(name))?;
+    let level = if about.level == Level::Fault { "fault" } else { "risk" };
+    let mut text = format!(
+        "{}, a {level} that slotproof audit reports\n\n{}\n\nTo do: {}.\n",
+        about.name, about.meaning, about.remedy
+    );
+    let related = [about.properties, about.hazards].concat();
+    if !related.is_empty() {
+        text += &format!("Read: slotproof explain {}\n", related.join(" "));
+    }
+    Some(text)
 }
 
 fn kind(name: &str) -> Result<String, String> {

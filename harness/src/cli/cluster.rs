@@ -9,7 +9,8 @@ use clap::{Args, Subcommand};
 use slotproof::admin::manager::{
     self, Add, Create, MoveOptions, NodeFilter, PlanFirst, Rebalance, Reshard, Way,
 };
-use slotproof::admin::operate::{self, Fix, FixOptions};
+use slotproof::admin::operate::{self, Fix, FixOptions, MigrationOptions};
+use slotproof::admin::planner::Strategy;
 use slotproof::report::check::limits;
 
 use super::console::{INTERRUPTED, Terminal};
@@ -30,10 +31,10 @@ pub(crate) struct Cluster {
 
 #[derive(Args, Debug)]
 struct Moves {
-    /// Time limit of one MIGRATE, in milliseconds.
-    #[arg(long, alias = "cluster-timeout", default_value_t = 60_000, value_name = "MS",
+    /// Time limit of one MIGRATE, in milliseconds. The default is 60000.
+    #[arg(long, alias = "cluster-timeout", value_name = "MS",
           value_parser = clap::value_parser!(u64).range(1..=86_400_000))]
-    timeout: u64,
+    timeout: Option<u64>,
     /// Number of keys that one MIGRATE moves. By default it begins with 10, and grows up to 1000
     /// while a MIGRATE takes few milliseconds.
     #[arg(long, alias = "cluster-pipeline", value_name = "KEYS",
@@ -50,14 +51,23 @@ struct Moves {
 
 impl From<&Moves> for MoveOptions {
     fn from(m: &Moves) -> Self {
-        let (timeout_ms, pipeline) = (m.timeout, m.pipeline.map(|keys| keys as usize));
+        let timeout_ms = m.timeout.unwrap_or(Self::default().timeout_ms);
+        let pipeline = m.pipeline.map(|keys| keys as usize);
         Self { timeout_ms, pipeline, replace: m.replace, yes: m.yes, ..Self::default() }
     }
 }
 
-// What is explored before slots are moved. (A doc comment would replace the text of the commands.)
+// How slots move, and what is explored before. (A doc comment would replace the text of the commands.)
 #[derive(Args, Debug)]
 struct Planning {
+    /// How slots move: atomic (the migration of Valkey 9 or Redis 8.4), key-by-key, or auto. With auto
+    /// they move atomically if all their nodes can, unless the plan prefers key by key. --timeout,
+    /// --pipeline and --replace choose key-by-key.
+    #[arg(long, value_name = "WAY", default_value_t = Strategy::Auto)]
+    migration: Strategy,
+    /// Cancel a job of an atomic migration that makes no progress for this time.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = limits::duration)]
+    stall_time: Duration,
     /// Move the slots even if one crash meanwhile can lose keys or hide them from clients.
     #[arg(long)]
     accept_crashes: bool,
@@ -70,13 +80,19 @@ struct Planning {
 }
 
 impl Planning {
-    fn options(&self, moves: &Moves) -> MoveOptions {
+    fn options(&self, moves: &Moves) -> MigrationOptions {
         let plan_first = match (self.accept_crashes, self.no_plan) {
             (true, _) => PlanFirst::WithoutFaults,
             (_, true) => PlanFirst::Nothing,
             _ => PlanFirst::default(),
         };
-        MoveOptions { plan_first, plan_time: self.plan_time, ..moves.into() }
+        let mut options = MigrationOptions::default();
+        options.moves = MoveOptions { plan_first, plan_time: self.plan_time, ..moves.into() };
+        options.stall_time = self.stall_time;
+        // The library cannot tell a timeout that was given from its default.
+        let has_timeout = self.migration == Strategy::Auto && moves.timeout.is_some();
+        options.strategy = if has_timeout { Strategy::KeyByKey } else { self.migration };
+        options
     }
 }
 
@@ -161,7 +177,8 @@ enum Command {
     },
     /// Repair a cluster: finish or close open slots, assign slots without an owner, correct
     /// outdated views, and bring keys to the owners of their slots. Take back a move that cannot be
-    /// finished, and let in nodes that were restored from backups.
+    /// finished, cancel an atomic migration that is stuck, and let in nodes that were restored from
+    /// backups.
     Fix {
         #[command(flatten)]
         at: Entry,
@@ -176,7 +193,7 @@ enum Command {
         /// node's value. The value that clients get is destroyed.
         #[arg(long, conflicts_with = "replace")]
         take_misplaced: bool,
-        /// Take interrupted moves back without trying to finish them.
+        /// Take interrupted moves back without trying to finish them, and cancel atomic migrations.
         #[arg(long)]
         take_back: bool,
         /// The new address of a node that its peers know at another one. May be given several
@@ -250,12 +267,12 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
         Command::Reshard { at, from, to, slots, plan, moves } => {
             let wanted = Reshard { from: from.clone(), to: to.clone(), slots: *slots };
             let how = plan.options(moves);
-            operate::reshard(console, &at.address(), &access, &wanted, &how)
+            operate::reshard_with(console, &at.address(), &access, &wanted, &how)
         }
         Command::Rebalance { at, shares, plan, simulate, moves } => {
             let wanted = Rebalance { simulate: *simulate, ..shares.wanted() };
             let how = plan.options(moves);
-            operate::rebalance(console, &at.address(), &access, &wanted, &how)
+            operate::rebalance_with(console, &at.address(), &access, &wanted, &how)
         }
         Command::Fix {
             at,

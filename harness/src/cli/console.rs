@@ -3,8 +3,9 @@
 use std::fmt;
 use std::io::{self, BufRead, Read};
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::{Duration, Instant};
 
-use slotproof::admin::manager::{Console, Progress};
+use slotproof::admin::manager::{Console, JobProgress, Progress};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::out;
@@ -15,6 +16,8 @@ const MAX_ANSWER: u64 = 64 << 10;
 const BAR: usize = 30;
 /// The greatest number of keys that is shown as dots. More keys are shown as a number.
 const MAX_DOTS: usize = 64;
+/// How often the progress of a job is printed as a line, if no terminal shows it.
+const JOB_PERIOD: Duration = Duration::from_secs(5);
 /// The exit status of a program that Ctrl-C has ended, as shells report it.
 pub(super) const INTERRUPTED: u8 = 130;
 
@@ -30,6 +33,8 @@ static STATE: AtomicU8 = AtomicU8::new(IDLE);
 /// Standard input and output.
 pub(super) struct Terminal {
     watched: bool,
+    /// What the last line about a job has said that it does, and when.
+    job: Option<(String, Instant)>,
 }
 
 impl Terminal {
@@ -49,7 +54,7 @@ impl Terminal {
                 }
             });
         });
-        Ok(Self { watched: out::watched() })
+        Ok(Self { watched: out::watched(), job: None })
     }
 }
 
@@ -65,6 +70,11 @@ fn interrupt() {
         );
     }
     std::process::exit(INTERRUPTED.into());
+}
+
+fn bar(done: usize, all: usize) -> String {
+    let full = done.saturating_mul(BAR).checked_div(all).unwrap_or(BAR).min(BAR);
+    "#".repeat(full) + &".".repeat(BAR - full)
 }
 
 impl Console for Terminal {
@@ -94,8 +104,7 @@ impl Console for Terminal {
     fn progress(&mut self, at: &Progress<'_>) {
         let Progress { slot, from, to, keys, done, slots: (ready, all) } = *at;
         if self.watched {
-            let full = (ready * BAR).checked_div(all).unwrap_or(BAR).min(BAR);
-            let bar = "#".repeat(full) + &".".repeat(BAR - full);
+            let bar = bar(ready, all);
             out::passing(format_args!(
                 "[{bar}] {ready}/{all} slots; slot {slot}, {from} -> {to}, {keys} keys"
             ));
@@ -107,6 +116,19 @@ impl Console for Terminal {
             let dots = ".".repeat(keys.min(MAX_DOTS));
             let more = if keys > MAX_DOTS { format!(" ({keys} keys)") } else { String::new() };
             out::line(format_args!("Moving slot {slot} from {from} to {to}: {dots}{more}"));
+        }
+    }
+
+    fn job_progress(&mut self, at: &JobProgress<'_>) {
+        let JobProgress { from, to, doing, keys: (copied, keys), slots: (ready, all), .. } = *at;
+        if self.watched {
+            let bar = bar(copied, keys);
+            out::passing(format_args!(
+                "[{bar}] {copied}/{keys} keys, {doing}; {ready}/{all} slots, {from} -> {to}"
+            ));
+        } else if self.job.as_ref().is_none_or(|(said, when)| said != doing || when.elapsed() >= JOB_PERIOD) {
+            out::line(format_args!("Job from {from} to {to}: {doing} ({copied} of {keys} keys)"));
+            self.job = Some((doing.into(), Instant::now()));
         }
     }
 

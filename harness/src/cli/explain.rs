@@ -156,7 +156,8 @@ pub(super) fn explain(subject: &str) -> Option<String> {
             [key(&name), of_conditions, switch(&name), rule(&name)].into_iter().flatten().collect();
         if texts.is_empty() { rules_in_file(&name) } else { Some(texts.join("\n")) }
     };
-    numbered(subject).or_else(of_world).or_else(|| rule_set(&name)).or_else(of_code)
+    let of_audit = || super::audit::explain(&subject.replace(' ', "-"));
+    numbered(subject).or_else(of_world).or_else(|| rule_set(&name)).or_else(of_code).or_else(of_audit)
 }
 
 /// Returns the entries whose text contains these words, each as a line with its name and its
@@ -495,6 +496,8 @@ fn list() -> String {
     }
     let names: Vec<String> = questions::NAMES.iter().map(questions::Name::usage).collect();
     text.push_str(&format!("\nNames in conditions\n    {}\n", names.join(", ")));
+    let names: Vec<&str> = slotproof::admin::audit::kinds().iter().map(|about| about.name).collect();
+    text.push_str(&format!("\nFindings of slotproof audit\n    {}\n", names.join(", ")));
     let worlds = BUILT_IN.len();
     text.push_str(&format!("\nWorlds: slotproof check --list shows all {worlds}\n\n"));
     text.push_str("slotproof explain WORD prints the whole text");

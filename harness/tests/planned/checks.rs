@@ -19,22 +19,26 @@ fn moving<'a>(from: &'a str, to: &'a str) -> [&'a str; 6] {
     ["--from", from, "--to", to, "--slots", "1"]
 }
 
+/// The checks of this file are those of MIGRATE, also on servers that have an atomic migration.
+const KEY_BY_KEY: [&str; 2] = ["--migration", "key-by-key"];
+
 /// Plans the move without a crash.
 fn quick_plan(from: &str, to: &str) -> io::Result<Output> {
-    plan(&[&[from, "reshard", "--crashes", "0"][..], &moving(from, to)].concat())
+    plan(&[&[from, "reshard", "--crashes", "0"][..], &moving(from, to), &KEY_BY_KEY].concat())
 }
 
 /// Makes the move, which must succeed.
 fn reshard(from: &str, to: &str) -> io::Result<Output> {
-    done(&[&["reshard", from, "--yes", "--accept-crashes"][..], &moving(from, to)].concat())
+    done(&[&["reshard", from, "--yes", "--accept-crashes"][..], &moving(from, to), &KEY_BY_KEY].concat())
 }
 
 /// Checks that both commands refuse the move with the same obstacles, which contain these texts.
 #[track_caller]
 fn both_refuse(entry: &str, from: &str, to: &str, texts: &[&str]) -> io::Result<()> {
-    let planned = plan(&[&[entry, "reshard"][..], &moving(from, to)].concat())?;
+    let planned = plan(&[&[entry, "reshard"][..], &moving(from, to), &KEY_BY_KEY].concat())?;
     assert_eq!(planned.status.code(), Some(2), "{}", planned.text());
-    let words = [&["reshard", entry, "--yes", "--accept-crashes"][..], &moving(from, to)].concat();
+    let words =
+        [&["reshard", entry, "--yes", "--accept-crashes"][..], &moving(from, to), &KEY_BY_KEY].concat();
     let made = refused(&words, "No slot was moved");
     for text in texts {
         assert!(planned.stderr.contains(text), "no {text:?} in {}", planned.text());
@@ -374,7 +378,7 @@ fn a_stalled_replica_of_valkey_ends_in_true_counts() -> io::Result<()> {
     cluster.wait("the replica has the key", |c| Ok(c.nodes[3].ask("DBSIZE")? == Value::Int(1)))?;
     cluster.nodes[0].ask("CONFIG SET repl-timeout 600")?;
     cluster.nodes[3].ask("CLIENT PAUSE 600000 WRITE")?;
-    let words = [&["reshard", &from, "--yes", "--no-plan"][..], &moving(&from, &to)].concat();
+    let words = [&["reshard", &from, "--yes", "--no-plan"][..], &moving(&from, &to), &KEY_BY_KEY].concat();
     let out = refused(&words, "have not confirmed SETSLOT 5000 IMPORTING within 17 s (NOREPLICAS");
     assert!(out.stderr.contains("0 of 1 slots are moved, and no slot is open"), "{}", out.text());
     cluster.nodes[3].ask("CLIENT UNPAUSE")?;

@@ -9,7 +9,9 @@ use slotproof_model::NodeId;
 
 use super::addresses::{self, Endpoint};
 use crate::admin::manager::candidate::Candidate;
+use crate::admin::manager::hidden::is_during_job;
 use crate::admin::manager::info::{Info, Told};
+use crate::admin::manager::jobs::Record;
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Absent, Member, Survey};
 use crate::admin::reshard::short;
@@ -41,6 +43,10 @@ pub(super) struct Facts {
     pub(super) endpoints: BTreeSet<Endpoint>,
     /// What a replica says about its data.
     pub(super) candidate: Candidate,
+    /// Its jobs of atomic migration, unless it has refused to list them.
+    pub(super) jobs: Option<Vec<Record>>,
+    /// What a job has kept from being checked.
+    pub(super) not_checked: Option<String>,
     /// The requests that the node refused, with the reasons.
     pub(super) refused: Vec<String>,
 }
@@ -89,6 +95,8 @@ impl Facts {
         if let Some(db) = facts.info.as_ref().and_then(Info::further_database) {
             facts.refused.push(format!("it has keys in database {db}, and only database 0 was examined"));
         }
+        let jobs = member.peer.jobs_given(member.id, facts.info.as_ref())?;
+        facts.jobs = facts.told(jobs);
         facts.endpoints = facts.told(addresses::read(member)?).unwrap_or_default();
         if let Some(info) = facts.info.as_ref().filter(|_| !member.is_master()) {
             facts.candidate = Candidate::with(&mut member.peer, info)?;
@@ -123,6 +131,7 @@ impl Facts {
         // A refused INFO is a finding already.
         match self.info.as_ref().map_or(Ok(0), |info| member.peer.hidden_keys_given(Some(info))) {
             Ok(hidden) => self.hidden = hidden,
+            Err(e) if is_during_job(&e) => self.not_checked = Some(e.to_string()),
             Err(e) if member.peer.is_connected() => self.refused.push(short(&e.to_string())),
             Err(e) => return Err(e),
         }

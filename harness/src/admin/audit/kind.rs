@@ -47,6 +47,9 @@ pub(super) enum Further {
     UnreachableAddress,
     ReplicaLacksWrite,
     MasterNotReplaceable,
+    StuckMigration,
+    UnconfirmedMigration,
+    FailedMigration,
 }
 
 /// Returns all kinds of findings, in the order of a report.
@@ -55,6 +58,9 @@ pub fn kinds() -> Vec<About> {
     let mut all = vec![NodeStaysOut.into()];
     all.extend(Kind::ALL.map(Kind::about));
     all.extend([UnreachableAddress, ReplicaLacksWrite, MasterNotReplaceable].map(About::from));
+    all.extend(
+        [Further::StuckMigration, Further::UnconfirmedMigration, Further::FailedMigration].map(About::from),
+    );
     all.sort_by_key(|about| about.level);
     all
 }
@@ -99,8 +105,32 @@ impl From<Further> for About {
                 "Remove the cause, or add a replica. If the master has failed already: slotproof cluster failover REPLICA \
                  --force, or --takeover if too few masters can vote",
             ),
+            Further::StuckMigration => (
+                "stuck-migration",
+                Fault,
+                "A job of an atomic migration has not ended, and does not advance.",
+                &["L5"],
+                "slotproof cluster fix ENTRY cancels it, and the slots stay with their owner. Do not cancel it at the source by \
+                 hand: that can lose writes",
+            ),
+            Further::UnconfirmedMigration => (
+                "unconfirmed-migration",
+                Fault,
+                "A target has taken slots after the source had given up the job. Writes that the source accepted in between are lost.",
+                &["S6"],
+                "Check the writes to these slots from the time of the job. The finding ends after a day",
+            ),
+            Further::FailedMigration => (
+                "failed-migration",
+                Risk,
+                "A job of an atomic migration has failed, and its slots are still where they were.",
+                &[],
+                "Remove the cause that the nodes name, and move the slots again. slotproof cluster fix ENTRY removes what the \
+                 job has left behind",
+            ),
         };
-        Self { name, level, meaning, properties, hazards: &[], remedy }
+        let hazards: &[_] = if kind == Further::UnconfirmedMigration { &["H03", "H04"] } else { &[] };
+        Self { name, level, meaning, properties, hazards, remedy }
     }
 }
 

@@ -7,6 +7,7 @@
 mod addresses;
 mod facts;
 mod kind;
+mod migrations;
 mod report;
 mod shards;
 mod slots;
@@ -17,6 +18,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 pub use kind::{About, Kind, Level, kinds};
+pub use migrations::{Audit, Migration, MigrationStatus};
 pub use report::{Detail, Finding, Report};
 
 use crate::admin::manager::{AGREEMENT, Survey};
@@ -37,17 +39,25 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// # Errors
 /// When that node cannot be asked.
 pub fn audit(entry: &str, access: &Access) -> io::Result<Report> {
+    audit_with_migrations(entry, access).map(|audit| audit.report)
+}
+
+/// Like [`audit`]. Also returns the jobs of atomic migrations, of which those that run are no findings.
+///
+/// # Errors
+/// As [`audit`].
+pub fn audit_with_migrations(entry: &str, access: &Access) -> io::Result<Audit> {
     let until = Instant::now() + AGREEMENT;
     loop {
-        let report = look(entry, access)?;
-        if report.findings.iter().all(|f| f.level != Level::Fault) || Instant::now() >= until {
-            return Ok(report);
+        let audit = look(entry, access)?;
+        if audit.report.findings.iter().all(|f| f.level != Level::Fault) || Instant::now() >= until {
+            return Ok(audit);
         }
         std::thread::park_timeout(PAUSE);
     }
 }
 
-fn look(entry: &str, access: &Access) -> io::Result<Report> {
+fn look(entry: &str, access: &Access) -> io::Result<Audit> {
     let (mut survey, outsiders) = Survey::with_outsiders(entry, access)?;
     let facts = Facts::read_all(&mut survey);
     let health = slots::health(&survey, &facts);
@@ -57,6 +67,7 @@ fn look(entry: &str, access: &Access) -> io::Result<Report> {
     shards::examine(&survey, &health, &facts, &mut findings);
     addresses::examine(&survey, &facts, &mut findings);
     versions::examine(&survey, &facts, &mut findings);
+    let migrations = migrations::examine(&survey, &facts, &mut findings);
     for absent in &survey.absent {
         if outsiders.contains_key(&absent.id) {
             findings.add(Further::NodeStaysOut, Detail::at(&[&absent.address], absent.why.clone()));
@@ -70,5 +81,6 @@ fn look(entry: &str, access: &Access) -> io::Result<Report> {
         }
         findings.add(Kind::UnreachableNode, Detail::at(&[&absent.address], text));
     }
-    Ok(Report::new(&survey, &facts, findings))
+    let not_checked = facts.values().filter_map(|facts| facts.not_checked.clone()).collect();
+    Ok(Audit { report: Report::new(&survey, &facts, findings), migrations, not_checked })
 }

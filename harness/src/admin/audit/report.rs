@@ -14,8 +14,8 @@ use crate::admin::manager::shell::quote;
 const PROPERTIES: &str = include_str!("../../../../docs/properties.md");
 
 /// At most `MAX_DETAILS` cases of a finding are kept, and at most `MAX_SHOWN` are printed as text.
-const MAX_DETAILS: usize = 1000;
-const MAX_SHOWN: usize = 10;
+pub(super) const MAX_DETAILS: usize = 1000;
+pub(super) const MAX_SHOWN: usize = 10;
 
 /// One case of a finding.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -172,11 +172,21 @@ impl fmt::Display for Finding {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, &[])
+    }
+}
+
+impl Report {
+    /// Writes the report as text, with these lines before its findings.
+    pub(super) fn write(&self, f: &mut fmt::Formatter<'_>, notes: &[String]) -> fmt::Result {
         let Self { entry, nodes, masters, unreachable, keys, findings } = self;
         writeln!(
             f,
             "The cluster of {entry}: {nodes} nodes answer, {unreachable} do not. Keys at the {masters} masters: {keys}.\n"
         )?;
+        if !notes.is_empty() {
+            writeln!(f, "{}\n", notes.join("\n"))?;
+        }
         for finding in findings {
             writeln!(f, "{finding}")?;
         }

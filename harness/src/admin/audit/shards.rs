@@ -124,7 +124,9 @@ fn successors(survey: &Survey, facts: &AllFacts, master: &NodeId, address: &str,
 
 /// Reports a master without slots that has keys or is about to get some.
 fn without_slots(master: &Member, facts: &super::Facts, findings: &mut Findings) {
-    let what = match (facts.keys, master.importing.len()) {
+    // The source of an atomic migration keeps its keys until the target owns the slots.
+    let has_copies = facts.jobs.iter().flatten().any(|job| job.is_import && job.is_live());
+    let what = match (facts.keys.filter(|_| !has_copies), master.importing.len()) {
         (Some(keys @ 1..), _) => format!("holds {}", counted(keys, "key")),
         (_, 0) => return,
         (_, slots) => format!("imports {}", counted(slots, "slot")),

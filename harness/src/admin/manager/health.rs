@@ -10,6 +10,7 @@ use slotproof_model::{NodeId, SLOTS, SlotSet};
 use super::create::left_unfinished;
 use super::failover::explain_missing_failovers;
 use super::hidden::{self, Hidden};
+use super::jobs::{Job, Jobs};
 use super::shell::quote;
 use super::survey::{Member, Survey, ranges_text, set_of};
 use super::{AGREEMENT, Console, failed, masterless, misplaced, within};
@@ -263,18 +264,38 @@ pub fn check(console: &mut dyn Console, entry: &str, access: &Access, owners: bo
     report(console, &survey, &health, owners);
     let misplaced = misplaced::find(&mut survey, &health.open, &Hidden::default())?;
     misplaced::report(console, &survey, &misplaced);
-    let hidden = hidden::sentences(&mut survey)?;
-    for text in &hidden {
-        console.say(format_args!("[WARNING] {text}. What is said above about single slots leaves them out."));
-    }
+    let jobs = Jobs::read(&mut survey)?;
+    jobs.report(console, &survey);
+    let hides_keys = report_hidden(console, &mut survey)?;
     survey.all_answer()?;
     let good = if owners { health.is_good() } else { health.is_covered() };
-    if good && misplaced.is_empty() && hidden.is_empty() {
+    if good && misplaced.is_empty() && !hides_keys && !jobs.all.iter().any(Job::needs_repair) {
         return Ok(());
     }
     let remedy =
         left_unfinished(&mut survey)?.unwrap_or_else(|| format!("slotproof cluster fix {}", quote(entry)));
     Err(failed(format!("the cluster is not in order: {remedy}")))
+}
+
+/// Prints a line for each master that hides keys, or whose job makes that unknown. Returns whether a
+/// master is known to hide keys.
+pub(crate) fn report_hidden(console: &mut dyn Console, survey: &mut Survey) -> io::Result<bool> {
+    let mut found = false;
+    for master in survey.members.iter_mut().filter(|m| m.is_master()) {
+        match master.peer.hidden_keys() {
+            Ok(0) => {}
+            Ok(keys) => {
+                let text = hidden::sentence(&master.address(), keys);
+                console.say(format_args!(
+                    "[WARNING] {text}. What is said above about single slots leaves them out."
+                ));
+                found = true;
+            }
+            Err(e) if hidden::is_during_job(&e) => console.say(format_args!("Not checked: {e}.")),
+            Err(e) => return Err(e),
+        }
+    }
+    Ok(found)
 }
 
 /// `info`: prints the keys, slots and replicas of each master.

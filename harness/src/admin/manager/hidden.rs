@@ -35,7 +35,8 @@ impl Peer {
     /// Returns the number of keys that the node holds and does not show. Nothing is changed.
     ///
     /// # Errors
-    /// When the node does not answer, or the number cannot be found out.
+    /// When the node does not answer, or the number cannot be found out. [`is_during_job`] recognises the
+    /// error of a node that takes part in an atomic migration.
     pub(crate) fn hidden_keys(&mut self) -> io::Result<usize> {
         let info = Info::ask(self, &["INFO"])?.ok();
         self.hidden_keys_given(info.as_ref())
@@ -53,9 +54,11 @@ impl Peer {
             return Ok(0);
         }
         let address = self.address();
-        let unknown = |why: &str| failed(format!("it is not known whether {address} hides keys: {why}"));
+        let unknown = |why: io::Error| {
+            io::Error::new(why.kind(), format!("it is not known whether {address} hides keys: {why}"))
+        };
         if let Value::Array(replies) = self.call(&[&["EVAL_RO", COUNT_SCRIPT, "0"], total].concat())?
-            && let Some(hidden) = difference(&replies).map_err(|why| unknown(&why))?
+            && let Some(hidden) = difference(&replies).map_err(unknown)?
         {
             return Ok(hidden);
         }
@@ -66,11 +69,11 @@ impl Peer {
         requests.push(owned(total));
         for _ in 0..ATTEMPTS {
             let replies = self.call_at_once(&requests, never_evicts)?;
-            if let Some(hidden) = difference(&replies).map_err(|why| unknown(&why))? {
+            if let Some(hidden) = difference(&replies).map_err(unknown)? {
                 return Ok(hidden);
             }
         }
-        Err(unknown("it refuses EVAL_RO, and clients change its keys while they are counted"))
+        Err(unknown(failed("it refuses EVAL_RO, and clients change its keys while they are counted")))
     }
 
     /// Sends requests in a transaction, if the node has room for it and allows it. Otherwise they are
@@ -153,12 +156,12 @@ fn owned(words: &[&str]) -> Vec<String> {
 
 /// Returns by how many keys the total exceeds the counts of all slots. The replies are CLUSTER INFO,
 /// the total, the counts, and the total again. Returns `None` if the total has changed in between.
-fn difference(replies: &[Value]) -> Result<Option<usize>, String> {
-    let [cluster, before, counts @ .., after] = replies else { return Err("replies are missing".into()) };
+fn difference(replies: &[Value]) -> io::Result<Option<usize>> {
+    let [cluster, before, counts @ .., after] = replies else { return Err(failed("replies are missing")) };
     let number = |reply: &Value| match reply {
         Value::Int(n @ 0..) => Ok(usize::try_from(*n).unwrap_or(usize::MAX)),
-        Value::Bulk(_) => Info::of(reply).map(|info| info.keys()),
-        other => Err(refusal(other)),
+        Value::Bulk(_) => Info::of(reply).map(|info| info.keys()).map_err(failed),
+        other => Err(failed(refusal(other))),
     };
     let total = number(before)?;
     if total != number(after)? {
@@ -166,13 +169,19 @@ fn difference(replies: &[Value]) -> Result<Option<usize>, String> {
     }
     let hidden =
         counts.iter().try_fold(total, |left, reply| number(reply).map(|n| left.saturating_sub(n)))?;
-    let cluster = Info::of(cluster)?;
+    let cluster = Info::of(cluster).map_err(failed)?;
     let is_on = |name| cluster.field(name).is_some_and(|value| value != "0");
     let signs = ["cluster_slot_migration_active_tasks", "cluster_slot_migration_active_trim_running"];
     if hidden > 0 && signs.into_iter().any(is_on) {
-        return Err("CLUSTER MIGRATION is moving slots, and hides their keys until it ends".into());
+        let text = "CLUSTER MIGRATION is moving slots, and hides their keys until it ends";
+        return Err(io::Error::new(io::ErrorKind::ResourceBusy, text));
     }
     Ok(Some(hidden))
+}
+
+/// Whether hidden keys could not be counted because an atomic migration hides keys too.
+pub(crate) fn is_during_job(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::ResourceBusy
 }
 
 /// Describes the hidden keys of a master, as a sentence without its full stop.

@@ -11,7 +11,7 @@ use slotproof_model::{NodeId, SLOTS, Slot};
 use super::health::OpenSlot;
 use super::hidden::Hidden;
 use super::survey::{Member, Survey, ranges_text, set_of};
-use super::{Console, counted};
+use super::{Console, counted, failed};
 
 /// The warning before misplaced keys are moved.
 pub(crate) const FOUND_AGAIN: &str =
@@ -32,10 +32,10 @@ pub(crate) struct Misplaced {
 
 impl Member {
     /// Returns the slots that this node neither owns nor imports although it holds keys of them,
-    /// with the number of keys.
+    /// with the number of keys. A job of an atomic migration counts as an import.
     ///
-    /// A slot may move during the search. Therefore the node is asked again which slots it owns,
-    /// and then for its keys.
+    /// A slot may move during the search. Therefore the node is asked for its jobs, then again which
+    /// slots it owns, and then for its keys.
     ///
     /// # Errors
     /// When the node does not answer, or its answer is invalid.
@@ -44,6 +44,15 @@ impl Member {
         let mut held = self.peer.keys_in_slots(&foreign)?;
         if held.is_empty() {
             return Ok(held);
+        }
+        let jobs = self.peer.jobs(self.id)?.map_err(|why| {
+            failed(format!(
+                "it is not known whether {} imports the slots of some keys: {why}",
+                self.address()
+            ))
+        })?;
+        for job in jobs.iter().filter(|job| job.is_import && job.is_live()) {
+            job.slots().iter().for_each(|slot| _ = held.remove(&slot.into()));
         }
         let now = self.peer.view()?.saved;
         let own = now.nodes.iter().find(|n| n.id == now.me).map(|n| &n.slots);

@@ -10,6 +10,7 @@ mod create;
 mod failover;
 pub(crate) mod health;
 pub(crate) mod hidden;
+pub(crate) mod jobs;
 mod layout;
 pub(crate) mod masterless;
 mod members;
@@ -63,6 +64,10 @@ pub trait Console {
     /// Reports progress of a slot that moves.
     fn progress(&mut self, at: &Progress<'_>);
 
+    /// Reports progress of a job of an atomic migration, several times a second. When the job is done,
+    /// [`Self::progress`] hears of each of its slots.
+    fn job_progress(&mut self, _: &JobProgress<'_>) {}
+
     /// Whether the work shall end after the current step. From the first call on, a request to stop
     /// waits for the end of a step.
     fn stopped(&mut self) -> bool;
@@ -82,6 +87,22 @@ pub struct Progress<'a> {
     /// Whether the slot is done.
     pub done: bool,
     /// The number of slots that are done, and the number of all slots to move.
+    pub slots: (usize, usize),
+}
+
+/// The progress of a job of an atomic migration.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct JobProgress<'a> {
+    /// The address of the node that gives the slots away.
+    pub from: &'a str,
+    /// The address of the node that takes them.
+    pub to: &'a str,
+    /// What the job does at the moment, like `copying keys`.
+    pub doing: &'a str,
+    /// About how many keys have reached the target, and how many the slots had at the start.
+    pub keys: (usize, usize),
+    /// The number of slots that earlier jobs have moved, and the number of all slots to move.
     pub slots: (usize, usize),
 }
 

@@ -2,7 +2,8 @@
 //! without an owner, gives shards a master again, and corrects differing views.
 //!
 //! First all nodes that run must take part: those at new addresses are introduced, and those with old
-//! files are let in. Then the order of the repairs matters:
+//! files are let in. Jobs of an atomic migration that are stuck are cancelled, and nothing more is
+//! repaired while a job is under way. Then the order of the repairs matters:
 //!
 //! 1. Slots with several owners. A node that hears of a better claim deletes its keys.
 //! 2. Nodes that do not know each other. No command can name an unknown node.
@@ -19,10 +20,13 @@ use std::io;
 
 use slotproof_model::NodeId;
 
+use super::found_jobs;
 use super::misplaced::bring_home;
 use super::moves::look_again;
 use super::slots::{SlotRepairs, is_up};
-use crate::admin::manager::health::{report, with_hidden};
+use crate::admin::manager::health::{report, report_hidden, with_hidden};
+use crate::admin::manager::hidden::Hidden;
+use crate::admin::manager::jobs::{Job, Jobs};
 use crate::admin::manager::outside::{self, Outsider};
 use crate::admin::manager::{
     Console, Health, JOINING, Member, MoveOptions, OpenSlot, Survey, counted, failed, introduce,
@@ -47,7 +51,7 @@ pub struct FixOptions {
     /// What may be repaired.
     pub wanted: Fix,
     /// Whether interrupted moves are taken back without an attempt to finish them. A slot that its
-    /// target owns already stays there.
+    /// target owns already stays there. Jobs of an atomic migration are cancelled, also if they advance.
     pub take_back: bool,
     /// The addresses (`host:port`) of nodes that their peers know at other addresses.
     pub new_addresses: Vec<String>,
@@ -79,7 +83,15 @@ pub fn fix_with(
     how: &MoveOptions,
 ) -> io::Result<()> {
     let wanted = options.wanted;
-    let (mut survey, mut health, mut hidden) = with_hidden(assemble(console, entry, access, options, how)?)?;
+    let (mut survey, mut health) = assemble(console, entry, access, options, how)?;
+    let (jobs, has_cancelled) = found_jobs::cancel(console, &mut survey, how.yes, options.take_back)?;
+    if has_cancelled {
+        (survey, health) = look_again(&survey)?;
+    }
+    if jobs.under_way().next().is_some() {
+        return only_check(console, &mut survey, &health, &jobs, options);
+    }
+    let (mut survey, mut health, mut hidden) = with_hidden((survey, health))?;
     survey.uses_one_database()?;
     report(console, &survey, &health, wanted.search_multiple_owners);
     if let Some(text) = left_unfinished(&mut survey)? {
@@ -151,7 +163,45 @@ pub fn fix_with(
     if !health.is_good() || !strays.is_empty() {
         return Err(failed("the cluster is still not in order: see above"));
     }
-    if wanted.with_unreachable_masters { Ok(()) } else { survey.all_answer() }
+    if wanted.with_unreachable_masters {
+        return Ok(());
+    }
+    survey.all_answer()?;
+    match jobs.all.iter().find(|job| job.is_stuck()) {
+        Some(job) => Err(failed(format!(
+            "the {}. A replica forgets the job at a full synchronisation",
+            job.sentence(&survey)
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Reports the state of a cluster in which a job is under way. The nodes of a job refuse SETSLOT, and
+/// the job changes owners, so no repair could be explored.
+///
+/// # Errors
+/// When there is something to repair, or a job should have ended.
+fn only_check(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    health: &Health,
+    jobs: &Jobs,
+    options: &FixOptions,
+) -> io::Result<()> {
+    report(console, survey, health, options.wanted.search_multiple_owners);
+    let strays = misplaced::find(survey, &health.open, &Hidden::default())?;
+    misplaced::report(console, survey, &strays);
+    let hides_keys = report_hidden(console, survey)?;
+    if !health.is_good()
+        || !strays.is_empty()
+        || hides_keys
+        || options.take_back
+        || jobs.all.iter().any(Job::is_stuck)
+    {
+        jobs.refuse(survey, |_| true).map_err(|e| failed(format!("no slot was repaired, because {e}")))?;
+    }
+    console.say(format_args!("[OK] Nothing was changed: the jobs that are under way go on."));
+    survey.all_answer()
 }
 
 /// Brings nodes back that run and take no part in the cluster. Returns the survey after that.

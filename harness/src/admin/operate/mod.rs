@@ -3,11 +3,17 @@
 //! They stand above [`planner`](super::planner), which explores the steps, and above
 //! [`manager`](super::manager), which surveys the cluster and has the commands that need no plan.
 
+mod atomic;
 mod fix;
+mod found_jobs;
 mod halfway;
 mod misplaced;
 mod moves;
+mod owners;
 mod slots;
+mod strategy;
+mod watch;
 
 pub use fix::{Fix, FixOptions, fix, fix_with};
-pub use moves::{rebalance, reshard};
+pub use moves::{rebalance, rebalance_with, reshard, reshard_with};
+pub use strategy::MigrationOptions;

@@ -1,5 +1,5 @@
 //! The commands `reshard` and `rebalance`: their questions, their plans and the moves. Moves that
-//! an earlier run left open are finished first.
+//! an earlier run left open, and jobs that are under way, are finished first.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -8,16 +8,19 @@ use std::ops::ControlFlow;
 use slotproof_model::recipe::Diagnosis;
 use slotproof_model::{NodeId, SLOTS, Slot};
 
+use super::atomic::Migration;
+use super::{MigrationOptions, found_jobs};
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
 use crate::admin::manager::health::report;
 use crate::admin::manager::{
     Console, Health, Member, MoveOptions, OpenSlot, Progress, Rebalance, Reshard, Survey, accepted, counted,
-    failed, ranges_text, set_of, wait_for_agreement,
+    failed, jobs, ranges_text, set_of, wait_for_agreement,
 };
-use crate::admin::planner::guard;
+use crate::admin::planner::{self, Choice};
 use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator};
 
-/// `reshard`: moves slots to a node. Asks for missing parts of `wanted`.
+/// `reshard`: moves slots to a node. Asks for missing parts of `wanted`. The plan chooses between an
+/// atomic migration and a move key by key.
 ///
 /// # Errors
 /// When the cluster has faults, the plan is not accepted, or a move fails.
@@ -28,7 +31,21 @@ pub fn reshard(
     wanted: &Reshard,
     how: &MoveOptions,
 ) -> io::Result<()> {
-    let mut survey = in_order(console, entry, access, how, "resharding")?;
+    reshard_with(console, entry, access, wanted, &how.into())
+}
+
+/// Like [`reshard`], with all options.
+///
+/// # Errors
+/// As [`reshard`]. Also when the chosen way is not possible.
+pub fn reshard_with(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    wanted: &Reshard,
+    options: &MigrationOptions,
+) -> io::Result<()> {
+    let mut survey = in_order(console, entry, access, options, "resharding")?;
     let slots = match wanted.slots {
         Some(n) => n,
         None => ask_number(console)?,
@@ -56,11 +73,15 @@ pub fn reshard(
     if plan.len() < slots {
         console.say(format_args!("[WARNING] The source nodes have {} slots only.", plan.len()));
     }
-    let checked = guard(console, &mut survey, &plan, how)?;
-    if !accepted(console, how.yes, "Do you want to proceed with the proposed reshard plan (yes/no)? ")? {
+    let choice = chosen(console, &mut survey, &plan, options)?;
+    if !accepted(
+        console,
+        options.moves.yes,
+        "Do you want to proceed with the proposed reshard plan (yes/no)? ",
+    )? {
         return Err(failed("the plan was not accepted: nothing was done"));
     }
-    run(console, &survey, how, &plan, checked)
+    make(console, &mut survey, options, &plan, choice)
 }
 
 /// `rebalance`: moves slots so that each master has its share.
@@ -74,7 +95,25 @@ pub fn rebalance(
     wanted: &Rebalance,
     how: &MoveOptions,
 ) -> io::Result<()> {
-    let mut survey = in_order(console, entry, access, how, "rebalancing")?;
+    rebalance_with(console, entry, access, wanted, &how.into())
+}
+
+/// Like [`rebalance`], with all options.
+///
+/// # Errors
+/// As [`reshard_with`].
+pub fn rebalance_with(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    wanted: &Rebalance,
+    options: &MigrationOptions,
+) -> io::Result<()> {
+    if wanted.simulate {
+        // A simulation cancels no job.
+        jobs::none_under_way(&mut Survey::take(entry, access)?)?;
+    }
+    let mut survey = in_order(console, entry, access, options, "rebalancing")?;
     let shares = wanted.shares(&survey)?;
     if shares.transfers.is_empty() {
         console.say(format_args!(
@@ -93,8 +132,37 @@ pub fn rebalance(
         return Ok(());
     }
     let plan = shares.moves();
-    let checked = guard(console, &mut survey, &plan, how)?;
-    run(console, &survey, how, &plan, checked)
+    let choice = chosen(console, &mut survey, &plan, options)?;
+    make(console, &mut survey, options, &plan, choice)
+}
+
+/// Plans the moves, and returns the way in which they are made.
+fn chosen(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    plan: &[Move],
+    options: &MigrationOptions,
+) -> io::Result<Choice> {
+    let strategy = options.possible(console, survey, plan)?;
+    planner::choose(console, survey, plan, &options.moves, strategy)
+}
+
+/// Makes the moves in the chosen way.
+fn make(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    options: &MigrationOptions,
+    plan: &[Move],
+    Choice { atomic, checked }: Choice,
+) -> io::Result<()> {
+    // The plan and the questions have taken time.
+    jobs::none_under_way(survey)?;
+    match atomic {
+        Some(atomic) => {
+            Migration::new(console, survey, options.stall_time).run(atomic, plan, checked.targets_were_empty)
+        }
+        None => run(console, survey, &options.moves, plan, checked),
+    }
 }
 
 /// Finishes interrupted moves, and returns the survey of a cluster without faults.
@@ -102,12 +170,17 @@ fn in_order(
     console: &mut dyn Console,
     entry: &str,
     access: &Access,
-    how: &MoveOptions,
+    options: &MigrationOptions,
     what: &str,
 ) -> io::Result<Survey> {
+    let how = &options.moves;
+    options.wanted()?;
     let (mut survey, mut health) = wait_for_agreement(entry, access)?;
     survey.uses_one_database()?;
     report(console, &survey, &health, false);
+    if found_jobs::wait_for(console, &mut survey, how.yes, options.stall_time)? {
+        (survey, health) = look_again(&survey)?;
+    }
     let unfinished: Vec<Move> = health.open.iter().filter_map(finishable).collect();
     if !unfinished.is_empty() && unfinished.len() == health.open.len() {
         console.say(format_args!(">>> {} open slots must be finished before {what}.", unfinished.len()));
@@ -140,7 +213,7 @@ fn finishable(open: &OpenSlot) -> Option<Move> {
     }
 }
 
-/// Makes moves. If it is stopped in between, the error says how to continue.
+/// Makes moves key by key. If it is stopped in between, the error says how to continue.
 fn run(
     console: &mut dyn Console,
     survey: &Survey,

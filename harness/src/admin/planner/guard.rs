@@ -7,17 +7,7 @@ use super::moves::{Choice, Moves};
 use super::trial::Harm;
 use super::{By, Faults, Limits, Strategy, Tool};
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, accepted};
-use crate::admin::reshard::{Checked, Move};
-
-/// Like [`choose`], for moves key by key.
-pub(crate) fn guard(
-    console: &mut dyn Console,
-    survey: &mut Survey,
-    moves: &[Move],
-    how: &MoveOptions,
-) -> io::Result<Checked> {
-    Ok(choose(console, survey, moves, how, Strategy::KeyByKey)?.checked)
-}
+use crate::admin::reshard::Move;
 
 /// Returns the way in which the slots are to move. Returns an error if they can lose keys in this way,
 /// or hide them from clients. An operator at a terminal may accept what only happens if something crashes

@@ -45,7 +45,8 @@ pub use answer::{Answer, Remedy};
 use cluster::Cluster;
 pub use comparison::{Comparison, Loss, Outcome, Safer};
 pub use faults::Faults;
-pub(crate) use guard::guard;
+pub(crate) use guard::choose;
+pub(crate) use moves::Choice;
 use moves::Moves;
 pub(crate) use repair::{CheckedRepair, Checker};
 pub use repair::{Repair, Treatment, carry_out, plan_repair};
@@ -166,6 +167,8 @@ pub fn report_for(
         Ok(moves.plan(survey, &facts, limits)?.0)
     };
     let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
+    // No world of a plan begins with a job.
+    manager::jobs::none_under_way(&mut survey)?;
     let part: Box<dyn Part> = match change {
         Change::Reshard(wanted) => {
             in_order(&survey, &health)?;

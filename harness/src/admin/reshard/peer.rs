@@ -7,7 +7,7 @@ use std::io;
 use std::time::Duration;
 
 use slotproof_model::nodes_conf::{self, Loaded};
-use slotproof_model::{Slot, key_slot};
+use slotproof_model::{Slot, SlotSet, key_slot};
 
 use crate::admin::resp::{Connection, Value, info_field};
 
@@ -229,7 +229,7 @@ impl Peer {
     ///
     /// # Errors
     /// When the reply has no such fields.
-    pub(super) fn epochs(&mut self) -> io::Result<[u64; 2]> {
+    pub(crate) fn epochs(&mut self) -> io::Result<[u64; 2]> {
         let text = self.text(&["CLUSTER", "INFO"])?;
         let field = |name: &str| {
             let value = info_field(&text, name).and_then(|v| v.parse().ok());
@@ -255,6 +255,16 @@ impl Peer {
         let few = if slots.len() > BATCH { self.slots_of_few_keys() } else { None };
         let slots: Vec<u16> =
             slots.iter().copied().filter(|slot| few.as_ref().is_none_or(|few| few.contains(slot))).collect();
+        self.count_each(&slots)
+    }
+
+    /// Like [`Self::keys_in_slots`], and also counts the keys of an import of Valkey, which DBSIZE and
+    /// SCAN leave out.
+    pub(crate) fn keys_in_each(&mut self, slots: &SlotSet) -> io::Result<BTreeMap<u16, usize>> {
+        self.count_each(&slots.iter().map(u16::from).collect::<Vec<_>>())
+    }
+
+    fn count_each(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
         let mut held = BTreeMap::new();
         for batch in slots.chunks(BATCH) {
             let words = |slot: &u16| vec!["CLUSTER".into(), "COUNTKEYSINSLOT".into(), slot.to_string()];

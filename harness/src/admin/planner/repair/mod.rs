@@ -195,6 +195,7 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
         promote(&mut repair, &mut survey, &health)?;
         return Ok((survey, repair));
     }
+    manager::jobs::none_under_way(&mut survey)?;
     let hidden = match sight {
         Sight::MayOpenSlots => Hidden::locate(&mut survey)?,
         Sight::ReadOnly => {

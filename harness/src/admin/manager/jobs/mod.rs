@@ -1,0 +1,123 @@
+//! The jobs of atomic slot migration in a cluster of Valkey 9 or Redis 8.4 and later. Redis calls them
+//! tasks.
+//!
+//! A job leaves no mark in CLUSTER NODES, so each node is asked for its own jobs.
+
+mod cancel;
+mod judge;
+mod obstacle;
+mod record;
+
+use std::collections::BTreeSet;
+use std::io;
+
+use slotproof_model::NodeId;
+
+pub(crate) use cancel::{Cancel, cancel, remove_left_over};
+pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, judge, shown};
+pub(crate) use obstacle::obstacle;
+pub(crate) use record::{Phase, Record};
+
+use super::shell::quote;
+use super::{AGREEMENT, Console, Survey, failed, within};
+
+/// The greatest number of jobs that a message names.
+const MAX_SHOWN: usize = 10;
+
+/// The jobs of a cluster that are worth a report.
+#[derive(Debug, Default)]
+pub(crate) struct Jobs {
+    pub(crate) all: Vec<Job>,
+    /// A sentence for each node that has not listed its jobs.
+    unknown: Vec<String>,
+}
+
+impl Jobs {
+    /// Asks all members. Nodes are not asked at the same moment, so a job that ends meanwhile can seem
+    /// stuck. Therefore they are asked again for a short time while a job is stuck.
+    ///
+    /// # Errors
+    /// When a master does not answer.
+    pub(crate) fn read(survey: &mut Survey) -> io::Result<Self> {
+        let mut jobs = Self::default();
+        within(AGREEMENT, || {
+            jobs = Self::read_once(survey)?;
+            Ok(!jobs.all.iter().any(Job::is_stuck))
+        })?;
+        Ok(jobs)
+    }
+
+    /// Asks all members once.
+    ///
+    /// # Errors
+    /// When a master does not answer.
+    pub(crate) fn read_once(survey: &mut Survey) -> io::Result<Self> {
+        let (mut records, mut read, mut unknown) = (Vec::new(), BTreeSet::new(), Vec::new());
+        for member in &mut survey.members {
+            match member.peer.jobs(member.id) {
+                Ok(Ok(own)) => {
+                    records.extend(own);
+                    read.insert(member.id);
+                }
+                Ok(Err(why)) => unknown.push(format!("{}: {why}", member.address())),
+                Err(e) if member.is_master() => return Err(e),
+                Err(e) => unknown.push(e.to_string()),
+            }
+        }
+        Ok(Self { all: judge(survey, records.iter(), &read), unknown })
+    }
+
+    /// Returns the jobs on which a source or a target still works.
+    pub(crate) fn under_way(&self) -> impl Iterator<Item = &Job> {
+        self.all.iter().filter(|job| job.is_under_way())
+    }
+
+    /// Prints the jobs, in the form of `check`. Prints nothing if there are none.
+    pub(crate) fn report(&self, console: &mut dyn Console, survey: &Survey) {
+        if self.all.is_empty() && self.unknown.is_empty() {
+            return;
+        }
+        console.say(format_args!(">>> Check for atomic migrations..."));
+        for job in self.all.iter().rev().take(MAX_SHOWN) {
+            let mark = match job.status {
+                Status::Running | Status::Cancelled => "OK",
+                Status::Stuck(_) => "ERR",
+                Status::Failed | Status::Unconfirmed => "WARNING",
+            };
+            console.say(format_args!("[{mark}] The {}.", job.sentence(survey)));
+        }
+        if self.all.len() > MAX_SHOWN {
+            let more = self.all.len() - MAX_SHOWN;
+            console.say(format_args!("    and {more} more; slotproof audit --json shows them."));
+        }
+        for why in self.unknown.iter().take(MAX_SHOWN) {
+            console.say(format_args!("[WARNING] It is not known whether a node has jobs: {why}."));
+        }
+    }
+
+    /// Returns an error if a job is under way for which `concerns` is true. It says how to go on.
+    pub(crate) fn refuse(&self, survey: &Survey, concerns: impl Fn(&Job) -> bool) -> io::Result<()> {
+        let jobs = self.under_way().filter(|job| concerns(job)).take(MAX_SHOWN);
+        let list: String = jobs.map(|job| format!("\n    - {}.", job.sentence(survey))).collect();
+        if list.is_empty() {
+            return Ok(());
+        }
+        Err(failed(format!(
+            "an atomic migration is under way:{list}\nWait for its end, or cancel it: slotproof cluster fix {} --take-back",
+            quote(&survey.entry)
+        )))
+    }
+}
+
+/// Returns an error if a job is under way. The state of the cluster is about to change then.
+///
+/// # Errors
+/// Also when a master does not answer.
+pub(crate) fn none_under_way(survey: &mut Survey) -> io::Result<()> {
+    Jobs::read_once(survey)?.refuse(survey, |_| true)
+}
+
+/// Like [`none_under_way`], for the jobs of one master.
+pub(crate) fn none_at(survey: &mut Survey, master: NodeId) -> io::Result<()> {
+    Jobs::read_once(survey)?.refuse(survey, |job| job.concerns(master))
+}

@@ -1,0 +1,77 @@
+//! The options that say how `reshard` and `rebalance` move slots, and the way that follows from them.
+
+use std::io;
+use std::time::Duration;
+
+use crate::admin::manager::{Console, MoveOptions, Survey, failed, jobs};
+use crate::admin::planner::Strategy;
+use crate::admin::reshard::Move;
+
+/// All options of `reshard` and `rebalance`. Begin with the default, and set fields.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct MigrationOptions {
+    /// The options of the plan, and of a move key by key. If one of the latter differs from its
+    /// default, slots move key by key.
+    pub moves: MoveOptions,
+    /// Whether slots move by the servers' atomic migration, or key by key.
+    pub strategy: Strategy,
+    /// How long a job of an atomic migration may make no progress before it is cancelled.
+    pub stall_time: Duration,
+}
+
+impl Default for MigrationOptions {
+    fn default() -> Self {
+        Self { moves: MoveOptions::default(), strategy: Strategy::Auto, stall_time: Duration::from_secs(300) }
+    }
+}
+
+impl From<&MoveOptions> for MigrationOptions {
+    fn from(moves: &MoveOptions) -> Self {
+        Self { moves: *moves, ..Self::default() }
+    }
+}
+
+impl MigrationOptions {
+    /// Returns the way that the options ask for.
+    ///
+    /// # Errors
+    /// When they contradict each other.
+    pub(super) fn wanted(&self) -> io::Result<Strategy> {
+        let MoveOptions { timeout_ms, pipeline, replace, .. } = self.moves;
+        let is_key_by_key = pipeline.is_some() || replace || timeout_ms != MoveOptions::default().timeout_ms;
+        match self.strategy {
+            Strategy::Atomic if is_key_by_key => Err(failed(
+                "--pipeline, --timeout and --replace are options of MIGRATE, and an atomic migration sends none",
+            )),
+            _ if is_key_by_key => Ok(Strategy::KeyByKey),
+            strategy => Ok(strategy),
+        }
+    }
+
+    /// Like [`Self::wanted`], and leaves out an atomic migration that the nodes would refuse.
+    ///
+    /// # Errors
+    /// When that migration was chosen by hand, or a master does not answer.
+    pub(super) fn possible(
+        &self,
+        console: &mut dyn Console,
+        survey: &mut Survey,
+        moves: &[Move],
+    ) -> io::Result<Strategy> {
+        let wanted = self.wanted()?;
+        if wanted == Strategy::KeyByKey {
+            return Ok(wanted);
+        }
+        match jobs::obstacle(survey, moves)? {
+            None => Ok(wanted),
+            Some(why) if wanted == Strategy::Atomic => {
+                Err(failed(format!("an atomic migration is not possible: {why}. No slot was moved")))
+            }
+            Some(why) => {
+                console.say(format_args!("The slots move key by key, because {why}."));
+                Ok(Strategy::KeyByKey)
+            }
+        }
+    }
+}
