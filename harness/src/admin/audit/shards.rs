@@ -31,7 +31,7 @@ pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findin
             findings.add(Further::ReplicaLacksWrite, Detail::at(&[&address], format!("{address}: {why}")));
         }
         if member.is_master() && member.slots.is_empty() {
-            without_slots(member, told, findings);
+            without_slots(survey, facts, member, told, findings);
         }
         if !member.is_master() && !health.masterless.iter().flatten().any(|id| *id == member.id) {
             replica(survey, facts, member, findings);
@@ -122,8 +122,14 @@ fn successors(survey: &Survey, facts: &AllFacts, master: &NodeId, address: &str,
     }
 }
 
-/// Reports a master without slots that has keys or is about to get some.
-fn without_slots(master: &Member, facts: &super::Facts, findings: &mut Findings) {
+/// Reports a master without slots that has keys or is about to get some, unless a replica would replace it.
+fn without_slots(
+    survey: &Survey,
+    all: &AllFacts,
+    master: &Member,
+    facts: &super::Facts,
+    findings: &mut Findings,
+) {
     // The source of an atomic migration keeps its keys until the target owns the slots.
     let has_copies = facts.jobs.iter().flatten().any(|job| job.is_import && job.is_live());
     let what = match (facts.keys.filter(|_| !has_copies), master.importing.len()) {
@@ -132,8 +138,12 @@ fn without_slots(master: &Member, facts: &super::Facts, findings: &mut Findings)
         (_, slots) => format!("imports {}", counted(slots, "slot")),
     };
     let address = master.address();
+    let mut replicas = survey.members.iter().filter(|m| m.master == Some(master.id));
+    if replicas.any(|m| all.get(&m.id).is_some_and(|it| it.candidate.replaces_slotless)) {
+        return successors(survey, all, &master.id, &address, findings);
+    }
     let text = format!(
-        "{address} {what} and owns no slot. No replica is elected in place of a master without slots"
+        "{address} {what} and owns no slot. It has no replica that is elected in place of a master without slots"
     );
     findings.add(Further::MasterNotReplaceable, Detail::at(&[&address], text));
 }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use slotproof_model::{Flags, Validity};
+use slotproof_model::{Flags, Rules, Validity};
 
 use super::info::{Info, Told, directive};
 use super::masterless::is_empty_target;
@@ -29,6 +29,8 @@ pub(crate) struct Candidate {
     outdated: Option<String>,
     /// The request that it has refused, so that one of the other fields is not known.
     pub(crate) unknown: Option<String>,
+    /// Whether its rules are known to let it replace a master without slots.
+    pub(crate) replaces_slotless: bool,
 }
 
 impl Candidate {
@@ -37,7 +39,7 @@ impl Candidate {
     /// # Errors
     /// When the connection fails.
     pub(super) fn ask(peer: &mut Peer) -> io::Result<Self> {
-        match Info::ask(peer, &["INFO", "replication"])? {
+        match Info::ask(peer, &["INFO"])? {
             Ok(info) => Self::with(peer, &info),
             Err(why) => Ok(Self { unknown: Some(why), ..Self::default() }),
         }
@@ -48,6 +50,11 @@ impl Candidate {
         let unapplied = info.sentence("slave_unapplied_write").filter(|text| !text.is_empty());
         let unapplied = unapplied.map(|text| format!("it could not apply a write of its master: {text}"));
         let mut it = Self { unapplied, ..Self::default() };
+        let rules = match info.field("slotproof_version") {
+            Some(_) => peer.directive("cluster-rules")?.as_deref().and_then(Rules::named),
+            None => info.version().map(|(product, version)| Rules::of(product, version).rules),
+        };
+        it.replaces_slotless = rules.is_some_and(|rules| rules.slotless_masters_are_replaced);
         if let Some(silent) = info.field("master_link_down_since_seconds") {
             match validity(peer)? {
                 Ok(validity) => it.outdated = outdated(validity, silent.parse().ok()),
@@ -59,7 +66,7 @@ impl Candidate {
 
     /// Returns what prevents the election of this replica, if anything is known to.
     pub(crate) fn obstacle(&self, survey: &Survey, replica: &Member, start: Start) -> Option<String> {
-        if replica.master.is_some_and(|master| is_empty_target(survey, &master)) {
+        if !self.replaces_slotless && replica.master.is_some_and(|master| is_empty_target(survey, &master)) {
             return Some(format!(
                 "no replica is elected in place of a master without slots. Start that master again. If it is gone for \
                  good, slotproof cluster fix {} --fix-with-unreachable-masters saves the keys that have moved there",

@@ -69,8 +69,8 @@ fn is_gone(survey: &Survey, id: &NodeId) -> bool {
     !survey.masters().any(knows) && survey.members.iter().any(suspects)
 }
 
-/// Whether a master that does not answer was getting its first slots, and has a replica. No replica
-/// replaces a master without slots. A master that was replaced has no slots either, but no node follows it.
+/// Whether a master that does not answer was getting its first slots, and has a replica. Under the rules of
+/// Redis no replica replaces it. A master that was replaced has no slots either, but no node follows it.
 pub(crate) fn is_empty_target(survey: &Survey, id: &NodeId) -> bool {
     let is_followed = survey.members.iter().any(|member| member.master == Some(*id));
     is_followed

@@ -16,7 +16,7 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::record::{Phase, VALKEY_STATES};
-use crate::admin::manager::info::refusal;
+use crate::admin::manager::info::{Info, refusal};
 use crate::admin::manager::{Survey, failed};
 use crate::admin::resp::Value;
 
@@ -69,6 +69,11 @@ pub(crate) fn cancel(
 ) -> io::Result<Cancel> {
     if atomic == Atomic::Redis {
         return cancel_import(survey, (from, to), id);
+    }
+    // A target that deletes the keys of an import while its writes are paused ends with a failed assertion.
+    let info = survey.peer(&to).and_then(|target| Info::ask(target, &["INFO", "clients"]));
+    if matches!(&info, Ok(Ok(info)) if info.field("paused_actions").is_some_and(|paused| paused != "none")) {
+        return Err(failed(format!("{} has paused its clients, and would crash", survey.called(&to))));
     }
     let states = |is_meant: fn(Phase) -> bool| {
         let meant = VALKEY_STATES.iter().filter(|(phase, _)| is_meant(*phase));
