@@ -7,7 +7,6 @@ use std::time::Duration;
 use slotproof_model::NodeId;
 
 use super::candidate::{Candidate, Start};
-use super::jobs::Jobs;
 use super::masterless::is_empty_target;
 use super::survey::{Absent, Survey};
 use super::{Console, failed, within};
@@ -55,16 +54,9 @@ pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Acces
     {
         return Err(failed(format!("{entry} cannot replace its master: {why}")));
     }
-    // A failover may be urgent, so neither a job nor a node that does not list its jobs prevents it.
-    let master = survey.members.first().and_then(|m| m.master).filter(|_| way == Way::Agreed);
-    if let Some((master, jobs)) = master.and_then(|master| Some((master, Jobs::read_once(&mut survey).ok()?)))
-    {
-        for job in jobs.under_way().filter(|job| job.concerns(master)) {
-            console.say(format_args!(
-                "[WARNING] The {}. The failover ends it, and can lose keys while it hands over (slotproof explain H01 H02).",
-                job.sentence(&survey)
-            ));
-        }
+    // A failover during a job can lose keys (H01, H02), and its pause can crash a Valkey target.
+    if let Some(master) = survey.members.first().and_then(|m| m.master).filter(|_| way == Way::Agreed) {
+        super::jobs::none_at(&mut survey, master)?;
     }
     let attempts = if way == Way::Agreed { 2 } else { 1 };
     for attempt in 1..=attempts {
