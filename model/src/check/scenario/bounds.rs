@@ -35,11 +35,13 @@ impl Scenario {
         ))
     }
 
-    /// Returns the steps of all scripts.
+    /// Returns the steps of all scripts that act on a node. It reads no `wait`: a condition is checked
+    /// against the fault budgets, and these are checked against the steps.
     pub(super) fn all_steps(&self) -> impl Iterator<Item = ScriptStep> {
         let scripts =
             self.operators.iter().flat_map(|o| [&o.script].into_iter().chain(&o.resume).chain(&o.recover));
-        scripts.filter_map(|script| self.script(script).ok()).flatten()
+        let lines = scripts.flatten().filter(|line| !line.trim().starts_with("wait "));
+        lines.filter_map(|line| self.script(std::slice::from_ref(line)).ok()).flatten()
     }
 
     /// Returns whether a master may hold a reply for a replica that is never slow.
