@@ -36,7 +36,7 @@ pub use directives::DirectiveSpec;
 pub(crate) use faults::{Account, link_bit};
 pub use faults::{BudgetSpec, Budgets, MAX_BUDGETS};
 pub use kinds::Faults;
-pub(crate) use kinds::{FaultKind, Incident, Suspicion};
+pub(crate) use kinds::{End, FaultKind, Incident, Suspicion};
 pub use node::{Belief, DiskSpec, ElectionSpec, FailoverPart, NodeSpec};
 pub use script::{Refusal, ScriptStep};
 pub use streams::{DataFiles, StreamSpec};

@@ -75,22 +75,25 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
     let has = |kind| accounts.iter().any(|(a, _)| a.kind == kind);
     let bits =
         |set: &mut dyn Iterator<Item = bool>| (0..).zip(set).fold(0, |b, (n, is)| b | u16::from(is) << n);
+    let jobs = !contents.job_commands.is_empty();
+    let aborts = jobs && contents.configs.iter().any(|config| config.rules.import_assertions_abort);
     let shape = Shape {
         nodes: scenario.nodes.len(),
         keys: scenario.keys.len(),
         clients: clients.len(),
         equal_clients: bits(&mut (0..clients.len()).map(|n| n > 0 && clients[n - 1] == clients[n])) as u8,
         operators: scenario.operators.len(),
-        disks: has(FaultKind::Crash) || has(FaultKind::Absence) || has(FaultKind::Power),
+        disks: aborts || has(FaultKind::Crash) || has(FaultKind::Absence) || has(FaultKind::Power),
         full_disks: has(FaultKind::FullDisk),
         marks: accounts.iter().any(|(a, _)| a.kind.row().marks),
-        faults: !accounts.is_empty() || scenario.nodes.iter().any(|n| n.down),
+        faults: aborts || !accounts.is_empty() || scenario.nodes.iter().any(|n| n.down),
         budgets: accounts.len(),
         lost_replies: bits(&mut accounts.iter().map(|(a, _)| a.kind == FaultKind::LostReply)),
         link_cuts: has(FaultKind::LinkCut),
         fails: scenario.options.fail_bits,
         streams: scenario.streams.is_some(),
-        jobs: !contents.job_commands.is_empty(),
+        jobs,
+        aborts,
         pings: has(FaultKind::LostPing),
         ballots: scenario.expect.keys().any(|property| property == "S2" || property == "S3"),
     };

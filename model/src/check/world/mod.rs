@@ -481,6 +481,10 @@ impl World {
 
     /// Applies the outcome of a node's step to the world, with the headers that are left behind.
     fn apply(&self, mut next: Next, node: usize, outcome: &Outcome, doing: Doing, steps: &mut Events<'_>) {
+        if outcome.aborts() {
+            self.change_traffic(&mut next, |traffic| traffic.aborted |= 1 << node);
+            return self.crash(next, node, FaultKind::Crash, doing, steps);
+        }
         if !self.land(&mut next, node, outcome) {
             return steps.cut(doing.0, doing.1, Bound::Epoch, &next);
         }

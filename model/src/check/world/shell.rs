@@ -688,6 +688,11 @@ fn stamped(effects: &Effects) -> u8 {
 }
 
 impl Outcome {
+    /// Returns whether an assertion fails in the step. The process then ends, and nothing else happens.
+    pub(crate) fn aborts(&self) -> bool {
+        self.jobs.iter().any(|effect| matches!(effect, JobEffect::Abort(_)))
+    }
+
     /// Returns whether the step changes the node, its keys or its connections, or sends a message.
     pub(crate) fn changes(&self, from: u32) -> bool {
         self.to != from

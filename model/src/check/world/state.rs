@@ -265,6 +265,8 @@ pub(crate) struct Shape {
     pub(crate) streams: bool,
     /// Whether a script starts or cancels an atomic migration.
     pub(crate) jobs: bool,
+    /// Whether a job may crash its node, which needs no budget.
+    pub(crate) aborts: bool,
 }
 
 impl Deref for WorldState {
@@ -302,6 +304,7 @@ impl WorldState {
             ballots: true,
             streams: true,
             jobs: true,
+            aborts: true,
         };
         let mut bytes = Vec::with_capacity(128);
         self.rest.encode(shape, &mut bytes);

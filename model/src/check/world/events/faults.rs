@@ -7,7 +7,7 @@ use crate::check::world::shell::In;
 use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Rest, Stage};
 use crate::check::world::store::edit::{Bound, Next, Only, Removal};
 use crate::check::world::store::successors::Events;
-use crate::check::world::{Move, World};
+use crate::check::world::{Doing, Move, World};
 use crate::shard::admission::{Admission, Busy, Return, Witness};
 use crate::types::files::{FileReport, Progress};
 
@@ -26,7 +26,13 @@ impl World {
                         let is_long = matches!(kind, FaultKind::Absence | FaultKind::Death);
                         let paid = self.spend_on_node(s, kind, node);
                         for base in paid.filter(|_| !is_long || self.may_stay_away(s, node)) {
-                            self.crash(base, node, kind, steps);
+                            self.crash(
+                                base,
+                                node,
+                                kind,
+                                (Move::Fault(kind.at(node)), StepKind::Fault),
+                                steps,
+                            );
                         }
                     }
                     let room = s.nodes[node].disk == Disk::Free;
@@ -107,7 +113,14 @@ impl World {
 
     /// Ends the process of a node. All links to it are emptied. On each link from it, any number of
     /// the first messages may still arrive.
-    fn crash(&self, mut base: Next, node: usize, kind: FaultKind, steps: &mut Events<'_>) {
+    pub(crate) fn crash(
+        &self,
+        mut base: Next,
+        node: usize,
+        kind: FaultKind,
+        doing: Doing,
+        steps: &mut Events<'_>,
+    ) {
         let for_good = kind == FaultKind::Death;
         let cell = &mut base.nodes[node];
         cell.life = match kind {
@@ -158,11 +171,10 @@ impl World {
             }
             !lost
         });
-        let what = Move::Fault(kind.at(node));
         if base.stray_requests() > self.scenario.options.stray_capacity.into() {
-            return steps.cut(what, StepKind::Fault, Bound::AbandonedRequests, &base);
+            return steps.cut(doing.0, doing.1, Bound::AbandonedRequests, &base);
         }
-        self.finish_step(base, &[node], &[], (what, StepKind::Fault), steps);
+        self.finish_step(base, &[node], &[], doing, steps);
     }
 
     /// Starts a node again from its `nodes.conf`, with the data on its disk.

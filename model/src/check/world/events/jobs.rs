@@ -302,7 +302,7 @@ impl World {
             JobEffect::Accept(_) | JobEffect::Refuse(_) => {}
             // The shell of the node has executed it, for S16.
             JobEffect::PauseWrites(_) => {}
-            // The node ends, which is handled before its effects are executed.
+            // A step with this effect is not executed: `World::apply` ends the process.
             JobEffect::Abort(_) => {}
             // A world has no clock and no log.
             JobEffect::Arm { .. } | JobEffect::ExtendPause(_) | JobEffect::Ended { .. } => {}

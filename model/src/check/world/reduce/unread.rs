@@ -6,7 +6,7 @@
 //! - A node reads its disk only when it starts. So a disk from which no start can follow is taken
 //!   to be up to date. This happens if the option `keep_unread_disks` is off.
 
-use crate::check::scenario::{FaultKind, Suspicion, link_bit};
+use crate::check::scenario::{End, FaultKind, Suspicion, link_bit};
 use crate::check::world::World;
 use crate::check::world::state::{Life, Rest};
 
@@ -35,7 +35,7 @@ impl World {
         }
         // A node that is paused or cut off may suspect all others, because it cannot hear them.
         let suspects = self.contents.facts(s.nodes[node].state).suspects;
-        if dazed >> node & 1 == 1 || self.recycled {
+        if dazed >> node & 1 == 1 || self.recycled || self.shape.aborts {
             return suspects | self.suspectable;
         }
         let one_sided = |peer: usize| doubts & link_bit(node, peer) != 0;
@@ -52,7 +52,10 @@ impl World {
                 s.nodes[node].state = self.without_unread_reports(s, node, s.nodes[node].state);
             }
         }
-        if !self.scenario.options.keep_unread_disks && self.shape.disks {
+        // If only a job can crash a node, the world has disks for that alone.
+        let is_for_aborts =
+            || self.shape.aborts && !self.accounts.iter().any(|it| it.kind.row().end == Some(End::Restarts));
+        if self.shape.disks && (!self.scenario.options.keep_unread_disks || is_for_aborts()) {
             self.leave_out_unread_disks(s);
         }
     }

@@ -21,6 +21,8 @@ pub(crate) struct Traffic {
     pub(crate) feeds: [Option<Feed>; MAX_NODES],
     /// How many more writes and deletions clients may do.
     pub(crate) writes_left: u8,
+    /// The nodes that have crashed because an assertion about a job has failed, as bits.
+    pub(crate) aborted: u8,
 }
 
 /// A connection that a job has opened.

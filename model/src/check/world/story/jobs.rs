@@ -1,13 +1,13 @@
 //! Describes the steps and the states of atomic migrations in words.
 
 use super::Arrow;
-use super::facts::{Fact, Topic};
+use super::facts::{Change, Fact, Topic};
 use super::job_deeds::{JobDeed, JobItem, ReplicaEntry};
 use crate::check::properties::Copy;
-use crate::check::world::World;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::state::{Life, Rest};
-use crate::migration::{End, JobName, Message, Notice, Role, Task};
+use crate::check::world::{Move, World, WorldState};
+use crate::migration::{End, JobEffect, JobName, Message, Notice, Role, Task};
 use crate::types::slot::SlotSet;
 
 impl World {
@@ -48,6 +48,35 @@ impl World {
                 format!("the replication connection of {} to {} breaks", n(replica), n(master))
             }
             JobDeed::Command { text, .. } => text,
+        }
+    }
+
+    /// Adds to the changes of a step how jobs have ended in it, or which assertion has failed.
+    pub(crate) fn add_job_ends(
+        &self,
+        (from, to): (&WorldState, &WorldState),
+        what: Move,
+        changes: &mut [(String, Vec<Change>)],
+    ) {
+        let Some(acted) = self.shape.jobs.then(|| self.acted(from, to, what)).flatten() else { return };
+        let (outcome, name) = (self.outcome(acted), self.name(acted.actor.at as u8));
+        let ends = outcome.jobs.iter().filter_map(|effect| match effect {
+            JobEffect::Abort(assertion) => Some(format!("fails the assertion `{assertion}`")),
+            JobEffect::Ended { job, end, message } if !outcome.aborts() => {
+                let why = self.with_names_in(message.trim());
+                let why = if why.is_empty() { why } else { format!(" (\"{why}\")") };
+                Some(format!("the job ends as `{}`{why}", end.name(job.stage)))
+            }
+            _ => None,
+        });
+        if let Some((_, list)) = changes.iter_mut().find(|(subject, _)| subject == name) {
+            let change = |text| Change {
+                topic: Topic::Condition,
+                name: String::new(),
+                before: None,
+                after: Some(text),
+            };
+            list.extend(ends.map(change));
         }
     }
 
@@ -116,15 +145,15 @@ impl World {
         for job in facts.state.jobs() {
             let (of, peer) = (slots(&job.slots), job.peer.map(|id| self.named(&id)));
             let name = match (job.role, peer) {
-                (Role::Source, Some(peer)) => format!("export of {of} to {peer}"),
-                (Role::Target, Some(peer)) => format!("import of {of} from {peer}"),
-                _ => format!("import of {of}"),
+                (Role::Source, Some(peer)) => format!("exporting {of} to {peer}"),
+                (Role::Target, Some(peer)) => format!("importing {of} from {peer}"),
+                _ => format!("tracking the import of {of}"),
             };
             add(name, format!("`{}`", job.stage.name()));
         }
         for notice in facts.state.job_notices().iter().filter(|_| facts.replica_of.is_some()) {
             if let Notice::Task(task) = notice {
-                add("knows of its master's".into(), tell_task(task));
+                add("aware of its master's".into(), tell_task(task));
             }
         }
         if facts.writes_paused {

@@ -148,7 +148,8 @@ impl World {
     /// Describes a step with its changes and messages.
     pub fn event(&self, from: &WorldState, step: &PathStep<Self>) -> Event {
         let scene = self.scene(&step.state);
-        let (changes, sent) = self.scene(from).changes(&scene);
+        let (mut changes, sent) = self.scene(from).changes(&scene);
+        self.add_job_ends((from, &step.state), step.action.what, &mut changes);
         Event {
             text: self.text_of(from, &step.action),
             arrow: match step.action.what {

@@ -34,8 +34,15 @@ impl World {
 
     /// The part of L5 that is about jobs. If exactly one running node claims a slot, no running node
     /// has a job for it. No replica keeps a key that its master lacks, and no master keeps a key of a
-    /// slot that it neither owns nor imports.
+    /// slot that it neither owns nor imports. No job has crashed its node.
     pub(crate) fn left_by_jobs(&self, s: &Rest) -> Violation {
+        if let Some(node) = (0..self.shape.nodes as u8).find(|node| self.traffic(s).aborted >> node & 1 == 1)
+        {
+            return Some(format!(
+                "{} has crashed, because an assertion about a job has failed",
+                self.name(node)
+            ));
+        }
         let running = || (0..self.shape.nodes).filter(|&node| s.nodes[node].life == Life::Up);
         let facts = |node: usize| self.contents.facts(s.nodes[node].state);
         let claims = |node: usize, slot: Slot| facts(node).own >> slot.index() & 1 == 1;

@@ -261,7 +261,7 @@ impl World {
     /// Returns the steps of nodes that a step of the world contains. The first is the one of
     /// [`Self::acted`]. The others are those of nodes that handled an UPDATE in the same step. No
     /// other node changes.
-    fn acted_in(&self, from: &WorldState, to: &WorldState, what: Move) -> Vec<Acted> {
+    pub(crate) fn acted_in(&self, from: &WorldState, to: &WorldState, what: Move) -> Vec<Acted> {
         let Some(first) = self.acted(from, to, what) else { return Vec::new() };
         let mut all = vec![first];
         let updates = self.updates(&self.outcome(first).sent);
@@ -424,7 +424,7 @@ impl World {
 /// A step of one node.
 #[derive(Clone, Copy)]
 pub(crate) struct Acted {
-    actor: Actor,
+    pub(crate) actor: Actor,
     input: In,
 }
 
