@@ -263,6 +263,27 @@ impl Bus {
         self.shared.assure(&mut self.shared.state(), node, others);
     }
 
+    /// Closes the connection of a peer to a node. Until the next call, the node hears on its own connection
+    /// that the peer runs.
+    pub(super) fn set_one_sided(&self, pair: Option<(usize, usize)>) {
+        let mut state = self.shared.state();
+        state.one_sided = pair;
+        let far = pair.and_then(|(node, peer)| state.lines[self.shared.line(peer, node)].far.take());
+        far.iter().for_each(|(_, stream)| cut(stream));
+    }
+
+    /// Waits until a MEET is on a line.
+    pub(super) fn has_sent_meet(&self, from: usize, to: usize) -> io::Result<()> {
+        let line = self.shared.line(from, to);
+        self.shared.wait("the node sent no MEET", |state| {
+            state.lines[line]
+                .sent
+                .iter()
+                .any(|(_, message)| message.is_heartbeat(Heartbeat::Meet))
+                .then_some(())
+        })
+    }
+
     /// Waits until a node has sent a message, which shows what it understands.
     pub(super) fn has_spoken(&self, node: usize) -> io::Result<()> {
         self.shared.wait("the node sent no PING", |state| state.samples.get(&node).map(|_| ()))

@@ -41,6 +41,8 @@ pub(super) struct State {
     pub(super) is_closed: bool,
     /// Nodes that are told again and again that others run, each with these others.
     pub(super) pulses: Vec<(usize, Vec<usize>)>,
+    /// A node, and a peer of which it is to have no connection.
+    pub(super) one_sided: Option<(usize, usize)>,
     /// A message of each node that has sent one. It shows what the node understands.
     pub(super) samples: BTreeMap<usize, Frame>,
     /// For a sender and a receiver, the offset and the flag [`MASTER_FAILED`] of the last header that
@@ -234,7 +236,10 @@ impl Shared {
                 let body = Body::Publish { sharded: false, channel: [].into(), message: [].into() };
                 let message = self.without_content(state, (other, node), body);
                 // A node that cannot be reached now receives the next message.
-                let _ = self.deliver(state, line, &message);
+                let _ = match state.one_sided == Some((node, other)) {
+                    true => self.answer(state, self.line(node, other), &message),
+                    false => self.deliver(state, line, &message),
+                };
             }
         }
     }

@@ -121,7 +121,7 @@ impl<'a> Player<'a> {
         let waits = matches!(deed, Deed::Copies { .. } | Deed::Timer { .. } | Deed::HasAllData { .. });
         let patience = if waits { LONG_PATIENCE } else { PATIENCE };
         self.stage.look(&self.states[n + 1..=n + 1 + later + usize::from(is_eager)], patience)?;
-        hurried.map(|node| time::calm_down(self, node)).transpose()?;
+        hurried.map(|node| time::ends_haste(self, n, node)).transpose()?;
         self.remember_files(n + 1);
         time::after_promotion(self, n)?;
         if self.deeds.get(n + 1).is_some() && later == 0 && !is_eager {
@@ -308,7 +308,7 @@ impl<'a> Player<'a> {
         gossip: &[usize],
     ) -> Result<Frame, Trouble> {
         let state = &self.stage.world.node_states(self.states[n])[from].0;
-        let mut wanted: Vec<NodeId> = gossip.iter().map(|&node| self.stage.ids[node]).collect();
+        let mut wanted = self.named_in_gossip(from, to, gossip);
         wanted.extend(state.peers().iter().filter(|p| p.is_pfail() && !p.is_fail()).map(|p| p.id));
         // If a PING from the receiver contains no news for this node, such a PING is delivered, and
         // its answer is used.
@@ -331,6 +331,19 @@ impl<'a> Player<'a> {
         let wanted: Vec<&str> = gossip.iter().map(|&node| self.name(node)).collect();
         let (from, to) = (self.name(from), self.name(to));
         Err(Trouble::Differs(format!("no heartbeat of {from} to {to} names {}", wanted.join(" and "))))
+    }
+
+    /// Returns the nodes that the gossip of a heartbeat must name. A story may name the receiver although
+    /// the sender's rules leave it out, because the receiver ignores that entry.
+    fn named_in_gossip(&self, from: usize, to: usize, gossip: &[usize]) -> Vec<NodeId> {
+        let scenario = self.stage.world.scenario();
+        let rules = |node: usize| scenario.rules_of(scenario.nodes[node].rules.as_deref());
+        let skips_receiver = rules(from).is_ok_and(|rules| rules.gossip_excludes_receiver);
+        gossip
+            .iter()
+            .filter(|&&node| node != to || !skips_receiver)
+            .map(|&node| self.stage.ids[node])
+            .collect()
     }
 
     fn act(&mut self, n: usize, deed: &Deed) -> Result<(), Trouble> {
@@ -468,7 +481,7 @@ impl<'a> Player<'a> {
             }
             message
         };
-        let wanted: Vec<NodeId> = gossip.iter().map(|&node| self.stage.ids[node]).collect();
+        let wanted = self.named_in_gossip(letter.from, letter.to, gossip);
         if !names_only(&mut message, &wanted) {
             return Err(Trouble::Differs(format!(
                 "the heartbeat of {} names other nodes",
@@ -522,7 +535,7 @@ impl<'a> Player<'a> {
                 |peer: &NodeId| self.stage.world.saved_shard_of(self.states[n], node, peer).to_string();
             self.stage.replace_file(node, saved, &shard_of)?;
         }
-        Ok(self.stage.cluster.nodes[node].restart()?)
+        self.stage.launch(self.states[n + 1], node)
     }
 
     /// Returns the final view of each node, line by line, with the names of the story.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use slotproof_model::check::properties::Copy;
 use slotproof_model::check::world::{Deed, World, WorldState};
-use slotproof_model::{Address, Body, Heartbeat, NoStamps, NodeId, Saved, Timer, nodes_conf};
+use slotproof_model::{Address, Body, Flags, Heartbeat, NoStamps, NodeId, Saved, Timer, nodes_conf};
 
 use super::bus::Bus;
 use super::data::DataLines;
@@ -72,7 +72,7 @@ impl<'a> Stage<'a> {
         }
         let started = [&running[..], &visitors].concat();
         for &node in &started {
-            stage.cluster.nodes[node].restart()?;
+            stage.launch(start, node)?;
             stage.configure(node, deeds)?;
         }
         running.iter().try_for_each(|&node| stage.connects(start, node))?;
@@ -130,6 +130,27 @@ impl<'a> Stage<'a> {
         let keys: Vec<String> = scenario.keys.iter().map(|k| key_name(&k.name, k.slot)).collect();
         let (latest, readers) = (vec![None; keys.len()], RefCell::new(nodes.map(|_| None).collect()));
         Ok(Self { world, cluster, servers, bus, data, ids, readers, keys, latest })
+    }
+
+    /// Starts a node that is to be in this state.
+    ///
+    /// A master takes migrating replicas if nodes.conf has a replica in an earlier line, and servers
+    /// write the lines in any order. So they are put into an order that gives the flags of the state.
+    pub(super) fn launch(&mut self, state: &WorldState, node: usize) -> Result<(), Trouble> {
+        let known = &self.world.node_states(state)[node].0;
+        let place = |line: &&str| match known.peers().iter().find(|peer| line.starts_with(peer.id.as_str())) {
+            Some(peer) if peer.is_replica() => 1,
+            Some(peer) if known.peers().iter().any(|other| other.master == Some(peer.id)) => 0,
+            Some(peer) if !peer.flags.any(Flags::MIGRATE_TO) => 0,
+            _ => 2,
+        };
+        if self.servers[node].is_some() {
+            let text = std::fs::read_to_string(self.file(node))?;
+            let mut lines: Vec<&str> = text.split_inclusive('\n').collect();
+            lines.sort_by_key(place);
+            std::fs::write(self.file(node), lines.concat())?;
+        }
+        Ok(self.cluster.nodes[node].restart()?)
     }
 
     /// Sets the directives that only some nodes have.

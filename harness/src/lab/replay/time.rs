@@ -5,7 +5,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use slotproof_model::check::world::Deed;
-use slotproof_model::{ElectionStage, ManualFailover, Timer};
+use slotproof_model::{ElectionStage, ManualFailover, Peer, Timer};
 
 use super::Trouble;
 use super::bus::kind_name;
@@ -63,9 +63,11 @@ pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -
         Timer::VoteExpires(_) if votes_later(&player.deeds[n..], node) => pass(VOTES),
         Timer::BlacklistExpires(_) => pass(BLACKLIST),
         Timer::ManualFailoverEnds => pass(MANUAL),
-        Timer::HandshakeExpires(_) => {
-            return Err(Trouble::Impossible("a handshake that runs out is not brought about".into()));
-        }
+        Timer::HandshakeExpires(id) => match stage.ids.iter().position(|known| *known == id) {
+            Some(peer) if stage.is_valkey_since(node, 8, 1) => meets_again(player, n, node, peer)?,
+            Some(_) => return Err(Trouble::Impossible("an invitation is not brought about".into())),
+            None => gives_up_handshakes(player, n, node)?,
+        },
         // These timers change nothing that a node shows, and nothing in the story depends on them.
         Timer::ElectionTimeout
         | Timer::ElectionRetry
@@ -76,6 +78,32 @@ pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -
         | Timer::ReplicaMigration => {}
     }
     Ok(())
+}
+
+/// Makes Valkey send a MEET to a peer that answers and has no connection of its own.
+fn meets_again(player: &Player<'_>, n: usize, node: usize, peer: usize) -> Result<(), Trouble> {
+    let bus = &player.stage.bus;
+    bus.set_one_sided(Some((node, peer)));
+    keeps_election(player, n, node)?;
+    hurry(player, n, node)?;
+    let sent = bus.has_sent_meet(node, peer);
+    ends_haste(player, n, node)?;
+    bus.set_one_sided(None);
+    Ok(sent?)
+}
+
+/// Lets the handshakes of a node run out. A short node timeout ends all of them.
+fn gives_up_handshakes(player: &Player<'_>, n: usize, node: usize) -> Result<(), Trouble> {
+    let after = &player.stage.world.node_states(player.states[n + 1])[node].0;
+    if after.peers().iter().any(Peer::in_handshake) {
+        return Err(Trouble::Impossible("one of several handshakes cannot run out alone".into()));
+    }
+    keeps_election(player, n, node)?;
+    hurry(player, n, node)?;
+    wait("the handshake runs out", || {
+        Ok(!player.stage.text(node, &["CLUSTER", "NODES"])?.contains("handshake"))
+    })?;
+    Ok(ends_haste(player, n, node)?)
 }
 
 /// Allows a replica to replace its failed master.
@@ -156,6 +184,7 @@ pub(super) fn suspects(player: &Player<'_>, n: usize, node: usize, peer: usize) 
     stage.bus.assure(node, unsuspected(player, n, node).into_iter().filter(|other| *other != peer).collect());
     // A failure report counts for two node timeouts, and those that the node has must outlast this step.
     let timeout = HASTY + player.reports_since[node].map_or(Duration::ZERO, |since| since.elapsed());
+    keeps_election(player, n, node)?;
     stage.set(node, NODE_TIMEOUT, &timeout.as_millis().to_string())?;
     let id = stage.ids[peer].to_string();
     let is_suspected = || {
@@ -164,7 +193,7 @@ pub(super) fn suspects(player: &Player<'_>, n: usize, node: usize, peer: usize) 
         Ok(view.iter().any(|seen| seen.id == id && fails(&seen.flags)))
     };
     wait_up_to(LONG_PATIENCE + timeout * 2, "the node suspects the other one", is_suspected)?;
-    calm_down(player, node)?;
+    ends_haste(player, n, node)?;
     stage.greet(player.states[n], node);
     // The node may have closed a silent connection, which it opens again in its next cron run.
     pass(CRON);
@@ -229,15 +258,31 @@ fn hurry(player: &Player<'_>, n: usize, node: usize) -> io::Result<()> {
     player.stage.set(node, NODE_TIMEOUT, ELECTION)
 }
 
+/// Holds a candidate back that gets a short node timeout for one step. It would give its election up.
+fn keeps_election(player: &Player<'_>, n: usize, node: usize) -> io::Result<()> {
+    if is_asking(player, n, node) { player.stage.set(node, NO_FAILOVER, "yes") } else { Ok(()) }
+}
+
+/// Ends the short node timeout that a node had for one step, and lets its election go on.
+pub(super) fn ends_haste(player: &Player<'_>, n: usize, node: usize) -> io::Result<()> {
+    calm_down(player, node)?;
+    let goes_on = is_asking(player, n + 1, node) && !elects_again(&player.deeds[n..], node);
+    if goes_on { allow_failover(player, node) } else { Ok(()) }
+}
+
+fn is_asking(player: &Player<'_>, at: usize, node: usize) -> bool {
+    player.stage.world.node_states(player.states[at])[node].0.election().stage == ElectionStage::Asking
+}
+
 /// Gives a node its long node timeout again.
-pub(super) fn calm_down(player: &Player<'_>, node: usize) -> io::Result<()> {
+fn calm_down(player: &Player<'_>, node: usize) -> io::Result<()> {
     player.stage.set(node, NODE_TIMEOUT, CALM)?;
     player.stage.bus.assure(node, Vec::new());
     Ok(())
 }
 
 /// Prepares a node that takes back the FAIL of a master with slots in this step, which it does only
-/// after two node timeouts. Returns that node, which has to [`calm_down`] after the step.
+/// after two node timeouts. Returns that node, for which [`ends_haste`] follows the step.
 pub(super) fn forgives(player: &Player<'_>, n: usize) -> io::Result<Option<usize>> {
     let world = player.stage.world;
     let [before, after] = [n, n + 1].map(|at| world.node_states(player.states[at]));
@@ -247,6 +292,7 @@ pub(super) fn forgives(player: &Player<'_>, n: usize) -> io::Result<Option<usize
     });
     let node = node.filter(|&node| world.is_up(player.states[n + 1], node));
     if let Some(node) = node {
+        keeps_election(player, n, node)?;
         hurry(player, n, node)?;
         pass(VOTES);
     }

@@ -33,6 +33,13 @@ pub(super) fn rate(world: &World, from: &WorldState, step: &Step) -> Rating {
     if is_slow && has_manual_failover(world, from) {
         return LeftOut("a step that takes seconds, during a manual failover".into());
     }
+    let nodes = world.node_states(from);
+    let is_master = |id| nodes.iter().any(|(it, _)| it.me() == id && it.myself().is_master());
+    let follows_master = |node: usize| nodes[node].0.myself().master.is_some_and(is_master);
+    let meets_again = |node: usize, peer| {
+        let rules = world.scenario().rules_of(world.scenario().nodes[node].rules.as_deref());
+        rules.is_ok_and(|rules| rules.one_sided_peers_get_meet) && nodes.iter().any(|(it, _)| it.me() == peer)
+    };
     match deed {
         Deed::Hears { .. } => Free("a new heartbeat arrives"),
         Deed::Receives { letter, .. } => Free(match kind_name(letter.kind) {
@@ -48,16 +55,22 @@ pub(super) fn rate(world: &World, from: &WorldState, step: &Step) -> Rating {
         Deed::Loses { .. } | Deed::LosesPing { .. } | Deed::Breaks { .. } => Free("messages are lost"),
         Deed::Connects { .. } => Urgent("a node connects to a new peer"),
         Deed::WrongName { .. } => Free("another node answers at an address"),
-        Deed::Timer { node, timer } => rate_timer(world.node_states(from)[node].0.manual_failover(), timer),
+        Deed::Timer { node, timer: Timer::HandshakeExpires(id) } if meets_again(node, id) => {
+            Free("a MEET is repeated")
+        }
+        Deed::Timer { node, timer } => rate_timer(nodes[node].0.manual_failover(), timer),
         Deed::Suspects { .. } => Free("a node suspects a peer"),
+        Deed::HasAllData { node } | Deed::Copies { node } if !follows_master(node) => {
+            LeftOut("a replica copies another replica".into())
+        }
         Deed::HasAllData { .. } => Urgent("a replica has all data"),
-        Deed::Copies { node } => {
-            let nodes = world.node_states(from);
-            let is_master = |id| nodes.iter().any(|(it, _)| it.me() == id && it.myself().is_master());
-            match nodes[node].0.myself().master.is_some_and(is_master) {
-                true => Free("a replica copies its master"),
-                false => LeftOut("a replica copies another replica".into()),
-            }
+        Deed::Copies { .. } if world.repeated_command(from, step).is_some() => {
+            Free("a replica runs SETSLOT before its master")
+        }
+        Deed::Copies { .. } => Free("a replica copies its master"),
+        // Real nodes do not require full coverage, because only the slots of the world have owners.
+        Deed::Migrates { from: at, .. } | Deed::Restores { to: at, .. } if !nodes[at].0.state_ok() => {
+            LeftOut("MIGRATE at a node for which the cluster is down".into())
         }
         Deed::Command { refused: None, .. } => Free("a command is accepted"),
         Deed::Command { .. } => Free("a command is refused"),

@@ -127,7 +127,10 @@ fn walk(
                 Rating::LeftOut(why) => return reasons.extend([why]),
             };
             let steps: &mut Vec<_> = steps.entry((name, kind == StepKind::Fault)).or_default();
-            steps.push((action, kind, to.clone()));
+            // Of steps with one result the first is enough. The others only have more gossip.
+            if steps.iter().all(|(_, _, known)| known != to) {
+                steps.push((action, kind, to.clone()));
+            }
         });
         reasons.into_iter().for_each(|why| *left_out.entry(why).or_default() += 1);
         // A walk does not end before a step that the nodes take by themselves.
