@@ -75,7 +75,9 @@ impl DataLines {
 
     /// Makes a line lead to another node, because an address may belong to a different node.
     pub(super) fn lead(&self, from: usize, to: usize, there: usize) {
-        lock(&self.state).leads_to[from * self.nodes + to] = there;
+        let mut state = lock(&self.state);
+        let before = std::mem::replace(&mut state.leads_to[from * self.nodes + to], there);
+        state.connections.retain(|it| before == there || (it.from, it.to) != (from, before));
     }
 
     /// Returns the node at the end of a line.

@@ -27,7 +27,7 @@ impl Stage<'_> {
         if self.data.is_some() {
             self.fill_replicas(start, started)?;
         }
-        (0..self.ids.len()).try_for_each(|node| self.forget_data(start, node))
+        started.iter().try_for_each(|&node| self.forget_data(start, node))
     }
 
     fn put_first(
@@ -65,7 +65,7 @@ impl Stage<'_> {
         }
         // In a cluster that has run for a while, no replication offset is 0.
         for &(_, master) in pairs.iter().filter(|&&(_, master)| self.master_of(start, master).is_none()) {
-            self.text(master, &["FUNCTION", "FLUSH"])?;
+            self.lengthen_stream(master)?;
         }
         pairs.iter().try_for_each(|&(replica, master)| self.sync(replica, master))?;
         let is_old = |key: usize, node: usize| self.world.copies(start, key)[node] == Some(Copy::Old);
@@ -92,7 +92,7 @@ impl Stage<'_> {
         let held: Vec<usize> =
             (0..self.keys.len()).filter(|&key| self.world.copies(start, key)[node].is_some()).collect();
         if !held.iter().any(is_unsaved) {
-            return Ok(());
+            return Ok(self.save_data(node)?);
         }
         if !held.iter().all(is_unsaved) {
             let why = "a node that has saved only some of its keys is not brought about";

@@ -19,6 +19,7 @@ mod replicas;
 mod rest;
 mod server;
 mod stage;
+mod storage;
 mod time;
 mod trial;
 mod variant;
@@ -29,7 +30,7 @@ use std::fmt;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use slotproof_model::check::explore::Path;
+use slotproof_model::check::explore::{Path, PathStep};
 use slotproof_model::check::retrace::Told;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::World;
@@ -202,7 +203,11 @@ pub fn live_on(
         };
     }
     let mut numbered = (1..).zip(&path.steps);
-    if let Some((step, why)) = numbered.find_map(|(n, step)| Some((n, world.cannot_replay(&step.action)?))) {
+    let obstacle = |step: &PathStep<World>| match servers.hold_streams_of(world.scenario()) {
+        true => world.cannot_replay_with_held_streams(&step.action, &step.state),
+        false => world.cannot_replay(&step.action),
+    };
+    if let Some((step, why)) = numbered.find_map(|(n, step)| Some((n, obstacle(step)?))) {
         return Verdict::Impossible { step, why };
     }
     let mut player = match Player::start_nodes(world, path, servers) {
@@ -237,7 +242,7 @@ fn play(player: &mut Player<'_>, told: &Told, tell: &mut dyn FnMut(&str)) -> Ver
             continue;
         }
         let step = told.steps.len() + 1;
-        if player.has_no_election_left() {
+        if player.has_no_election_left(property) {
             tell("        no further election is allowed, as in the world; chance would decide its result");
         }
         match player.rests(property) {

@@ -124,6 +124,7 @@ impl<'a> Player<'a> {
         hurried.map(|node| time::ends_haste(self, n, node)).transpose()?;
         self.remember_files(n + 1);
         time::after_promotion(self, n)?;
+        time::after_new_plans(self, n)?;
         if self.deeds.get(n + 1).is_some() && later == 0 && !is_eager {
             self.stage.keep_replicas_in_step(self.states[n + 1], &self.waiting)?;
         }
@@ -255,6 +256,7 @@ impl<'a> Player<'a> {
     fn follows(&self, n: usize) -> bool {
         match self.deeds[n] {
             Deed::Copies { .. } => self.stage.data.is_none(),
+            _ if self.stage.world.data_deed(&self.steps[n]).is_some() => false,
             Deed::HasAllData { .. } | Deed::Nothing => true,
             _ => false,
         }
@@ -360,6 +362,7 @@ impl<'a> Player<'a> {
                 if kind_name(letter.kind) == "auth-req" {
                     time::votes(self, n, letter.to)?;
                 }
+                self.before_stop(n, letter.to)?;
                 self.receive(n, letter, gossip, *stays)?;
             }
             Deed::Loses { from, to, reply, keep } => self.stage.bus.lose(*from, *to, *reply, *keep),
@@ -405,6 +408,7 @@ impl<'a> Player<'a> {
                 self.stage.cluster.nodes[*node].kill();
                 self.stage.bus.ended(*node);
                 self.drop_waiting(*node);
+                self.stage.lose_data(*node, *power)?;
                 self.couriers.retain_mut(|courier| courier.survives(*node));
                 self.unplugged[*node] = *power;
             }
@@ -412,7 +416,7 @@ impl<'a> Player<'a> {
                 self.start(n, *node, saved)?;
                 self.stage.connects(self.states[n + 1], *node)?;
                 self.stage.greet(self.states[n + 1], *node);
-                time::starts(self, n, *node)?;
+                time::plans_early(self, n, *node)?;
             }
             Deed::Disk { node, full: true } => self.stage.cluster.nodes[*node].fill_disk()?,
             Deed::Disk { node, full: false } if self.stage.world.is_down(self.states[n], *node) => {}
@@ -426,13 +430,7 @@ impl<'a> Player<'a> {
             }
             Deed::LosesPing { from, to } => self.stage.bus.lose_ping(*from, *to),
             Deed::WrongName { node, peer, .. } => {
-                let bus = &self.stage.bus;
-                let mut ping = self.stage.ping(*node, *peer)?;
-                names_only(&mut ping, &[]);
-                if let Some(mut pong) = bus.deliver(*node, *peer, &ping)? {
-                    names_only(&mut pong, &[]);
-                    bus.answer(*node, *peer, &pong)?;
-                }
+                self.hears_wrong_name(*node, *peer)?;
                 self.stage.lead(*node, *peer, *peer);
             }
             Deed::ToldFail { node, subject } => {
@@ -446,7 +444,19 @@ impl<'a> Player<'a> {
             }
             Deed::Connects { node, to } => self.connect(n, *node, *to)?,
             Deed::HasAllData { node } | Deed::Copies { node } => self.copies(n, *node)?,
-            Deed::SentOn { to: None, .. } | Deed::Nothing => {}
+            Deed::Nothing => self.act_on_data(n)?,
+            Deed::SentOn { to: None, .. } => {}
+        }
+        Ok(())
+    }
+
+    /// Lets a node hear the PONG of whichever node is at the address of a peer.
+    pub(super) fn hears_wrong_name(&self, node: usize, peer: usize) -> Result<(), Trouble> {
+        let mut ping = self.stage.ping(node, peer)?;
+        names_only(&mut ping, &[]);
+        if let Some(mut pong) = self.stage.bus.deliver(node, peer, &ping)? {
+            names_only(&mut pong, &[]);
+            self.stage.bus.answer(node, peer, &pong)?;
         }
         Ok(())
     }

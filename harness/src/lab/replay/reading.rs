@@ -5,7 +5,7 @@ use std::io;
 use slotproof_model::check::properties::Copy;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::{
-    Address, Epoch, Flags, NodeId, NodeState, Saved, SavedNode, Slot, SlotSet, nodes_conf,
+    Address, Epoch, Flags, NodeId, NodeState, Peer, Saved, SavedNode, Slot, SlotSet, nodes_conf,
 };
 
 use crate::admin::resp::{Value, info_field};
@@ -123,6 +123,12 @@ impl Names<'_> {
         };
         say("status", status(shown), status(expected));
     }
+}
+
+/// Whether the masters of some node lead into a circle, in the view of a node.
+pub(super) fn has_circle(state: &NodeState) -> bool {
+    let masters = |first| std::iter::successors(Some(first), |peer: &&Peer| state.peer(&peer.master?));
+    state.peers().iter().any(|peer| masters(peer).nth(state.peers().len()).is_some())
 }
 
 /// Whether an entry of CLUSTER SHARDS lists a node. The id of the shard itself does not count.

@@ -3,8 +3,9 @@
 
 use std::io;
 
+use slotproof_model::ManualFailover;
 use slotproof_model::check::explore::{Explorable, Taken};
-use slotproof_model::check::world::{Deed, WorldState};
+use slotproof_model::check::world::{Deed, StreamProgress, WorldState};
 
 use super::player::Player;
 use super::stage::{CALM, Stage};
@@ -55,6 +56,12 @@ impl Stage<'_> {
         info.contains(&format!("port={},state=online", self.cluster.nodes[replica].port))
     }
 
+    /// Adds an entry that changes no key to the stream of a master, unless the world counts the entries.
+    pub(super) fn lengthen_stream(&self, master: usize) -> io::Result<()> {
+        let is_free = self.data.is_some() && self.world.scenario().streams.is_none();
+        if is_free { self.text(master, &["FUNCTION", "FLUSH"]).map(drop) } else { Ok(()) }
+    }
+
     /// Returns the replication offset of a node.
     pub(super) fn offset(&self, node: usize) -> io::Result<u64> {
         let info = self.text(node, &["INFO", "replication"])?;
@@ -73,6 +80,12 @@ impl Stage<'_> {
         let follows_master = |replica: usize| {
             let source = self.source_of(state, replica)?;
             let is_usual = states[source].0.myself().is_master() && !states[replica].0.is_outdated();
+            let is_usual = is_usual
+                && match self.world.stream_progress(state, replica) {
+                    Some(progress) => progress == StreamProgress::Whole,
+                    // In a manual failover a replica gets the rest of the stream in a step of its own.
+                    None => states[source].0.manual_failover() == ManualFailover::None,
+                };
             (is_usual && waiting.iter().all(|it| it.master != source)).then_some((replica, source))
         };
         let mut pairs: Vec<(usize, usize)> = (0..self.ids.len()).filter_map(follows_master).collect();
@@ -96,6 +109,15 @@ impl Player<'_> {
         }
         let source = self.stage.source_of(self.states[n], replica);
         source.map_or(Ok(()), |source| self.stage.sync(replica, source))
+    }
+
+    /// Keeps the replicas of a master behind if it stops its writes in this step. A real replica would
+    /// otherwise have all data at once, and not only when the story says so.
+    pub(super) fn before_stop(&self, n: usize, master: usize) -> io::Result<()> {
+        let [before, after] =
+            [n, n + 1].map(|at| self.stage.world.node_states(self.states[at])[master].0.manual_failover());
+        let stops = before == ManualFailover::None && matches!(after, ManualFailover::Stopped(_));
+        if stops && !self.stage.world.has_jobs() { self.stage.lengthen_stream(master) } else { Ok(()) }
     }
 
     fn repeats(&mut self, n: usize, replica: usize, master: usize, text: &str) -> Result<(), Trouble> {

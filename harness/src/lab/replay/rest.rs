@@ -4,6 +4,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use slotproof_model::check::explore::{Counterexample, Path};
 use slotproof_model::check::properties::{Cluster, KeyView, NodeView};
 use slotproof_model::check::world::judge_nodes;
 use slotproof_model::{Config, Effects, Input, NoKeys, NodeState, RouteTable, Saved, Slot, Timer};
@@ -32,10 +33,13 @@ fn free_time(property: &str) -> Option<(&'static str, Duration)> {
 }
 
 impl Player<'_> {
-    /// Whether the story is about votes that are split in each election that its world allows. It
-    /// says nothing about further elections. In all other stories replicas may try again and again.
-    pub(super) fn has_no_election_left(&self) -> bool {
-        self.stage.world.scenario().options.votes_split_again
+    /// Whether the story is about votes that are split or lost in each election that its world allows.
+    /// It says nothing about further elections. In all other stories replicas may try again and again.
+    pub(super) fn has_no_election_left(&self, property: &str) -> bool {
+        let path = Path { start: self.states[self.states.len() - 1].clone(), steps: Vec::new() };
+        let world = self.stage.world;
+        world.scenario().options.votes_split_again
+            || world.is_due_to_spent_elections(property, &Counterexample { path, lasso: None })
     }
 
     /// Delivers all messages, and describes how the property is violated afterwards. Returns `None`
@@ -47,7 +51,7 @@ impl Player<'_> {
         self.let_messages_flow();
         // This must come after all nodes have heard each other: with a short node timeout they
         // would otherwise suspect each other and close their connections.
-        if let Some((timeout, time)) = free_time(property).filter(|_| !self.has_no_election_left()) {
+        if let Some((timeout, time)) = free_time(property).filter(|_| !self.has_no_election_left(property)) {
             for &node in &running {
                 if !self.stage.world.scenario().nodes[node].no_failover {
                     time::allow_failover(self, node)?;

@@ -75,6 +75,11 @@ impl Servers {
         (0..scenario.nodes.len()).any(|node| self.of_node(scenario, node).is_some())
     }
 
+    /// Whether a replay of a scenario has [data lines](super::data).
+    pub(super) fn hold_streams_of(&self, scenario: &Scenario) -> bool {
+        (0..scenario.nodes.len()).any(|node| self.of_node(scenario, node).is_some_and(Server::has_shard_ids))
+    }
+
     /// Returns the program of the node at a position.
     pub(super) fn program(&self, scenario: &Scenario, node: usize) -> Result<Program, Trouble> {
         if let Some(Server { program, .. }) = self.of_node(scenario, node) {

@@ -3,10 +3,11 @@
 use std::cell::RefCell;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use slotproof_model::check::properties::Copy;
-use slotproof_model::check::world::{Deed, World, WorldState};
+use slotproof_model::check::scenario::DataFiles;
+use slotproof_model::check::world::{Deed, StreamProgress, World, WorldState};
 use slotproof_model::{Address, Body, Flags, Heartbeat, NoStamps, NodeId, Saved, Timer, nodes_conf};
 
 use super::bus::Bus;
@@ -14,6 +15,7 @@ use super::data::DataLines;
 use super::frame::Frame;
 use super::reading::{self, Names, key_name};
 use super::server::{Server, Servers};
+use super::storage::data_files;
 use super::time::Pace;
 use super::{Trouble, time};
 use crate::admin::resp::{Connection, Value, info_field};
@@ -75,9 +77,15 @@ impl<'a> Stage<'a> {
             stage.launch(start, node)?;
             stage.configure(node, deeds)?;
         }
+        let launched = Instant::now();
         running.iter().try_for_each(|&node| stage.connects(start, node))?;
         let serves = |node: &&usize| states[**node].0.state_ok();
         started.iter().filter(serves).try_for_each(|&node| stage.is_ok(node))?;
+        // Valkey does not vote in its first two seconds, whatever the cluster state is.
+        let is_awake = |node: &usize| states[*node].0.state_ok() || scenario.nodes[*node].just_started;
+        if stage.data.is_some() && !running.iter().all(is_awake) {
+            std::thread::sleep(time::STARTUP.saturating_sub(launched.elapsed()));
+        }
         stage.fill(start, &started)?;
         for &node in &started {
             if stage.data.is_some() && states[node].0.peers().len() > 1 {
@@ -101,10 +109,10 @@ impl<'a> Stage<'a> {
         let scenario = world.scenario();
         let nodes = 0..scenario.nodes.len();
         let servers: Vec<Option<Server>> = nodes.clone().map(|n| all.of_node(scenario, n).cloned()).collect();
-        let holds_data = servers.iter().flatten().any(Server::has_shard_ids);
+        let holds_data = all.hold_streams_of(scenario);
         let mut options = vec![
             ("--cluster-node-timeout", CALM),
-            ("--appendonly", "yes"),
+            ("--appendonly", if data_files(scenario) == DataFiles::AppendOnly { "yes" } else { "no" }),
             ("--appendfsync", "always"),
             // Only the slots of the world have owners.
             ("--cluster-require-full-coverage", "no"),
@@ -354,11 +362,14 @@ impl<'a> Stage<'a> {
             };
             let expected = reading::comparable(states[node].0.saved(), names.scenario.slots);
             all.extend(names.differences(&self.shown(node, expected), &found));
-            if self.has_shard_ids(node) && states[node].0.peers().len() > 1 {
+            // CLUSTER SHARDS never returns at a node that knows a circle of replicas.
+            if self.has_shard_ids(node) && all.is_empty() && !reading::has_circle(&states[node].0) {
                 let shards = self.query(node, &[&["CLUSTER", "SHARDS"]])?.remove(0);
                 all.extend(names.other_shards(&states[node].0, &shards));
             }
-            for (key, digest) in digests.iter().enumerate() {
+            // No real replica can be seen between the loss of its old data and the end of its load.
+            let is_loading = self.world.stream_progress(state, node) == Some(StreamProgress::Loads);
+            for (key, digest) in digests.iter().enumerate().filter(|_| !is_loading) {
                 let copies = self.world.copies(state, key);
                 let found = reading::worth(digest.as_ref(), self.latest[key].as_ref(), copies[node]);
                 if found != copies[node] && !self.is_ahead(state, node, |master| found == copies[master]) {

@@ -26,6 +26,8 @@ const VOTES: Duration = Duration::from_millis(2_200);
 const BLACKLIST: Duration = Duration::from_secs(61);
 /// Slightly more than the time limit of a manual failover.
 const MANUAL: Duration = Duration::from_millis(5_200);
+/// Slightly more than the delay after a start.
+pub(super) const STARTUP: Duration = Duration::from_millis(2_400);
 /// Slightly more than the time between two runs of a node's cron.
 pub(super) const CRON: Duration = Duration::from_millis(150);
 /// The log messages of servers when a replica starts to wait before it asks for votes.
@@ -43,6 +45,8 @@ pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -
         Timer::StartupDelay | Timer::RejoinDelay => {
             if stage.world.node_states(player.states[n + 1])[node].0.state_ok() {
                 stage.is_ok(node)?;
+            } else if timer == Timer::StartupDelay && stage.is_valkey_since(node, 9, 1) {
+                pass(STARTUP);
             }
         }
         Timer::ElectionDelay => {
@@ -133,9 +137,22 @@ fn plans_election(player: &Player<'_>, node: usize) -> Result<(), Trouble> {
     Ok(stage.set(node, NO_FAILOVER, "yes")?)
 }
 
-/// Lets a node plan its election directly after its start, if it gets a vote before it asks for
+/// Calls [`plans_early`] for each replica whose election is planned because of a message in this step.
+pub(super) fn after_new_plans(player: &Player<'_>, n: usize) -> Result<(), Trouble> {
+    let [before, after] = [n, n + 1].map(|at| player.stage.world.node_states(player.states[at]));
+    let is_planned = |&node: &usize| {
+        let [before, after] = [&before, &after].map(|states| states[node].0.election().stage);
+        before != ElectionStage::Delayed && after == ElectionStage::Delayed
+    };
+    if matches!(player.deeds[n], Deed::Starts { .. } | Deed::Timer { .. }) {
+        return Ok(());
+    }
+    (0..before.len()).filter(is_planned).try_for_each(|node| plans_early(player, n, node))
+}
+
+/// Lets a node plan its election directly after this step, if it gets a vote before it asks for
 /// votes. A replica drops the votes that it has when it plans an election.
-pub(super) fn starts(player: &Player<'_>, n: usize, node: usize) -> Result<(), Trouble> {
+pub(super) fn plans_early(player: &Player<'_>, n: usize, node: usize) -> Result<(), Trouble> {
     let rest = &player.deeds[n + 1..];
     let is_vote = |deed: &Deed| matches!(deed, Deed::Receives { letter, .. } if letter.to == node && kind_name(letter.kind) == "auth-ack");
     let (vote, asks) =

@@ -63,7 +63,13 @@ fn with_rules(scenario: &Scenario, rules: &str) -> Scenario {
 /// switches and no seeded faults.
 pub(super) fn with_rules_alone(scenario: &Scenario, rules: &str) -> Scenario {
     let mut scenario = with_rules(scenario, rules);
-    scenario.nodes.iter_mut().for_each(|node| node.mutation = None);
+    let named = Rules::named(rules).unwrap_or_default();
+    for node in &mut scenario.nodes {
+        node.mutation = None;
+        // A node has these records only under the rules that read them.
+        node.former_owners.retain(|_| named.former_owners_count);
+        node.recent_imports.retain(|_| named.target_outbids_source);
+    }
     scenario
 }
 

@@ -42,6 +42,7 @@ use state::{Life, OperatorPhase, Rest, Shape};
 use store::contents::Contents;
 use store::edit::{Bound, Next, Only, Removal};
 use store::successors::{Events, Hop, Memory};
+pub use story::data_deeds::{DataDeed, StreamProgress};
 pub use story::deeds::{Deed, Letter};
 pub use story::facts::{Change, Fact, Scene, Topic};
 pub use story::job_deeds::{JobConnection, JobDeed, JobItem, ReplicaEntry};

@@ -1,7 +1,7 @@
 //! Says which steps a random walk may take: those that a replay can force.
 
 use slotproof_model::check::world::{Deed, Step, World, WorldState};
-use slotproof_model::{ManualFailover, Timer};
+use slotproof_model::{ElectionStage, ManualFailover, Timer};
 
 use crate::lab::replay::bus::kind_name;
 
@@ -41,6 +41,12 @@ pub(super) fn rate(world: &World, from: &WorldState, step: &Step) -> Rating {
         rules.is_ok_and(|rules| rules.one_sided_peers_get_meet) && nodes.iter().any(|(it, _)| it.me() == peer)
     };
     match deed {
+        Deed::Receives { letter, .. }
+            if kind_name(letter.kind) == "auth-ack"
+                && nodes[letter.to].0.election().stage == ElectionStage::Delayed =>
+        {
+            LeftOut("a vote for a replica that has planned an election and not asked yet".into())
+        }
         Deed::Hears { .. } => Free("a new heartbeat arrives"),
         Deed::Receives { letter, .. } => Free(match kind_name(letter.kind) {
             "ping" | "pong" if letter.is_routine => "an old heartbeat arrives",

@@ -15,8 +15,8 @@ use crate::types::id::{NODE_ID_LEN, NodeId};
 
 const KIND: FaultKind = FaultKind::TakenAddress;
 /// The later steps in the row of the fault.
-const HEARS_PONG: u8 = 1;
-const COPIES_DATA: u8 = 2;
+pub(crate) const HEARS_PONG: u8 = 1;
+pub(crate) const COPIES_DATA: u8 = 2;
 
 impl World {
     /// Finds the steps in which an address is taken, and those in which a node meets the new node.

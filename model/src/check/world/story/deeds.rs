@@ -300,7 +300,7 @@ impl World {
 }
 
 /// Returns what the step of a fault means for the nodes, if a live replay can bring it about.
-fn deed_of_fault(Incident { kind, event, node, peer }: Incident) -> Option<Deed> {
+pub(super) fn deed_of_fault(Incident { kind, event, node, peer }: Incident) -> Option<Deed> {
     let (node, peer, is_over) = (usize::from(node), usize::from(peer), event == OVER);
     Some(match kind {
         FaultKind::Crash | FaultKind::Power | FaultKind::Absence | FaultKind::Death => {

@@ -2,6 +2,7 @@
 //! changes. The transcript and the pictures are made from it.
 
 mod data;
+pub(super) mod data_deeds;
 pub(super) mod deeds;
 pub(super) mod facts;
 pub(super) mod job_deeds;
