@@ -499,6 +499,11 @@ impl Contents {
         let (whole, mut message) = (&message.header, message.clone());
         message.header.flags = Flags(message.header.flags.0 & Flags::MASTER.with(Flags::REPLICA).0);
         message.header.state_ok = false;
+        // A replica reads the offset of its paused master from any message. With the offset 0 it would
+        // replace the master before it has read its stream.
+        if message.header.paused && !self.job_commands.is_empty() {
+            message.header.offset = ALL_DATA;
+        }
         if !beat {
             // Of the header of other messages, receivers read only the epochs; of a request for
             // votes, also the slots.
