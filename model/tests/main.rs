@@ -5,6 +5,7 @@ mod any_input;
 #[cfg(feature = "check")]
 mod check;
 mod confirmation;
+mod migration;
 mod pair;
 mod recipe;
 mod route;
