@@ -99,9 +99,11 @@ impl World {
                 continue;
             }
             self.tried.write_excused();
-            key.written = here != Label::None;
+            // The target of a job may have the lost change, and take the slot later. So both the
+            // change and the data of the replica are right from now on.
+            key.written = here != Label::None && (key.written || !self.shape.jobs);
             let relabel = |copy: Label| match copy {
-                Label::Latest => Label::Old,
+                Label::Latest if !self.shape.jobs => Label::Old,
                 copy if copy == here && copy != Label::None => Label::Latest,
                 copy => copy,
             };
