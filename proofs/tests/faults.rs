@@ -111,6 +111,8 @@ seeded_faults! {
         s16_when_a_timer_is_not_armed: "forgets-to-arm", "S16";
         s16_when_a_timer_is_not_cancelled: "forgets-to-cancel", "S16";
         s16_when_replicas_are_not_told: "forgets-to-tell-replicas", "S16";
+        s6_when_slots_are_taken_after_the_snapshot: "takes-slots-after-snapshot", "S6";
+        s6_when_slots_are_taken_without_an_epoch: "takes-slots-without-epoch", "S6";
         s16_when_routes_are_not_published: "forgets-routes", "S16";
         s16_when_replication_is_not_switched: "forgets-to-replicate", "S16";
         s16_when_a_new_shard_is_not_noted: "forgets-new-shard", "S16";

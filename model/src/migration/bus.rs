@@ -80,6 +80,7 @@ impl NodeState {
     /// - **Source**: none, Redis 7.0 has no such rule. Valkey:
     ///   `clusterUpdateSlotExportsOnOwnershipChange`. Redis 8: the callers of `clusterAsmCancel`
     /// - **Switches**: `exports_slots`, `imports_slots`
+    /// - **Worlds**: `atomic-valkey-onward`, `atomic-redis-source-failover`
     pub(crate) fn jobs_after(&mut self, before: Before, start: usize, cx: &mut StepContext<'_>) {
         let claimed = core::mem::take(&mut self.scratch.jobs.claimed);
         let lost: Vec<Slot> =

@@ -2,7 +2,7 @@
 
 use super::Refusal;
 use super::job::{Job, JobName, Role, Stage};
-use super::step::{Event, NoSoleOwner};
+use super::shared::{Event, NoSoleOwner};
 use super::vocabulary::{End, Export, JobEffect, JobTimer, Message};
 use crate::input::Dice;
 use crate::state::NodeState;
@@ -65,6 +65,7 @@ impl NodeState {
     ///
     /// - **Source**: none, Redis 7.0 has no such rule. Valkey: `proceedWithSlotMigration`
     /// - **Switches**: `exports_slots`
+    /// - **Worlds**: `atomic-valkey-clients`, `atomic-valkey-pause-expires`
     pub(super) fn export_event(&mut self, job: &Job, event: Event) {
         use Event::{ConnectionLost, DataRefused, Proceed, Received, Timer};
         let failure: &str = match (job.stage, event) {
@@ -114,6 +115,7 @@ impl NodeState {
     ///
     /// - **Source**: none, Redis 7.0 has no such rule. Valkey: `clusterSlotFailoverGranted`
     /// - **Switches**: `exports_slots`
+    /// - **Worlds**: `atomic-valkey-onward`
     pub(crate) fn has_granted(&self, slot: Slot) -> bool {
         self.jobs().iter().any(|job| job.stage == Stage::Granted && job.slots.contains(slot))
     }

@@ -3,7 +3,7 @@
 use super::Refusal;
 use super::export::{DATA_REFUSED, SILENT, UNEXPECTED, UNKNOWN};
 use super::job::{Job, JobName, Role, Stage};
-use super::step::Event;
+use super::shared::Event;
 use super::vocabulary::{End, JobEffect, Message, Notice};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
@@ -51,6 +51,8 @@ impl NodeState {
     ///
     /// - **Source**: none, Redis 7.0 has no such rule. Valkey: `clusterCommandSyncSlots`
     /// - **Switches**: `exports_slots`
+    /// - **Worlds**: `atomic-valkey-clients`, `atomic-valkey-cancel`
+    /// - **Seeded faults**: `TakesSlotsAfterSnapshot` (S6)
     pub(super) fn import_event(&mut self, job: &Job, event: Event, cx: &mut StepContext<'_>) {
         use Event::{ConnectionLost, DataRefused, Proceed, Received, Timer};
         let failure = match (job.stage, event) {
@@ -92,6 +94,7 @@ impl NodeState {
     ///
     /// - **Source**: none, Redis 7.0 has no such rule. Valkey: `finishSlotMigrationJob`
     /// - **Switches**: `exports_slots`, `import_assertions_abort`
+    /// - **Worlds**: `atomic-valkey-target-dies`
     fn end_import(&mut self, job: &Job, end: End, message: &str, cx: &StepContext<'_>) {
         if job.role == Role::Target {
             self.emit(JobEffect::Close(job.name));

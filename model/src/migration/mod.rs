@@ -54,7 +54,7 @@ mod import;
 mod job;
 mod redis_source;
 mod redis_target;
-mod step;
+mod shared;
 mod vocabulary;
 mod words;
 

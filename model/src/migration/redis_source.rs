@@ -2,7 +2,7 @@
 
 use super::Refusal;
 use super::job::{Job, JobName, Role, Stage};
-use super::step::Event;
+use super::shared::Event;
 use super::vocabulary::{End, JobEffect, JobTimer, Message};
 use crate::effect::Effect;
 use crate::protocol::step::StepContext;
@@ -53,6 +53,7 @@ impl NodeState {
     /// - **Source**: none, Redis 7.0 has no such rule. Redis 8: `clusterSyncSlotsCommand`,
     ///   `asmBeforeSleep`, `asmCron`
     /// - **Switches**: `imports_slots`, `handoff_checks_pause`
+    /// - **Worlds**: `atomic-redis-pause-expires`, `atomic-redis-stalled`
     pub(super) fn source_event(&mut self, job: &Job, event: Event, cx: &mut StepContext<'_>) {
         use Event::{ConnectionLost, DataRefused, Proceed, Received, Timer};
         match (job.stage, event) {
@@ -94,6 +95,7 @@ impl NodeState {
     /// - **Source**: none, Redis 7.0 has no such rule. Redis 8: `clusterUpdateSlotsConfigWith`,
     ///   `asmNotifyConfigUpdated`
     /// - **Switches**: `imports_slots`
+    /// - **Worlds**: `atomic-redis-pause-expires`
     pub(super) fn task_lost_slots(&mut self, lost: &[Slot], start: usize, cx: &mut StepContext<'_>) {
         let Some(job) = self.task().filter(|job| lost.iter().any(|slot| job.slots.contains(*slot))).cloned()
         else {

@@ -3,7 +3,7 @@
 
 use super::Refusal;
 use super::job::{Job, JobName, Role, Stage};
-use super::step::{Event, NoSoleOwner};
+use super::shared::{Event, NoSoleOwner};
 use super::vocabulary::{End, JobEffect, JobTimer, Message, Notice, Task};
 use crate::input::Dice;
 use crate::protocol::step::{StepContext, mutation};
@@ -35,6 +35,7 @@ impl NodeState {
     /// - **Source**: none, Redis 7.0 has no such rule. Redis 8: `asmSyncWithSource`,
     ///   `clusterSyncSlotsStreamEOF`, `asmCron`
     /// - **Switches**: `imports_slots`
+    /// - **Worlds**: `atomic-redis-clients`, `atomic-redis-cancel-source`
     pub(super) fn target_event(&mut self, job: &Job, event: Event, cx: &mut StepContext<'_>) {
         use Event::{ConnectionLost, DataRefused, Proceed, Received, Timer};
         let failure: &str = match (job.stage, event) {
@@ -84,6 +85,7 @@ impl NodeState {
     /// - **Source**: none, Redis 7.0 has no such rule. Redis 8: `asmTrimJobProcessPending`,
     ///   `asmStartImportTask`
     /// - **Switches**: `imports_slots`
+    /// - **Worlds**: `atomic-redis-lost-connection`, `atomic-redis-source-crash`
     pub(super) fn trim_and_start(&mut self, cx: &mut StepContext<'_>) {
         if !self.is_master() {
             self.jobs.to_trim.clear();
@@ -165,6 +167,7 @@ impl NodeState {
     ///
     /// - **Source**: none, Redis 7.0 has no such rule. Redis 8: `asmFinalizeMasterTask`
     /// - **Switches**: `imports_slots`
+    /// - **Worlds**: `atomic-redis-target-dies`, `atomic-redis-source-dies`
     pub(super) fn inherit_task(&mut self, cx: &StepContext<'_>) {
         let Some(task) = self.jobs.of_master.take() else { return };
         let with_keys = self.foreign_slots(&task.slots).into_iter().filter(|slot| self.has_keys(*slot, cx));

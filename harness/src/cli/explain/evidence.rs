@@ -16,6 +16,7 @@ const PAGES: &[(&str, &str)] = &[
     ("forgotten-mark", include_str!("../../../../docs/findings/forgotten-mark/README.md")),
     ("forgotten-pause", include_str!("../../../../docs/findings/forgotten-pause/README.md")),
     ("forgotten-voter", include_str!("../../../../docs/findings/forgotten-voter/README.md")),
+    ("granted-to-anyone", include_str!("../../../../docs/findings/granted-to-anyone/README.md")),
     ("keys-moved-back", include_str!("../../../../docs/findings/keys-moved-back/README.md")),
     ("late-heartbeat", include_str!("../../../../docs/findings/late-heartbeat/README.md")),
     ("moved-key", include_str!("../../../../docs/findings/moved-key/README.md")),

@@ -212,6 +212,8 @@ impl NodeState {
     /// - **Source**: none, Redis 7.0 has no such rule. Valkey: `performSlotImportJobFailover`. Redis 8:
     ///   `clusterAsmOnEvent`
     /// - **Switches**: `exports_slots`, `imports_slots`
+    /// - **Worlds**: `atomic-valkey-new-epoch`, `atomic-redis-new-epoch`
+    /// - **Seeded faults**: `TakesSlotsWithoutEpoch` (S6)
     pub(super) fn take_slots(&mut self, job: &Job, cx: &mut StepContext<'_>) {
         if !mutation!(cx.config, TakesSlotsWithoutEpoch) {
             self.bump_epoch(cx.config);
