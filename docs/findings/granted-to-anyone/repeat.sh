@@ -33,5 +33,4 @@ echo "# B has given the slot to A, whose epoch is smaller. No node has 'new'."
 show B CLUSTER COUNTKEYSINSLOT 3300
 show C CLUSTER COUNTKEYSINSLOT 3300
 show A GET '{b}k'
-is_lost() { says '^0$' B CLUSTER COUNTKEYSINSLOT 3300 && says '^0$' C CLUSTER COUNTKEYSINSLOT 3300; }
-verdict "the write that B has acknowledged is lost" is_lost
+verdict "the write that B has acknowledged is lost" says '^old$' A GET '{b}k'
