@@ -94,7 +94,10 @@ fn keys_of_an_import_are_hidden_and_reach_its_replica_in_order() {
         question("key before notice", "R.has(k) && !R.has_job(1) && B.has_job(1)"),
     ];
     let found = explored("atomic-valkey-empty-target", &lines.concat());
-    assert_eq!(["hidden", "behind", "key before notice"].map(|it| found.steps(it).is_some()), [true, true, false]);
+    assert_eq!(
+        ["hidden", "behind", "key before notice"].map(|it| found.steps(it).is_some()),
+        [true, true, false]
+    );
 }
 
 #[test]
@@ -128,8 +131,19 @@ fn wrong_lines_are_refused_when_the_file_is_read() {
         let error = with_script(line).map(drop).expect_err(line);
         assert!(error.contains(why), "{line}: {error}");
     }
-    let two_groups = with_script("A: migrateslots slotsrange 0 0 node B SLOTSRANGE 1 1 NODE B").expect("two groups");
+    let two_groups =
+        with_script("A: migrateslots slotsrange 0 0 node B SLOTSRANGE 1 1 NODE B").expect("two groups");
     assert!(World::new(two_groups).expect("a world").has_jobs());
+}
+
+/// A condition is checked against the fault budgets, and some budgets against the script.
+#[test]
+fn a_script_may_wait_in_a_world_whose_faults_depend_on_it() {
+    let script = r#"script = ["A -> B: MOVE 1 ATOMIC", "wait A.pauses_writes", "A -> B?: CANCEL"]"#;
+    assert!(
+        explored("atomic-valkey-pause-expires", &format!("[[operator]]\n{script}")).steps("S6").is_some()
+    );
+    like("fd-address-taken-later", "[[operator]]\nscript = [\"wait B.up\"]").expect("a scenario");
 }
 
 #[test]
