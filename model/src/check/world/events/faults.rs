@@ -186,20 +186,39 @@ impl World {
             }
             return;
         }
+        if self.load_keys(s, &mut next, node) {
+            self.start(next, node, steps);
+        }
+    }
+
+    /// Returns the world in which a node has loaded its keys, and has not checked them against its slots.
+    pub(crate) fn before_start(&self, s: &Rest, node: usize) -> Rest {
+        let mut loaded = s.clone();
+        if self.shape.streams {
+            self.join(&mut loaded, node);
+            self.refresh_keys(&mut loaded, node);
+        } else {
+            self.load_keys(s, &mut loaded, node);
+        }
+        loaded
+    }
+
+    /// Gives a starting node its keys, in a world without streams. Returns false if it stays out.
+    fn load_keys(&self, s: &Rest, next: &mut Rest, node: usize) -> bool {
         match self.admission(s, node) {
             Admission::Join => {}
             // If the copy is not finished, the node is as it was. So the copy is part of this step.
             Admission::Copy(replica) => {
                 let is_it = |&peer: &usize| self.contents.facts(s.nodes[peer].state).state.me() == replica;
-                let Some(replica) = (0..self.shape.nodes).find(is_it) else { return };
+                let Some(replica) = (0..self.shape.nodes).find(is_it) else { return false };
                 next.keys[..self.shape.keys].iter_mut().for_each(|key| key.disk[node] = key.memory[replica]);
             }
-            Admission::Wait(_) => return,
+            Admission::Wait(_) => return false,
         }
         for key in &mut next.keys[..self.shape.keys] {
             key.memory[node] = key.disk[node];
         }
-        self.start(next, node, steps);
+        true
     }
 
     /// Lets a node join that has its keys in memory.

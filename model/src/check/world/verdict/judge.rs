@@ -13,7 +13,7 @@ use crate::check::world::events::feeds::FeedStep;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::links::{is_reply, source, target};
 use crate::check::world::shell::{In, OF_ELECTIONS, Outcome, S5_APPLIES, S10_APPLIES, Taken, WRONG};
-use crate::check::world::state::{Actor, Label, Life, Rest, WorldState};
+use crate::check::world::state::{Actor, FULL_DISK, Label, Life, Rest, WorldState};
 use crate::check::world::store::contents::Facts;
 use crate::check::world::store::messages::What;
 use crate::check::world::{Move, Step, World};
@@ -336,14 +336,22 @@ impl World {
             let mut all = self.acted_in(from, to, step.what).into_iter();
             return all.find_map(|acted| self.deletes_needed_key(from, to, acted.actor.at));
         }
-        if (0..self.shape.keys).all(|k| from.keys[k].memory == to.keys[k].memory) {
+        // A node may delete keys that it has only just loaded.
+        let loaded = match step.what {
+            Move::Restart { node } => {
+                Some(WorldState { rest: self.before_start(from, node.into()), ..from.clone() })
+            }
+            _ => None,
+        };
+        let before = loaded.as_ref().unwrap_or(from);
+        if (0..self.shape.keys).all(|k| before.keys[k].memory == to.keys[k].memory) {
             return None;
         }
         let drops = |acted: &Acted| self.outcome(*acted).drops != 0;
         self.acted_in(from, to, step.what).into_iter().filter(drops).find_map(|acted| {
             let taken = self.retake(acted);
             let node = self.node_step(acted.actor.at, &taken);
-            self.with_cluster(from, |a| {
+            self.with_cluster(before, |a| {
                 self.with_cluster(to, |b| named::s10_delete_only_if_handed_over(&node, a, b, acted.actor.at))
             })
         })
@@ -400,12 +408,11 @@ impl World {
             Move::Restart { node } => (usize::from(node), In::Restart(s.nodes[usize::from(node)].saved)),
             _ => return None,
         };
-        let restarted = matches!(what, Move::Restart { .. });
         let mask = match what {
             // The node handles its input with the keys that it has just loaded.
             Move::Job(JobStep::Feed { step: FeedStep::Syncs(master), .. }) => s.key_mask(master.into()),
             Move::Restart { .. } if self.shape.jobs => s.mask_on_disk(at),
-            _ if restarted => to.key_mask(at),
+            Move::Restart { .. } => to.key_mask(at) | self.before_start(s, at).key_mask(at) & !FULL_DISK,
             _ => s.key_mask(at),
         };
         Some(Acted { actor: Actor { mask, ..s.actor(at) }, input })
