@@ -77,7 +77,14 @@ impl NodeState {
     pub(crate) fn lost_its_address(&mut self, i: usize, cx: &mut StepContext<'_>) {
         if cx.config.rules.wrong_name_fails_at_once && !self.peers[i].is_fail() {
             self.set_fail(i, cx);
-            self.broadcast(Body::Fail(self.peers[i].id), cx);
+            let lost = self.peers[i].id;
+            self.broadcast(Body::Fail(lost), cx);
+            // The connection to the peer has just been closed.
+            let is_to_it =
+                |effect: &Effect| matches!(effect, Effect::Send { to, .. } if *to == To::Outbound(lost));
+            if let Some(at) = cx.out.0.iter().rposition(is_to_it) {
+                cx.out.0.remove(at);
+            }
         }
     }
 

@@ -32,12 +32,16 @@ impl NodeState {
             && has_noticed(self.me)
             && self.siblings(&master).all(|p| has_noticed(p.id))
             && self.rank(&master, rules) == 0
-            && !self.peers.iter().any(|p| self.is_failed_shard_ahead(p, &master))
+            && !self.peers.iter().any(|p| self.is_failed_shard_ahead(p))
     }
 
-    /// Whether a peer is a failed master whose replicas ask for votes before those of `master`.
-    fn is_failed_shard_ahead(&self, peer: &Peer, master: &NodeId) -> bool {
-        peer.is_fail() && peer.is_voting() && self.has_replica(&peer.id) && peer.id < *master
+    /// Whether a peer is a failed master whose replicas ask for votes before those of my shard. Valkey
+    /// stops counting a master that has been FAIL for ten node timeouts, and the model does not.
+    fn is_failed_shard_ahead(&self, peer: &Peer) -> bool {
+        peer.is_fail()
+            && peer.is_voting()
+            && self.has_replica(&peer.id)
+            && self.shard_of(&peer.id) < self.shard_of(&self.me)
     }
 
     /// Notes that I have marked a node FAIL. If it is my master, my headers say so from now on.

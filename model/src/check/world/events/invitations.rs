@@ -29,6 +29,9 @@ impl World {
                 if self.contents.step(s.actor(node), input).sent.iter().any(is_accepted) {
                     let mut next = s.next();
                     next.only(Only::Shorter(link(node, peer, false), 1));
+                    if self.contents.configs[node].rules.one_sided_peers_get_meet {
+                        next.only(Only::Silence);
+                    }
                     let what = Move::Invite { node: node as u8, peer: peer as u8 };
                     self.take_step(next, node, input, (what, StepKind::Fair), steps);
                 }
@@ -38,10 +41,13 @@ impl World {
 
     /// Returns whether a node sends MEET in place of invitations, and has no reason to send one now.
     /// Valkey sends it only to a peer that has this rule too. A peer that is in a handshake with the node
-    /// ignores it.
+    /// ignores it. The MEET is due after a node timeout, which is longer than a message or the next command
+    /// of an operator takes.
     fn spares_meet(&self, s: &Rest, node: usize, peer: usize) -> bool {
         let meets = |n: usize| self.contents.configs[n].rules.one_sided_peers_get_meet;
         let handshakes = &self.contents.facts(s.nodes[peer].state).handshakes;
-        meets(node) && (!meets(peer) || handshakes.iter().any(|&(_, with)| usize::from(with) == node))
+        let is_early = || (0..self.shape.operators).any(|who| self.has_work(s, who));
+        meets(node)
+            && (!meets(peer) || is_early() || handshakes.iter().any(|&(_, with)| usize::from(with) == node))
     }
 }

@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use super::renaming::Renaming;
 use crate::check::explore::{Interner, Mix, Table};
-use crate::check::scenario::{Account, MAX_NODES, Scenario, ScenarioError, link_bit};
+use crate::check::scenario::{Account, MAX_NODES, NodeSpec, Scenario, ScenarioError, link_bit};
 use crate::check::world::events::links::{is_reply, link, source, target};
 use crate::check::world::shell::Shell;
 use crate::check::world::state::{Rest, WorldState};
@@ -109,6 +109,14 @@ impl Symmetry {
             return wrong(
                 "this key wants no `crashes`, no `power_failures`, no `full_disks` and no `queues`",
             );
+        }
+        // Valkey's fast path compares the names of replicas and the ids of shards.
+        let compares = |n: &NodeSpec| {
+            n.replica_of.is_some()
+                && scenario.rules_of(n.rules.as_deref()).is_ok_and(|r| r.best_replica_asks_at_once)
+        };
+        if scenario.nodes.iter().any(compares) {
+            return Ok(None);
         }
         ways.sort_unstable();
         let renamings = ways.into_iter().map(|way| Renaming::new(scenario, way));
