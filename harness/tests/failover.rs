@@ -3,6 +3,7 @@
 
 mod during_reshard;
 mod loading;
+mod slotless;
 mod strained;
 mod taken_address;
 

@@ -476,7 +476,7 @@ fn keys_of_a_dead_new_master_come_back(program: &Program) -> io::Result<()> {
 
 #[test]
 fn fix_takes_keys_from_the_replica_of_a_dead_new_master() -> io::Result<()> {
-    keys_of_a_dead_new_master_come_back(&slotproof())
+    keys_of_a_dead_new_master_come_back(&crate::support::with_rules_of_redis())
 }
 
 #[test]

@@ -12,7 +12,15 @@ use crate::seeded::Caught;
 
 /// Rules without a counterexample, each with the reason and with the test that compares it with
 /// Redis.
-pub const NOT_SHOWN: [(&str, &str); 3] = [
+pub const NOT_SHOWN: [(&str, &str); 5] = [
+    (
+        "is_best_candidate",
+        "the fault breaks no property. `slotproof check valkey-late-fail` prints the steps",
+    ),
+    (
+        "doubts_slotless_claim",
+        "the fault breaks no property. `slotproof check valkey-unknown-slots` prints the steps",
+    ),
     (
         "parse",
         "a world has read all its commands before its first step. The test `cluster_replies_match_redis` in \

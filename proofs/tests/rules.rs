@@ -172,16 +172,41 @@ fn servers_have_the_switches_of_their_versions() {
     assert_eq!(changed(Redis, [7, 0, 15]), [""; 0]);
     assert_eq!(changed(Redis, [7, 0, 12]), ["not_claiming"]);
     assert_eq!(changed(Redis, [7, 0, 2]), ["not_claiming", "migrating_tryagain"]);
-    assert_eq!(changed(Redis, [7, 2, 2]), ["forget_tolerates_blacklisted", "lost_keys_stay_deleted"]);
-    let counts =
-        [(Redis, [7, 4, 0]), (Valkey, [7, 2, 5]), (Valkey, [8, 0, 0])].map(|(p, v)| changed(p, v).len());
-    assert_eq!(counts, [9, 5, 14]);
+    let of_6_2 = [
+        "link_names_sender",
+        "not_claiming",
+        "setslot_last_slot_follows",
+        "follow_masters_master",
+        "migrating_tryagain",
+    ];
+    assert_eq!(changed(Redis, [6, 2, 14]), of_6_2);
+    assert_eq!(changed(Redis, [5, 0, 0]), of_6_2);
+    // Valkey began as a copy of Redis 7.2.
+    assert_eq!(changed(Valkey, [7, 2, 0]), changed(Valkey, [7, 2, 5]));
+    assert!(changed(Valkey, [7, 2, 5]).iter().all(|name| changed(Redis, [7, 2, 5]).contains(name)));
+    for (switch, product, before, since) in [
+        ("lost_keys_stay_deleted", Redis, [7, 0, 15], [7, 2, 0]),
+        ("foreign_keys_are_deleted", Redis, [8, 2, 9], [8, 4, 0]),
+        ("slotless_masters_are_replaced", Valkey, [7, 2, 11], [8, 0, 0]),
+        ("denial_sends_update", Valkey, [8, 0, 4], [8, 0, 5]),
+        ("denial_sends_update", Valkey, [8, 1, 1], [8, 1, 4]),
+        ("second_vote_waits", Valkey, [8, 0, 9], [8, 1, 0]),
+        ("best_replica_asks_at_once", Valkey, [9, 0, 5], [9, 1, 0]),
+    ] {
+        let has = [before, since].map(|version| changed(product, version).contains(&switch));
+        assert_eq!(has, [false, true], "{switch} in {product:?} {before:?} and {since:?}");
+    }
+    assert_eq!(Rules::of(Valkey, [10, 0, 0]).rules, Rules::of(Valkey, [9, 1, 99]).rules);
     for (product, version, coverage) in [
         (Redis, [7, 0, 15], Coverage::Exact),
         (Redis, [6, 2, 0], Coverage::Partial),
         (Redis, [8, 6, 9], Coverage::Partial),
-        (Redis, [8, 8, 0], Coverage::Newer),
-        (Valkey, [9, 1, 2], Coverage::Partial),
+        (Redis, [6, 0, 20], Coverage::Older),
+        (Redis, [8, 8, 0], Coverage::Exact),
+        (Redis, [8, 10, 0], Coverage::Newer),
+        (Valkey, [7, 2, 4], Coverage::Partial),
+        (Valkey, [9, 0, 5], Coverage::Partial),
+        (Valkey, [9, 1, 2], Coverage::Exact),
         (Valkey, [9, 2, 0], Coverage::Newer),
     ] {
         assert_eq!(Rules::of(product, version).coverage, coverage, "{product:?} {version:?}");
@@ -211,8 +236,8 @@ fn versions_have_the_bugs_of_their_range() {
         |product: Product, version| product.known_bugs(version).map(|bug| bug.hazard).collect::<Vec<_>>();
     assert_eq!(of(Product::Redis, [7, 0, 15]), ["H35", "H38", "H40d", "H45", "H46", "H50"]);
     assert_eq!(of(Product::Redis, [7, 0, 12]), ["H10", "H35", "H38", "H40d", "H46", "H50"]);
-    assert_eq!(of(Product::Valkey, [8, 0, 4]), ["H33", "H36"]);
-    assert_eq!(of(Product::Valkey, [8, 0, 5]), ["H36"]);
-    assert_eq!(of(Product::Valkey, [9, 0, 4]), [""; 0]);
-    assert_eq!(of(Product::Valkey, [9, 1, 2]), ["H26"], "no version is known to fix it");
+    assert_eq!(of(Product::Valkey, [8, 0, 4]), ["H33", "H36", "H86", "H89"]);
+    assert_eq!(of(Product::Valkey, [8, 0, 5]), ["H36", "H86", "H89"]);
+    assert_eq!(of(Product::Valkey, [9, 0, 4]), ["H86", "H87", "H88", "H89"]);
+    assert_eq!(of(Product::Valkey, [9, 1, 2]), ["H26", "H85", "H86", "H87", "H88", "H89"]);
 }

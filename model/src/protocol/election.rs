@@ -158,7 +158,7 @@ impl NodeState {
         let me = self.myself();
         let master = self.peer(&me.master.filter(|_| me.is_replica())?)?;
         let may = self.may_be_candidate(cx.config) && master.is_fail();
-        let is_replaceable = master.is_replaceable(&cx.config.rules);
+        let is_replaceable = self.is_replaceable(master, &cx.config.rules);
         ((may || self.manual == ManualFailover::Ready) && is_replaceable).then_some(master.id)
     }
 
@@ -170,7 +170,7 @@ impl NodeState {
     /// Whether this node would ask for votes, if its data or a directive did not forbid it.
     pub(crate) fn is_held_back(&self, config: &crate::Config) -> bool {
         let has_failed =
-            |id: NodeId| self.peer(&id).is_some_and(|p| p.is_fail() && p.is_replaceable(&config.rules));
+            |id: NodeId| self.peer(&id).is_some_and(|p| p.is_fail() && self.is_replaceable(p, &config.rules));
         !self.may_be_candidate(config) && self.myself().master.is_some_and(has_failed)
     }
 

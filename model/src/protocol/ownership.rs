@@ -306,13 +306,13 @@ impl NodeState {
     }
 
     /// Whether an UPDATE at this epoch tells me something about a node. An old heartbeat can make me
-    /// believe that my master is a replica, and leaves its recorded epoch as it was. If the master
-    /// has failed, no heartbeat of its own corrects this. So an UPDATE at the recorded epoch counts
+    /// believe that my master is a replica, and ADDSLOTS gives it slots. Neither changes its epoch. If the
+    /// master has failed, no heartbeat of its own corrects this. So an UPDATE at the recorded epoch counts
     /// then.
     pub(crate) fn is_news(&self, known: &Peer, epoch: Epoch, rules: &Rules) -> bool {
         let is_misjudged = rules.replicas_learn_masters_slots
             && self.myself().master == Some(known.id)
-            && known.is_replica()
+            && (known.is_replica() || rules.slotless_claims_are_checked && known.slot_count == 0)
             && known.is_fail();
         epoch > known.config_epoch || is_misjudged && epoch == known.config_epoch
     }

@@ -285,13 +285,14 @@ switches! {
         new_shard_resets_offset: off off, changed [valkey(8, 0, 0)];
         /// A replica also replaces a master without slots, which may be importing its first ones
         /// (valkey #445).
-        slotless_masters_are_replaced: off off, changed [valkey(8, 0, 0)];
+        slotless_masters_are_replaced: off on, changed [valkey(8, 0, 0)],
+            needed world(&["H52"], "hardened-empty-target", "S6m");
         /// A master refuses its vote to a replica that claims no slot, if it knows slots of that
         /// replica's master. No node takes part in an election about a node that it takes for a replica.
-        slotless_claims_are_checked: off off;
+        slotless_claims_are_checked: off on, needed world(&["H86"], "hardened-unknown-slots", "a slot stays with the dead master");
         /// A node that has replaced a master without slots says so in its headers. That master and its
         /// other replicas follow the node, and migrations to that master go to the node.
-        slotless_shards_follow: off off;
+        slotless_shards_follow: off on, needed world(&["H52"], "hardened-empty-target", "S6m");
         /// Of two replicas with equal offsets, the one with the smaller name has the better rank
         /// (valkey #762).
         names_break_ties: off off, changed [valkey(8, 0, 0)];

@@ -175,6 +175,7 @@ impl KnownBug {
             bug("H26", Valkey, [9, 0, 5], None),
             bug("H27", Redis, [0, 0, 0], Some([4, 0, 9])),
             bug("H33", Valkey, [8, 0, 0], Some([8, 0, 5])),
+            bug("H33", Valkey, [8, 1, 0], Some([8, 1, 4])),
             bug("H35", Redis, [0, 0, 0], Some([7, 4, 0])),
             bug("H36", Valkey, [8, 0, 0], Some([9, 0, 0])),
             bug("H38", Redis, [0, 0, 0], None),
@@ -187,6 +188,12 @@ impl KnownBug {
             bug("H46", Redis, [0, 0, 0], None),
             bug("H50", Redis, [0, 0, 0], None),
             bug("H50", Valkey, [0, 0, 0], Some([8, 0, 0])),
+            bug("H85", Valkey, [9, 1, 0], None),
+            bug("H86", Valkey, [8, 0, 0], None),
+            bug("H87", Valkey, [8, 1, 0], None),
+            bug("H88", Valkey, [8, 1, 0], None),
+            bug("H89", Redis, [8, 4, 0], None),
+            bug("H89", Valkey, [8, 0, 0], None),
         ]
     };
 }

@@ -18,20 +18,19 @@ impl Flags {
     pub(crate) const REPLACED_SLOTLESS: Self = Self::MEET;
 }
 
-impl Peer {
-    /// Whether a replica may replace this node, as far as its slots and its role are concerned. An old
-    /// heartbeat can show a master as a replica, which then seems to have no slots.
+impl NodeState {
+    /// Whether I may replace my master, as far as its slots and its role are concerned. After an old
+    /// heartbeat a master can seem to be a replica, or to have left its slots.
     ///
     /// - **Source**: `clusterHandleSlaveFailover` (7.0:3575)
     /// - **Switches**: `slotless_masters_are_replaced`, `slotless_claims_are_checked`
     /// - **Worlds**: `failover-empty-target`, `hardened-empty-target`, `valkey-unknown-slots`
-    pub(crate) fn is_replaceable(&self, rules: &Rules) -> bool {
-        self.slot_count > 0
-            || rules.slotless_masters_are_replaced && (self.is_master() || !rules.slotless_claims_are_checked)
+    pub(super) fn is_replaceable(&self, master: &Peer, rules: &Rules) -> bool {
+        let is_empty = || master.is_master() && self.former_owners.values().all(|id| *id != master.id);
+        master.slot_count > 0
+            || rules.slotless_masters_are_replaced && (!rules.slotless_claims_are_checked || is_empty())
     }
-}
 
-impl NodeState {
     /// Whether I refuse my vote because the candidate claims no slot, although its master has slots or
     /// is no master. The winner would leave these slots to a dead node that has no replica any more.
     ///
@@ -52,7 +51,8 @@ impl NodeState {
     ///
     /// - **Source**: none, Valkey has such rules for the nodes of one shard id
     /// - **Switches**: `slotless_shards_follow`
-    /// - **Worlds**: `hardened-empty-target`, `hardened-empty-target-returns`, `hardened-empty-reset`
+    /// - **Worlds**: `hardened-empty-target`, `hardened-empty-target-returns`, `hardened-empty-reset`,
+    ///   `failover-empty-target`
     pub(crate) fn follow_slotless_failover(
         &mut self,
         sender: NodeId,
