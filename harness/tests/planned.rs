@@ -2,6 +2,7 @@
 //! large one that is scripted.
 
 mod checks;
+mod ways;
 
 use std::io;
 use std::net::TcpListener;
@@ -31,6 +32,11 @@ const OWN: &str = "redis_version:7.0.15\r\nslotproof_version:0.1.0\r\n";
 
 fn id(node: usize) -> String {
     format!("{node:040x}")
+}
+
+/// Returns a reply to CONFIG GET with this value.
+fn directive(value: &str) -> String {
+    format!("*2\r\n{}{}", bulk("name"), bulk(value))
 }
 
 /// Starts scripted nodes that describe a cluster. `replicas` has the number of the master that each
@@ -69,8 +75,14 @@ fn described_with(
             "CLUSTER NODES" => bulk(&view),
             "CLUSTER INFO" => bulk(&format!("cluster_state:ok\r\ncluster_current_epoch:{masters}\r\n")),
             "INFO" | "INFO keyspace" => bulk(info),
-            "CONFIG GET cluster-rules" => format!("*2\r\n{}{}", bulk("cluster-rules"), bulk("hardened")),
             "CLUSTER GETSLOTMIGRATIONS" | "CLUSTER MIGRATION STATUS ALL" => "*0\r\n".into(),
+            "CONFIG GET cluster-rules" => directive("hardened"),
+            "CONFIG GET cluster-allow-replica-migration"
+            | "CONFIG GET cluster-require-full-coverage"
+            | "CONFIG GET cluster-start-asks-peers" => directive("yes"),
+            "CONFIG GET cluster-replica-validity-factor" => directive("10"),
+            "CONFIG GET cluster-migration-barrier" => directive("1"),
+            "CONFIG GET cluster-allow-reads-when-down" => directive("no"),
             _ => ":0\r\n".into(),
         };
         scripted(listener, 'n', &heard, move |request, _| {

@@ -194,7 +194,7 @@ fn fix(args: &Plan, access: &Access, limits: &Limits, yes: bool) -> io::Result<E
 
 fn write_worlds(dir: &std::path::Path, answer: &Answer) -> io::Result<()> {
     std::fs::create_dir_all(dir)?;
-    for (n, tried) in (1..).zip(&answer.trials) {
+    for (n, tried) in (1..).zip(answer.trials.iter().filter(|tried| !tried.scenario.is_empty())) {
         let file = dir.join(format!("plan-{n}.toml"));
         let fault = if tried.fault.is_empty() { "no fault" } else { &tried.fault };
         std::fs::write(&file, format!("# {fault}\n{}", tried.scenario))?;

@@ -247,8 +247,9 @@ fn the_answer_names_its_rules() -> io::Result<()> {
     for (info, rules, exact) in [
         (OWN, "hardened", true),
         (REDIS, "redis_7_0", true),
-        (VALKEY, "redis_7_0", false),
-        ("redis_version:8.8.0\r\n", "redis_7_0", false),
+        (VALKEY, "valkey_9_1", true),
+        ("redis_version:8.8.0\r\n", "redis_8", true),
+        ("redis_version:7.2.5\r\n", "redis_7_0", false),
     ] {
         let (entry, from, to) = (described(3, &[], info)?, id(0), id(1));
         let words = [&[&entry, "reshard", "--crashes", "0"][..], &moving(&from, &to)].concat();

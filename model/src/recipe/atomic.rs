@@ -2,7 +2,7 @@
 //! and the two masters do the rest.
 
 use super::Wait;
-use crate::rules::{Product, Version};
+use crate::rules::{Product, Rules, Version};
 use crate::types::id::NodeId;
 
 /// An atomic migration. The two kinds do not work with each other.
@@ -18,10 +18,8 @@ pub enum Atomic {
 impl Atomic {
     /// Returns the atomic migration of a version of a server, if it has one.
     pub fn of(product: Product, version: Version) -> Option<Self> {
-        match product {
-            Product::Valkey => (version >= [9, 0, 0]).then_some(Self::Valkey),
-            Product::Redis => (version >= [8, 4, 0]).then_some(Self::Redis),
-        }
+        let rules = Rules::of(product, version).rules;
+        rules.exports_slots.then_some(Self::Valkey).or(rules.imports_slots.then_some(Self::Redis))
     }
 
     /// Returns the master that gets the commands which start, show and cancel a job.

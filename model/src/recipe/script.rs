@@ -1,6 +1,6 @@
 //! Writes steps as lines of the script of an operator in a world.
 
-use super::{Epochs, Refusal, SlotMove, Step, Wait};
+use super::{Atomic, Epochs, Refusal, SlotMove, Step, Wait};
 use crate::types::id::NodeId;
 
 /// What has happened before a script begins. It decides which refusals the script tolerates.
@@ -58,6 +58,15 @@ impl<'a> Script<'a> {
             }
             Step::Wait(wait) => format!("wait {}", self.condition(wait)?),
         })
+    }
+
+    /// Returns the line that starts a job. After an interrupted attempt the slot may have moved already, so
+    /// the command may be refused.
+    pub fn start(&self, atomic: Atomic, from: NodeId, to: NodeId) -> String {
+        let (slot, name) = (self.slot, self.name);
+        let mark = if matches!(self.attempt, Attempt::Strict | Attempt::First) { "" } else { "?" };
+        let command = atomic.start(&format!("{slot} {slot}"), &name(&to));
+        format!("{}{mark}: {command}", name(&atomic.asks(from, to)))
     }
 
     /// Returns the condition of a wait, if a world has one for it.

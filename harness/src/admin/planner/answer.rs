@@ -373,7 +373,7 @@ impl Answer {
     /// for those that are complete, and one for the others.
     fn write_explored(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut lines: Vec<(String, Vec<&Tried>)> = Vec::new();
-        for tried in &self.trials {
+        for tried in self.trials.iter().filter(|tried| !tried.scenario.is_empty()) {
             let name = match tried.crashes {
                 0 | 1 if tried.fault.is_empty() => "no fault".into(),
                 0 | 1 => tried.fault.clone(),

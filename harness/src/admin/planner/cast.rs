@@ -286,7 +286,8 @@ pub(super) fn rules_of(node: &Node, rules: Option<&str>) -> Rules {
 
 /// Whether a replica is told of the open slots of its master.
 fn knows_open_slots(node: &Node, rules: Option<&str>) -> bool {
-    rules_of(node, rules).replicas_know_open_slots
+    let rules = rules_of(node, rules);
+    rules.replicas_know_open_slots || rules.setslot_is_replicated
 }
 
 /// Returns the classes of all slots that these nodes own, or that have a mark.

@@ -11,7 +11,7 @@ use super::trial::{Round, Trial};
 /// have no time limit that could end, and their replicas may lack any write in all worlds.
 pub(super) fn awaited_replica<'a>(snapshot: &'a Snapshot, master: &NodeId) -> Option<&'a Node> {
     let rules = snapshot.node(master)?.server.all_rules();
-    snapshot.replica_of(master).filter(|_| rules.imports_reach_replicas)
+    snapshot.replica_of(master).filter(|_| rules.imports_reach_replicas || rules.setslot_is_replicated)
 }
 
 impl Trial {

@@ -54,6 +54,10 @@ pub(super) struct Draft<'a> {
     pub(super) forgotten: Vec<String>,
     /// Conditions that must not hold at the end, each with its name.
     pub(super) never: Vec<(&'static str, &'static str)>,
+    /// Switches that are turned off at all nodes, because their events cannot happen during the change.
+    pub(super) switched_off: Vec<&'static str>,
+    /// A condition that some run must reach. Otherwise the world has not tried the change.
+    pub(super) goal: Option<String>,
     /// Whether its commands can take the owner of a slot away, or all slots of a master.
     pub(super) unbinds_slots: bool,
     /// The rules for all nodes. `None` leaves each node its own rules.
@@ -66,6 +70,9 @@ pub(super) const DESTROYED: &str = "destroyed";
 /// The name of the question whether clients miss a key at a node other than
 /// [`Draft::outsider`].
 pub(super) const MISSED: &str = "missed";
+
+/// The name of the question whether [`Draft::goal`] is reached.
+pub(super) const GOAL: &str = "the change is made";
 
 /// The last line of a script that has only the first commands of a tool. The tool has not come to its
 /// end, so it still reacts to a failover.
@@ -104,6 +111,8 @@ impl<'a> Draft<'a> {
             outsider: None,
             forgotten: Vec::new(),
             never: Vec::new(),
+            switched_off: Vec::new(),
+            goal: None,
             unbinds_slots: false,
             rules: None,
         }
@@ -134,7 +143,7 @@ impl<'a> Draft<'a> {
             Some(Key { name, slot: self.cast.owned_by(id)?, at: self.cast.name(id), exists: true })
         };
         let keys = masters.iter().zip(["key", "other"]).filter_map(key).collect();
-        Self { keys, opened: None, script: Vec::new(), ..self.clone() }
+        Self { keys, opened: None, script: Vec::new(), goal: None, ..self.clone() }
     }
 
     /// Returns the rules that each running server of the scenario gets.
@@ -186,6 +195,9 @@ impl<'a> Draft<'a> {
         if !self.forgotten.is_empty() {
             let _ = writeln!(text, "forgotten = {:?}", self.forgotten);
         }
+        for switch in &self.switched_off {
+            let _ = writeln!(text, "switches.{switch} = false");
+        }
         text += &self.cast.tables(self.rules, self.opened.as_ref());
         text += &settings::tables(&self.cast.running());
         for Key { name, slot, at, exists } in &self.keys {
@@ -232,6 +244,9 @@ impl<'a> Draft<'a> {
         }
         for (name, state) in &self.never {
             let _ = writeln!(text, "[[never]]\nname = \"{name}\"\nat_rest = true\nstate = \"{state}\"");
+        }
+        if let Some(goal) = &self.goal {
+            let _ = writeln!(text, "[[reach]]\nname = \"{GOAL}\"\nstate = \"{goal}\"\nexpect = \"yes\"");
         }
         if !self.faults.is_empty() {
             let _ = writeln!(text, "[faults]\n{}", self.faults.join("\n"));

@@ -18,11 +18,15 @@ pub struct Faults {
     pub cuts: u8,
 }
 
-/// What no world of a plan has.
+/// What only the worlds of an atomic migration have.
+pub(super) const REPLICATION_STREAM: &str =
+    "the replication stream (a replica gets all keys of its master in one step)";
+
+/// What the worlds of a plan leave out.
 const NOT_IN_WORLDS: [&str; 7] = [
     "several late heartbeats, or one together with another fault",
     "a claim of the source that arrives more than a node timeout after its slot has moved",
-    "the replication stream (a replica gets all keys of its master in one step)",
+    REPLICATION_STREAM,
     "the choice between replicas by their offsets",
     "data on disk (each write is durable at once)",
     "keys that expire or are evicted",

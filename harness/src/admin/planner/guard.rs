@@ -28,7 +28,7 @@ pub(crate) fn choose(
         PlanFirst::Nothing if wanted == Strategy::KeyByKey => return Ok(Choice::default()),
         PlanFirst::Nothing => {
             return match Moves::read(survey, moves, Tool::Slotproof, wanted) {
-                Ok((moves, _)) => Ok(Choice { atomic: moves.atomic.ok(), ..Choice::default() }),
+                Ok((moves, _)) => Ok(Choice { atomic: moves.without_plan(survey)?, ..Choice::default() }),
                 // A node that does not show its version may lack the atomic migration.
                 Err(_) if wanted == Strategy::Auto && is_whole(survey) => Ok(Choice::default()),
                 Err(e) => Err(e),

@@ -142,6 +142,11 @@ impl Part for Joiner {
     }
 }
 
+/// Whether some node sends MEET again to a peer that has forgotten it.
+fn repeats_meet(snapshot: &Cluster) -> bool {
+    snapshot.nodes.iter().any(|n| n.server.all_rules().one_sided_peers_get_meet)
+}
+
 impl Leaver {
     /// Finds the member with this name or address, or the node with this name that does not answer.
     ///
@@ -200,6 +205,8 @@ impl Part for Leaver {
             outsider: Some(leaver.clone()),
             forgotten: vec![leaver],
             options: vec!["blacklist_outlasts_messages = true"],
+            // Valkey repeats a MEET only after the node timeout, and the commands take less time.
+            switched_off: repeats_meet(snapshot).then_some("one_sided_peers_get_meet").into_iter().collect(),
             rules: way.rules,
             ..Draft::new(&cast, "A node leaves.")
         };
@@ -208,6 +215,12 @@ impl Part for Leaver {
 
     fn other_ways(&self, _: &Cluster, _: &Way) -> Vec<(String, Way)> {
         Vec::new()
+    }
+
+    fn delays_left_out(&self, snapshot: &Cluster, _: &Way) -> Vec<&'static str> {
+        let meet =
+            "a node of Valkey that is not reset within the node timeout, and makes the others know it again";
+        ["a slow replica"].into_iter().chain(repeats_meet(snapshot).then_some(meet)).collect()
     }
 
     fn left_out(&self, _: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {

@@ -31,6 +31,7 @@ mod study;
 #[cfg(test)]
 mod tests;
 mod trial;
+mod unforwarded;
 mod words;
 
 use std::io;

@@ -8,11 +8,12 @@ use slotproof_model::recipe::Atomic;
 
 use super::cluster::Cluster;
 use super::comparison::{Comparison, Outcome, Safer, compare};
+use super::preflight::ByWay;
 use super::report::{Notes, Report};
 use super::snapshot::Facts;
 use super::strategy::{Strategy, Tool};
-use super::{Limits, Part, Way, doubts, preflight, slots, study};
-use crate::admin::manager::Survey;
+use super::{Limits, Part, Way, doubts, preflight, slots, study, unforwarded};
+use crate::admin::manager::{Survey, jobs};
 use crate::admin::reshard::{Checked, Move};
 
 /// How the slots of a change move.
@@ -25,14 +26,14 @@ pub(crate) struct Choice {
 
 /// Moves on a cluster that has been read.
 pub(super) struct Moves<'a> {
-    pub(super) entry: String,
-    pub(super) cluster: Cluster,
-    pub(super) moves: &'a [Move],
-    pub(super) tool: Tool,
-    pub(super) wanted: Strategy,
+    entry: String,
+    cluster: Cluster,
+    moves: &'a [Move],
+    tool: Tool,
+    wanted: Strategy,
     /// The atomic migration that is possible, or the reason why none is.
-    pub(super) atomic: Result<Atomic, String>,
-    pub(super) notes: Notes,
+    atomic: Result<Atomic, String>,
+    notes: Notes,
 }
 
 impl<'a> Moves<'a> {
@@ -49,11 +50,27 @@ impl<'a> Moves<'a> {
         let (mut cluster, facts) = Cluster::read(survey)?;
         let mut notes = doubts::notes(&cluster, &facts);
         doubts::assume_silent_replicas_run(&mut cluster, &mut notes);
-        let atomic = tool.atomic(&cluster, moves);
+        let mut atomic = tool.atomic(&cluster, moves);
+        // Other programs start a job without these checks, and may have another login.
+        if atomic.is_ok() && tool == Tool::Slotproof && wanted != Strategy::KeyByKey {
+            atomic = jobs::obstacle(survey, moves)?.map_or(atomic, Err);
+        }
         if let (Err(why), Strategy::Atomic, [_, ..]) = (&atomic, wanted, moves) {
             return Err(io::Error::other(format!("these slots cannot move by atomic migration: {why}")));
         }
         Ok((Self { entry: survey.entry.clone(), cluster, moves, tool, wanted, atomic, notes }, facts))
+    }
+
+    /// Returns the atomic migration that is used without a plan. Unless it is chosen by hand, it is not used
+    /// where clients send writes that it loses.
+    ///
+    /// # Errors
+    /// When a source does not answer.
+    pub(super) fn without_plan(self, survey: &mut Survey) -> io::Result<Option<Atomic>> {
+        let Ok(atomic) = self.atomic else { return Ok(None) };
+        let is_used = self.wanted == Strategy::Atomic
+            || unforwarded::check(survey, self.moves, atomic)?.losses.is_empty();
+        Ok(is_used.then_some(atomic))
     }
 
     /// Checks the real keys, and explores each way that is possible.
@@ -67,24 +84,26 @@ impl<'a> Moves<'a> {
         limits: &Limits,
     ) -> io::Result<(Report, Choice)> {
         self.notes.obstacles.extend(preflight::keys_at_targets(survey, self.moves)?);
-        let mut of_migrate = Notes::default();
+        let mut by_way = ByWay::default();
+        if let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (&self.atomic, self.wanted) {
+            by_way.atomic = unforwarded::check(survey, self.moves, *atomic)?;
+        }
         let checked =
-            preflight::check(survey, &self.cluster, facts, self.moves, &mut self.notes, &mut of_migrate)?;
-        let (report, atomic) = self.explore(of_migrate, limits)?;
+            preflight::check(survey, &self.cluster, facts, self.moves, &mut self.notes, &mut by_way)?;
+        let (report, atomic) = self.explore(&by_way, limits)?;
         Ok((report, Choice { atomic, checked }))
     }
 
-    /// Returns the report of the way that is taken, with its atomic migration. `of_migrate` has the
-    /// results of the checks that concern only a move key by key.
-    pub(super) fn explore(&self, of_migrate: Notes, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
+    /// Returns the report of the way that is taken, with its atomic migration.
+    fn explore(&self, by_way: &ByWay, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
         let asked = Some(self.wanted).filter(|wanted| *wanted != Strategy::Auto);
         let fixed = asked.or(self.tool.usual_way());
         let atomic = self.atomic.as_ref().ok().copied();
         let needs_migrate = atomic.is_none() || fixed == Some(Strategy::KeyByKey);
         let obstacles =
-            self.notes.obstacles.iter().chain(of_migrate.obstacles.iter().filter(|_| needs_migrate));
+            self.notes.obstacles.iter().chain(by_way.key_by_key.obstacles.iter().filter(|_| needs_migrate));
         preflight::refuse(&obstacles.cloned().collect::<Vec<_>>())?;
-        let only = match (&self.atomic, asked, of_migrate.obstacles.first()) {
+        let only = match (&self.atomic, asked, by_way.key_by_key.obstacles.first()) {
             (Err(why), ..) => Some((None, why.clone())),
             (Ok(_), Some(way), _) => {
                 Some((atomic.filter(|_| way == Strategy::Atomic), format!("--migration {way} was given")))
@@ -95,7 +114,7 @@ impl<'a> Moves<'a> {
             (Ok(_), None, None) => None,
         };
         if let Some((atomic, reason)) = only {
-            let report = self.one_way(atomic, &of_migrate, limits)?;
+            let report = self.one_way(atomic, by_way, limits)?;
             let ways = vec![Outcome::new(strategy(atomic), &report)];
             return Ok((self.with_comparison(report, atomic, (Safer::NotCompared, reason), ways), atomic));
         }
@@ -103,9 +122,9 @@ impl<'a> Moves<'a> {
         let (first, second) = if fixed == Some(Strategy::KeyByKey) { (None, atomic) } else { (atomic, None) };
         let (begun, share) =
             (Instant::now(), if fixed.is_some() { limits.time / 4 * 3 } else { limits.time / 2 });
-        let one = self.one_way(first, &of_migrate, &Limits { time: share, ..*limits })?;
+        let one = self.one_way(first, by_way, &Limits { time: share, ..*limits })?;
         let time = limits.time.saturating_sub(begun.elapsed());
-        let other = self.one_way(second, &of_migrate, &Limits { time, ..*limits })?;
+        let other = self.one_way(second, by_way, &Limits { time, ..*limits })?;
         let (by_job, by_keys) = if first.is_some() { (one, other) } else { (other, one) };
         let ways = [Outcome::new(Strategy::Atomic, &by_job), Outcome::new(Strategy::KeyByKey, &by_keys)];
         let (safer, reason, better) = compare(&ways[0], &ways[1]);
@@ -116,17 +135,16 @@ impl<'a> Moves<'a> {
         Ok((self.with_comparison(report, atomic, (safer, reason), ways.into()), atomic))
     }
 
-    fn one_way(&self, atomic: Option<Atomic>, of_migrate: &Notes, limits: &Limits) -> io::Result<Report> {
+    fn one_way(&self, atomic: Option<Atomic>, by_way: &ByWay, limits: &Limits) -> io::Result<Report> {
         let way = Way { tool: self.tool, atomic, ..Way::default() };
         let mut notes = self.notes.clone();
-        if atomic.is_none() {
-            notes.warnings.extend_from_slice(&of_migrate.warnings);
-            notes.unchecked.extend_from_slice(&of_migrate.unchecked);
-        } else {
-            notes.unchecked.push("what the atomic migration can lose, because no world has it".into());
-        }
-        notes.not_tried.extend(slots::not_in_worlds(&self.cluster, self.moves, &way));
-        let pairs = slots::pairs(self.moves).into_iter().filter(|_| atomic.is_none());
+        let own = if atomic.is_some() { &by_way.atomic } else { &by_way.key_by_key };
+        notes.warnings.extend_from_slice(&own.warnings);
+        notes.unchecked.extend_from_slice(&own.unchecked);
+        notes.not_tried.extend_from_slice(&own.not_tried);
+        notes.losses.extend_from_slice(&own.losses);
+        notes.not_tried.extend(slots::not_in_worlds(&self.cluster, self.moves, &way, limits.faults));
+        let pairs = slots::pairs(self.moves).into_iter();
         let parts: Vec<_> = pairs.map(|pair| Box::new(pair) as Box<dyn Part>).collect();
         study::answer(&self.cluster, &self.entry, &parts, (limits, way), notes)
     }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::Answer;
 use super::comparison::Comparison;
 use super::server::RulesUsed;
-use super::trial::Harm;
+use super::trial::{Harm, Tried};
 
 /// The answer to a plan, with all that an operator must know to rely on it.
 #[derive(Clone, Debug, Serialize)]
@@ -39,6 +39,8 @@ pub(super) struct Notes {
     pub(super) obstacles: Vec<String>,
     pub(super) warnings: Vec<String>,
     pub(super) unchecked: Vec<String>,
+    /// Losses that are known from real servers, and that no world has.
+    pub(super) losses: Vec<Tried>,
     /// Additions to [`Answer::not_tried`].
     pub(super) not_tried: Vec<String>,
 }

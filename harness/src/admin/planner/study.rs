@@ -7,6 +7,7 @@ use std::io;
 
 use super::cluster::{Cluster, MAX_LINEUPS};
 use super::crashes::includes;
+use super::faults::REPLICATION_STREAM;
 use super::report::{Notes, Report};
 use super::server::RulesUsed;
 use super::trial::{Cause, Harm, Laboratory, Round, Trial, Tried};
@@ -63,10 +64,13 @@ pub(super) fn answer(
         way,
         rules: BTreeSet::new(),
     };
+    // The replicas in the worlds of an atomic migration read an ordered stream.
+    study.answer.not_tried.retain(|event| study.way.atomic.is_none() || event != REPLICATION_STREAM);
     let worlds = study.worlds();
     for group in worlds.chunk_by(|a, b| a.trial.round == b.trial.round) {
         study.explore(group)?;
     }
+    study.answer.trials.append(&mut notes.losses);
     study.answer.judge();
     Ok(Report::new(study.answer, study.rules.into_iter().collect(), notes))
 }

@@ -382,3 +382,37 @@ fn the_headline_names_a_deleted_key_that_comes_back() {
     let headline = answer.headline(true);
     assert!(answer.safe && headline.contains(Harm::KeyReturns.sentence()), "{headline}");
 }
+
+/// Nodes with the rules of Redis 7.0 refuse the command, so nothing is lost in their worlds.
+#[test]
+fn a_migration_that_never_runs_is_not_called_safe() {
+    let snapshot = cluster(&masters(3), &[], "redis_7_0");
+    let way = Way { atomic: Some(Atomic::Valkey), ..Way::default() };
+    let quiet = pair(&snapshot, 10).trials(&snapshot, Faults::default(), &way).remove(0);
+    let tried = explored(&[quiet]).remove(0);
+    assert!(tried.harm() == Harm::None && !tried.complete, "{tried:?}");
+    assert_eq!(tried.bounds, [trial::NEVER_MADE]);
+}
+
+/// The source keeps other slots while it gives some to the first target, and none after the second.
+#[test]
+fn the_last_target_of_a_source_takes_its_last_slot() {
+    let snapshot = cluster(&masters(3), &[], "redis_7_0");
+    let id = |n: usize| snapshot.nodes[n].id;
+    let moves: Vec<Move> =
+        (0..300).map(|slot| Move { slot, from: id(0), to: id(if slot < 100 { 1 } else { 2 }) }).collect();
+    let classes =
+        |pair: &Pair| pair.trials(&snapshot, Faults::default(), &Way::default())[0].words.slots.len();
+    assert_eq!(pairs(&moves).iter().map(classes).collect::<Vec<_>>(), [4, 3]);
+}
+
+#[test]
+fn each_kind_of_replica_comes_first_in_some_lineup() {
+    let mut snapshot = cluster(&masters(3), &[0, 0, 0], "redis_7_0");
+    assert_eq!(snapshot.lineups().0.len(), 1);
+    let [master, usual, other] = [0, 3, 5].map(|n| snapshot.nodes[n].id);
+    snapshot.settings.get_mut(&other).expect("a node").set("cluster-replica-validity-factor", "0");
+    let first = |lineup: &Cluster| lineup.replica_of(&master).map(|n| n.id);
+    let chosen: std::collections::BTreeSet<_> = snapshot.lineups().0.iter().filter_map(first).collect();
+    assert_eq!(chosen, [usual, other].into());
+}

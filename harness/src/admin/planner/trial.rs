@@ -10,7 +10,7 @@ use slotproof_model::NodeId;
 use slotproof_model::check::scenario::Scenario;
 
 use super::crashes::{Combination, End, Kind};
-use super::draft::{DESTROYED, Draft, MISSED, ONE_AT_A_TIME};
+use super::draft::{DESTROYED, Draft, GOAL, MISSED, ONE_AT_A_TIME};
 use super::server::RulesUsed;
 use super::settings::Guess;
 use super::words::Words;
@@ -22,6 +22,9 @@ const MAX_STATES: usize = 8_000_000;
 
 /// The reason for a search that was not finished.
 const TIME_WAS_OVER: &str = "the time was over";
+
+/// The reason for a search that shows nothing about the change.
+pub(super) const NEVER_MADE: &str = "the slot has moved in no run";
 
 /// How much harm a change can do. Later values are worse.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -362,7 +365,9 @@ fn tried(trial: &Trial, text: &str, checked: &Checked) -> Tried {
     let is_loss = findings.first().is_some_and(|worst| worst.harm >= Harm::Unreachable);
     let why =
         if checked.states >= MAX_STATES { "more states would take too much memory" } else { TIME_WAS_OVER };
-    let stopped = checked.stopped_by.iter().map(|_| why.to_string());
+    let is_idle = checked.questions.iter().any(|q| q.name == GOAL && q.answer == "no");
+    let stopped =
+        checked.stopped_by.iter().map(|_| why).chain(is_idle.then_some(NEVER_MADE)).map(String::from);
     Tried {
         fault: trial.fault.clone(),
         findings,
@@ -373,7 +378,7 @@ fn tried(trial: &Trial, text: &str, checked: &Checked) -> Tried {
         cause: Cause::Change,
         hazard: trial.hazard.filter(|_| is_loss),
         states: checked.states,
-        complete: checked.complete && checked.stopped_by.is_none(),
+        complete: checked.complete && checked.stopped_by.is_none() && !is_idle,
         depth: checked.complete_steps(),
         bounds: stopped
             .chain(checked.bounds.iter().filter(|_| checked.stopped_by.is_none()).cloned())

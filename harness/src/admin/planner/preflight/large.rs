@@ -3,9 +3,8 @@
 
 use std::time::Duration;
 
-use super::{Preflight, Transfer, bytes, key_name};
+use super::{ByWay, Preflight, Transfer, bytes, key_name};
 use crate::admin::manager::counted;
-use crate::admin::planner::report::Notes;
 use crate::admin::planner::snapshot::Node;
 
 /// The assumed speed of MIGRATE, in bytes of memory for each millisecond.
@@ -16,7 +15,8 @@ const NOTICEABLE: Duration = Duration::from_millis(250);
 const MAX_NAMED: usize = 3;
 
 impl Preflight<'_> {
-    pub(super) fn keys_are_small(&self, transfer: &Transfer<'_>, notes: &mut Notes) {
+    pub(super) fn keys_are_small(&self, transfer: &Transfer<'_>, by_way: &mut ByWay) {
+        let notes = &mut by_way.key_by_key;
         let Transfer { source, target, keys, node_timeout } = transfer;
         let (from, to) = (&source.address, &target.address);
         if keys.refused > 0 {
@@ -40,9 +40,12 @@ impl Preflight<'_> {
         if slow.len() > MAX_NAMED {
             names += &format!(" and {} more", slow.len() - MAX_NAMED);
         }
+        let found = format!("{from} has {}: {names}", counted(slow.len(), "large key"));
+        by_way.atomic.warnings.push(format!(
+            "{found}. A job sends the elements of a key in parts, but {from} may answer nothing while it deletes the key"
+        ));
         let blocks = format!(
-            "{from} has {}: {names}. While the largest moves, {from} and {to} answer nothing for about {:.1} s",
-            counted(slow.len(), "large key"),
+            "{found}. While the largest moves, {from} and {to} answer nothing for about {:.1} s",
             longest.as_secs_f64()
         );
         let Some(too_long) = too_long else {

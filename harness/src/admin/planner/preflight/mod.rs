@@ -26,6 +26,13 @@ use keys::{Budget, Keys};
 /// The greatest number of obstacles that an error names.
 const MAX_OBSTACLES: usize = 10;
 
+/// The results of checks that hold for only one way to move slots.
+#[derive(Debug, Default)]
+pub(super) struct ByWay {
+    pub(super) key_by_key: Notes,
+    pub(super) atomic: Notes,
+}
+
 /// The checks of one change.
 struct Preflight<'a> {
     survey: &'a mut Survey,
@@ -45,8 +52,8 @@ struct Transfer<'a> {
     node_timeout: Option<Duration>,
 }
 
-/// Checks these moves, and adds the results to `notes`. Those that concern only a move key by key go to
-/// `of_migrate`.
+/// Checks these moves, and adds the results to `notes`. Those that depend on the way in which slots move
+/// go to `by_way`.
 ///
 /// # Errors
 /// When a node does not answer.
@@ -56,7 +63,7 @@ pub(super) fn check(
     facts: &Facts,
     moves: &[Move],
     notes: &mut Notes,
-    of_migrate: &mut Notes,
+    by_way: &mut ByWay,
 ) -> io::Result<Checked> {
     let mut slots: BTreeMap<(NodeId, NodeId), Vec<u16>> = BTreeMap::new();
     moves.iter().for_each(|it| slots.entry((it.to, it.from)).or_default().push(it.slot));
@@ -79,7 +86,7 @@ pub(super) fn check(
     for transfer in &transfers {
         preflight.source_reaches_target(transfer)?;
         preflight.target_reads_keys(transfer)?;
-        preflight.keys_are_small(transfer, of_migrate);
+        preflight.keys_are_small(transfer, by_way);
     }
     for incoming in transfers.chunk_by(|a, b| a.target.id == b.target.id) {
         preflight.target_has_room(incoming);

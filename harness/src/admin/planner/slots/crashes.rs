@@ -87,9 +87,19 @@ impl<'a> Worlds<'a> {
         self.snapshot.voters().any(|n| n.id == *master)
     }
 
+    /// Whether the rules of its replica let it replace this master, as the master is at the start.
+    fn may_have_successor(&self, master: &NodeId) -> bool {
+        self.has_slots(master)
+            || self
+                .snapshot
+                .replica_of(master)
+                .is_some_and(|n| n.server.all_rules().slotless_masters_are_replaced)
+    }
+
     /// Whether a replica replaces this master by itself. Two masters have no majority without one.
     fn is_replaceable(&self, master: &NodeId) -> bool {
-        self.followed.contains(master) && self.voters > 2
+        let is_new = !self.has_slots(master) && self.may_have_successor(master);
+        self.followed.contains(master) && (self.voters > 2 || is_new)
     }
 
     /// Whether the source or the target can end for good without the loss of all its keys. This does not
@@ -113,7 +123,11 @@ impl<'a> Worlds<'a> {
         let (snapshot, pair) = (self.snapshot, self.pair);
         let ids = |nodes: &[&Node]| nodes.iter().map(|n| n.id).collect::<Vec<_>>();
         let masters = [&[pair.from, pair.to][..], &ids(self.observers)].concat();
-        let restart = Crash::new(("master", End::Restart), masters, "a master ends and starts again at once");
+        let text = match self.way.atomic {
+            None => "a master ends and starts again at once",
+            Some(_) => "a master ends and starts again, perhaps after the pause of the writes has run out",
+        };
+        let restart = Crash::new(("master", End::Restart), masters, text);
         let mut all = vec![Crash::of_operator(), restart];
         let mut add = |kind, nodes: &[NodeId], text: String| {
             all.extend((!nodes.is_empty()).then(|| Crash::new(kind, nodes.to_vec(), text)));
@@ -151,11 +165,12 @@ impl<'a> Worlds<'a> {
     }
 
     /// Returns the masters that are away, and that no replica may replace because of the way in which
-    /// the change is made. The operator starts them again. A master without slots is not replaced in any
-    /// case, so that way changes nothing for it.
+    /// the change is made. The operator starts them again. Under some rules a master without
+    /// slots is not replaced in any case, so that way changes nothing for it.
     fn kept(&self, crashes: &Combination<'_>) -> Vec<NodeId> {
-        let is_kept =
-            |id: &NodeId| self.way.no_failover && self.pair.masters.contains(id) && self.has_slots(id);
+        let is_kept = |id: &NodeId| {
+            self.way.no_failover && self.pair.masters.contains(id) && self.may_have_successor(id)
+        };
         self.masters_away(crashes).into_iter().filter(is_kept).collect()
     }
 
@@ -207,7 +222,11 @@ impl<'a> Worlds<'a> {
         let holders = [pair.from, pair.to];
         if masters_away.is_empty() {
             // No master acts on the suspicion of a replica.
-            return Trial::of_crashes(crashes, &quiet.with_unnoticed(crashes), &holders);
+            let mut trials = Trial::of_crashes(crashes, &quiet.with_unnoticed(crashes), &holders);
+            if self.way.atomic.is_some() && crashes.kinds() == [("master", End::Restart)] {
+                trials.iter_mut().for_each(|trial| trial.hazard = Some("H03"));
+            }
+            return trials;
         }
         // L4 is about masters that have a replica and never return.
         let is_dead = |id: &NodeId| crashes.victims(End::Death).contains(id) && !kept.contains(id);
@@ -219,6 +238,9 @@ impl<'a> Worlds<'a> {
         if !replaced.is_empty() {
             quiet.properties.iter_mut().filter(|p| **p == "S6").for_each(|p| *p = "S6m");
             quiet.script.retain(|line| !self.is_needless_wait(&cast, line));
+        }
+        if self.way.atomic.is_some() {
+            return self.with_job(crashes, &quiet, &kept, &replaced);
         }
         if replaced == [pair.from] && (voters == Voters::WithoutTarget || !self.has_slots(&pair.to)) {
             // With two observers, the commands after the target has taken the slot make the world
@@ -250,11 +272,26 @@ impl<'a> Worlds<'a> {
             let slow = replica.zip(stage.first()).map(|(replica, it)| it.and_slow_replica(&open, replica));
             trials.extend(stage.into_iter().chain(slow));
         }
-        let spares_a_death = crashes.victims(End::Death).iter().any(|id| kept.contains(id));
-        for trial in trials.iter_mut().filter(|_| !kept.is_empty()) {
-            (trial.hazard, trial.spares_a_death) = (None, spares_a_death);
-        }
-        trials
+        with_kept(trials, crashes, &kept)
+    }
+
+    /// Returns the worlds of an atomic migration in which masters are away. The servers do all steps, so
+    /// there are no stages, and the operator has nothing to recover.
+    fn with_job(
+        &self,
+        crashes: &Combination<'_>,
+        quiet: &Draft<'_>,
+        kept: &[NodeId],
+        replaced: &[NodeId],
+    ) -> Vec<Trial> {
+        let draft = quiet.with_noticed(crashes, kept);
+        let trials = match *replaced {
+            [master] if crashes.count() == 1 && crashes.has(End::Death) => {
+                self.at_stage(crashes, &draft, "while the job runs", self.pair.hazard_of_failover(master))
+            }
+            _ => Trial::of_crashes(crashes, &draft, &[self.pair.from, self.pair.to]),
+        };
+        with_kept(trials, crashes, kept)
     }
 
     /// Splits the commands between two worlds, because the loss of one master has different causes in
@@ -266,7 +303,7 @@ impl<'a> Worlds<'a> {
         let mut last = Draft { script: whole.script[moved..].to_vec(), clients: 0, ..self.opened(whole) };
         last.keys.iter_mut().for_each(|key| key.at = whole.cast.name(&self.pair.to));
         let is_hardened = self.snapshot.node(&master).is_some_and(|n| n.server.rules == "hardened");
-        let [early, late] = match (master == self.pair.to, is_hardened && !self.has_slots(&master)) {
+        let [early, late] = match (master == self.pair.to, is_hardened && !self.may_have_successor(&master)) {
             (true, true) => ["H52", "H52"],
             (true, false) => ["H47", "H05"],
             (false, _) => ["H11", "H01"],
@@ -316,7 +353,7 @@ impl<'a> Worlds<'a> {
             [master] if crashes.count() == 1 => {
                 let address = self.snapshot.address(&master);
                 let replica = self.snapshot.replica_of(&master).map_or("?", |n| &n.address);
-                let condition = match (self.has_slots(&master), self.is_replaceable(&master)) {
+                let condition = match (self.may_have_successor(&master), self.is_replaceable(&master)) {
                     (true, true) => "",
                     (true, false) => " after CLUSTER FAILOVER FORCE",
                     (false, _) => " only if it has a slot by then",
@@ -346,4 +383,13 @@ impl<'a> Worlds<'a> {
             // One of two masters with one epoch takes another one.
             && target.epoch != source.epoch
     }
+}
+
+/// Marks the trials of a world in which the masters `kept` start again in any case.
+fn with_kept(mut trials: Vec<Trial>, crashes: &Combination<'_>, kept: &[NodeId]) -> Vec<Trial> {
+    let spares_a_death = crashes.victims(End::Death).iter().any(|id| kept.contains(id));
+    for trial in trials.iter_mut().filter(|_| !kept.is_empty()) {
+        (trial.hazard, trial.spares_a_death) = (None, spares_a_death);
+    }
+    trials
 }

@@ -2,6 +2,7 @@
 //! write and nodes fail.
 
 mod crashes;
+mod jobs;
 mod script;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,8 +70,8 @@ pub(super) fn pairs(moves: &[Move]) -> Vec<Pair> {
     slots.into_iter().map(pair).collect()
 }
 
-/// Returns what `slotproof cluster` does in these moves, and no world has.
-pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way) -> Vec<String> {
+/// Returns what can happen in these moves, and no world has.
+pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way, faults: Faults) -> Vec<String> {
     let followed: BTreeSet<NodeId> = snapshot.nodes.iter().filter_map(|n| n.master).collect();
     let waits = |it: &Move| {
         let is_wait = |step: &Step| matches!(step, Step::Wait(Wait::Replica(id)) if followed.contains(id));
@@ -79,6 +80,9 @@ pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way) -> Ve
     let pairs: Vec<&Move> =
         moves.chunk_by(|a, b| (a.from, a.to) == (b.from, b.to)).map(|it| &it[0]).collect();
     let may_be_replaced = pairs.iter().any(|it| followed.contains(&it.from) || followed.contains(&it.to));
+    if let Some(atomic) = way.atomic {
+        return jobs::not_in_worlds(atomic, way.tool, faults, may_be_replaced);
+    }
     let all = [
         (pairs.iter().any(|it| waits(it)), "the tool's wait for a replica (WAIT; a world goes on at once)"),
         (may_be_replaced, "a master that an operator replaces while slots move (CLUSTER FAILOVER)"),
@@ -88,7 +92,7 @@ pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way) -> Ve
         ),
     ];
     all.into_iter()
-        .filter(|(applies, _)| *applies && way.tool == Tool::Slotproof && way.atomic.is_none())
+        .filter(|(applies, _)| *applies && way.tool == Tool::Slotproof)
         .map(|(_, text)| text.into())
         .collect()
 }
@@ -140,9 +144,18 @@ impl Part for Pair {
         ways
     }
 
-    fn delays_left_out(&self, snapshot: &Cluster, _: &Way) -> Vec<&'static str> {
+    fn delays_left_out(&self, snapshot: &Cluster, way: &Way) -> Vec<&'static str> {
         let masters = [self.from, self.to];
         let mut all = Vec::new();
+        let given = self.slots.len() + self.given_before.len();
+        if !self.given_before.is_empty() && snapshot.node(&self.from).is_some_and(|n| n.slots.len() == given)
+        {
+            all.push("a late heartbeat when a source with several targets gives its last slot away");
+        }
+        // No job waits for a replica, and a replica is slow in each of its worlds.
+        if way.atomic.is_some() {
+            return all;
+        }
         if masters.iter().any(|id| awaited_replica(snapshot, id).is_some()) {
             all.extend([
                 "a slow replica that is marked as failed, for which its master stops waiting",
@@ -154,17 +167,19 @@ impl Part for Pair {
             .iter()
             .any(|id| snapshot.replica_of(id).is_some() && awaited_replica(snapshot, id).is_none())
         {
-            all.push("commands that wait for a slow replica, at masters without the hardened rules");
+            all.push("commands that wait for a slow replica, at masters that hold no reply for it");
         }
         all
     }
 
-    fn left_out(&self, snapshot: &Cluster, crashes: u8, _: &Way) -> Vec<&'static str> {
+    fn left_out(&self, snapshot: &Cluster, crashes: u8, way: &Way) -> Vec<&'static str> {
         let mut all = vec![
             "requests of clients while the target is replaced, or a replica starts again",
             "requests of clients together with commands, while another master is replaced",
         ];
-        if snapshot.voters().all(|n| n.id != self.to) && snapshot.replica_of(&self.from).is_some() {
+        if way.atomic.is_some() {
+            all.push("requests of clients while the source is replaced");
+        } else if snapshot.voters().all(|n| n.id != self.to) && snapshot.replica_of(&self.from).is_some() {
             all.push(
                 "the commands after an empty target has taken its first slot, while the source is replaced",
             );
@@ -218,20 +233,27 @@ impl Pair {
         }
         trials.extend(faults.cut(&quiet));
         trials.extend(self.with_delays(snapshot, way, &ids[2..]));
+        if let Some(atomic) = way.atomic {
+            trials.extend(self.job_worlds(snapshot, &quiet, faults, (way, atomic)));
+        }
         trials
     }
 
     /// Returns the worlds with a late heartbeat or a slow replica, and no fault. Each has one of these
     /// observers or one replica, because a further node would make it many times as large.
     fn with_delays(&self, snapshot: &Cluster, way: &Way, observers: &[NodeId]) -> Vec<Trial> {
+        // If the source loses its last slot, a late heartbeat makes a world of millions of states.
+        let alone = Self { given_before: set_of([]), ..self.clone() };
         let cast = |third: Option<NodeId>| {
-            self.cast(snapshot, &[self.from, self.to].into_iter().chain(third).collect::<Vec<_>>())
+            alone.cast(snapshot, &[self.from, self.to].into_iter().chain(third).collect::<Vec<_>>())
         };
         let thirds = observers.iter().copied().map(Some).chain(observers.is_empty().then_some(None));
         let late = thirds.map(|third| Trial::late_heartbeat(&self.draft(&cast(third), way)));
         let replicas =
             [self.from, self.to].into_iter().filter_map(|master| awaited_replica(snapshot, &master));
-        let slow = replicas.map(|it| Trial::slow_replica(&self.draft(&cast(Some(it.id)), way), it));
+        let slow = replicas
+            .filter(|_| way.atomic.is_none())
+            .map(|it| Trial::slow_replica(&self.draft(&cast(Some(it.id)), way), it));
         late.chain(slow).collect()
     }
 
@@ -275,6 +297,7 @@ impl Pair {
             script: commands.all(way, false),
             again: commands.all(way, true),
             properties: ["S6"].into_iter().chain(PROPERTIES).collect(),
+            goal: way.atomic.map(|_| commands.has_moved()),
             rules: way.rules,
             ..Draft::new(cast, "A slot moves, as slotproof plan was asked.")
         }

@@ -34,8 +34,35 @@ impl Commands<'_> {
             let knows = |n: String| format!("wait {n}.up && {b}.up && {n}.sees({b}).epoch >= {b}.epoch");
             script.extend(masters().map(|id| knows(self.cast.name(&id))));
         }
-        script.extend(self.lines(&recipe.steps(), if again { Attempt::Again } else { Attempt::First }));
+        let attempt = if again { Attempt::Again } else { Attempt::First };
+        let Some(atomic) = way.atomic else {
+            script.extend(self.lines(&recipe.steps(), attempt));
+            return script;
+        };
+        if way.tool == Tool::Slotproof {
+            script.extend(self.lines(&[Step::Wait(atomic.preparation(self.from, self.to))], attempt));
+        }
+        script.push(
+            Script::new(self.slot, &|id| self.cast.name(id), attempt).start(atomic, self.from, self.to),
+        );
         script
+    }
+
+    /// Returns the commands that end a job of Redis. The source stops writes until it is cancelled too,
+    /// which is safe only if the target has not taken the slot.
+    pub(super) fn cancellation(&self) -> Vec<String> {
+        let (from, to) = (self.cast.name(&self.from), self.cast.name(&self.to));
+        vec![
+            format!("{to}: MIGRATION CANCEL ALL"),
+            format!("wait !{to}.claims({})", self.slot),
+            format!("{from}: MIGRATION CANCEL ALL"),
+        ]
+    }
+
+    /// Returns the condition that the slot has moved.
+    pub(super) fn has_moved(&self) -> String {
+        let (from, to) = (self.cast.name(&self.from), self.cast.name(&self.to));
+        format!("{to}.claims({0}) && !{from}.claims({0})", self.slot)
     }
 
     /// Returns the lines of these steps.

@@ -1,0 +1,117 @@
+//! Finds commands that the source of an atomic migration acknowledges and does not send to the target.
+//! No world has such commands, so the counters of the real sources decide. `docs/findings.md` describes
+//! the faults.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use slotproof_model::NodeId;
+use slotproof_model::recipe::Atomic;
+
+use super::report::Notes;
+use super::trial::{Cause, Finding, Harm, Round, Tried};
+use crate::admin::manager::Survey;
+use crate::admin::reshard::Move;
+use crate::admin::reshard::info::Info;
+
+/// A kind of request that is lost while a job runs.
+struct Unforwarded {
+    request: &'static str,
+    /// The migrations that lose it.
+    ways: &'static [Atomic],
+    /// Clients may send it if the source has executed a command of each of these groups.
+    commands: &'static [&'static [&'static str]],
+    /// Its directory in `docs/findings`.
+    page: &'static str,
+}
+
+const UNFORWARDED: [Unforwarded; 2] = [
+    Unforwarded {
+        request: "MSETEX",
+        ways: &[Atomic::Valkey, Atomic::Redis],
+        commands: &[&["msetex"]],
+        page: "msetex-lost",
+    },
+    Unforwarded {
+        request: "a write after a script in a transaction",
+        ways: &[Atomic::Valkey],
+        commands: &[&["multi"], &["eval", "evalsha", "eval_ro", "evalsha_ro", "fcall", "fcall_ro"]],
+        page: "write-after-script",
+    },
+];
+
+/// Returns what the counters of the sources show about these faults.
+///
+/// # Errors
+/// When a source does not answer.
+pub(super) fn check(survey: &mut Survey, moves: &[Move], atomic: Atomic) -> io::Result<Notes> {
+    let mut counters = Vec::new();
+    let mut notes = Notes::default();
+    for source in moves.iter().map(|it| it.from).collect::<BTreeSet<NodeId>>() {
+        let name = survey.called(&source);
+        match Info::ask(survey.peer(&source)?, &["INFO", "commandstats"])? {
+            Ok(info) => counters.push((name, info)),
+            Err(why) => notes.unchecked.push(format!(
+                "whether clients of {name} send writes that an atomic migration loses ({why})"
+            )),
+        }
+    }
+    for fault in UNFORWARDED.iter().filter(|fault| fault.ways.contains(&atomic)) {
+        match counters.iter().find(|(_, info)| fault.may_be_sent(info)) {
+            Some((source, _)) => notes.losses.push(fault.loss(source)),
+            None => notes
+                .not_tried
+                .push(format!("{}, which a job loses (INFO commandstats shows none so far)", fault.request)),
+        }
+    }
+    if atomic == Atomic::Valkey {
+        notes
+            .not_tried
+            .push("clients that use another database than 0, whose writes a job can misplace".into());
+    }
+    Ok(notes)
+}
+
+impl Unforwarded {
+    fn may_be_sent(&self, counters: &Info) -> bool {
+        let was_called = |command: &&str| {
+            counters.field(&format!("cmdstat_{command}")).is_some_and(|line| !line.starts_with("calls=0,"))
+        };
+        self.commands.iter().all(|group| group.iter().any(was_called))
+    }
+
+    /// Describes the loss like the result of a world. It has no scenario and no states.
+    fn loss(&self, source: &str) -> Tried {
+        let Self { request, page, .. } = self;
+        let finding = Finding {
+            harm: Harm::KeyLost,
+            property: "S6".into(),
+            complaint: format!(
+                "INFO commandstats shows that clients of {source} use such commands, and docs/findings/{page} repeats \
+                 the loss on a real server"
+            ),
+            steps: vec![
+                format!("{source} takes the snapshot of the slots"),
+                format!("{source} acknowledges {request}, and does not send it to the target"),
+                format!("the target takes the slots, and {source} deletes their keys"),
+            ],
+        };
+        Tried {
+            fault: format!("a client sends {request} while the job runs"),
+            findings: vec![finding],
+            crashes: 0,
+            one_at_a_time: false,
+            round: Round::Delays,
+            kinds: Vec::new(),
+            cause: Cause::Change,
+            hazard: None,
+            states: 0,
+            complete: true,
+            depth: 0,
+            bounds: Vec::new(),
+            seconds: 0.0,
+            unreplicated_writes_lost: false,
+            scenario: String::new(),
+        }
+    }
+}
