@@ -127,6 +127,7 @@ impl Part for Joiner {
             keys,
             properties: vec!["L1", "L2"],
             outsider: Some(new),
+            switched_off: repeated_meet(snapshot),
             rules: way.rules,
             ..Draft::new(&cast, "A node joins.")
         };
@@ -137,14 +138,26 @@ impl Part for Joiner {
         super::remedy::hardened(snapshot, way).into_iter().collect()
     }
 
+    fn delays_left_out(&self, snapshot: &Cluster, _: &Way) -> Vec<&'static str> {
+        delays_left_out(snapshot)
+    }
+
     fn left_out(&self, _: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
         vec![ELECTIONS]
     }
 }
 
-/// Whether some node sends MEET again to a peer that has forgotten it.
-fn repeats_meet(snapshot: &Cluster) -> bool {
-    snapshot.nodes.iter().any(|n| n.server.all_rules().one_sided_peers_get_meet)
+/// Returns the switch with which Valkey repeats a MEET, if some node has it. That happens only after the
+/// node timeout, and the commands take less time. A world with it is a hundred times as large.
+fn repeated_meet(snapshot: &Cluster) -> Vec<&'static str> {
+    let is_on = snapshot.nodes.iter().any(|n| n.server.all_rules().one_sided_peers_get_meet);
+    is_on.then_some("one_sided_peers_get_meet").into_iter().collect()
+}
+
+fn delays_left_out(snapshot: &Cluster) -> Vec<&'static str> {
+    let meet =
+        "the MEET that Valkey repeats after the node timeout, if only one of two nodes knows the other";
+    ["a slow replica"].into_iter().chain(repeated_meet(snapshot).first().map(|_| meet)).collect()
 }
 
 impl Leaver {
@@ -205,8 +218,7 @@ impl Part for Leaver {
             outsider: Some(leaver.clone()),
             forgotten: vec![leaver],
             options: vec!["blacklist_outlasts_messages = true"],
-            // Valkey repeats a MEET only after the node timeout, and the commands take less time.
-            switched_off: repeats_meet(snapshot).then_some("one_sided_peers_get_meet").into_iter().collect(),
+            switched_off: repeated_meet(snapshot),
             rules: way.rules,
             ..Draft::new(&cast, "A node leaves.")
         };
@@ -218,9 +230,7 @@ impl Part for Leaver {
     }
 
     fn delays_left_out(&self, snapshot: &Cluster, _: &Way) -> Vec<&'static str> {
-        let meet =
-            "a node of Valkey that is not reset within the node timeout, and makes the others know it again";
-        ["a slow replica"].into_iter().chain(repeats_meet(snapshot).then_some(meet)).collect()
+        delays_left_out(snapshot)
     }
 
     fn left_out(&self, _: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
