@@ -26,10 +26,14 @@ for node in A B; do await says "^${id[N]} .* 16383$" $node CLUSTER NODES; done
 stop N
 ask R DEBUG DROP-CLUSTER-PACKET-FILTER -1 >/dev/null
 await says "^${id[N]} .*master,fail " R CLUSTER NODES
-for _ in $(seq 200); do says role:master R INFO replication && break || sleep 0.1; done
+for _ in $(seq 200); do
+    if says role:master R INFO replication; then break; fi
+    sleep 0.1
+done
 
 grep -ho 'Failover election won.*' "$folder/R/log" | sed 's/^/R logs: /'
 ask A CLUSTER INFO | tr -d '\r' | grep -E 'cluster_state|cluster_slots_fail' | sed 's/^/A says: /'
 show R CLUSTER FAILOVER TAKEOVER
+# shellcheck disable=SC2317 # It is called by its name.
 is_orphaned() { grep -q 'Failover election won' "$folder/R/log" && says "^${id[N]} .* 16383$" A CLUSTER NODES; }
 verdict "R is a master without slots, and slot 16383 stays with the dead N" is_orphaned

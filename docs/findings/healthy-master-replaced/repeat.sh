@@ -35,6 +35,7 @@ show A SET '{b}k' new
 
 echo "# R runs again, and reads the FAIL message that has waited for it."
 kill -CONT "${pid[R]}"
+# shellcheck disable=SC2317 # It is called by its name.
 has_answered() { grep -Eq 'Failover auth (granted|denied)' "$folder/B/log"; }
 await has_answered
 grep -Eo "Clear FAIL state for node ${id[A]}|Failover auth (granted|denied)" "$folder/B/log" |
