@@ -73,7 +73,7 @@ impl NodeState {
     ///
     /// - **Source**: none, it is `clusterProcessPingExtensions` of Redis 7.2 and Valkey
     /// - **Switches**: `forget_spreads`, `shard_ids`
-    /// - **Worlds**: `redis8-forget-spreads`, `upgrade-failover`
+    /// - **Worlds**: `redis8-forget-spreads`, `redis8-forget-missed`, `upgrade-failover`
     pub(crate) fn read_extensions(&mut self, sender: &NodeId, told: &Extensions, cx: &mut StepContext<'_>) {
         for id in told.forgotten.iter().filter(|_| cx.config.rules.forget_spreads) {
             if self.index(id).is_some() && *id != self.me && self.myself().master != Some(*id) {

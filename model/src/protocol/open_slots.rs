@@ -24,7 +24,7 @@ impl NodeState {
     ///
     /// - **Source**: none, it is `clusterCommandSetSlot` of Valkey 8.0
     /// - **Switches**: `setslot_is_replicated`
-    /// - **Worlds**: `valkey-target-fails`, `valkey-last-slot`
+    /// - **Worlds**: `valkey-target-fails`, `valkey-last-slot`, `valkey-replica-forgets-slot`
     pub fn step_from_master(
         &mut self,
         config: &Config,

@@ -27,7 +27,8 @@ impl NodeState {
     ///
     /// - **Source**: none, it is a part of `clusterProcessPacket` of Redis 7.4 and Valkey 8.0
     /// - **Switches**: `demotion_is_failover`, `demotion_moves_slots`, `stale_demotions_are_dropped`
-    /// - **Worlds**: `redis8-epoch-goes-back`, `valkey-failover`
+    /// - **Worlds**: `redis8-epoch-goes-back`, `redis8-replica-circle`, `valkey-demotion-dropped`,
+    ///   `valkey-failover`
     pub(crate) fn demotion(&mut self, sender: usize, header: &Header, cx: &mut StepContext<'_>) -> Demotion {
         let (rules, old) = (&cx.config.rules, self.peers[sender].id);
         let in_shard = |id: &NodeId| rules.demotion_is_failover && *id != old && self.in_same_shard(id, &old);
@@ -64,7 +65,7 @@ impl NodeState {
     ///
     /// - **Source**: none, it is a part of `clusterProcessPacket` of Valkey 8.0
     /// - **Switches**: `role_changes_move_replicas`
-    /// - **Worlds**: `valkey-failover`, `valkey-circle`
+    /// - **Worlds**: `replicate-empty-chain`, `valkey-failover`, `valkey-circle`
     pub(crate) fn leave_sub_replica(&mut self, cx: &mut StepContext<'_>) {
         let above = self.myself().master.and_then(|id| self.peer(&id)?.master);
         if let Some(above) = above.filter(|id| cx.config.rules.role_changes_move_replicas && *id != self.me) {
@@ -77,7 +78,7 @@ impl NodeState {
     ///
     /// - **Source**: none, it is a part of `clusterUpdateSlotsConfigWith` of Valkey 8.0
     /// - **Switches**: `shard_follows_its_master`
-    /// - **Worlds**: `valkey-failover`, `valkey-empty-shard`
+    /// - **Worlds**: `failover-empty-target`, `valkey-empty-shard`
     pub(crate) fn leads_my_empty_shard(&self, master: &NodeId, epoch: Epoch) -> bool {
         let me = self.myself();
         me.master != Some(*master) && self.shown_epoch(me) < epoch && self.in_same_shard(master, &me.id)

@@ -71,7 +71,8 @@ impl World {
             return Some(Acknowledgements { may_execute: false, may_time_out: false });
         }
         let command = In::Command(self.command_number(who, operator.at.into()));
-        if operator.repeated == 0 && self.contents.step(s.actor(master), command).refused.is_some() {
+        let is_refused = self.contents.step(s.actor(master), command).refused.is_some();
+        if operator.repeated == 0 && (is_refused || self.listed_replicas(s, master).next().is_none()) {
             return None;
         }
         let mut now = Acknowledgements { may_execute: true, may_time_out: false };
