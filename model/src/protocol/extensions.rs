@@ -59,8 +59,11 @@ impl Extensions {
 }
 
 impl NodeState {
-    /// Returns the extensions of a heartbeat that I send now.
-    pub(crate) fn extensions(&self, rules: &Rules) -> Extensions {
+    /// Returns the extensions of a heartbeat that I send now, to a node that I know or to a stranger.
+    pub(crate) fn extensions(&self, is_known: bool, rules: &Rules) -> Extensions {
+        if !is_known && !rules.extensions_reach_strangers {
+            return Extensions::default();
+        }
         Extensions {
             shard: rules.shard_ids.then(|| self.shard_of(&self.me)),
             forgotten: if rules.forget_spreads { self.blacklist.clone() } else { BTreeSet::new() },
@@ -72,7 +75,7 @@ impl NodeState {
     /// shard of its master.
     ///
     /// - **Source**: none, it is `clusterProcessPingExtensions` of Redis 7.2 and Valkey
-    /// - **Switches**: `forget_spreads`, `shard_ids`
+    /// - **Switches**: `forget_spreads`, `shard_ids`, `extensions_reach_strangers`
     /// - **Worlds**: `redis8-forget-spreads`, `redis8-forget-missed`, `upgrade-failover`
     pub(crate) fn read_extensions(&mut self, sender: &NodeId, told: &Extensions, cx: &mut StepContext<'_>) {
         for id in told.forgotten.iter().filter(|_| cx.config.rules.forget_spreads) {

@@ -187,6 +187,9 @@ switches! {
         /// Heartbeats name the nodes on the blacklist of the sender, and the receiver forgets them too
         /// (redis #10869).
         forget_spreads: off off, changed [redis(7, 2, 0), valkey(7, 2, 5)];
+        /// A node also sends its shard id and its blacklist to a node that it does not know, as after
+        /// CLUSTER RESET (valkey #2310).
+        extensions_reach_strangers: off off, changed [valkey(9, 0, 0)];
         /// Between two nodes with this rule, a published message carries no epochs (valkey #654).
         publish_has_light_header: off off, changed [valkey(8, 0, 0)];
         /// A master executes SETSLOT when all its online replicas have executed it, and answers

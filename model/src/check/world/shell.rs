@@ -67,6 +67,8 @@ pub(crate) struct Shell {
     /// Whether the node is a replica that gets open slots from its master, and has not synchronised
     /// with that master yet.
     pub(crate) awaits_full_sync: bool,
+    /// Whether such a replica has only followed a failover in its shard, and can try a partial one.
+    pub(crate) may_continue: bool,
 }
 
 /// The header and the gossip of a heartbeat, without the fields that no receiver reads.
@@ -437,7 +439,13 @@ impl Contents {
             }
             None => self.facts(actor.state).shell.awaits_full_sync && !matches!(key, In::FullSync(_)),
         };
-        outcome.to = self.intern_with(taken.after, Shell { differing, old_imports, awaits_full_sync });
+        let before = &self.facts(actor.state).shell;
+        let may_continue = awaits_full_sync
+            && (before.may_continue || !before.awaits_full_sync)
+            && !outcome.joins_shard
+            && !matches!(key, In::Restart(_));
+        outcome.to =
+            self.intern_with(taken.after, Shell { differing, old_imports, awaits_full_sync, may_continue });
         outcome.epoch_beyond = self.facts(outcome.to).epoch_beyond;
         outcome
     }
@@ -658,7 +666,8 @@ impl Contents {
             header,
             picks: candidates.filter_map(|id| state.gossip_entry(&id)).collect(),
             always: state.gossip_pfail(rules).collect(),
-            extensions: state.extensions(rules),
+            // A world has one header for all receivers, so only a node without peers knows none of them.
+            extensions: state.extensions(state.peers().len() > 1, rules),
         }
     }
 }

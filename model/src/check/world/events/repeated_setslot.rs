@@ -5,13 +5,13 @@
 //! begun to follow it. A replica that repeats a command has all earlier writes of its master. If its
 //! acknowledgement does not arrive, the master refuses the command, and the replica keeps the result.
 //!
-//! A partial synchronisation counts as a full one here: it brings the open slots of the master, and
-//! not the commands that the replica has missed.
+//! A full synchronisation brings the open slots of the master. A partial one brings none, and here it
+//! does not bring the commands that the replica has missed either.
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::ScriptStep;
 use crate::check::world::shell::In;
-use crate::check::world::state::{OperatorPhase, Rest, WorldState};
+use crate::check::world::state::{KeyCell, Label, OperatorPhase, Rest, WorldState};
 use crate::check::world::store::data::Link;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, Step, World};
@@ -104,11 +104,23 @@ impl World {
         Some(now)
     }
 
-    /// Returns the input that gives a replica the open slots of its master, if it waits for them.
+    /// Returns the input that ends the synchronisation of a replica, if it waits for one. After a failover
+    /// in its shard that is a partial one, unless the replica has a write that its master lacks.
     pub(crate) fn full_sync(&self, s: &Rest, replica: usize) -> Option<In> {
         let facts = self.contents.facts(s.nodes[replica].state);
         let master = facts.replica_of.filter(|_| facts.shell.awaits_full_sync)?;
-        Some(In::FullSync(self.contents.own_slots_of(s.nodes[usize::from(master)].state)))
+        let slots = self.contents.own_slots_of(s.nodes[usize::from(master)].state);
+        let is_ahead = |key: &KeyCell| {
+            let (own, masters) = (key.memory[replica], key.memory[usize::from(master)]);
+            own != masters && (matches!(own, Label::Latest | Label::Foreign) || masters == Label::Old)
+        };
+        if !facts.shell.may_continue || s.keys.iter().any(is_ahead) {
+            return Some(In::FullSync(slots));
+        }
+        let mut closed = self.contents.own_slots.get(slots).clone();
+        closed.migrating.clear();
+        closed.importing.clear();
+        Some(In::FullSync(self.contents.own_slots.id(closed)))
     }
 
     /// Finds the step in which a replica with a stream reads the open slots of its master.
