@@ -39,12 +39,12 @@ impl NodeState {
     /// Opens the slots that are open at my master. My other open slots stay open, and nothing is saved.
     pub(crate) fn open_slots_of_full_sync(&mut self, told: &OwnSlots) {
         for (&slot, &target) in &told.migrating {
-            if self.index(&target).is_some() {
+            if slot.index() < self.owners.len() && self.index(&target).is_some() {
                 self.set_migrating(slot, Some(target));
             }
         }
         for (&slot, &source) in &told.importing {
-            if self.index(&source).is_some() {
+            if slot.index() < self.owners.len() && self.index(&source).is_some() {
                 self.set_importing(slot, Some(source));
             }
         }
