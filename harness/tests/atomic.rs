@@ -13,13 +13,11 @@ use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Cluster, Node, Process, Program, signal};
 use slotproof::lab::tools::{Output, run};
 
-use crate::support::{LIMIT, checked, done, redis_8, refused, says, slotproof, tool, valkey};
+use crate::support::{LIMIT, done, redis_8, refused, says, slotproof, tool, valkey};
 
 /// The risks that each cluster of a test has.
 const RISKS: &str =
     "master-without-replica,shard-on-one-host,majority-on-one-host,known-bug,master-not-replaceable";
-/// A held Redis source waits 50 ms for each of these keys.
-const KEYS: usize = 5000;
 
 fn slotproof_says(words: &[&str]) -> io::Result<Output> {
     run(&tool().to_string_lossy(), words, "", LIMIT)
@@ -40,19 +38,21 @@ fn key(n: usize) -> String {
 struct Move {
     cluster: Cluster,
     is_valkey: bool,
+    /// The number of keys at the start. A held Redis source waits 50 ms for each of them.
+    keys: usize,
     from: String,
     to: String,
 }
 
 impl Move {
-    fn new(program: &Program, is_valkey: bool) -> io::Result<Self> {
+    fn new(program: &Program, is_valkey: bool, keys: usize) -> io::Result<Self> {
         let options = ["--enable-debug-command", "yes", "--repl-timeout", "600"];
         let cluster = Cluster::start(3, program, &options, false)?;
         cluster.form(3)?;
-        let pairs: Vec<String> = (0..KEYS).map(|n| format!("{} first", key(n))).collect();
+        let pairs: Vec<String> = (0..keys).map(|n| format!("{} first", key(n))).collect();
         cluster.nodes[0].ask(&format!("MSET {}", pairs.join(" ")))?;
         let (from, to) = (cluster.nodes[0].address(), cluster.nodes[1].address());
-        Ok(Self { cluster, is_valkey, from, to })
+        Ok(Self { cluster, is_valkey, keys, from, to })
     }
 
     fn source(&self) -> &Node {
@@ -107,7 +107,8 @@ impl Move {
     #[track_caller]
     fn keys_are_at(&self, node: usize, keys: usize) -> io::Result<()> {
         assert_eq!(self.cluster.nodes[node].ask("DBSIZE")?, Value::Int(keys as i64));
-        checked(&self.cluster, keys)
+        says(&done(&["check", &self.from])?, &[&format!("[OK] {keys} keys in")]);
+        Ok(())
     }
 }
 
@@ -149,7 +150,7 @@ fn a_job_is_cancelled_and_found(it: &Move) -> io::Result<()> {
     assert!(status == Some(0) && job["status"] == "running" && job["target"] == *it.to, "{json}");
     assert!(job["slots"][0][1] == 0 && json["migrations"][1].is_null(), "{json}");
     says(&done(&["check", &it.from])?, &["[OK] The job "]);
-    says(&done(&["fix", &it.from, "--yes"])?, &["Nothing was changed"]);
+    says(&done(&["fix", &it.from, "--yes"])?, &["No slot needs a repair"]);
     for change in [&["fix"][..], &["reshard", "--from", &it.from, "--to", &it.to]] {
         let out = slotproof_says(&[&["plan", &it.from], change].concat())?;
         assert!(out.status.code() == Some(2) && out.stderr.contains("is under way"), "{}", out.text());
@@ -157,7 +158,7 @@ fn a_job_is_cancelled_and_found(it: &Move) -> io::Result<()> {
     let said = it.begin(it.held())?.interrupt()?;
     assert!(said.contains("goes on, because this run has not started it"), "{said}");
     done(&["fix", &it.from, "--yes", "--take-back"])?;
-    it.keys_are_at(0, KEYS)
+    it.keys_are_at(0, it.keys)
 }
 
 /// Moves slot 0 while a client writes new keys to it. Each acknowledged key must arrive.
@@ -165,7 +166,7 @@ fn moves_while_a_client_writes(it: &Move, work: impl FnOnce() -> io::Result<()>)
     let (mut client, stop) = (Client::new(std::slice::from_ref(&it.from))?, AtomicBool::new(false));
     let keys = std::thread::scope(|scope| {
         let writer = scope.spawn(|| -> io::Result<usize> {
-            let mut keys = KEYS;
+            let mut keys = it.keys;
             while !stop.load(Ordering::Relaxed) {
                 client.call(key(0).as_bytes(), &["SET", &key(keys), "later"]).done()?.ok()?;
                 keys += 1;
@@ -187,7 +188,7 @@ fn moves_while_a_client_writes(it: &Move, work: impl FnOnce() -> io::Result<()>)
 #[test]
 #[ignore = "needs Valkey 9.1"]
 fn jobs_of_valkey_are_cancelled_found_and_finished() -> io::Result<()> {
-    let it = Move::new(&valkey(), true)?;
+    let it = Move::new(&valkey(), true, 20)?;
     a_job_is_cancelled_and_found(&it)?;
     refused(&it.words(&["--stall-time", "1s"]), "has made no progress for 1s");
 
@@ -215,7 +216,7 @@ fn jobs_of_valkey_are_cancelled_found_and_finished() -> io::Result<()> {
 #[test]
 #[ignore = "needs Redis 8.8"]
 fn jobs_of_redis_8_are_cancelled_found_and_finished() -> io::Result<()> {
-    let it = Move::new(&redis_8(), false)?;
+    let it = Move::new(&redis_8(), false, 5000)?;
     a_job_is_cancelled_and_found(&it)?;
     it.hold(false)?;
 
@@ -232,7 +233,7 @@ fn jobs_of_redis_8_are_cancelled_found_and_finished() -> io::Result<()> {
 #[test]
 #[ignore = "needs Valkey 9.1"]
 fn no_job_is_cancelled_after_its_grant() -> io::Result<()> {
-    let it = Move::new(&valkey(), true)?;
+    let it = Move::new(&valkey(), true, 20)?;
     it.source().ask("CONFIG SET cluster-manual-failover-timeout 300000")?;
     it.cluster.nodes[1].ask("DEBUG SLOTMIGRATION PREVENT-FAILOVER 1")?;
     let mut running = it.begin(": handing over the slots")?;
@@ -241,7 +242,7 @@ fn no_job_is_cancelled_after_its_grant() -> io::Result<()> {
     it.cluster.nodes[1].ask("DEBUG SLOTMIGRATION PREVENT-FAILOVER 0")?;
     let (status, said) = running.end()?;
     assert_eq!(status, Some(0), "{said}");
-    assert_eq!(it.cluster.nodes[1].ask("DBSIZE")?, Value::Int(KEYS as i64));
+    assert_eq!(it.cluster.nodes[1].ask("DBSIZE")?, Value::Int(it.keys as i64));
 
     // Someone else does cancel after the grant.
     it.cluster.nodes[1].ask("DEBUG SLOTMIGRATION PREVENT-FAILOVER 1")?;
@@ -265,7 +266,7 @@ fn states(node: &Node) -> io::Result<Vec<String>> {
 #[test]
 #[ignore = "needs Valkey 9.1"]
 fn what_a_job_of_valkey_needs_is_checked_first() -> io::Result<()> {
-    let it = Move::new(&valkey(), true)?;
+    let it = Move::new(&valkey(), true, 20)?;
     let target = &it.cluster.nodes[1];
     for (node, right) in [(it.source(), "cluster|migrateslots"), (target, "cluster|syncslots")] {
         node.ask(&format!("ACL SETUSER default -{right}"))?;
@@ -276,7 +277,7 @@ fn what_a_job_of_valkey_needs_is_checked_first() -> io::Result<()> {
     let mut client = target.connect()?;
     client.ask(&["CLUSTER", "SETSLOT", "0", "IMPORTING", &it.source().id()?])?;
     client.ask(&["ASKING"])?;
-    client.ask(&["SET", &key(KEYS), "old"])?;
+    client.ask(&["SET", &key(it.keys), "old"])?;
     client.ask(&["CLUSTER", "SETSLOT", "0", "STABLE"])?;
     refused(&it.words(&[]), "holds old keys of these slots");
     assert_eq!(states(it.source())?, [""; 0], "no job was started");
@@ -294,7 +295,8 @@ fn the_move_goes_on_with_the_replica_of_a_master_that_ends() -> io::Result<()> {
     }
     for (program, is_valkey) in [(valkey(), true), (redis_8(), false)] {
         for ends in [0, 1] {
-            let mut it = Move::new(&program, is_valkey)?;
+            // The child of a killed Redis source goes on until it has sent all keys.
+            let mut it = Move::new(&program, is_valkey, 300)?;
             it.cluster.add(&program)?;
             it.cluster.meet()?;
             it.cluster.nodes[ends].ask("CONFIG SET repl-diskless-sync-delay 0")?;
@@ -315,7 +317,7 @@ fn the_move_goes_on_with_the_replica_of_a_master_that_ends() -> io::Result<()> {
             assert_eq!(status, Some(0), "{said}");
             assert_eq!(
                 it.cluster.nodes[if ends == 0 { 1 } else { 3 }].ask("DBSIZE")?,
-                Value::Int(KEYS as i64)
+                Value::Int(it.keys as i64)
             );
         }
     }
@@ -327,7 +329,7 @@ fn an_atomic_migration_is_refused_where_it_is_not_possible() -> io::Result<()> {
     let cluster = Cluster::start(3, &slotproof(), &[], false)?;
     cluster.form(3)?;
     let (from, to) = (cluster.nodes[0].address(), cluster.nodes[1].address());
-    let it = Move { cluster, is_valkey: false, from, to };
+    let it = Move { cluster, is_valkey: false, keys: 0, from, to };
     refused(&it.words(&["--migration", "atomic"]), "atomic migration");
     refused(&it.words(&["--migration", "atomic", "--pipeline", "5"]), "are options of MIGRATE");
     assert!(!done(&it.words(&[]))?.stdout.contains("job"));

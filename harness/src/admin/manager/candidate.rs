@@ -39,8 +39,11 @@ impl Candidate {
     /// # Errors
     /// When the connection fails.
     pub(super) fn ask(peer: &mut Peer) -> io::Result<Self> {
-        match Info::ask(peer, &["INFO"])? {
-            Ok(info) => Self::with(peer, &info),
+        match Info::ask(peer, &["INFO", "replication"])? {
+            Ok(info) => {
+                let server = Info::ask(peer, &["INFO", "server"])?.unwrap_or_default();
+                Ok(Self { replaces_slotless: replaces_slotless(peer, &server)?, ..Self::with(peer, &info)? })
+            }
             Err(why) => Ok(Self { unknown: Some(why), ..Self::default() }),
         }
     }
@@ -50,11 +53,7 @@ impl Candidate {
         let unapplied = info.sentence("slave_unapplied_write").filter(|text| !text.is_empty());
         let unapplied = unapplied.map(|text| format!("it could not apply a write of its master: {text}"));
         let mut it = Self { unapplied, ..Self::default() };
-        let rules = match info.field("slotproof_version") {
-            Some(_) => peer.directive("cluster-rules")?.as_deref().and_then(Rules::named),
-            None => info.version().map(|(product, version)| Rules::of(product, version).rules),
-        };
-        it.replaces_slotless = rules.is_some_and(|rules| rules.slotless_masters_are_replaced);
+        it.replaces_slotless = replaces_slotless(peer, info)?;
         if let Some(silent) = info.field("master_link_down_since_seconds") {
             match validity(peer)? {
                 Ok(validity) => it.outdated = outdated(validity, silent.parse().ok()),
@@ -87,6 +86,15 @@ impl Candidate {
             .as_ref()
             .map(|why| format!("it is not known whether its data allows an election ({why})"))
     }
+}
+
+/// Whether a replica with these fields of INFO is known to replace a master without slots.
+fn replaces_slotless(peer: &mut Peer, info: &Info) -> io::Result<bool> {
+    let rules = match info.field("slotproof_version") {
+        Some(_) => peer.directive("cluster-rules")?.as_deref().and_then(Rules::named),
+        None => info.version().map(|(product, version)| Rules::of(product, version).rules),
+    };
+    Ok(rules.is_some_and(|rules| rules.slotless_masters_are_replaced))
 }
 
 fn validity(peer: &mut Peer) -> io::Result<Told<Validity>> {

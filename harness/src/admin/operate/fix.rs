@@ -200,7 +200,7 @@ fn only_check(
     {
         jobs.refuse(survey, |_| true).map_err(|e| failed(format!("no slot was repaired, because {e}")))?;
     }
-    console.say(format_args!("[OK] Nothing was changed: the jobs that are under way go on."));
+    console.say(format_args!("[OK] No slot needs a repair. The jobs that are under way go on."));
     survey.all_answer()
 }
 
