@@ -126,17 +126,19 @@ fn masters_that_differ_do_not_stand_for_one_another() -> io::Result<()> {
     Ok(())
 }
 
-/// The source gives its last slot away, so the directive decides whether it follows the target.
+/// The directive decides whether clients can write after another master has ended.
 #[test]
 fn a_directive_that_is_not_shown_is_tried_with_both_values() -> io::Result<()> {
     let states = |value: Option<&'static str>| {
         let entry = masters(&[REDIS; 3], move |_, request| {
-            (request == "CONFIG GET cluster-allow-replica-migration")
+            (request == "CONFIG GET cluster-require-full-coverage")
                 .then(|| value.map_or("-NOPERM no\r\n".into(), directive))
         })?;
-        let (json, _) = planned(&entry, &["--crashes", "0", "--slots", "5461"])?;
-        assert_eq!(json["warnings"].to_string().contains("allow-replica-migration"), value.is_none());
-        Ok::<_, io::Error>(json["trials"][0]["states"].as_u64().expect("a number"))
+        let (json, _) = planned(&entry, &[])?;
+        assert_eq!(json["warnings"].to_string().contains("require-full-coverage"), value.is_none());
+        let is_death = |it: &&Json| it["fault"] == "another master ends for good, and is not replaced";
+        let world = json["trials"].as_array().and_then(|all| all.iter().find(is_death));
+        Ok::<_, io::Error>(world.and_then(|it| it["states"].as_u64()).expect("a number"))
     };
     let (yes, no) = (states(Some("yes"))?, states(Some("no"))?);
     assert_ne!(yes, no);

@@ -349,16 +349,16 @@ fn a_loss_by_two_crashes_is_laid_to_the_change_only_if_it_needs_the_change() {
     }
 }
 
-/// A master without slots does not vote, and no replica replaces it. Keeping the replica from a failover
-/// does not bring the keys back, so it is no advice, and does not change the verdict.
+/// Keys that have moved to a new master survive its end only if its replica may replace it without slots.
 #[test]
-fn a_new_master_is_not_replaced_before_it_has_a_slot() {
-    let mut snapshot = cluster(&[(0..300, 1), (0..0, 4), (300..600, 2), (600..900, 3)], &[1], "hardened");
-    for no_failover in [false, true] {
-        snapshot.nodes[4].no_failover = no_failover;
-        let answer = planned(&snapshot, 10, By::Slotproof, ONE_CRASH);
-        assert!(answer.with_faults == Harm::Unreachable && answer.remedies.is_empty(), "{answer}");
-        assert!(answer.to_string().contains("replaces it only if it has a slot by then: "), "{answer}");
+fn a_new_master_is_replaced_before_it_has_a_slot_if_the_rules_allow_it() {
+    for (rules, is_replaced) in [("hardened", true), ("redis_7_0", false)] {
+        let snapshot = cluster(&[(0..300, 1), (0..0, 4), (300..600, 2), (600..900, 3)], &[1], rules);
+        let mut worlds = pair(&snapshot, 10).trials(&snapshot, ONE_CRASH, &Way::default());
+        worlds.retain(|it| it.round == Round::First && it.fault.contains("ends for good while keys move"));
+        let (fault, harm, _) = verdict(&explored(&worlds)[0]);
+        assert_eq!(fault.ends_with("only if it has a slot by then"), !is_replaced, "{fault}");
+        assert_eq!(harm < Harm::Unreachable, is_replaced, "{rules}: {harm:?}");
     }
 }
 
