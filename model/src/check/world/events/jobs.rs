@@ -149,20 +149,29 @@ impl World {
         s.runs(here) && self.open_both(s, here, there)
     }
 
+    /// A node that postpones the commands of a connection still reads its socket. So it notices the
+    /// close before it has executed them, and they are lost.
     fn can_hear_close(&self, s: &Rest, connection: &Connection, end: usize) -> bool {
-        connection.is_gone_for(end) && self.is_reachable(s, connection, end)
+        let is_closed = connection.ends[1 - end].state == EndState::Closed;
+        (connection.is_gone_for(end) || is_closed && self.postpones(s, connection, end))
+            && self.is_reachable(s, connection, end)
     }
 
     fn can_read(&self, s: &Rest, connection: &Connection, end: usize) -> bool {
+        !connection.ends[end].inbox.is_empty()
+            && self.is_reachable(s, connection, end)
+            && !self.postpones(s, connection, end)
+    }
+
+    /// Returns whether the next item for one end belongs to an import, and waits for the end of a pause.
+    fn postpones(&self, s: &Rest, connection: &Connection, end: usize) -> bool {
         let here = &connection.ends[end];
         let state = &self.contents.facts(s.nodes[usize::from(here.node)].state).state;
-        let is_import = || match here.state {
-            EndState::Pending => matches!(here.inbox[0], Item::Message(Message::Establish { .. })),
+        let is_import = |next: &Item| match here.state {
+            EndState::Pending => matches!(next, Item::Message(Message::Establish { .. })),
             _ => state.job(&connection.job).is_some_and(|job| job.role == Role::Target),
         };
-        !here.inbox.is_empty()
-            && self.is_reachable(s, connection, end)
-            && (state.reads_imports() || !is_import())
+        !state.reads_imports() && here.inbox.first().is_some_and(is_import)
     }
 
     fn delivers(&self, s: &Rest, connection: u8, end: u8, steps: &mut Events<'_>) {
