@@ -289,6 +289,12 @@ impl Node {
         Ok(())
     }
 
+    /// Returns what its latest process has written to its log.
+    pub(crate) fn log(&self) -> io::Result<String> {
+        Ok(String::from_utf8_lossy(&std::fs::read(self.dir.join(format!("log-{}", self.lives)))?)
+            .into_owned())
+    }
+
     /// Returns its address, `127.0.0.1:port`.
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)

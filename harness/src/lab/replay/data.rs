@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
+use super::jobs::Gate;
 use super::lock;
 use crate::lab::proxy::{Proxy, Unit, cut, dial};
 
@@ -18,6 +19,8 @@ pub(super) struct DataLines {
     nodes: usize,
     proxies: Vec<Proxy>,
     state: Arc<Mutex<State>>,
+    /// In a world with jobs, it takes over all connections.
+    pub(super) gate: Option<Gate>,
 }
 
 #[derive(Debug)]
@@ -49,7 +52,7 @@ struct Connection {
 
 impl DataLines {
     /// Creates the lines between nodes that listen at these ports. No stream flows yet.
-    pub(super) fn new(ports: Vec<u16>) -> io::Result<Self> {
+    pub(super) fn new(ports: Vec<u16>, gate: Option<Gate>) -> io::Result<Self> {
         let nodes = ports.len();
         let state = Arc::new(Mutex::new(State {
             ports,
@@ -60,12 +63,12 @@ impl DataLines {
             next_number: 0,
         }));
         let proxy = |line: usize| {
-            let state = Arc::clone(&state);
+            let (state, gate) = (Arc::clone(&state), gate.clone());
             // If the node at the end is down, the connection is closed.
-            Ok(Proxy::listen()?.serve(move |near| drop(accepted(&state, near, line))))
+            Ok(Proxy::listen()?.serve(move |near| drop(accepted(&state, gate.as_ref(), near, line))))
         };
         let proxies = (0..nodes * nodes).map(proxy).collect::<io::Result<_>>()?;
-        Ok(Self { nodes, proxies, state })
+        Ok(Self { nodes, proxies, state, gate })
     }
 
     /// Returns the port at which a node reaches the client port of another one.
@@ -87,6 +90,7 @@ impl DataLines {
 
     /// Lets a replica get the stream of its master, or holds the stream back.
     pub(super) fn let_flow(&self, replica: usize, master: usize, flows: bool) {
+        self.gate.iter().for_each(|gate| gate.let_flow(replica, master, flows));
         let mut state = lock(&self.state);
         state.flows[replica * self.nodes + master] = flows;
         state.pass_on();
@@ -111,6 +115,7 @@ impl Drop for DataLines {
     fn drop(&mut self) {
         self.proxies.clear();
         lock(&self.state).connections.clear();
+        self.gate.iter().for_each(Gate::close_all);
     }
 }
 
@@ -135,9 +140,13 @@ impl State {
     }
 }
 
-fn accepted(shared: &Arc<Mutex<State>>, near: TcpStream, line: usize) -> io::Result<()> {
+fn accepted(shared: &Arc<Mutex<State>>, gate: Option<&Gate>, near: TcpStream, line: usize) -> io::Result<()> {
     let mut state = lock(shared);
     let (from, to, number) = (line / state.ports.len(), state.leads_to[line], state.next_number);
+    if let Some(gate) = gate {
+        gate.accept(near, from, to, state.ports[to]);
+        return Ok(());
+    }
     let far = dial(state.ports[to])?;
     let ends = [(near.try_clone()?, Vec::new()), (far.try_clone()?, Vec::new())];
     state.next_number += 1;

@@ -10,6 +10,7 @@ mod bus;
 mod courier;
 mod data;
 mod frame;
+mod jobs;
 mod keys;
 mod lines;
 mod people;
@@ -202,6 +203,11 @@ pub fn live_on(
             Err(e) => Trouble::from(e).at(0),
         };
     }
+    if world.has_jobs()
+        && !(0..world.scenario().nodes.len()).all(|n| servers.of_node(world.scenario(), n).is_some())
+    {
+        return Trouble::Impossible("a Slotproof node has no atomic migration".into()).at(0);
+    }
     let mut numbered = (1..).zip(&path.steps);
     let obstacle = |step: &PathStep<World>| match servers.hold_streams_of(world.scenario()) {
         true => world.cannot_replay_with_held_streams(&step.action, &step.state),
@@ -210,19 +216,29 @@ pub fn live_on(
     if let Some((step, why)) = numbered.find_map(|(n, step)| Some((n, obstacle(step)?))) {
         return Verdict::Impossible { step, why };
     }
-    let mut player = match Player::start_nodes(world, path, servers) {
-        Ok(player) => player,
-        Err(trouble) => return trouble.at(0),
-    };
-    tell("     0  the nodes run, and show what the story begins with");
-    let mut verdict = play(&mut player, told, tell);
-    if is_walk && verdict.is_same() {
-        verdict = player.stands_still().map_or_else(|trouble| trouble.at(told.steps.len() + 1), |()| verdict);
+    let mut stretches = jobs::STRETCHES.into_iter().peekable();
+    loop {
+        let mut player = match Player::start_nodes(world, path, servers) {
+            Ok(player) => player,
+            Err(trouble) => return trouble.at(0),
+        };
+        player.jobs.timers.stretch = stretches.next().unwrap_or(1);
+        tell("     0  the nodes run, and show what the story begins with");
+        let mut verdict = play(&mut player, told, tell);
+        if is_walk && verdict.is_same() {
+            verdict =
+                player.stands_still().map_or_else(|trouble| trouble.at(told.steps.len() + 1), |()| verdict);
+        }
+        if !verdict.is_same() && player.jobs.timers.may_be_early() && stretches.peek().is_some() {
+            tell(&format!("        {verdict}"));
+            tell("        a timer of a job may have run out before its step, so the replay begins again");
+            continue;
+        }
+        for (node, line) in player.views() {
+            tell(&format!("        {node}: {line}"));
+        }
+        return verdict;
     }
-    for (node, line) in player.views() {
-        tell(&format!("        {node}: {line}"));
-    }
-    verdict
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -11,6 +11,7 @@ use slotproof_model::{NodeId, Saved, Slot, Timer};
 use super::bus::{kind_name, names_only};
 use super::courier::Courier;
 use super::frame::Frame;
+use super::jobs::Jobs;
 use super::reading::{comparable, parse, without_open_slots_of_replica};
 use super::replicas::SetSlot;
 use super::server::Servers;
@@ -33,6 +34,7 @@ pub(super) struct Player<'a> {
     pub(super) parked: Vec<(Letter, Frame)>,
     pub(super) couriers: Vec<Courier>,
     pub(super) waiting: Vec<SetSlot>,
+    pub(super) jobs: Jobs,
     /// All contents of each node's nodes.conf so far, each with the step after which it was read.
     pub(super) files: Vec<Vec<(usize, Saved, String)>>,
     /// For each node, whether a power failure has ended it.
@@ -61,6 +63,7 @@ impl<'a> Player<'a> {
         let nodes = world.scenario().nodes.len();
         let mut player = Self {
             stage: Stage::start(world, &path.start, &deeds, servers)?,
+            jobs: Jobs::of(world, path, &states),
             states,
             steps: path.actions(),
             deeds,
@@ -94,12 +97,13 @@ impl<'a> Player<'a> {
         let hurried = time::forgives(self, n)?;
         time::allow_prompt_election(self, n)?;
         let ends = |node: usize| self.stage.has_ended(self.states[n + 1], node);
-        let is_fatal = matches!(&deed, Deed::Hears { to, .. } if ends(*to));
+        let is_fatal = matches!(&deed, Deed::Hears { to, .. } if ends(*to)) || self.jobs.abort(n).is_some();
         match self.act(n, &deed) {
             // The node may end before it answers. The look at the nodes below shows whether it has ended.
             Err(Trouble::Differs(_)) if is_fatal => {}
             done => done?,
         }
+        self.follow_jobs(n)?;
         // Steps that follow by themselves may have happened already.
         let later = (n + 1..self.deeds.len()).take_while(|&next| self.follows(next)).count();
         let letters = self.stage.world.letters(self.states[n + 1 + later]);
@@ -125,7 +129,7 @@ impl<'a> Player<'a> {
         self.remember_files(n + 1);
         time::after_promotion(self, n)?;
         time::after_new_plans(self, n)?;
-        if self.deeds.get(n + 1).is_some() && later == 0 && !is_eager {
+        if self.deeds.get(n + 1).is_some() && later == 0 && !is_eager && !self.stage.world.has_jobs() {
             self.stage.keep_replicas_in_step(self.states[n + 1], &self.waiting)?;
         }
         self.mend_streams(n)?;
@@ -257,7 +261,7 @@ impl<'a> Player<'a> {
         match self.deeds[n] {
             Deed::Copies { .. } => self.stage.data.is_none(),
             _ if self.stage.world.data_deed(&self.steps[n]).is_some() => false,
-            Deed::HasAllData { .. } | Deed::Nothing => true,
+            Deed::HasAllData { .. } | Deed::Nothing => self.jobs.deed(n).is_none(),
             _ => false,
         }
     }
@@ -349,6 +353,9 @@ impl<'a> Player<'a> {
     }
 
     fn act(&mut self, n: usize, deed: &Deed) -> Result<(), Trouble> {
+        if self.act_for_jobs(n)? {
+            return Ok(());
+        }
         match deed {
             Deed::Hears { from, to, reply, gossip } => {
                 let message = self.heartbeat(n, *from, *to, *reply, gossip)?;

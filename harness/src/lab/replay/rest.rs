@@ -48,6 +48,7 @@ impl Player<'_> {
         let end = self.states.len() - 1;
         let running: Vec<usize> =
             (0..self.stage.ids.len()).filter(|&n| self.stage.world.is_up(self.states[end], n)).collect();
+        self.free_jobs()?;
         self.let_messages_flow();
         // This must come after all nodes have heard each other: with a short node timeout they
         // would otherwise suspect each other and close their connections.
@@ -81,6 +82,7 @@ impl Player<'_> {
                 time::allow_failover(self, node)?;
             }
         }
+        self.free_jobs()?;
         self.let_messages_flow();
         self.stage.look(&self.states[end..], PATIENCE)
     }

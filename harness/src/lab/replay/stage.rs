@@ -13,6 +13,7 @@ use slotproof_model::{Address, Body, Flags, Heartbeat, NoStamps, NodeId, Saved, 
 use super::bus::Bus;
 use super::data::DataLines;
 use super::frame::Frame;
+use super::jobs::Gate;
 use super::reading::{self, Names, key_name};
 use super::server::{Server, Servers};
 use super::storage::data_files;
@@ -46,6 +47,8 @@ pub(super) struct Stage<'a> {
     pub(super) ids: Vec<NodeId>,
     /// The connection on which each node is read.
     readers: RefCell<Vec<Option<Connection>>>,
+    /// The nodes whose cron is held, so that their failed imports do not start again.
+    pub(super) held_crons: RefCell<Vec<usize>>,
     /// The real names of the keys.
     pub(super) keys: Vec<String>,
     /// The digest of the latest value of each key.
@@ -132,12 +135,24 @@ impl<'a> Stage<'a> {
             cluster.add_stopped(&all.program(scenario, node)?)?;
         }
         let ids: Vec<NodeId> = world.node_states(start).iter().map(|(state, _)| state.me()).collect();
-        let data = holds_data.then(|| DataLines::new(cluster.nodes.iter().map(|n| n.port).collect()));
+        let gate = world.has_jobs().then(Gate::default);
+        let data = holds_data.then(|| DataLines::new(cluster.nodes.iter().map(|n| n.port).collect(), gate));
         let data = data.transpose()?;
         let bus = Bus::new(ids.clone(), cluster.nodes.iter().map(Node::bus_port).collect(), data.as_ref())?;
         let keys: Vec<String> = scenario.keys.iter().map(|k| key_name(&k.name, k.slot)).collect();
         let (latest, readers) = (vec![None; keys.len()], RefCell::new(nodes.map(|_| None).collect()));
-        Ok(Self { world, cluster, servers, bus, data, ids, readers, keys, latest })
+        Ok(Self {
+            world,
+            cluster,
+            servers,
+            bus,
+            data,
+            ids,
+            readers,
+            held_crons: RefCell::default(),
+            keys,
+            latest,
+        })
     }
 
     /// Starts a node that is to be in this state.
@@ -179,7 +194,7 @@ impl<'a> Stage<'a> {
         if self.is_valkey_since(node, 8, 1) && !ends {
             self.cluster.nodes[node].set("cluster-manual-failover-timeout", CALM)?;
         }
-        Ok(())
+        self.configure_jobs(node)
     }
 
     /// Whether a node runs Valkey in this version or a later one.
@@ -229,6 +244,9 @@ impl<'a> Stage<'a> {
 
     /// Returns a new PING of a node.
     pub(super) fn ping(&self, from: usize, to: usize) -> Result<Frame, Trouble> {
+        if self.is_cron_held(from) {
+            return Ok(self.ping_without_cron(from)?);
+        }
         if self.has_shard_ids(from) {
             self.bus.greet(from, &[to]);
         }
@@ -274,7 +292,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Sends requests that only read, in one round trip, on a connection that stays open.
-    fn query(&self, node: usize, requests: &[&[&str]]) -> io::Result<Vec<Value>> {
+    pub(super) fn query(&self, node: usize, requests: &[&[&str]]) -> io::Result<Vec<Value>> {
         let ask = |mut connection: Connection| {
             requests.iter().for_each(|words| connection.push(words));
             connection.flush()?;

@@ -1,9 +1,10 @@
 //! Says which steps a random walk may take: those that a replay can force.
 
-use slotproof_model::check::world::{Deed, Step, World, WorldState};
+use slotproof_model::check::world::{Deed, JobDeed, JobItem, Step, World, WorldState};
 use slotproof_model::{ElectionStage, ManualFailover, Timer};
 
 use crate::lab::replay::bus::kind_name;
+use crate::lab::replay::jobs::needs_cron;
 
 /// What a step is for a walk.
 pub(super) enum Rating {
@@ -32,6 +33,12 @@ pub(super) fn rate(world: &World, from: &WorldState, step: &Step) -> Rating {
             || matches!(deed, Deed::Timer { timer: Timer::RejoinDelay, .. });
     if is_slow && has_manual_failover(world, from) {
         return LeftOut("a step that takes seconds, during a manual failover".into());
+    }
+    if needs_cron(world, from, &deed).is_some() {
+        return LeftOut("a timer of a node whose failed import waits for its retry".into());
+    }
+    if let Some(deed) = world.job_deed(from, step) {
+        return rate_job(&deed, has_manual_failover(world, from));
     }
     let nodes = world.node_states(from);
     let is_master = |id| nodes.iter().any(|(it, _)| it.me() == id && it.myself().is_master());
@@ -91,6 +98,29 @@ pub(super) fn rate(world: &World, from: &WorldState, step: &Step) -> Rating {
         Deed::Disk { .. } => LeftOut("a full disk, with which Redis and Valkey end".into()),
         Deed::SentOn { to: None, .. } | Deed::Nothing => Free("nothing that a node notices"),
     }
+}
+
+fn rate_job(deed: &JobDeed, has_manual_failover: bool) -> Rating {
+    Rating::Free(match deed {
+        JobDeed::PauseEnds { .. } | JobDeed::Retries { .. } | JobDeed::Syncs { .. }
+            if has_manual_failover =>
+        {
+            return Rating::LeftOut("a step that takes seconds, during a manual failover".into());
+        }
+        JobDeed::Command { refused: None, .. } => "a command starts or cancels a job",
+        JobDeed::Command { .. } => "a command is refused",
+        JobDeed::Delivers { stalls: true, .. } => "a source stalls in its pause",
+        JobDeed::Delivers { item: JobItem::Key { .. }, .. } => "a key of a job arrives",
+        JobDeed::Delivers { .. } => "a message of a job arrives",
+        JobDeed::HearsClose { .. } => "a job notices that its connection is gone",
+        JobDeed::Breaks { .. } => "the connection of a job breaks",
+        JobDeed::PauseEnds { .. } => "the pause of a job runs out",
+        JobDeed::Retries { .. } => "a failed import starts again",
+        JobDeed::Repeats { .. } => "a replica executes one entry",
+        JobDeed::Syncs { .. } => "a replica copies its master",
+        JobDeed::LinkLost { .. } => "a replica loses its connection",
+        _ => return Rating::LeftOut("an unknown step of a job".into()),
+    })
 }
 
 fn rate_timer(manual: ManualFailover, timer: Timer) -> Rating {

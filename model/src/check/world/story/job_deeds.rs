@@ -6,10 +6,10 @@ use crate::check::scenario::ScriptStep;
 use crate::check::world::events::feeds::FeedStep;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::state::{Rest, WorldState};
-use crate::check::world::store::traffic::{Entry, Item};
+use crate::check::world::store::traffic::{EndState, Entry, Item};
 use crate::check::world::verdict::judge::copy;
 use crate::check::world::{Deed, Move, Step, World, node_id};
-use crate::migration::{Job, JobCommand, JobName, Message, Notice};
+use crate::migration::{Job, JobCommand, JobEffect, JobName, Message, Notice};
 use crate::types::slot::SlotSet;
 
 /// What happens in a step of an atomic migration, or of a replication stream in a world with one.
@@ -87,6 +87,8 @@ pub struct JobConnection {
     pub to_acceptor: Vec<JobItem>,
     /// Whether a fault has ended it, so that these items may be lost.
     pub is_broken: bool,
+    /// Whether the opener, and whether the other node, has closed its end.
+    pub is_closed: [bool; 2],
 }
 
 impl Item {
@@ -175,6 +177,27 @@ impl World {
         })
     }
 
+    /// Returns the position in [`World::job_connections`] of the connection that a step is about. Two
+    /// connections may have the same name and the same nodes.
+    pub fn job_connection_of(&self, step: &Step) -> Option<usize> {
+        match step.what {
+            Move::Job(
+                JobStep::Delivers { connection, .. }
+                | JobStep::HearsClose { connection, .. }
+                | JobStep::Breaks { connection },
+            ) => Some(connection.into()),
+            _ => None,
+        }
+    }
+
+    /// Returns what jobs do in a step, each effect with its node.
+    pub fn job_effects(&self, from: &WorldState, step: &Step, to: &WorldState) -> Vec<(usize, JobEffect)> {
+        let effects = self.acted_in(from, to, step.what).into_iter().flat_map(|acted| {
+            self.outcome(acted).jobs.iter().map(move |effect| (acted.actor.at, effect.clone()))
+        });
+        effects.collect()
+    }
+
     /// Returns the jobs of a node that have not ended.
     pub fn jobs(&self, s: &WorldState, node: usize) -> &[Job] {
         self.jobs_at(s, node)
@@ -196,6 +219,7 @@ impl World {
                 to_opener: opener.inbox.iter().map(Item::described).collect(),
                 to_acceptor: acceptor.inbox.iter().map(Item::described).collect(),
                 is_broken: connection.is_broken,
+                is_closed: [opener, acceptor].map(|end| end.state == EndState::Closed),
             }
         });
         all.collect()
