@@ -24,6 +24,7 @@ mod rejoin;
 mod released;
 mod repair;
 mod replay;
+mod replay_jobs;
 mod replicas;
 mod reshard;
 mod restored;
