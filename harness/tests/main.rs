@@ -25,6 +25,7 @@ mod released;
 mod repair;
 mod replay;
 mod replay_jobs;
+mod replay_servers;
 mod replicas;
 mod reshard;
 mod restored;
