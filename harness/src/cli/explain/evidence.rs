@@ -181,7 +181,8 @@ mod tests {
 
     #[test]
     fn every_result_of_a_replay_has_a_known_form() {
-        let rows: Vec<&str> = REPLAYED.lines().filter(|line| line.starts_with("| `")).collect();
+        let rows: Vec<&str> =
+            REPLAYED.lines().filter(|line| line.starts_with("| `") && line.contains(".txt) | ")).collect();
         assert!(rows.len() > 100, "{} replays", rows.len());
         for line in rows {
             let results = row(REPLAYED, line).into_iter().skip(3);
@@ -201,7 +202,7 @@ mod tests {
         let same = "redis-server: the same. Nodes of this server have the fault, if they follow these rules.";
         assert!(told("abort-during-ask", "S6", 6).iter().any(|line| line == same));
         assert!(told("abort-during-ask", "S6", 5).is_empty(), "this is another counterexample");
-        let differs = told("migration-stolen-crash", "L5", 7).join("\n");
-        assert!(differs.contains("The reason: Valkey writes"), "{differs}");
+        let differs = told("liar-old-slots-hardened", "L1", 1).join("\n");
+        assert!(differs.contains("The reason: the story ends with a master"), "{differs}");
     }
 }

@@ -186,16 +186,16 @@ impl Bus {
 
     /// Waits until all these messages have been sent. With `forgets`, other messages are dropped,
     /// because they contain nothing new. Only a MEET stays, because a node may send it earlier than
-    /// the story does.
-    pub(super) fn expect(&self, letters: &[Letter], forgets: bool) -> Result<(), Letter> {
+    /// the story does. Of messages that fit equally, the newest stay, or with `oldest` the oldest.
+    pub(super) fn expect(&self, letters: &[Letter], forgets: bool, oldest: bool) -> Result<(), Letter> {
         let shared = &self.shared;
         let n = shared.names.len();
         for line in 0..n * n {
             let wanted: Vec<&Letter> =
                 letters.iter().filter(|l| !l.reply && shared.line(l.from, l.to) == line).collect();
             let mut missing = None;
-            let found =
-                shared.wait("a message", |state| match shared.places(&state.lines[line].sent, &wanted) {
+            let found = shared.wait("a message", |state| {
+                match shared.places(&state.lines[line].sent, &wanted, oldest) {
                     Ok(places) => {
                         let mut at = 0;
                         state.lines[line].sent.retain(|(_, message)| {
@@ -208,7 +208,8 @@ impl Bus {
                         missing = Some(letter.clone());
                         None
                     }
-                });
+                }
+            });
             if let (Err(_), Some(letter)) = (found, missing) {
                 return Err(letter);
             }

@@ -264,20 +264,25 @@ impl Shared {
         message.type_number() == letter.kind && about == letter.about
     }
 
-    /// Returns the positions of the last messages that fit these letters in their order. Otherwise
-    /// returns a letter for which there is no message.
+    /// Returns the positions of the last messages that fit these letters in their order, or with `oldest`
+    /// of the first ones. Otherwise returns a letter for which there is no message.
     pub(super) fn places<'a>(
         &self,
         sent: &VecDeque<(u64, Frame)>,
         wanted: &[&'a Letter],
+        oldest: bool,
     ) -> Result<Vec<usize>, &'a Letter> {
-        let mut places = Vec::new();
-        let mut from = sent.len();
-        for letter in wanted.iter().rev() {
-            let at = (0..from).rev().find(|&n| self.is(&sent[n].1, letter)).ok_or(*letter)?;
-            places.push(at);
-            from = at;
+        let mut left = 0..sent.len();
+        if oldest {
+            return wanted
+                .iter()
+                .map(|letter| left.find(|&n| self.is(&sent[n].1, letter)).ok_or(*letter))
+                .collect();
         }
-        Ok(places)
+        wanted
+            .iter()
+            .rev()
+            .map(|letter| left.rfind(|&n| self.is(&sent[n].1, letter)).ok_or(*letter))
+            .collect()
     }
 }

@@ -104,6 +104,7 @@ impl<'a> Player<'a> {
             done => done?,
         }
         self.follow_jobs(n)?;
+        time::after_new_plans(self, n)?;
         // Steps that follow by themselves may have happened already.
         let later = (n + 1..self.deeds.len()).take_while(|&next| self.follows(next)).count();
         let letters = self.stage.world.letters(self.states[n + 1 + later]);
@@ -117,7 +118,7 @@ impl<'a> Player<'a> {
         }
         let is_eager = self.is_eager(n + 1);
         let forgets = !is_eager && (later == 0 || self.stage.data.is_none());
-        self.stage.bus.expect(&letters, forgets).map_err(|letter| {
+        self.stage.bus.expect(&letters, forgets, self.loses_newest(n)).map_err(|letter| {
             let (from, to) = (self.name(letter.from), self.name(letter.to));
             Trouble::Differs(format!("{from} was to send {} to {to}, and did not", named(letter.kind)))
         })?;
@@ -128,7 +129,6 @@ impl<'a> Player<'a> {
         hurried.map(|node| time::ends_haste(self, n, node)).transpose()?;
         self.remember_files(n + 1);
         time::after_promotion(self, n)?;
-        time::after_new_plans(self, n)?;
         if self.deeds.get(n + 1).is_some() && later == 0 && !is_eager && !self.stage.world.has_jobs() {
             self.stage.keep_replicas_in_step(self.states[n + 1], &self.waiting)?;
         }
@@ -277,6 +277,11 @@ impl<'a> Player<'a> {
         &self.stage.world.scenario().nodes[node].name
     }
 
+    /// Whether a step may take the newest messages from a connection, and leave the older ones.
+    fn loses_newest(&self, n: usize) -> bool {
+        matches!(self.deeds[n], Deed::Crashes { .. } | Deed::Loses { .. })
+    }
+
     /// Collects the heartbeats that are outdated after a step. They must be sent before it.
     fn write_old_heartbeats(&mut self, n: usize) -> Result<(), Trouble> {
         let world = self.stage.world;
@@ -300,6 +305,17 @@ impl<'a> Player<'a> {
                 self.heartbeat(n, letter.from, letter.to, letter.reply, &arrival.unwrap_or_default())?;
             self.parked.push((letter, message));
         }
+        // These heartbeats are gone after the step. A fault takes the newest, and otherwise the oldest has
+        // ceased to matter.
+        for letter in known {
+            let mut places = (0..self.parked.len()).filter(|&at| self.parked[at].0 == letter);
+            let is_received = matches!(&self.deeds[n], Deed::Receives { letter: it, .. } if *it == letter);
+            let at =
+                if self.loses_newest(n) { places.next_back() } else { places.nth(usize::from(is_received)) };
+            if let Some(at) = at {
+                self.parked.remove(at);
+            }
+        }
         Ok(())
     }
 
@@ -318,7 +334,9 @@ impl<'a> Player<'a> {
         wanted.extend(state.peers().iter().filter(|p| p.is_pfail() && !p.is_fail()).map(|p| p.id));
         // If a PING from the receiver contains no news for this node, such a PING is delivered, and
         // its answer is used.
-        let is_answer = reply && !self.stage.world.would_tell(self.states[n], to, from);
+        let is_answer = reply
+            && self.stage.answers(self.states[n], to)
+            && !self.stage.world.would_tell(self.states[n], to, from);
         for _ in 0..TRIES {
             let mut message = match (reply, is_answer) {
                 (false, _) => self.stage.ping(from, to)?,

@@ -137,7 +137,7 @@ fn plans_election(player: &Player<'_>, node: usize) -> Result<(), Trouble> {
     Ok(stage.set(node, NO_FAILOVER, "yes")?)
 }
 
-/// Calls [`plans_early`] for each replica whose election is planned because of a message in this step.
+/// Lets each replica plan its election that does so in this step, if the story shows the effects.
 pub(super) fn after_new_plans(player: &Player<'_>, n: usize) -> Result<(), Trouble> {
     let [before, after] = [n, n + 1].map(|at| player.stage.world.node_states(player.states[at]));
     let is_planned = |&node: &usize| {
@@ -147,7 +147,15 @@ pub(super) fn after_new_plans(player: &Player<'_>, n: usize) -> Result<(), Troub
     if matches!(player.deeds[n], Deed::Starts { .. } | Deed::Timer { .. }) {
         return Ok(());
     }
-    (0..before.len()).filter(is_planned).try_for_each(|node| plans_early(player, n, node))
+    let pongs = |at: usize, node: usize| {
+        let letters = player.stage.world.letters(player.states[at]).into_iter();
+        letters.filter(|it| it.from == node && !it.is_routine && kind_name(it.kind) == "pong").count()
+    };
+    // A replica that plans an election sends a PONG to the other replicas of its master.
+    (0..before.len()).filter(is_planned).try_for_each(|node| match pongs(n + 1, node) > pongs(n, node) {
+        true => plans_election(player, node),
+        false => plans_early(player, n, node),
+    })
 }
 
 /// Lets a node plan its election directly after this step, if it gets a vote before it asks for
