@@ -433,6 +433,8 @@ impl<'a> Stage<'a> {
             let cport =
                 if other == node { self.cluster.nodes[there].bus_port() } else { self.bus.port(node, other) };
             peer.address = Address { ip: "127.0.0.1".into(), port, pport: 0, cport };
+            // Each node starts with this flag. Valkey would save its file when it hears of that.
+            peer.flags = peer.flags.with(Flags::NOFAILOVER);
             if there != other {
                 self.lead(node, other, there);
             }
