@@ -33,7 +33,11 @@ impl Stage<'_> {
         data.let_flow(replica, source, true);
         let nodes = &self.world.scenario().nodes;
         let what = format!("{} gets the data of {}", nodes[replica].name, nodes[source].name);
-        let result = time::wait(&what, || self.is_in_step(replica, source));
+        // With the last data of a manual failover, a replica may replace its master at once.
+        let is_promoted =
+            || Ok(info_field(&self.text(replica, &["INFO", "replication"])?, "role") == Some("master"));
+        let result =
+            time::wait(&what, || if self.is_in_step(replica, source)? { Ok(true) } else { is_promoted() });
         data.let_flow(replica, source, false);
         result
     }
