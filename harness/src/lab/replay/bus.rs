@@ -75,8 +75,15 @@ impl Bus {
         line.far = None;
     }
 
+    /// Whether a node also reaches another one at the address of a third.
+    pub(super) fn is_doubled(&self, from: usize, to: usize) -> bool {
+        let state = self.shared.state();
+        (0..self.shared.names.len())
+            .any(|peer| peer != to && state.lines[self.shared.line(from, peer)].leads_to == to)
+    }
+
     /// Makes a node send a new PING, and returns it. For this its connection is closed, and the
-    /// node opens it again.
+    /// node opens it again. A node that repeats its MEET sends that first, with the contents of a PING.
     pub(super) fn ping(&self, from: usize, to: usize) -> io::Result<Frame> {
         let line = self.shared.line(from, to);
         let old = {
@@ -90,9 +97,9 @@ impl Bus {
         };
         self.shared.wait("the node sent no PING", |state| {
             let sent = &mut state.lines[line].sent;
-            let is_new = |(life, m): &(u64, Frame)| *life > old && m.is_heartbeat(Heartbeat::Ping);
-            let at = sent.iter().position(is_new)?;
-            sent.remove(at).map(|(_, message)| message)
+            let is_first = |m: &Frame| m.is_heartbeat(Heartbeat::Ping) || m.is_heartbeat(Heartbeat::Meet);
+            let at = sent.iter().position(|(life, message)| *life > old && is_first(message))?;
+            sent.remove(at).map(|(_, message)| message.into_heartbeat(Heartbeat::Ping))
         })
     }
 

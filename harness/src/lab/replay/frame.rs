@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::ops::{Deref, DerefMut};
 
 use slotproof_model::wire::{decode, encode_like, frame_length, light_packet};
-use slotproof_model::{Address, Body, Epoch, Flags, Header, Message, NodeId, SLOTS, SlotSet};
+use slotproof_model::{Address, Body, Epoch, Flags, Header, Heartbeat, Message, NodeId, SLOTS, SlotSet};
 
 /// No message of a replay is longer.
 const MAX_FRAME_BYTES: usize = 1 << 20;
@@ -38,6 +38,14 @@ impl Frame {
             message: Message { header, body },
             original: like.map_or(Vec::new(), |it| it.original.clone()),
         }
+    }
+
+    /// Changes the type of a heartbeat.
+    pub(super) fn into_heartbeat(mut self, new: Heartbeat) -> Self {
+        if let Body::Heartbeat { kind, .. } = &mut self.message.body {
+            *kind = new;
+        }
+        self
     }
 
     /// Whether it has a light header. Only the type of such a message is known.
@@ -97,8 +105,8 @@ pub(super) fn frames(mut from: impl Read, mut came: impl FnMut(Frame) -> io::Res
 
 #[cfg(test)]
 mod tests {
+    use slotproof_model::GossipEntry;
     use slotproof_model::wire::{GOSSIP_LEN, HEADER_LEN};
-    use slotproof_model::{GossipEntry, Heartbeat};
 
     use super::*;
 

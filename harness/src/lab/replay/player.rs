@@ -111,6 +111,8 @@ impl<'a> Player<'a> {
         // A node rarely has a connection to a node that it has just found to be failing.
         let is_sure = |l: &Letter| !l.is_routine && l.about != Some(l.to);
         let mut letters: Vec<Letter> = letters.into_iter().filter(is_sure).collect();
+        // The second of such messages is on the line to the third node.
+        letters.dedup_by(|a, b| a == b && self.stage.bus.is_doubled(a.from, a.to));
         if later > 0 && self.stage.data.is_some() {
             // A later step may need data that is still held back.
             let now = self.stage.world.letters(self.states[n + 1]);
@@ -297,12 +299,19 @@ impl<'a> Player<'a> {
                 known.remove(at);
                 continue;
             }
-            let arrival = self.deeds[n + 1..].iter().find_map(|deed| match deed {
-                Deed::Receives { letter: arrives, gossip, .. } if *arrives == letter => Some(gossip.clone()),
-                _ => None,
-            });
-            let message =
-                self.heartbeat(n, letter.from, letter.to, letter.reply, &arrival.unwrap_or_default())?;
+            // A heartbeat that stays may arrive again, with other gossip.
+            let mut named = Vec::new();
+            for deed in &self.deeds[n + 1..] {
+                if let Deed::Receives { letter: arrives, gossip, stays } = deed
+                    && *arrives == letter
+                {
+                    named.extend(gossip);
+                    if !stays {
+                        break;
+                    }
+                }
+            }
+            let message = self.heartbeat(n, letter.from, letter.to, letter.reply, &named)?;
             self.parked.push((letter, message));
         }
         // These heartbeats are gone after the step. A fault takes the newest, and otherwise the oldest has
@@ -449,9 +458,7 @@ impl<'a> Player<'a> {
             Deed::Pause { node, goes_on: false } => self.stage.cluster.nodes[*node].pause()?,
             Deed::Pause { node, goes_on: true } => self.stage.cluster.nodes[*node].resume()?,
             Deed::Breaks { from, to } => {
-                self.stage.greet(self.states[n], *from);
-                self.stage.bus.break_line(*from, *to);
-                self.stage.bus.is_connected(*from, *to)?;
+                time::reconnects(self, n, *from, *to)?;
             }
             Deed::LosesPing { from, to } => self.stage.bus.lose_ping(*from, *to),
             Deed::WrongName { node, peer, .. } => {

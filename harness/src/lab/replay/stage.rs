@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use slotproof_model::check::properties::Copy;
 use slotproof_model::check::scenario::DataFiles;
 use slotproof_model::check::world::{Deed, StreamProgress, World, WorldState};
-use slotproof_model::{Address, Body, Flags, Heartbeat, NoStamps, NodeId, Saved, Timer, nodes_conf};
+use slotproof_model::{Address, Flags, Heartbeat, NoStamps, NodeId, Saved, Timer, nodes_conf};
 
 use super::bus::Bus;
 use super::data::DataLines;
@@ -261,11 +261,7 @@ impl<'a> Stage<'a> {
         if !self.has_shard_ids(from) || self.is_valkey_since(from, 9, 0) || !is_connected {
             return Ok(self.bus.pong(from)?);
         }
-        let mut message = self.ping(from, to)?;
-        if let Body::Heartbeat { kind, .. } = &mut message.body {
-            *kind = Heartbeat::Pong;
-        }
-        Ok(message)
+        Ok(self.ping(from, to)?.into_heartbeat(Heartbeat::Pong))
     }
 
     /// Waits until a node has opened its connections to all nodes that it knows.

@@ -20,6 +20,8 @@ const HASTY: Duration = Duration::from_millis(700);
 /// The node timeout of a replica whose election shall fail, in milliseconds. Its time for votes is
 /// then two seconds.
 const ELECTION: &str = "1000";
+/// The node timeout with which Valkey connects again in a handshake, and does not give it up yet.
+const RECONNECTING: &str = "60000";
 /// Slightly more than the time for votes, and than the time until the next election.
 const VOTES: Duration = Duration::from_millis(2_200);
 /// Slightly more than the time for which a forgotten node is not learned again.
@@ -80,6 +82,24 @@ pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -
         | Timer::PongOverdue(_)
         | Timer::AskForVotesAgain
         | Timer::ReplicaMigration => {}
+    }
+    Ok(())
+}
+
+/// Breaks a connection, and waits until its node has opened it again. In a handshake Valkey does so only
+/// after a twentieth of the node timeout.
+pub(super) fn reconnects(player: &Player<'_>, n: usize, node: usize, peer: usize) -> Result<(), Trouble> {
+    let stage = &player.stage;
+    let is_known = stage.world.node_states(player.states[n])[node].0.peer(&stage.ids[peer]).is_some();
+    let waits = !is_known && stage.is_valkey_since(node, 8, 0);
+    stage.greet(player.states[n], node);
+    if waits {
+        stage.set(node, NODE_TIMEOUT, RECONNECTING)?;
+    }
+    stage.bus.break_line(node, peer);
+    stage.bus.is_connected(node, peer)?;
+    if waits {
+        stage.set(node, NODE_TIMEOUT, CALM)?;
     }
     Ok(())
 }

@@ -94,8 +94,10 @@ pub(super) fn is_walk(text: &str) -> bool {
     text.lines().any(|line| line.starts_with(HEADING))
 }
 
-/// Returns a world in which a step is one input of one node, with all that the node does for it.
+/// Returns a world in which a step is one input of one node, with all that the node does for it, and
+/// in which no step exchanges the names of nodes.
 pub(super) fn without_merged_steps(mut scenario: Scenario) -> Scenario {
+    scenario.symmetric.clear();
     scenario.options.update_at_once = false;
     scenario.options.split_before_sleep = false;
     scenario
