@@ -92,7 +92,7 @@ impl Stage<'_> {
         let held: Vec<usize> =
             (0..self.keys.len()).filter(|&key| self.world.copies(start, key)[node].is_some()).collect();
         if !held.iter().any(is_unsaved) {
-            return Ok(self.save_data(node)?);
+            return self.save_data(node);
         }
         if !held.iter().all(is_unsaved) {
             let why = "a node that has saved only some of its keys is not brought about";

@@ -258,6 +258,16 @@ fn play(player: &mut Player<'_>, told: &Told, tell: &mut dyn FnMut(&str)) -> Ver
             continue;
         }
         let step = told.steps.len() + 1;
+        // The keys of the last state show what a property of streams complains about.
+        if player.stage.world.scenario().streams.is_some() {
+            if let Err(trouble) = player.stays() {
+                return trouble.at(step);
+            }
+            tell(&format!(
+                "        all messages flow, the nodes stay as they are, and {property} is violated: {complaint}"
+            ));
+            continue;
+        }
         if player.has_no_election_left(property) {
             tell("        no further election is allowed, as in the world; chance would decide its result");
         }

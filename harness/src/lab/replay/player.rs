@@ -107,17 +107,17 @@ impl<'a> Player<'a> {
         time::after_new_plans(self, n)?;
         // Steps that follow by themselves may have happened already.
         let later = (n + 1..self.deeds.len()).take_while(|&next| self.follows(next)).count();
-        let letters = self.stage.world.letters(self.states[n + 1 + later]);
+        // With data lines, a later step may need data that is still held back.
+        let sent = if self.stage.data.is_some() { n + 1 } else { n + 1 + later };
+        let letters = self.stage.world.letters(self.states[sent]);
         // A node rarely has a connection to a node that it has just found to be failing.
         let is_sure = |l: &Letter| !l.is_routine && l.about != Some(l.to);
         let mut letters: Vec<Letter> = letters.into_iter().filter(is_sure).collect();
-        // The second of such messages is on the line to the third node.
-        letters.dedup_by(|a, b| a == b && self.stage.bus.is_doubled(a.from, a.to));
-        if later > 0 && self.stage.data.is_some() {
-            // A later step may need data that is still held back.
-            let now = self.stage.world.letters(self.states[n + 1]);
-            letters.retain(|letter| now.contains(letter));
-        }
+        // A message that goes to the wrong address of a peer is on the line to that peer.
+        let senders = self.stage.world.node_states(self.states[n + 1]);
+        let is_doubled = |it: &Letter| self.stage.bus.is_doubled(it.from, it.to);
+        letters.dedup_by(|a, b| a == b && is_doubled(a));
+        letters.retain(|it| !is_doubled(it) || senders[it.from].0.peer(&self.stage.ids[it.to]).is_some());
         let is_eager = self.is_eager(n + 1);
         let forgets = !is_eager && (later == 0 || self.stage.data.is_none());
         self.stage.bus.expect(&letters, forgets, self.loses_newest(n)).map_err(|letter| {

@@ -49,7 +49,7 @@ impl Player<'_> {
         let running: Vec<usize> =
             (0..self.stage.ids.len()).filter(|&n| self.stage.world.is_up(self.states[end], n)).collect();
         self.free_jobs()?;
-        self.let_messages_flow();
+        self.let_messages_flow()?;
         // This must come after all nodes have heard each other: with a short node timeout they
         // would otherwise suspect each other and close their connections.
         if let Some((timeout, time)) = free_time(property).filter(|_| !self.has_no_election_left(property)) {
@@ -83,7 +83,7 @@ impl Player<'_> {
             }
         }
         self.free_jobs()?;
-        self.let_messages_flow();
+        self.let_messages_flow()?;
         self.stage.look(&self.states[end..], PATIENCE)
     }
 
@@ -94,14 +94,18 @@ impl Player<'_> {
         self.stage.look(&self.states[self.states.len() - 1..], PATIENCE)
     }
 
-    fn let_messages_flow(&self) {
+    fn let_messages_flow(&self) -> io::Result<()> {
         let (stage, end) = (&self.stage, self.states[self.states.len() - 1]);
         stage.data.iter().for_each(DataLines::open);
-        (0..stage.ids.len()).for_each(|node| stage.greet(end, node));
+        for node in (0..stage.ids.len()).filter(|&node| stage.answers(end, node)) {
+            stage.greet(end, node);
+            stage.let_migrate(node, true)?;
+        }
         for _ in 0..ROUNDS {
             self.stage.bus.open();
             std::thread::sleep(FREE / ROUNDS);
         }
+        Ok(())
     }
 
     /// Reads the state of each node, with `None` for nodes that do not run.

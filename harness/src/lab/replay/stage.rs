@@ -30,6 +30,9 @@ pub(super) const CALM: &str = "3600000";
 pub(super) const VALIDITY_FACTOR: &str = "cluster-replica-validity-factor";
 /// A validity factor with which only a replica is outdated that has never reached its master.
 pub(super) const LONG_VALIDITY: &str = "1000";
+/// The directive that says how many replicas a master keeps, and a value with which none moves.
+const BARRIER: &str = "cluster-migration-barrier";
+const NO_MIGRATION: &str = "1000";
 /// How long a node may take to reach the state of the model.
 pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 /// Like [`PATIENCE`], for nodes that must wait for a timer, or for the data of their master.
@@ -182,10 +185,10 @@ impl<'a> Stage<'a> {
         if !scenario.allows_replica_migration(node) {
             self.cluster.nodes[node].set("cluster-allow-replica-migration", "no")?;
         }
-        let mut barriers =
-            scenario.directives.iter().filter(|it| it.nodes.contains(&scenario.nodes[node].name));
-        if let Some(barrier) = barriers.find_map(|it| it.migration_barrier) {
-            self.cluster.nodes[node].set("cluster-migration-barrier", &barrier.to_string())?;
+        if self.data.is_some() {
+            self.cluster.nodes[node].set(BARRIER, NO_MIGRATION)?;
+        } else {
+            self.let_migrate(node, true)?;
         }
         if scenario.nodes[node].outdated {
             self.set(node, VALIDITY_FACTOR, LONG_VALIDITY)?;
@@ -195,6 +198,17 @@ impl<'a> Stage<'a> {
             self.cluster.nodes[node].set("cluster-manual-failover-timeout", CALM)?;
         }
         self.configure_jobs(node)
+    }
+
+    /// Lets a replica move to a master without replicas, or holds it back if the replay has data lines.
+    pub(super) fn let_migrate(&self, node: usize, may: bool) -> io::Result<()> {
+        let scenario = self.world.scenario();
+        let mut own = scenario.directives.iter().filter(|it| it.nodes.contains(&scenario.nodes[node].name));
+        match own.find_map(|it| it.migration_barrier).or(self.data.as_ref().map(|_| 1)) {
+            Some(_) if !may && self.data.is_some() => self.set(node, BARRIER, NO_MIGRATION),
+            Some(barrier) => self.set(node, BARRIER, &barrier.to_string()),
+            None => Ok(()),
+        }
     }
 
     /// Whether a node runs Valkey in this version or a later one.

@@ -7,9 +7,9 @@ use std::{fs, io};
 use slotproof_model::check::scenario::{DataFiles, Scenario};
 use slotproof_model::check::world::{DataDeed, StreamProgress};
 
-use super::Trouble;
 use super::player::Player;
 use super::stage::Stage;
+use super::{Trouble, time};
 
 /// Returns the files in which the nodes of a world keep their data.
 pub(super) fn data_files(scenario: &Scenario) -> DataFiles {
@@ -19,13 +19,17 @@ pub(super) fn data_files(scenario: &Scenario) -> DataFiles {
 impl Stage<'_> {
     /// Makes the data of a node durable, if its world knows data that is not. A power failure brings
     /// back the copy of the append-only files that is taken here.
-    pub(super) fn save_data(&self, node: usize) -> io::Result<()> {
+    pub(super) fn save_data(&self, node: usize) -> Result<(), Trouble> {
         let scenario = self.world.scenario();
         match data_files(scenario) {
-            DataFiles::Snapshot => self.text(node, &["SAVE"]).map(drop),
+            DataFiles::Snapshot =>
+            // A node refuses while it still writes the dump for a replica.
+            {
+                time::wait("the node saves its data", || Ok(self.text(node, &["SAVE"]).is_ok()))
+            }
             DataFiles::AppendOnly if scenario.streams.is_some() => {
                 let [written, durable] = self.append_only_files(node);
-                copy_directory(&written, &durable)
+                Ok(copy_directory(&written, &durable)?)
             }
             _ => Ok(()),
         }

@@ -68,6 +68,11 @@ pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -
         }
         Timer::VoteExpires(_) if votes_later(&player.deeds[n..], node) => pass(VOTES),
         Timer::BlacklistExpires(_) => pass(BLACKLIST),
+        Timer::ReplicaMigration if stage.data.is_some() => {
+            stage.let_migrate(node, true)?;
+            stage.look(&[player.states[n + 1]], LONG_PATIENCE)?;
+            stage.let_migrate(node, false)?;
+        }
         Timer::ManualFailoverEnds => pass(MANUAL),
         Timer::HandshakeExpires(id) => match stage.ids.iter().position(|known| *known == id) {
             Some(peer) if stage.is_valkey_since(node, 8, 1) => meets_again(player, n, node, peer)?,
