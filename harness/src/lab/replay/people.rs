@@ -1,6 +1,7 @@
 //! Sends the commands of operators and clients in a live replay.
 
 use slotproof_model::check::properties::Copy;
+use slotproof_model::check::world::Deed;
 
 use super::player::Player;
 use super::{Trouble, time};
@@ -94,6 +95,27 @@ impl Player<'_> {
             self.stage.latest[key] = None;
         } else if self.stage.world.copies(after, key)[at] == Some(Copy::Latest) {
             self.stage.latest[key] = self.stage.digest(at, key)?;
+        }
+        Ok(())
+    }
+
+    /// Takes the value at a replica for the latest one, if this step promotes it and the world excuses the
+    /// write that it lacks (S6m).
+    pub(super) fn excuse_lost_writes(&mut self, n: usize) -> Result<(), Trouble> {
+        let (world, [before, after]) = (self.stage.world, [n, n + 1].map(|at| self.states[at]));
+        let is_replica = |state, node| self.stage.master_of(state, node).is_some();
+        let is_promoted = |&node: &usize| {
+            is_replica(before, node) && !is_replica(after, node) && self.stage.answers(after, node)
+        };
+        let Some(node) = (0..self.stage.ids.len()).find(is_promoted) else { return Ok(()) };
+        let copies = matches!(self.deeds[n], Deed::HasAllData { .. } | Deed::Copies { .. });
+        for key in (0..self.stage.keys.len()).filter(|_| !copies) {
+            let is_latest = |state| world.copies(state, key)[node] == Some(Copy::Latest);
+            if !is_latest(before) && is_latest(after) {
+                self.stage.latest[key] = self.stage.digest(node, key)?;
+            } else if world.is_written(before, key) && !world.is_written(after, key) {
+                self.stage.latest[key] = None;
+            }
         }
         Ok(())
     }

@@ -104,6 +104,7 @@ impl<'a> Player<'a> {
             done => done?,
         }
         self.follow_jobs(n)?;
+        self.excuse_lost_writes(n)?;
         time::after_new_plans(self, n)?;
         // Steps that follow by themselves may have happened already.
         let later = (n + 1..self.deeds.len()).take_while(|&next| self.follows(next)).count();
