@@ -13,6 +13,7 @@ mod frame;
 mod jobs;
 mod keys;
 mod lines;
+mod messages;
 mod people;
 mod player;
 mod reading;

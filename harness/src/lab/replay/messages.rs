@@ -1,0 +1,208 @@
+//! Finds the real message for each message of a story, and delivers it.
+
+use slotproof_model::NodeId;
+use slotproof_model::check::world::{Deed, Letter, WorldState};
+
+use super::Trouble;
+use super::bus::{kind_name, names_only};
+use super::frame::Frame;
+use super::player::Player;
+
+/// How many heartbeats of a node are tried until one contains gossip about the right nodes. A node
+/// chooses them at random.
+const TRIES: usize = 40;
+
+impl Player<'_> {
+    /// Waits until the nodes have sent what is under way after a step. The `later` steps behind it happen
+    /// by themselves. With `is_eager` the next one may do so too.
+    pub(super) fn expect_messages(&self, n: usize, later: usize, is_eager: bool) -> Result<(), Trouble> {
+        // With data lines, a later step may need data that is still held back.
+        let sent = if self.stage.data.is_some() { n + 1 } else { n + 1 + later };
+        let letters = self.stage.world.letters(self.states[sent]);
+        // A node rarely has a connection to a node that it has just found to be failing.
+        let is_sure = |l: &Letter| !l.is_routine && l.about != Some(l.to);
+        let mut letters: Vec<Letter> = letters.into_iter().filter(is_sure).collect();
+        // A message that goes to the wrong address of a peer is on the line to that peer.
+        let senders = self.stage.world.node_states(self.states[n + 1]);
+        let is_doubled = |it: &Letter| self.stage.bus.is_doubled(it.from, it.to);
+        letters.dedup_by(|a, b| a == b && is_doubled(a));
+        letters.retain(|it| !is_doubled(it) || senders[it.from].0.peer(&self.stage.ids[it.to]).is_some());
+        let forgets = !is_eager && (later == 0 || self.stage.data.is_none());
+        self.stage.bus.expect(&letters, forgets, self.loses_newest(n)).map_err(|letter| {
+            let (from, to) = (self.name(letter.from), self.name(letter.to));
+            Trouble::Differs(format!("{from} was to send {} to {to}, and did not", named(letter.kind)))
+        })
+    }
+
+    /// Whether a step may take the newest messages from a connection, and leave the older ones.
+    fn loses_newest(&self, n: usize) -> bool {
+        matches!(self.deeds[n], Deed::Crashes { .. } | Deed::Loses { .. })
+    }
+
+    /// Collects the heartbeats that are outdated after a step. They must be sent before it.
+    pub(super) fn write_old_heartbeats(&mut self, n: usize) -> Result<(), Trouble> {
+        let world = self.stage.world;
+        let old = |state: &WorldState| world.letters(state).into_iter().filter(|l| l.is_routine);
+        let mut known: Vec<Letter> = old(self.states[n]).collect();
+        if let Deed::Receives { letter, stays: false, .. } = &self.deeds[n]
+            && let Some(at) = known.iter().position(|l| l == letter)
+        {
+            known.remove(at);
+        }
+        for letter in old(self.states[n + 1]).collect::<Vec<_>>() {
+            if let Some(at) = known.iter().position(|l| *l == letter) {
+                known.remove(at);
+                continue;
+            }
+            // A heartbeat that stays may arrive again, with other gossip.
+            let mut named = Vec::new();
+            for deed in &self.deeds[n + 1..] {
+                if let Deed::Receives { letter: arrives, gossip, stays } = deed
+                    && *arrives == letter
+                {
+                    named.extend(gossip);
+                    if !stays {
+                        break;
+                    }
+                }
+            }
+            let message = self.heartbeat(n, letter.from, letter.to, letter.reply, &named)?;
+            self.parked.push((letter, message));
+        }
+        // These heartbeats are gone after the step. A fault takes the newest, and otherwise the oldest has
+        // ceased to matter.
+        for letter in known {
+            let mut places = (0..self.parked.len()).filter(|&at| self.parked[at].0 == letter);
+            let is_received = matches!(&self.deeds[n], Deed::Receives { letter: it, .. } if *it == letter);
+            let at =
+                if self.loses_newest(n) { places.next_back() } else { places.nth(usize::from(is_received)) };
+            if let Some(at) = at {
+                self.parked.remove(at);
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes a node send a heartbeat with gossip about these nodes. Nodes that it suspects are
+    /// always included.
+    pub(super) fn heartbeat(
+        &self,
+        n: usize,
+        from: usize,
+        to: usize,
+        reply: bool,
+        gossip: &[usize],
+    ) -> Result<Frame, Trouble> {
+        let state = &self.stage.world.node_states(self.states[n])[from].0;
+        let mut wanted = self.named_in_gossip(from, to, gossip);
+        wanted.extend(state.peers().iter().filter(|p| p.is_pfail() && !p.is_fail()).map(|p| p.id));
+        // If a PING from the receiver contains no news for this node, such a PING is delivered, and
+        // its answer is used.
+        let is_answer = reply
+            && self.stage.answers(self.states[n], to)
+            && !self.stage.world.would_tell(self.states[n], to, from);
+        for _ in 0..TRIES {
+            let mut message = match (reply, is_answer) {
+                (false, _) => self.stage.ping(from, to)?,
+                (true, false) => self.stage.pong(self.states[n], from, to)?,
+                (true, true) => {
+                    let mut ping = self.stage.ping(to, from)?;
+                    names_only(&mut ping, &[]);
+                    let answer = self.stage.bus.deliver(to, from, &ping)?;
+                    answer.ok_or_else(|| Trouble::Differs("a PING was not answered".into()))?
+                }
+            };
+            if names_only(&mut message, &wanted) {
+                return Ok(message);
+            }
+        }
+        let wanted: Vec<&str> = gossip.iter().map(|&node| self.name(node)).collect();
+        let (from, to) = (self.name(from), self.name(to));
+        Err(Trouble::Differs(format!("no heartbeat of {from} to {to} names {}", wanted.join(" and "))))
+    }
+
+    /// Returns the nodes that the gossip of a heartbeat must name. A story may name the receiver although
+    /// the sender's rules leave it out, because the receiver ignores that entry.
+    fn named_in_gossip(&self, from: usize, to: usize, gossip: &[usize]) -> Vec<NodeId> {
+        let scenario = self.stage.world.scenario();
+        let rules = |node: usize| scenario.rules_of(scenario.nodes[node].rules.as_deref());
+        let skips_receiver = rules(from).is_ok_and(|rules| rules.gossip_excludes_receiver);
+        gossip
+            .iter()
+            .filter(|&&node| node != to || !skips_receiver)
+            .map(|&node| self.stage.ids[node])
+            .collect()
+    }
+
+    /// Lets a node hear the PONG of whichever node is at the address of a peer.
+    pub(super) fn hears_wrong_name(&self, node: usize, peer: usize) -> Result<(), Trouble> {
+        let mut ping = self.stage.ping(node, peer)?;
+        names_only(&mut ping, &[]);
+        if let Some(mut pong) = self.stage.bus.deliver(node, peer, &ping)? {
+            names_only(&mut pong, &[]);
+            self.stage.bus.answer(node, peer, &pong)?;
+        }
+        Ok(())
+    }
+
+    /// Handles the step in which a node connects to a new peer. Real nodes have connected already,
+    /// and have sent a MEET if one was needed. A PING must be sent again.
+    pub(super) fn connect(&self, n: usize, node: usize, to: usize) -> Result<(), Trouble> {
+        let is_first = |l: &Letter| !l.reply && !l.is_routine && (l.from, l.to, l.kind) == (node, to, 0);
+        if let Some(letter) = self.stage.world.letters(self.states[n + 1]).into_iter().find(is_first) {
+            let message = self.stage.ping(node, to)?;
+            self.stage.bus.put_back(&letter, message);
+        }
+        Ok(())
+    }
+
+    /// Delivers a message that was on its way.
+    pub(super) fn receive(
+        &mut self,
+        n: usize,
+        letter: &Letter,
+        gossip: &[usize],
+        stays: bool,
+    ) -> Result<(), Trouble> {
+        let mut message = if letter.is_routine {
+            let at = self.parked.iter().position(|(parked, _)| parked == letter);
+            let at = at.ok_or_else(|| Trouble::Differs("no old heartbeat is under way".into()))?;
+            if stays { self.parked[at].1.clone() } else { self.parked.remove(at).1 }
+        } else {
+            let message = self.stage.bus.take(letter)?;
+            if stays {
+                self.stage.bus.put_back(letter, message.clone());
+            }
+            message
+        };
+        let wanted = self.named_in_gossip(letter.from, letter.to, gossip);
+        if !names_only(&mut message, &wanted) {
+            return Err(Trouble::Differs(format!(
+                "the heartbeat of {} names other nodes",
+                self.name(letter.from)
+            )));
+        }
+        let (from, to) = (letter.from, letter.to);
+        if letter.reply {
+            return Ok(self.stage.bus.answer(to, from, &message)?);
+        }
+        let answer = self.stage.bus.deliver(from, to, &message)?;
+        let is_awaited = |l: &Letter| l.reply && !l.is_routine && (l.from, l.to) == (to, from);
+        if let Some(answer) = answer
+            && self.stage.world.letters(self.states[n + 1]).iter().any(is_awaited)
+        {
+            self.stage.bus.keep_answer(from, to, answer);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the name of a type of message in a story.
+fn named(kind: u16) -> String {
+    match kind_name(kind) {
+        "auth-req" => "a request for votes".into(),
+        "auth-ack" => "a vote".into(),
+        "mfstart" => "the wish to replace it".into(),
+        other => format!("a message of the type {}", other.to_uppercase()),
+    }
+}
