@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::support::peer::{Peer, connect, receive};
 use crate::support::{TestClient, TestServer, field, wait_for};
 use slotproof_model::wire::encode;
-use slotproof_model::{Body, Epoch, Flags, Heartbeat, Message, NodeId};
+use slotproof_model::{Body, Epoch, Flags, Heartbeat, Message, NodeId, SlotSet};
 use slotproof_node::trace::{Event, TraceReader};
 
 #[test]
@@ -163,6 +163,8 @@ fn a_vote_reaches_a_replica_that_has_just_restarted() {
         let header = &mut message.header;
         (header.master, header.flags) = (Some(master), Flags::REPLICA);
         (header.current_epoch, header.force_ack) = (Epoch(9), true);
+        // A replica claims the slots of its master.
+        header.slots = SlotSet::from_words(vec![u64::MAX; 256].into());
         encode(&message)
     };
     let (ping, request) = (as_replica(peer.beat(Heartbeat::Ping)), as_replica(peer.says(Body::AuthRequest)));

@@ -101,7 +101,7 @@ ledger! {
         atomic_redis_last_slot: ("atomic-redis-last-slot", 0, 11_632, 24, ""),
         atomic_valkey_source_dies: ("atomic-valkey-source-dies", 0, 1_112, 25, ""),
         atomic_redis_source_dies: ("atomic-redis-source-dies", 0, 13_806, 36, "L5 26, S7 26"),
-        atomic_valkey_late_grant: ("atomic-valkey-late-grant", 0, 29_955, 35, "S10 19, S6m 24"),
+        atomic_valkey_late_grant: ("atomic-valkey-late-grant", 0, 27_139, 32, "S10 19, S6m 24"),
         atomic_valkey_taken_back: ("atomic-valkey-taken-back", 0, 37_733, 42, "S6m 35"),
         atomic_redis_target_dies: ("atomic-redis-target-dies", 0, 27_585, 36, "L2 27, L5 29, S10 11, S6m 26, S7 29"),
         atomic_valkey_source_failover: ("atomic-valkey-source-failover", 0, 28_472, 40, ""),
@@ -373,6 +373,7 @@ ledger! {
         valkey_failover: ("valkey-failover", 0, 2_172, 14, ""),
         valkey_replica_forgets_slot: ("valkey-replica-forgets-slot", 0, 48_492, 32, "S6m 13"),
         valkey_target_fails: ("valkey-target-fails", 0, 1_366, 17, ""),
+        redis8_half_promoted: ("redis8-half-promoted", 0, 70, 9, "S16 3"),
         redis8_forget_missed: ("redis8-forget-missed", 1, 151, 11, "L7 4"),
         redis8_forget_spreads: ("redis8-forget-spreads", 1, 72, 8, ""),
         redis8_epoch_goes_back: ("redis8-epoch-goes-back", 0, 167_860, 34, "S10 9, S4 8, S6 17"),
@@ -381,7 +382,7 @@ ledger! {
         valkey_last_slot: ("valkey-last-slot", 0, 7_936, 24, ""),
     }
     large {
-        atomic_redis_late_grant: ("atomic-redis-late-grant", 0, 111_559, 38, "L5 26, S10 20, S6m 27, S7 26"),
+        atomic_redis_late_grant: ("atomic-redis-late-grant", 0, 111_559, 38, "L5 26, S10 20, S6m 23, S7 26"),
         atomic_redis_taken_back: ("atomic-redis-taken-back", 0, 126_456, 43, "L5 32, S6m 39, S7 32"),
         atomic_valkey_target_dies: ("atomic-valkey-target-dies", 0, 56_234, 34, "L2 24, S10 12, S6m 23"),
         atomic_redis_source_failover: ("atomic-redis-source-failover", 0, 72_350, 40, "L5 26, S7 26"),

@@ -181,23 +181,28 @@ fn mentions(words: &str) -> Vec<String> {
             ends(text[..at].chars().next_back()) && ends(text[at + wanted.len()..].chars().next())
         })
     };
-    let mut found = Vec::new();
+    let [mut rules, mut switches, mut keys, mut numbered] = [const { Vec::new() }; 4];
     for card in cards::cards() {
         if card.name != word && (is_in(&card.text) || is_in(&card.source)) {
-            found.push(format!("    {} (rule): {}", card.name, first_sentence(&card.text)));
+            rules.push(format!("    {} (rule): {}", card.name, first_sentence(&card.text)));
         }
     }
     for item in cards::switches().into_iter().filter(|item| item.name != word && is_in(&item.text)) {
-        found.push(format!("    {} (switch): {}", item.name, first_sentence(&item.text)));
+        switches.push(format!("    {} (switch): {}", item.name, first_sentence(&item.text)));
     }
     for key in language::keys().into_iter().filter(|key| key.name != word && is_in(&key.text)) {
-        found.push(format!("    {} (key of {}): {}", key.name, key.table, first_sentence(&key.text)));
+        keys.push(format!("    {} (key of {}): {}", key.name, key.table, first_sentence(&key.text)));
     }
     for e in entries(PROPERTIES).chain(entries(HAZARDS)).filter(|e| is_in(e.title) || is_in(e.text)) {
-        found.push(format!("    {} {}", e.id, e.title));
+        numbered.push(format!("    {} {}", e.id, e.title));
     }
-    let left = found.len().saturating_sub(MAX_MENTIONS);
-    found.truncate(MAX_MENTIONS);
+    // The longest list gives way, so that no kind of entry hides the others.
+    let mut lists = [rules, switches, keys, numbered];
+    let left = lists.iter().map(Vec::len).sum::<usize>().saturating_sub(MAX_MENTIONS);
+    for _ in 0..left {
+        lists.iter_mut().rev().max_by_key(|list| list.len()).map(Vec::pop);
+    }
+    let mut found = lists.concat();
     found.extend((left > 0).then(|| format!("    and {left} more")));
     found
 }

@@ -598,13 +598,6 @@ impl Scenario {
         self.check_streams()?;
         self.check_jobs()?;
         self.forgotten.iter().try_for_each(|n| self.position(n).map(drop))?;
-        self.accounts()?;
-        if !self.faults.nodes.is_empty() && self.faults.kinds().all(|(_, all)| all.0.is_empty()) {
-            return wrong(
-                "`nodes` of [faults] says where faults strike, but there is none: add one, like `crashes = 1`"
-                    .into(),
-            );
-        }
         self.all_clients()?;
         let (mut forgets, mut replicates) = (!self.forgotten.is_empty(), false);
         for operator in &self.operators {
@@ -621,6 +614,14 @@ impl Scenario {
                 forgets |= steps.iter().any(ScriptStep::forgets);
                 replicates |= steps.iter().any(ScriptStep::replicates);
             }
+        }
+        // Some budgets depend on the scripts, so a mistake in a line comes first.
+        self.accounts()?;
+        if !self.faults.nodes.is_empty() && self.faults.kinds().all(|(_, all)| all.0.is_empty()) {
+            return wrong(
+                "`nodes` of [faults] says where faults strike, but there is none: add one, like `crashes = 1`"
+                    .into(),
+            );
         }
         if forgets && !self.options.gossip {
             return wrong(

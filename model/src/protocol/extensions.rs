@@ -70,6 +70,16 @@ impl NodeState {
         }
     }
 
+    /// Like [`Self::extensions`], for one receiver. A node that I meet of my own accord has not shown yet
+    /// that it understands extensions, so it gets none.
+    pub(crate) fn extensions_for(&self, to: Option<NodeId>, rules: &Rules) -> Extensions {
+        match to.and_then(|id| self.peer(&id)).filter(|peer| peer.in_handshake()) {
+            Some(peer) if peer.flags.any(Flags::MEET) => Extensions::default(),
+            Some(_) => self.extensions(false, rules),
+            None => self.extensions(to.is_some(), rules),
+        }
+    }
+
     /// Reads the extensions in a heartbeat of a known node. I forget each node that is on the
     /// blacklist of the sender, except myself and my master. A sender without a shard id is in the
     /// shard of its master.

@@ -75,7 +75,7 @@ impl NodeState {
     ) -> Box<Message> {
         let mut gossip = self.random_gossip(to, dice, config);
         gossip.extend(self.gossip_pfail(&config.rules));
-        gossip.extend(self.extensions(to.is_some(), &config.rules).entries());
+        gossip.extend(self.extensions_for(to, &config.rules).entries());
         let body = Body::Heartbeat { kind, gossip, hostname: config.hostname.clone() };
         Box::new(Message { header: self.header(config), body })
     }

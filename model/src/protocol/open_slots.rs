@@ -14,7 +14,7 @@ use crate::types::slot::Slot;
 
 impl NodeState {
     /// Takes an input that has arrived in the replication stream of a master with
-    /// [`Rules::setslot_is_replicated`](crate::Rules::setslot_is_replicated). It is a SETSLOT
+    /// `setslot_is_replicated`. It is a SETSLOT
     /// ([`Input::Command`]), or the open slots of a full synchronisation ([`Input::MasterSlots`]).
     ///
     /// The master executes a SETSLOT only when all its online replicas have acknowledged it. A

@@ -26,9 +26,10 @@ impl NodeState {
     /// this epoch is lower than the recorded one, even if the node is the receiver itself.
     ///
     /// - **Source**: none, it is a part of `clusterProcessPacket` of Redis 7.4 and Valkey 8.0
-    /// - **Switches**: `demotion_is_failover`, `demotion_moves_slots`, `stale_demotions_are_dropped`
-    /// - **Worlds**: `redis8-epoch-goes-back`, `redis8-replica-circle`, `valkey-demotion-dropped`,
-    ///   `valkey-failover`
+    /// - **Switches**: `demotion_is_failover`, `demotion_moves_slots`, `demotion_ends_replication`,
+    ///   `stale_demotions_are_dropped`
+    /// - **Worlds**: `redis8-epoch-goes-back`, `redis8-replica-circle`, `redis8-half-promoted`,
+    ///   `valkey-demotion-dropped`, `valkey-failover`
     pub(crate) fn demotion(&mut self, sender: usize, header: &Header, cx: &mut StepContext<'_>) -> Demotion {
         let (rules, old) = (&cx.config.rules, self.peers[sender].id);
         let in_shard = |id: &NodeId| rules.demotion_is_failover && *id != old && self.in_same_shard(id, &old);
@@ -52,7 +53,7 @@ impl NodeState {
                 self.redirect_open_slots(&old, new);
             }
         }
-        if new == self.me && !self.is_master() {
+        if new == self.me && !self.is_master() && rules.demotion_ends_replication {
             cx.out.push(Effect::Replicate(None));
         }
         self.set_node_as_master(heir);

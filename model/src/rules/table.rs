@@ -165,6 +165,9 @@ switches! {
         /// With `demotion_is_failover` the new master gets all slots of the old one. If it is off, they
         /// stay with the old one until the new one claims them (valkey #2301).
         demotion_moves_slots: off off, changed [redis(7, 4, 0), valkey(9, 0, 0)];
+        /// With `demotion_is_failover` a replica that is itself recorded as the new master ends its
+        /// replication. If it is off, it is a master on the bus and still a replica for its clients.
+        demotion_ends_replication: off off, changed [valkey(8, 0, 0)];
         /// With `demotion_is_failover` a packet is dropped if one of the two nodes has a greater
         /// recorded epoch than its header. A node that is a master already gets neither the slots nor
         /// the epoch (valkey #1777).

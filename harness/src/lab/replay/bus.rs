@@ -71,15 +71,15 @@ impl Bus {
     pub(super) fn lead(&self, from: usize, to: usize, there: usize) {
         let mut state = self.shared.state();
         let line = &mut state.lines[self.shared.line(from, to)];
-        line.leads_to = there;
-        line.far = None;
+        if std::mem::replace(&mut line.leads_to, there) != there {
+            line.far = None;
+            line.wrong_ends.extend((there != to).then_some(there));
+        }
     }
 
-    /// Whether a node also reaches another one at the address of a third.
-    pub(super) fn is_doubled(&self, from: usize, to: usize) -> bool {
-        let state = self.shared.state();
-        (0..self.shared.names.len())
-            .any(|peer| peer != to && state.lines[self.shared.line(from, peer)].leads_to == to)
+    /// Returns the node at the end of a line.
+    pub(super) fn leads_to(&self, from: usize, to: usize) -> usize {
+        self.shared.state().lines[self.shared.line(from, to)].leads_to
     }
 
     /// Makes a node send a new PING, and returns it. For this its connection is closed, and the
@@ -161,11 +161,12 @@ impl Bus {
             let line = shared.line(letter.to, letter.from);
             return shared.wait(&what, |state| state.lines[line].answers.pop_front());
         }
-        let line = shared.line(letter.from, letter.to);
         shared.wait(&what, |state| {
-            let sent = &mut state.lines[line].sent;
-            let at = sent.iter().position(|(_, message)| shared.is(message, letter))?;
-            sent.remove(at).map(|(_, message)| message)
+            shared.ways(state, letter.from, letter.to).into_iter().find_map(|line| {
+                let sent = &mut state.lines[line].sent;
+                let at = sent.iter().position(|(_, message)| shared.is(message, letter))?;
+                sent.remove(at).map(|(_, message)| message)
+            })
         })
     }
 
@@ -181,6 +182,13 @@ impl Bus {
         }
     }
 
+    /// Puts a message on its line, behind the others.
+    pub(super) fn send(&self, letter: &Letter, message: Frame) {
+        let mut state = self.shared.state();
+        let line = &mut state.lines[self.shared.line(letter.from, letter.to)];
+        line.sent.push_back((line.lives, message));
+    }
+
     /// Drops the messages from one node to another, except the first `keep` ones.
     pub(super) fn lose(&self, from: usize, to: usize, is_reply: bool, keep: usize) {
         let mut state = self.shared.state();
@@ -194,10 +202,16 @@ impl Bus {
     /// Waits until all these messages have been sent. With `forgets`, other messages are dropped,
     /// because they contain nothing new. Only a MEET stays, because a node may send it earlier than
     /// the story does. Of messages that fit equally, the newest stay, or with `oldest` the oldest.
+    ///
+    /// A story does not say which line a message to a wrong address takes. Such lines stay as they are.
     pub(super) fn expect(&self, letters: &[Letter], forgets: bool, oldest: bool) -> Result<(), Letter> {
         let shared = &self.shared;
         let n = shared.names.len();
-        for line in 0..n * n {
+        let is_plain = |&line: &usize| {
+            let state = shared.state();
+            state.lines[line].wrong_ends.is_empty() && shared.ways(&state, line / n, line % n).len() == 1
+        };
+        for line in (0..n * n).filter(is_plain) {
             let wanted: Vec<&Letter> =
                 letters.iter().filter(|l| !l.reply && shared.line(l.from, l.to) == line).collect();
             let mut missing = None;
@@ -328,9 +342,11 @@ pub(super) fn kind_name(kind: u16) -> &'static str {
 
 /// Removes gossip entries from a heartbeat, except those about the wanted nodes and about suspected
 /// ones, which every heartbeat contains. Returns false if an entry about a wanted node is missing.
+/// Servers write the entries in any order, so they get that of the model.
 pub(super) fn names_only(message: &mut Message, wanted: &[NodeId]) -> bool {
     let Body::Heartbeat { gossip, .. } = &mut message.body else { return true };
     gossip.retain(|entry: &GossipEntry| entry.flags.any(Flags::PFAIL) || wanted.contains(&entry.node));
+    gossip.sort_by_key(|entry| (entry.flags.any(Flags::PFAIL), entry.node));
     wanted.iter().all(|node| gossip.iter().any(|entry| entry.node == *node))
 }
 

@@ -54,6 +54,8 @@ pub(super) struct State {
 pub(super) struct Line {
     /// The node at its end.
     pub(super) leads_to: usize,
+    /// The nodes at which it has ended in place of its own.
+    pub(super) wrong_ends: Vec<usize>,
     /// The connection from the node that opened it, and the one that continues it, each with a
     /// number.
     pub(super) near: Option<(u64, TcpStream)>,
@@ -75,6 +77,14 @@ impl Shared {
 
     pub(super) fn line(&self, from: usize, to: usize) -> usize {
         from * self.names.len() + to
+    }
+
+    /// Returns the lines that may have messages from one node to another: its own, and those to wrong
+    /// addresses that belong to the other.
+    pub(super) fn ways(&self, state: &State, from: usize, to: usize) -> Vec<usize> {
+        let all = (0..self.names.len()).map(|peer| self.line(from, peer));
+        let wrong = all.filter(|&line| state.lines[line].wrong_ends.contains(&to));
+        std::iter::once(self.line(from, to)).chain(wrong).collect()
     }
 
     pub(super) fn position(&self, id: &NodeId) -> Option<usize> {

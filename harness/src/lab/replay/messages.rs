@@ -3,10 +3,10 @@
 use slotproof_model::NodeId;
 use slotproof_model::check::world::{Deed, Letter, WorldState};
 
-use super::Trouble;
 use super::bus::{kind_name, names_only};
 use super::frame::Frame;
 use super::player::Player;
+use super::{Trouble, time};
 
 /// How many heartbeats of a node are tried until one contains gossip about the right nodes. A node
 /// chooses them at random.
@@ -21,12 +21,7 @@ impl Player<'_> {
         let letters = self.stage.world.letters(self.states[sent]);
         // A node rarely has a connection to a node that it has just found to be failing.
         let is_sure = |l: &Letter| !l.is_routine && l.about != Some(l.to);
-        let mut letters: Vec<Letter> = letters.into_iter().filter(is_sure).collect();
-        // A message that goes to the wrong address of a peer is on the line to that peer.
-        let senders = self.stage.world.node_states(self.states[n + 1]);
-        let is_doubled = |it: &Letter| self.stage.bus.is_doubled(it.from, it.to);
-        letters.dedup_by(|a, b| a == b && is_doubled(a));
-        letters.retain(|it| !is_doubled(it) || senders[it.from].0.peer(&self.stage.ids[it.to]).is_some());
+        let letters: Vec<Letter> = letters.into_iter().filter(is_sure).collect();
         let forgets = !is_eager && (later == 0 || self.stage.data.is_none());
         self.stage.bus.expect(&letters, forgets, self.loses_newest(n)).map_err(|letter| {
             let (from, to) = (self.name(letter.from), self.name(letter.to));
@@ -56,14 +51,18 @@ impl Player<'_> {
             }
             // A heartbeat that stays may arrive again, with other gossip.
             let mut named = Vec::new();
+            let mut ahead = old(self.states[n + 1]).filter(|it| *it == letter).count() - 1;
             for deed in &self.deeds[n + 1..] {
-                if let Deed::Receives { letter: arrives, gossip, stays } = deed
-                    && *arrives == letter
-                {
-                    named.extend(gossip);
-                    if !stays {
-                        break;
-                    }
+                let Deed::Receives { letter: arrives, gossip, stays } = deed else { continue };
+                if *arrives != letter {
+                    continue;
+                }
+                // One that is ahead may be lost, and then this one arrives in its place.
+                named
+                    .extend(gossip.iter().filter(|node| ahead == 0 || self.can_name(n, letter.from, **node)));
+                match ahead.checked_sub(usize::from(!stays)) {
+                    Some(left) => ahead = left,
+                    None => break,
                 }
             }
             let message = self.heartbeat(n, letter.from, letter.to, letter.reply, &named)?;
@@ -83,6 +82,12 @@ impl Player<'_> {
         Ok(())
     }
 
+    /// Whether the gossip of a node can name another one in a state of the story.
+    fn can_name(&self, at: usize, from: usize, node: usize) -> bool {
+        let state = &self.stage.world.node_states(self.states[at])[from].0;
+        state.gossip_candidates(&self.stage.rules_of(from)).any(|id| id == self.stage.ids[node])
+    }
+
     /// Makes a node send a heartbeat with gossip about these nodes. Nodes that it suspects are
     /// always included.
     pub(super) fn heartbeat(
@@ -95,7 +100,7 @@ impl Player<'_> {
     ) -> Result<Frame, Trouble> {
         let state = &self.stage.world.node_states(self.states[n])[from].0;
         let mut wanted = self.named_in_gossip(from, to, gossip);
-        wanted.extend(state.peers().iter().filter(|p| p.is_pfail() && !p.is_fail()).map(|p| p.id));
+        wanted.extend(state.gossip_pfail(&self.stage.rules_of(from)).map(|entry| entry.node));
         // If a PING from the receiver contains no news for this node, such a PING is delivered, and
         // its answer is used.
         let is_answer = reply
@@ -124,9 +129,7 @@ impl Player<'_> {
     /// Returns the nodes that the gossip of a heartbeat must name. A story may name the receiver although
     /// the sender's rules leave it out, because the receiver ignores that entry.
     fn named_in_gossip(&self, from: usize, to: usize, gossip: &[usize]) -> Vec<NodeId> {
-        let scenario = self.stage.world.scenario();
-        let rules = |node: usize| scenario.rules_of(scenario.nodes[node].rules.as_deref());
-        let skips_receiver = rules(from).is_ok_and(|rules| rules.gossip_excludes_receiver);
+        let skips_receiver = self.stage.rules_of(from).gossip_excludes_receiver;
         gossip
             .iter()
             .filter(|&&node| node != to || !skips_receiver)
@@ -136,18 +139,23 @@ impl Player<'_> {
 
     /// Lets a node hear the PONG of whichever node is at the address of a peer.
     pub(super) fn hears_wrong_name(&self, node: usize, peer: usize) -> Result<(), Trouble> {
-        let mut ping = self.stage.ping(node, peer)?;
-        names_only(&mut ping, &[]);
-        if let Some(mut pong) = self.stage.bus.deliver(node, peer, &ping)? {
-            names_only(&mut pong, &[]);
-            self.stage.bus.answer(node, peer, &pong)?;
-        }
-        Ok(())
+        // The PING that it answers does not arrive in the story.
+        let mut pong = self.stage.bus.pong(self.stage.bus.leads_to(node, peer))?;
+        names_only(&mut pong, &[]);
+        Ok(self.stage.bus.answer(node, peer, &pong)?)
     }
 
     /// Handles the step in which a node connects to a new peer. Real nodes have connected already,
-    /// and have sent a MEET if one was needed. A PING must be sent again.
+    /// and have sent a MEET if one was needed. A PING must be sent again. A line does not notice that
+    /// its peer has crashed, so its connection is still there then.
     pub(super) fn connect(&self, n: usize, node: usize, to: usize) -> Result<(), Trouble> {
+        let last = self.deeds[..n].iter().rposition(|deed| *deed == self.deeds[n]);
+        let since = last.map_or(&[][..], |at| &self.deeds[at..n]);
+        let crashes =
+            |it: usize| since.iter().any(|deed| matches!(deed, Deed::Crashes { node, .. } if *node == it));
+        if crashes(to) && !crashes(node) && !since.contains(&Deed::Breaks { from: node, to }) {
+            time::reconnects(self, n, node, to)?;
+        }
         let is_first = |l: &Letter| !l.reply && !l.is_routine && (l.from, l.to, l.kind) == (node, to, 0);
         if let Some(letter) = self.stage.world.letters(self.states[n + 1]).into_iter().find(is_first) {
             let message = self.stage.ping(node, to)?;

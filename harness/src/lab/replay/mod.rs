@@ -260,12 +260,20 @@ fn play(player: &mut Player<'_>, told: &Told, tell: &mut dyn FnMut(&str)) -> Ver
         }
         let step = told.steps.len() + 1;
         // The keys of the last state show what a property of streams complains about.
-        if player.stage.world.scenario().streams.is_some() {
+        // The same holds for the part of L5 that is about jobs.
+        let world = player.stage.world;
+        if world.scenario().streams.is_some() || world.has_jobs() && property == "L5" {
             if let Err(trouble) = player.stays() {
                 return trouble.at(step);
             }
             tell(&format!(
                 "        all messages flow, the nodes stay as they are, and {property} is violated: {complaint}"
+            ));
+            continue;
+        }
+        if let Some(first) = player.loop_of_timers() {
+            tell(&format!(
+                "        the nodes are back where they were before step {first}, and {property} is violated on each round: {complaint}"
             ));
             continue;
         }

@@ -99,6 +99,7 @@ impl<'a> Player<'a> {
             Err(Trouble::Differs(_)) if is_fatal => {}
             done => done?,
         }
+        self.stage.follow_addresses(self.states[n], self.states[n + 1]);
         self.follow_jobs(n)?;
         self.excuse_lost_writes(n)?;
         time::after_new_plans(self, n)?;
@@ -205,8 +206,7 @@ impl<'a> Player<'a> {
         let never = |knows: &dyn Fn(usize, usize) -> bool| {
             knows(n + 1, master) && !knows(n, master) && (n + 1..=end).all(|at| !knows(at, replica))
         };
-        let scenario = world.scenario();
-        let rules = scenario.rules_of(scenario.nodes[master].rules.as_deref());
+        let (scenario, rules) = (world.scenario(), self.stage.rules_of(master));
         let id = self.stage.ids[master];
         let copy = |key, at: usize, node: usize| world.copies(self.states[at], key)[node];
         (0..self.stage.keys.len()).any(|key| {
@@ -215,7 +215,7 @@ impl<'a> Player<'a> {
                 || copy(key, n, replica) == Some(Copy::Latest)
                     && copy(key, n + 1, master) == Some(Copy::Latest)
                     && (n + 1..=end).all(|at| copy(key, at, replica) == Some(Copy::Old))
-        }) || rules.is_ok_and(|rules| rules.replicas_know_open_slots)
+        }) || rules.replicas_know_open_slots
             && (0..scenario.slots).any(|slot| {
                 never(&|at, node| {
                     let states = world.node_states(self.states[at]);
@@ -343,10 +343,7 @@ impl<'a> Player<'a> {
                 time::reconnects(self, n, *from, *to)?;
             }
             Deed::LosesPing { from, to } => self.stage.bus.lose_ping(*from, *to),
-            Deed::WrongName { node, peer, .. } => {
-                self.hears_wrong_name(*node, *peer)?;
-                self.stage.lead(*node, *peer, *peer);
-            }
+            Deed::WrongName { node, peer, .. } => self.hears_wrong_name(*node, *peer)?,
             Deed::ToldFail { node, subject } => {
                 let teller = self.others(n, *node).into_iter().find(|other| other != subject);
                 let teller = teller.ok_or_else(|| Trouble::Impossible("no other node runs".into()))?;

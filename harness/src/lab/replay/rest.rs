@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::check::explore::{Counterexample, Path};
 use slotproof_model::check::properties::{Cluster, KeyView, NodeView};
-use slotproof_model::check::world::judge_nodes;
+use slotproof_model::check::world::{Deed, judge_nodes};
 use slotproof_model::{Config, Effects, Input, NoKeys, NodeState, RouteTable, Saved, Slot, Timer};
 
 use super::data::DataLines;
@@ -40,6 +40,14 @@ impl Player<'_> {
         let world = self.stage.world;
         world.scenario().options.votes_split_again
             || world.is_due_to_spent_elections(property, &Counterexample { path, lasso: None })
+    }
+
+    /// Returns the number of the first step of the loop in which the story ends, if a timer drives it. With
+    /// their long node timeout the nodes would rest somewhere in such a loop.
+    pub(super) fn loop_of_timers(&self) -> Option<usize> {
+        let (end, earlier) = self.states.split_last()?;
+        let at = earlier.iter().position(|state| state == end)?;
+        self.deeds[at..].iter().any(|deed| matches!(deed, Deed::Timer { .. })).then_some(at + 1)
     }
 
     /// Delivers all messages, and describes how the property is violated afterwards. Returns `None`

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use slotproof_model::check::properties::Copy;
 use slotproof_model::check::scenario::DataFiles;
 use slotproof_model::check::world::{Deed, StreamProgress, World, WorldState};
-use slotproof_model::{Address, Flags, Heartbeat, NoStamps, NodeId, Saved, Timer, nodes_conf};
+use slotproof_model::{Address, Flags, Heartbeat, NoStamps, NodeId, Rules, Saved, Timer, nodes_conf};
 
 use super::bus::Bus;
 use super::data::DataLines;
@@ -238,6 +238,33 @@ impl<'a> Stage<'a> {
         self.data.iter().for_each(|data| data.lead(node, peer, there));
     }
 
+    /// Returns the node at the address that a node has recorded for a peer, if it has one.
+    fn found_at(&self, state: &WorldState, node: usize, peer: usize) -> Option<usize> {
+        machine(&self.world.node_states(state)[node].0.peer(&self.ids[peer])?.address)
+    }
+
+    /// Makes the lines follow the addresses that a step has changed.
+    pub(super) fn follow_addresses(&self, before: &WorldState, after: &WorldState) {
+        if self.world.scenario().nodes.iter().flat_map(|it| &it.believes).all(|it| it.address_of.is_none()) {
+            return;
+        }
+        for (node, peer) in
+            (0..self.ids.len()).flat_map(|node| (0..self.ids.len()).map(move |peer| (node, peer)))
+        {
+            let there = self.found_at(after, node, peer);
+            if there != self.found_at(before, node, peer) {
+                self.lead(node, peer, there.unwrap_or(peer));
+            }
+        }
+    }
+
+    /// Returns the rules that the world gives a node.
+    pub(super) fn rules_of(&self, node: usize) -> Rules {
+        let scenario = self.world.scenario();
+        // The world was built with them.
+        scenario.rules_of(scenario.nodes[node].rules.as_deref()).unwrap_or(Rules::redis_7_0())
+    }
+
     /// Waits until a node reports the cluster state ok. A master does not do so in its first two
     /// seconds.
     pub(super) fn is_ok(&self, node: usize) -> Result<(), Trouble> {
@@ -394,6 +421,16 @@ impl<'a> Stage<'a> {
             if self.has_shard_ids(node) && all.is_empty() && !reading::has_circle(&states[node].0) {
                 let shards = self.query(node, &[&["CLUSTER", "SHARDS"]])?.remove(0);
                 all.extend(names.other_shards(&states[node].0, &shards));
+            }
+            if self.has_shard_ids(node) && all.is_empty() && states[node].0.myself().is_master() {
+                let is_replica =
+                    info_field(&self.text(node, &["INFO", "replication"])?, "role") != Some("master");
+                if is_replica != self.world.replicates(state, node) {
+                    all.push(format!(
+                        "the master {name} replicates {}",
+                        if is_replica { "a node" } else { "no node" }
+                    ));
+                }
             }
             // No real replica can be seen between the loss of its old data and the end of its load.
             let is_loading = self.world.stream_progress(state, node) == Some(StreamProgress::Loads);

@@ -4,7 +4,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use slotproof_model::check::world::Deed;
+use slotproof_model::check::world::{Deed, Letter};
 use slotproof_model::{ElectionStage, ManualFailover, Peer, Timer};
 
 use super::Trouble;
@@ -60,7 +60,7 @@ pub(super) fn passes(player: &Player<'_>, n: usize, node: usize, timer: Timer) -
         Timer::ElectionTimeout if elects_again(&player.deeds[n..], node) => pass(VOTES),
         Timer::ElectionRetry if is_delayed_again(&player.deeds[n..], node) => {
             pass(VOTES);
-            plans_election(player, node)?;
+            plans_election(player, n, node)?;
             let next = player.deeds[n..].iter().position(|deed| is(deed, node, Timer::ElectionDelay));
             if !elects_again(&player.deeds[n + next.unwrap_or(0) + 1..], node) {
                 calm_down(player, node)?;
@@ -154,8 +154,17 @@ pub(super) fn allow_prompt_election(player: &Player<'_>, n: usize) -> io::Result
 }
 
 /// Waits until a replica has planned its next election. The story decides when it goes on.
-fn plans_election(player: &Player<'_>, node: usize) -> Result<(), Trouble> {
-    let stage = &player.stage;
+///
+/// A replica without a delay would ask at once. So it plans only when it is to ask, and its siblings get
+/// other PONGs of it meanwhile.
+fn plans_election(player: &Player<'_>, n: usize, node: usize) -> Result<(), Trouble> {
+    let (stage, after) = (&player.stage, player.states[n + 1]);
+    if stage.world.asks_at_once(after, node) {
+        for letter in new_pongs(player, n, node) {
+            stage.bus.send(&letter, stage.pong(after, node, letter.to)?);
+        }
+        return Ok(());
+    }
     let before = delays(&stage.cluster.nodes[node])?;
     allow_failover(player, node)?;
     wait("the replica begins a new election", || Ok(delays(&stage.cluster.nodes[node])? > before))?;
@@ -172,15 +181,21 @@ pub(super) fn after_new_plans(player: &Player<'_>, n: usize) -> Result<(), Troub
     if matches!(player.deeds[n], Deed::Starts { .. } | Deed::Timer { .. }) {
         return Ok(());
     }
-    let pongs = |at: usize, node: usize| {
-        let letters = player.stage.world.letters(player.states[at]).into_iter();
-        letters.filter(|it| it.from == node && !it.is_routine && kind_name(it.kind) == "pong").count()
-    };
     // A replica that plans an election sends a PONG to the other replicas of its master.
-    (0..before.len()).filter(is_planned).try_for_each(|node| match pongs(n + 1, node) > pongs(n, node) {
-        true => plans_election(player, node),
-        false => plans_early(player, n, node),
+    (0..before.len()).filter(is_planned).try_for_each(|node| match new_pongs(player, n, node).is_empty() {
+        true => plans_early(player, n, node),
+        false => plans_election(player, n, node),
     })
+}
+
+/// Returns the PONGs that a node broadcasts in a step.
+fn new_pongs(player: &Player<'_>, n: usize, node: usize) -> Vec<Letter> {
+    let [before, mut after] = [n, n + 1].map(|at| player.stage.world.letters(player.states[at]));
+    for letter in before {
+        after.iter().position(|it| *it == letter).map(|at| after.remove(at));
+    }
+    after.retain(|it| it.from == node && !it.is_routine && !it.reply && kind_name(it.kind) == "pong");
+    after
 }
 
 /// Lets a node plan its election directly after this step, if it gets a vote before it asks for
@@ -191,7 +206,7 @@ pub(super) fn plans_early(player: &Player<'_>, n: usize, node: usize) -> Result<
     let (vote, asks) =
         (rest.iter().position(is_vote), rest.iter().position(|deed| is(deed, node, Timer::ElectionDelay)));
     match (vote, asks) {
-        (Some(vote), Some(asks)) if vote < asks => plans_election(player, node),
+        (Some(vote), Some(asks)) if vote < asks => plans_election(player, n, node),
         _ => Ok(()),
     }
 }

@@ -74,12 +74,13 @@ impl Scenario {
             let other = Self::built_in(name).ok()?;
             let is_other = other.name != self.name && other.family == self.family && !other.long;
             let differences = other.counts().into_iter().zip(&counts).map(|(a, b)| a.abs_diff(*b));
-            is_other.then(|| differences.sum::<usize>())
+            is_other.then(|| (differences.sum::<usize>(), other.rules != self.rules))
         };
         let all = BUILT_IN.iter().filter_map(|(name, _)| Some((distance(name)?, *name)));
-        // Of equally similar worlds, the one with the shortest name is usually the plainest.
+        // Of equally similar worlds, one with the same rules comes first. Among these, the one with the
+        // shortest name is usually the plainest.
         all.min_by_key(|(distance, name)| (*distance, name.len()))
-            .filter(|(distance, _)| *distance <= MAX_DISTANCE)
+            .filter(|((distance, _), _)| *distance <= MAX_DISTANCE)
             .map(|(_, name)| name)
     }
 

@@ -17,6 +17,10 @@ impl NodeState {
     /// Counts a vote, if it is valid. Redis also counts votes for earlier elections until it asks
     /// for new ones (H28), and a second vote of the same voter.
     pub(crate) fn vote_came(&mut self, voter: &NodeId, header: &Header, cx: &mut StepContext<'_>) {
+        // The best candidate plans its election and asks in one go, which drops the votes that it has.
+        if self.election.stage == Stage::Delayed && self.is_best_candidate(&cx.config.rules) {
+            return;
+        }
         let place = self.election.votes.binary_search(voter);
         match self.invalid(voter, header.current_epoch, place.is_ok(), cx) {
             None if self.election.votes.len() < MAX_VOTES => {

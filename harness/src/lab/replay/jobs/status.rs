@@ -55,8 +55,7 @@ fn numbers(slots: &SlotSet) -> Vec<u16> {
 impl Stage<'_> {
     /// Returns the rules of a node that runs another server than Slotproof.
     pub(super) fn rules(&self, node: usize) -> Option<Rules> {
-        let scenario = self.world.scenario();
-        self.servers[node].as_ref().and(scenario.rules_of(scenario.nodes[node].rules.as_deref()).ok())
+        self.servers[node].as_ref().map(|_| self.rules_of(node))
     }
 
     /// Returns all jobs of a node, the newest first, each with the reason for its last failure.

@@ -43,10 +43,6 @@ pub(super) fn rate(world: &World, from: &WorldState, step: &Step) -> Rating {
     let nodes = world.node_states(from);
     let is_master = |id| nodes.iter().any(|(it, _)| it.me() == id && it.myself().is_master());
     let follows_master = |node: usize| nodes[node].0.myself().master.is_some_and(is_master);
-    let specs = &world.scenario().nodes;
-    let is_misdirected = |from: usize, to: usize| {
-        specs[from].believes.iter().any(|it| it.address_of.as_ref() == Some(&specs[to].name))
-    };
     let meets_again = |node: usize, peer| {
         let rules = world.scenario().rules_of(world.scenario().nodes[node].rules.as_deref());
         rules.is_ok_and(|rules| rules.one_sided_peers_get_meet) && nodes.iter().any(|(it, _)| it.me() == peer)
@@ -57,9 +53,6 @@ pub(super) fn rate(world: &World, from: &WorldState, step: &Step) -> Rating {
                 && nodes[letter.to].0.election().stage == ElectionStage::Delayed =>
         {
             LeftOut("a vote for a replica that has planned an election and not asked yet".into())
-        }
-        Deed::Receives { letter, .. } if !letter.reply && is_misdirected(letter.from, letter.to) => {
-            LeftOut("a message that may have gone to a wrong address".into())
         }
         Deed::Hears { .. } => Free("a new heartbeat arrives"),
         Deed::Receives { letter, .. } => Free(match kind_name(letter.kind) {

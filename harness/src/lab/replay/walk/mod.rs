@@ -145,7 +145,14 @@ fn walk(
         let (action, kind, state) = pick(random, &steps[&key])?.clone();
         manual_steps = if has_manual_failover(world, &state) { manual_steps + 1 } else { 0 };
         kinds.push(key.0);
+        // The model takes a master for a source of data, even if it has not ended its own replication.
+        let nodes = world.node_states(&state);
+        let is_torn =
+            (0..nodes.len()).any(|n| nodes[n].0.myself().is_master() && world.replicates(&state, n));
         path.steps.push(PathStep { action, kind, state });
+        if is_torn {
+            break;
+        }
     }
     Some((path, kinds))
 }

@@ -227,6 +227,7 @@ impl World {
         if self.shape.streams {
             self.forget_unread_files(&mut next);
         }
+        self.replicas_await_sync(&mut next, node);
         let outcome = self.contents.step(next.actor(node), In::Restart(next.nodes[node].saved));
         if outcome.unsaved {
             // The node refuses to start, because it cannot save its state.

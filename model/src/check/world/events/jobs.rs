@@ -374,7 +374,8 @@ fn answer_opening(traffic: &mut Traffic, n: usize, effects: &[JobEffect]) {
     }
     let [opener, other] = &mut traffic.connections[n].ends;
     other.state = if is_accepted { EndState::Open } else { EndState::Closed };
-    for effect in effects {
+    // A process that fails an assertion has not written its answer yet.
+    for effect in effects.iter().take_while(|effect| !matches!(effect, JobEffect::Abort(_))) {
         if let JobEffect::Refuse(why) = effect {
             opener.inbox.push(Item::Message(Message::Refused(why.clone())));
         }

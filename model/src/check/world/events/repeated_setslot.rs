@@ -1,8 +1,8 @@
 //! The SETSLOT of Valkey, which the online replicas execute before their master
 //! (`protocol/open_slots.rs`).
 //!
-//! A replica is *online* if it runs and has synchronised with its master since it has started, or has
-//! begun to follow it. A replica that repeats a command has all earlier writes of its master. If its
+//! A replica is *online* if it runs and has synchronised with its master since either has started, and
+//! since it has begun to follow it. A replica that repeats a command has all earlier writes of its master. If its
 //! acknowledgement does not arrive, the master refuses the command, and the replica keeps the result.
 //!
 //! A full synchronisation brings the open slots of the master. A partial one brings none, and here it
@@ -10,13 +10,14 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::ScriptStep;
-use crate::check::world::shell::In;
+use crate::check::world::shell::{In, Shell};
 use crate::check::world::state::{KeyCell, Label, OperatorPhase, Rest, WorldState};
 use crate::check::world::store::data::Link;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, Step, World};
 use crate::input::Input;
 use crate::protocol::command::Command;
+use crate::state::NodeState;
 
 /// What a master can do now with a command that its replicas have to acknowledge.
 #[derive(Clone, Copy)]
@@ -135,6 +136,19 @@ impl World {
         for who in 0..self.shape.operators {
             if self.replicated_setslot(s, who).is_some_and(|(at, _)| at == master) {
                 s.operators[who].repeated = 0;
+            }
+        }
+    }
+
+    /// Takes the replicas of a master offline that starts again. Each needs a full synchronisation.
+    pub(crate) fn replicas_await_sync(&self, s: &mut Rest, master: usize) {
+        let replicates = |node: usize| self.contents.configs[node].rules.setslot_is_replicated;
+        for node in (0..self.shape.nodes).filter(|&node| replicates(node) && replicates(master)) {
+            let cell = &mut s.nodes[node];
+            let facts = self.contents.facts(cell.state);
+            if facts.replica_of == Some(master as u8) && !cell.life.has_ended() {
+                let shell = Shell { awaits_full_sync: true, may_continue: false, ..facts.shell.clone() };
+                cell.state = self.contents.intern_with(NodeState::clone(&facts.state), shell);
             }
         }
     }

@@ -28,7 +28,7 @@ pub(crate) struct Executed {
     /// What the replicas were told of this master's slots.
     pub(crate) told: Version,
     /// The node whose data is replicated.
-    pub(super) master: Option<NodeId>,
+    pub(crate) master: Option<NodeId>,
     /// Whether the shell would report the data of this replica as outdated.
     pub(super) outdated: bool,
     /// The cluster state, as the log has it.

@@ -230,6 +230,17 @@ impl World {
         s.nodes[node].disk == crate::check::world::state::Disk::Behind
     }
 
+    /// Returns whether a node replicates another one. Where S16 is violated, a master may do so.
+    pub fn replicates(&self, s: &WorldState, node: usize) -> bool {
+        let facts = self.contents.facts(s.nodes[node].state);
+        facts.shell.differing.as_ref().map_or(facts.replica_of.is_some(), |shell| shell.master.is_some())
+    }
+
+    /// Returns whether a node asks for votes without a delay, as soon as it may stand for election.
+    pub fn asks_at_once(&self, s: &WorldState, node: usize) -> bool {
+        self.contents.facts(s.nodes[node].state).state.is_best_candidate(&self.contents.configs[node].rules)
+    }
+
     /// Returns whether a node is blocked, because it waits for the answer of a MIGRATE.
     pub fn is_blocked(&self, s: &WorldState, node: usize) -> bool {
         s.transfers.iter().any(|t| usize::from(t.from) == node && t.stage != Stage::Orphaned)
@@ -283,7 +294,7 @@ impl World {
             Route::Ask(_, to) | Route::Moved(_, to) => self.position_of(&to),
             _ => None,
         };
-        Deed::SentOn { at, key, asking, to }
+        Deed::SentOn { at, key, asking, to: to.filter(|_| s.runs(at)) }
     }
 
     fn request_again(&self, s: &WorldState, client: u8, op: Option<Op>) -> Deed {
