@@ -11,6 +11,7 @@
 //! replica was late (`confirm.rs`).
 
 mod back;
+mod circle;
 mod compare;
 mod confirm;
 mod follow;

@@ -61,7 +61,7 @@ impl Newcomer {
 
     /// Whether it has no keys.
     pub(super) fn is_empty(&mut self) -> io::Result<bool> {
-        Ok(self.peer.count(&["DBSIZE"])? == 0)
+        Ok(self.peer.shown_keys()? == 0)
     }
 
     /// Returns the error for a node that cannot join, because it is not empty.

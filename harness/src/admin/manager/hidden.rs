@@ -10,8 +10,6 @@ use std::io;
 
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
-use slotproof_model::rules::{Product, Version};
-
 use super::health::Health;
 use super::info::{Info, refusal};
 use super::survey::Survey;
@@ -19,8 +17,6 @@ use super::{counted, failed};
 use crate::admin::reshard::Peer;
 use crate::admin::resp::Value;
 
-/// The first version of Redis that hides keys. The release candidates of 8.4 have the number 8.3.
-const HIDES_SINCE: Version = [8, 3, 0];
 /// The number of slots that are opened and closed in one pipeline.
 const BATCH: usize = 256;
 /// How often keys are counted without a transaction, until their number stays the same meanwhile.
@@ -45,9 +41,11 @@ impl Peer {
     /// Like [`Self::hidden_keys`], with the node's reply to INFO. `None` means that it has refused
     /// INFO. Then it may be any server, and DBSIZE counts all keys of a master.
     pub(crate) fn hidden_keys_given(&mut self, info: Option<&Info>) -> io::Result<usize> {
-        let hides = |(product, version)| product == Product::Redis && version >= HIDES_SINCE;
+        if self.shows_no_keys {
+            return Ok(info.map_or(0, Info::keys));
+        }
         let (may_hide, total): (bool, &[&str]) = match info {
-            Some(info) => (info.version().is_some_and(hides) && info.keys() > 0, &["INFO", "keyspace"]),
+            Some(info) => (info.hides_keys() && info.keys() > 0, &["INFO", "keyspace"]),
             None => (self.count(&["DBSIZE"])? > 0, &["DBSIZE"]),
         };
         if !may_hide {

@@ -191,7 +191,7 @@ pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Acc
         ));
     }
     let keys = match survey.peer(&id) {
-        Ok(peer) => peer.count(&["DBSIZE"])?,
+        Ok(peer) => peer.shown_keys()?,
         Err(_) => 0,
     };
     if keys > 0 && member_is_master(&survey, &id) {

@@ -79,6 +79,12 @@ impl Info {
     pub(crate) fn version(&self) -> Option<(Product, Version)> {
         version(|name| self.field(name))
     }
+
+    /// Whether the server leaves the keys of foreign slots out of its answers. That is Redis since 8.4,
+    /// whose release candidates have the number 8.3.
+    pub(crate) fn hides_keys(&self) -> bool {
+        self.version().is_some_and(|(product, version)| product == Product::Redis && version >= [8, 3, 0])
+    }
 }
 
 /// Returns the product and version of a server with these fields of INFO. Returns `None` for

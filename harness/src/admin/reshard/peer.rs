@@ -72,6 +72,8 @@ pub struct Peer {
     /// The address that the node names as its own, at which other nodes reach it. The operator may
     /// use a different one.
     pub known_as: Option<(String, u16)>,
+    /// Whether a request about its keys would [hang it](super::circle), by its last view.
+    pub(crate) shows_no_keys: bool,
     access: Access,
     /// `None` after a failure, because the next data could belong to an earlier request.
     connection: Option<Connection>,
@@ -83,8 +85,14 @@ impl Peer {
     /// # Errors
     /// When the connection or the login fails.
     pub fn open(host: &str, port: u16, access: &Access) -> io::Result<Self> {
-        let mut peer =
-            Self { host: host.into(), port, known_as: None, access: access.clone(), connection: None };
+        let mut peer = Self {
+            host: host.into(),
+            port,
+            known_as: None,
+            shows_no_keys: false,
+            access: access.clone(),
+            connection: None,
+        };
         peer.connection()?;
         Ok(peer)
     }
@@ -219,7 +227,7 @@ impl Peer {
         let text = self.text(&words)?;
         super::limits::check_view(&text).map_err(|e| self.wrong("CLUSTER NODES", &e))?;
         match nodes_conf::parse(text.as_bytes()) {
-            Ok(Some(view)) => Ok(view),
+            Ok(Some(view)) => self.note_circle(&view.saved).map(|()| view),
             Ok(None) => Err(self.wrong("CLUSTER NODES", &"an empty answer")),
             Err(e) => Err(self.wrong("CLUSTER NODES", &e)),
         }
@@ -243,7 +251,11 @@ impl Peer {
     /// # Errors
     /// As [`Self::count`].
     pub fn keys_in_slot(&mut self, slot: u16) -> io::Result<usize> {
-        self.count(&["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()])
+        if self.shows_no_keys {
+            Ok(0)
+        } else {
+            self.count(&["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()])
+        }
     }
 
     /// Returns those of the slots of which the node holds keys, with the number of keys. The
@@ -266,7 +278,7 @@ impl Peer {
 
     fn count_each(&mut self, slots: &[u16]) -> io::Result<BTreeMap<u16, usize>> {
         let mut held = BTreeMap::new();
-        for batch in slots.chunks(BATCH) {
+        for batch in if self.shows_no_keys { &[] } else { slots }.chunks(BATCH) {
             let words = |slot: &u16| vec!["CLUSTER".into(), "COUNTKEYSINSLOT".into(), slot.to_string()];
             let requests: Vec<Vec<String>> = batch.iter().map(words).collect();
             let replies = self.call_all(&requests)?;
@@ -283,7 +295,7 @@ impl Peer {
 
     /// Returns the slots of all keys. Returns `None` if the node has many keys, or does not allow SCAN.
     fn slots_of_few_keys(&mut self) -> Option<BTreeSet<u16>> {
-        let keys = self.count(&["DBSIZE"]).ok().filter(|keys| *keys <= FEW_KEYS)?;
+        let keys = self.shown_keys().ok().filter(|keys| *keys <= FEW_KEYS)?;
         let (mut slots, mut cursor) = (BTreeSet::new(), "0".to_string());
         if keys == 0 {
             return Some(slots);
@@ -444,7 +456,14 @@ mod tests {
     #[test]
     fn an_error_keeps_the_reply_of_the_node() {
         let access = Access::default();
-        let peer = Peer { host: "10.0.0.1".into(), port: 7000, known_as: None, access, connection: None };
+        let peer = Peer {
+            host: "10.0.0.1".into(),
+            port: 7000,
+            known_as: None,
+            shows_no_keys: false,
+            access,
+            connection: None,
+        };
         let error = peer.unexpected(&["DUMP", "a: LOADING b"], &Value::Error("ERR unknown".into()));
         assert_eq!(error.to_string(), "10.0.0.1:7000: DUMP a: LOADING b: ERR unknown");
         assert_eq!(error_reply(&error), Some("ERR unknown"));

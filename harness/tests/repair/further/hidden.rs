@@ -2,7 +2,7 @@
 
 use std::io;
 
-use slotproof::lab::cluster::Cluster;
+use slotproof::lab::cluster::{Cluster, wait_for};
 
 use super::{formed, get, has, set_asking, slotproof_says};
 use crate::support::{PLAN_LIMIT, checked, key_of, redis_8, refused};
@@ -97,5 +97,30 @@ fn no_master_gets_a_slot_whose_keys_a_replica_hides() -> io::Result<()> {
     disown(&cluster, SLOT)?;
     let words = ["fix", &cluster.nodes[1].address(), "--yes", "--fix-with-unreachable-masters"];
     refused(&words, &format!("{} hides 1 key", cluster.nodes[3].address()));
+    Ok(())
+}
+
+/// Redis would loop without end if it were asked about its keys (H84).
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn a_replica_in_a_circle_is_not_asked_about_its_keys() -> io::Result<()> {
+    let mut cluster = Cluster::start(1, &redis_8(), &[], false)?;
+    let node = &mut cluster.nodes[0];
+    node.ask("CLUSTER ADDSLOTSRANGE 0 16383")?;
+    wait_for("the node takes a key", || Ok(node.ask("SET k kept").is_ok()))?;
+    node.ask("SAVE")?;
+    // The other node of the circle has no address.
+    let (me, other) = (node.id()?, "a".repeat(40));
+    let own = format!("{me} {}@{} myself,slave {other} 0 0 0 connected\n", node.address(), node.bus_port());
+    let lines = own + &format!("{other} :0@0 slave,noaddr {me} 0 0 0 disconnected\n");
+    node.kill();
+    std::fs::write(node.dir.join("nodes.conf"), lines + "vars currentEpoch 0 lastVoteEpoch 0\n")?;
+    node.restart()?;
+
+    let entry = node.address();
+    for words in [&["audit", &entry][..], &["cluster", "check", &entry], &["plan", &entry, "fix"]] {
+        assert!(!slotproof_says(words)?.status.success(), "{words:?}");
+        assert!(node.ask("INFO keyspace")?.text().is_some_and(|it| it.contains("keys=1")), "{words:?}");
+    }
     Ok(())
 }
