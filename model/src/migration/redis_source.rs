@@ -106,7 +106,16 @@ impl NodeState {
             let step = cx.out.0.split_off(start);
             cx.out.0.extend(step.into_iter().filter(|effect| !matches!(effect, Effect::DropKeys(_))));
         }
-        if !is_exact || job.stage != Stage::StreamEnded {
+        let succeeds = is_exact && job.stage == Stage::StreamEnded;
+        // Redis ends the job before the loss of its last slot makes it a replica.
+        if !self.is_master() {
+            self.emit(JobEffect::TellReplicas(job.task(Some(if succeeds {
+                End::Success
+            } else {
+                End::Cancelled
+            }))));
+        }
+        if !succeeds {
             return self.cancel_task("slots configuration updated");
         }
         self.complete_task(&job);

@@ -145,10 +145,11 @@ impl NodeState {
     /// Marks a PFAIL node as FAIL once a majority of masters has reported it, and tells all nodes.
     ///
     /// - **Source**: `markNodeAsFailingIfNeeded` (7.0:1505)
-    /// - **Switches**: `slotless_masters_report`, `majority_is_counted`, `former_owners_count`
+    /// - **Switches**: `slotless_masters_report`, `majority_is_counted`, `former_owners_count`,
+    ///   `former_voters_reports_count`
     /// - **Worlds**: `fd-3-crash`, `fd-slotless`, `fd-4-restart`, `hardened-slotless`,
     ///   `hardened-restart`, `fd-forgotten-voter`, `hardened-forgotten-reporter`,
-    ///   `failover-replaced-reporter`
+    ///   `failover-replaced-reporter`, `valkey-former-voter`
     /// - **Seeded faults**: `QuorumOneLess` (S5)
     pub(crate) fn mark_failing_if_needed(&mut self, subject: usize, cx: &mut StepContext<'_>) {
         let peer = &self.peers[subject];
@@ -156,8 +157,9 @@ impl NodeState {
             return;
         }
         let counts = |i: usize| cx.config.rules.slotless_masters_report || self.peers[i].is_voting();
+        let still_counts = |i: usize| cx.config.rules.former_voters_reports_count || counts(i);
         let reporters =
-            peer.reports.iter().filter(|r| self.index(&r.reporter).is_some_and(counts)).count() as u32;
+            peer.reports.iter().filter(|r| self.index(&r.reporter).is_some_and(still_counts)).count() as u32;
         let me = self.my_index();
         let mine = u32::from(self.peers[me].is_master() && counts(me));
         let majority = self.majority(cx) as u32;

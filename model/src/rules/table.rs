@@ -54,6 +54,9 @@ switches! {
         /// masters with slots count (1505, 1653).
         slotless_masters_report: on off, changed [valkey(8, 0, 0)],
             needed world(&["H38"], "hardened-slotless", "S5");
+        /// Without `slotless_masters_report`, the report of a master still counts after that master has lost
+        /// its slots. If it is off, the receiver looks at the slots again when it counts.
+        former_voters_reports_count: off off, changed [valkey(8, 0, 0)];
         /// A node counts the masters with slots whenever it looks for a majority of failure
         /// reports. If it is off, it uses its last count. After a start that is 1, for two seconds
         /// (`cluster->size`, 1505).

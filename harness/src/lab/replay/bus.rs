@@ -256,12 +256,14 @@ impl Bus {
         }
     }
 
-    /// Drops connections to a node that has ended, and the answers on them.
-    pub(super) fn ended(&self, node: usize) {
-        let mut state = self.shared.state();
-        for line in state.lines.iter_mut().filter(|line| line.leads_to == node) {
+    /// Drops connections to a node that has ended. Of its answers only those among `letters` still arrive.
+    pub(super) fn ended(&self, node: usize, letters: &[Letter]) {
+        let (mut state, nodes) = (self.shared.state(), self.shared.names.len());
+        for (at, line) in state.lines.iter_mut().enumerate().filter(|(_, line)| line.leads_to == node) {
+            let is_on_it =
+                |it: &&Letter| it.reply && !it.is_routine && (it.from, it.to) == (node, at / nodes);
             line.far = None;
-            line.answers.clear();
+            line.answers.truncate(letters.iter().filter(is_on_it).count());
         }
     }
 

@@ -1,7 +1,7 @@
 //! Finds the real message for each message of a story, and delivers it.
 
 use slotproof_model::NodeId;
-use slotproof_model::check::world::{Deed, Letter, WorldState};
+use slotproof_model::check::world::{Deed, Letter};
 
 use super::bus::{kind_name, names_only};
 use super::frame::Frame;
@@ -29,6 +29,41 @@ impl Player<'_> {
         })
     }
 
+    /// Waits until each node has connected to the peers that it has learned of in a step. The model connects
+    /// at once, so a PONG to all nodes reaches them in this step already. They get a later one instead.
+    pub(super) fn connect_to_new_peers(&self, n: usize) -> Result<(), Trouble> {
+        let (stage, state) = (&self.stage, self.states[n + 1]);
+        if !matches!(self.deeds[n], Deed::Hears { .. } | Deed::Receives { .. }) {
+            return Ok(());
+        }
+        let [before, after] = [n, n + 1].map(|at| stage.world.node_states(self.states[at]));
+        for node in
+            (0..stage.ids.len()).filter(|&node| stage.answers(state, node) && !stage.is_cron_held(node))
+        {
+            let is_new = |&peer: &usize| {
+                let Some(known) = after[node].0.peer(&stage.ids[peer]) else { return false };
+                before[node].0.peers().iter().all(|it| it.id != known.id && it.address != known.address)
+            };
+            for peer in (0..stage.ids.len()).filter(is_new) {
+                stage.bus.is_connected(node, peer)?;
+                for letter in self.new_pongs(n, node).iter().filter(|letter| letter.to == peer) {
+                    stage.bus.send(letter, stage.pong(state, node, peer)?);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the PONGs that a node broadcasts in a step.
+    pub(super) fn new_pongs(&self, n: usize, node: usize) -> Vec<Letter> {
+        let [before, mut after] = [n, n + 1].map(|at| self.stage.world.letters(self.states[at]));
+        for letter in before {
+            after.iter().position(|it| *it == letter).map(|at| after.remove(at));
+        }
+        after.retain(|it| it.from == node && !it.is_routine && !it.reply && kind_name(it.kind) == "pong");
+        after
+    }
+
     /// Whether a step may take the newest messages from a connection, and leave the older ones.
     fn loses_newest(&self, n: usize) -> bool {
         matches!(self.deeds[n], Deed::Crashes { .. } | Deed::Loses { .. })
@@ -37,55 +72,28 @@ impl Player<'_> {
     /// Collects the heartbeats that are outdated after a step. They must be sent before it.
     pub(super) fn write_old_heartbeats(&mut self, n: usize) -> Result<(), Trouble> {
         let world = self.stage.world;
-        let old = |state: &WorldState| world.letters(state).into_iter().filter(|l| l.is_routine);
-        let mut known: Vec<Letter> = old(self.states[n]).collect();
-        if let Deed::Receives { letter, stays: false, .. } = &self.deeds[n]
-            && let Some(at) = known.iter().position(|l| l == letter)
-        {
-            known.remove(at);
-        }
-        for letter in old(self.states[n + 1]).collect::<Vec<_>>() {
-            if let Some(at) = known.iter().position(|l| *l == letter) {
-                known.remove(at);
-                continue;
-            }
-            // A heartbeat that stays may arrive again, with other gossip.
+        let known = world.old_heartbeats(self.states[n]);
+        for old in world.old_heartbeats(self.states[n + 1]).into_iter().filter(|it| !known.contains(it)) {
+            // It may arrive several times, with other gossip.
+            let stays = |&at: &usize| world.old_heartbeats(self.states[at]).contains(&old);
             let mut named = Vec::new();
-            let mut ahead = old(self.states[n + 1]).filter(|it| *it == letter).count() - 1;
-            for deed in &self.deeds[n + 1..] {
-                let Deed::Receives { letter: arrives, gossip, stays } = deed else { continue };
-                if *arrives != letter {
-                    continue;
-                }
-                // One that is ahead may be lost, and then this one arrives in its place.
-                named
-                    .extend(gossip.iter().filter(|node| ahead == 0 || self.can_name(n, letter.from, **node)));
-                match ahead.checked_sub(usize::from(!stays)) {
-                    Some(left) => ahead = left,
-                    None => break,
+            for at in (n + 1..self.deeds.len()).take_while(stays) {
+                if let Deed::Receives { letter, gossip, .. } = &self.deeds[at]
+                    && self.next_old_heartbeat(at, letter).as_ref() == Some(&old)
+                {
+                    named.extend(gossip);
                 }
             }
-            let message = self.heartbeat(n, letter.from, letter.to, letter.reply, &named)?;
-            self.parked.push((letter, message));
-        }
-        // These heartbeats are gone after the step. A fault takes the newest, and otherwise the oldest has
-        // ceased to matter.
-        for letter in known {
-            let mut places = (0..self.parked.len()).filter(|&at| self.parked[at].0 == letter);
-            let is_received = matches!(&self.deeds[n], Deed::Receives { letter: it, .. } if *it == letter);
-            let at =
-                if self.loses_newest(n) { places.next_back() } else { places.nth(usize::from(is_received)) };
-            if let Some(at) = at {
-                self.parked.remove(at);
-            }
+            let message = self.heartbeat(n, old.0.from, old.0.to, old.0.reply, &named)?;
+            self.parked.retain(|(it, _)| *it != old);
+            self.parked.push((old, message));
         }
         Ok(())
     }
 
-    /// Whether the gossip of a node can name another one in a state of the story.
-    fn can_name(&self, at: usize, from: usize, node: usize) -> bool {
-        let state = &self.stage.world.node_states(self.states[at])[from].0;
-        state.gossip_candidates(&self.stage.rules_of(from)).any(|id| id == self.stage.ids[node])
+    /// Returns the first old heartbeat with this letter in a state of the story.
+    fn next_old_heartbeat(&self, at: usize, letter: &Letter) -> Option<(Letter, u32)> {
+        self.stage.world.old_heartbeats(self.states[at]).into_iter().find(|(it, _)| it == letter)
     }
 
     /// Makes a node send a heartbeat with gossip about these nodes. Nodes that it suspects are
@@ -173,9 +181,9 @@ impl Player<'_> {
         stays: bool,
     ) -> Result<(), Trouble> {
         let mut message = if letter.is_routine {
-            let at = self.parked.iter().position(|(parked, _)| parked == letter);
-            let at = at.ok_or_else(|| Trouble::Differs("no old heartbeat is under way".into()))?;
-            if stays { self.parked[at].1.clone() } else { self.parked.remove(at).1 }
+            let wanted = self.next_old_heartbeat(n, letter);
+            let found = self.parked.iter().find(|(it, _)| Some(it) == wanted.as_ref());
+            found.ok_or_else(|| Trouble::Differs("no old heartbeat is under way".into()))?.1.clone()
         } else {
             let message = self.stage.bus.take(letter)?;
             if stays {

@@ -209,6 +209,9 @@ pub fn live_on(
     {
         return Trouble::Impossible("a Slotproof node has no atomic migration".into()).at(0);
     }
+    if begins_with_reports(world.scenario()) {
+        return Trouble::Impossible("a real node cannot begin with failure reports".into()).at(0);
+    }
     let mut numbered = (1..).zip(&path.steps);
     let obstacle = |step: &PathStep<World>| match servers.hold_streams_of(world.scenario()) {
         true => world.cannot_replay_with_held_streams(&step.action, &step.state),
@@ -240,6 +243,10 @@ pub fn live_on(
         }
         return verdict;
     }
+}
+
+fn begins_with_reports(scenario: &Scenario) -> bool {
+    scenario.nodes.iter().flat_map(|node| &node.believes).any(|belief| !belief.reported_by.is_empty())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -25,9 +25,9 @@ pub(super) struct Player<'a> {
     pub(super) states: Vec<&'a WorldState>,
     pub(super) steps: Vec<Step>,
     pub(super) deeds: Vec<Deed>,
-    /// Heartbeats that were sent earlier and have not arrived, each with its letter (its
-    /// description in the story).
-    pub(super) parked: Vec<(Letter, Frame)>,
+    /// Heartbeats that were sent to arrive later, each with its letter (its description in the story)
+    /// and the number of its contents.
+    pub(super) parked: Vec<((Letter, u32), Frame)>,
     pub(super) couriers: Vec<Courier>,
     pub(super) waiting: Vec<SetSlot>,
     pub(super) jobs: Jobs,
@@ -106,6 +106,7 @@ impl<'a> Player<'a> {
         // Steps that follow by themselves may have happened already.
         let later = (n + 1..self.deeds.len()).take_while(|&next| self.follows(next)).count();
         let is_eager = self.is_eager(n + 1);
+        self.connect_to_new_peers(n)?;
         self.expect_messages(n, later, is_eager)?;
         time::goes_on(self, n, &deed)?;
         let waits = matches!(deed, Deed::Copies { .. } | Deed::Timer { .. } | Deed::HasAllData { .. });
@@ -117,8 +118,11 @@ impl<'a> Player<'a> {
         if self.deeds.get(n + 1).is_some() && later == 0 && !is_eager && !self.stage.world.has_jobs() {
             self.stage.keep_replicas_in_step(self.states[n + 1], &self.waiting)?;
         }
-        self.mend_streams(n)?;
-        Ok(())
+        // A message that the story does not have may have come late, and must not pass for a later one.
+        if later == 0 && !is_eager {
+            self.expect_messages(n, later, is_eager)?;
+        }
+        self.mend_streams(n)
     }
 
     /// Cuts the connections of replicas that must not hear of this step at their masters. A real
@@ -322,7 +326,7 @@ impl<'a> Player<'a> {
             Deed::Crashes { node, power, .. } => {
                 self.prepare_restart(n, *node)?;
                 self.stage.cluster.nodes[*node].kill();
-                self.stage.bus.ended(*node);
+                self.stage.bus.ended(*node, &self.stage.world.letters(self.states[n + 1]));
                 self.drop_waiting(*node);
                 self.stage.lose_data(*node, *power)?;
                 self.couriers.retain_mut(|courier| courier.survives(*node));
@@ -339,14 +343,17 @@ impl<'a> Player<'a> {
             Deed::Disk { node, full: false } => self.stage.cluster.nodes[*node].free_disk()?,
             Deed::Pause { node, goes_on: false } => self.stage.cluster.nodes[*node].pause()?,
             Deed::Pause { node, goes_on: true } => self.stage.cluster.nodes[*node].resume()?,
-            Deed::Breaks { from, to } => {
-                time::reconnects(self, n, *from, *to)?;
+            Deed::Breaks { from, to } if self.stage.world.is_down(self.states[n], *from) => {
+                self.stage.bus.break_line(*from, *to);
             }
+            Deed::Breaks { from, to } => time::reconnects(self, n, *from, *to)?,
             Deed::LosesPing { from, to } => self.stage.bus.lose_ping(*from, *to),
             Deed::WrongName { node, peer, .. } => self.hears_wrong_name(*node, *peer)?,
             Deed::ToldFail { node, subject } => {
-                let teller = self.others(n, *node).into_iter().find(|other| other != subject);
-                let teller = teller.ok_or_else(|| Trouble::Impossible("no other node runs".into()))?;
+                // One that does not run may have sent it before.
+                let mut tellers = self.others(n, *node).into_iter().chain(0..self.stage.ids.len());
+                let teller = tellers.find(|other| other != subject && other != node);
+                let teller = teller.ok_or_else(|| Trouble::Impossible("there is no third node".into()))?;
                 if self.master_of(n, *node).is_some() && self.master_of(n + 1, *node).is_none() {
                     // The replica takes over without an election, by votes that it still has.
                     time::allow_failover(self, *node)?;

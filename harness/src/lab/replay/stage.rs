@@ -101,7 +101,7 @@ impl<'a> Stage<'a> {
         }
         for &node in &visitors {
             stage.cluster.nodes[node].kill();
-            stage.bus.ended(node);
+            stage.bus.ended(node, &[]);
             let state = &states[node].0;
             stage.replace_file(node, &state.saved(), &|peer| state.shard_of(peer).to_string())?;
         }

@@ -4,7 +4,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use slotproof_model::check::world::{Deed, Letter};
+use slotproof_model::check::world::Deed;
 use slotproof_model::{ElectionStage, ManualFailover, Peer, Timer};
 
 use super::Trouble;
@@ -160,7 +160,7 @@ pub(super) fn allow_prompt_election(player: &Player<'_>, n: usize) -> io::Result
 fn plans_election(player: &Player<'_>, n: usize, node: usize) -> Result<(), Trouble> {
     let (stage, after) = (&player.stage, player.states[n + 1]);
     if stage.world.asks_at_once(after, node) {
-        for letter in new_pongs(player, n, node) {
+        for letter in player.new_pongs(n, node) {
             stage.bus.send(&letter, stage.pong(after, node, letter.to)?);
         }
         return Ok(());
@@ -182,20 +182,10 @@ pub(super) fn after_new_plans(player: &Player<'_>, n: usize) -> Result<(), Troub
         return Ok(());
     }
     // A replica that plans an election sends a PONG to the other replicas of its master.
-    (0..before.len()).filter(is_planned).try_for_each(|node| match new_pongs(player, n, node).is_empty() {
+    (0..before.len()).filter(is_planned).try_for_each(|node| match player.new_pongs(n, node).is_empty() {
         true => plans_early(player, n, node),
         false => plans_election(player, n, node),
     })
-}
-
-/// Returns the PONGs that a node broadcasts in a step.
-fn new_pongs(player: &Player<'_>, n: usize, node: usize) -> Vec<Letter> {
-    let [before, mut after] = [n, n + 1].map(|at| player.stage.world.letters(player.states[at]));
-    for letter in before {
-        after.iter().position(|it| *it == letter).map(|at| after.remove(at));
-    }
-    after.retain(|it| it.from == node && !it.is_routine && !it.reply && kind_name(it.kind) == "pong");
-    after
 }
 
 /// Lets a node plan its election directly after this step, if it gets a vote before it asks for

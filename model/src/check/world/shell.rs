@@ -509,7 +509,7 @@ impl Contents {
         message.header.state_ok = false;
         // A replica reads the offset of its paused master from any message. With the offset 0 it would
         // replace the master before it has read its stream.
-        if message.header.paused && !self.job_commands.is_empty() {
+        if message.header.paused && !self.streams {
             message.header.offset = ALL_DATA;
         }
         if !beat {

@@ -152,7 +152,7 @@ impl Player<'_> {
             let what = format!("{} fails the assertion `{assertion}`", self.name(node));
             time::wait(&what, || Ok(self.stage.cluster.nodes[node].log()?.contains(assertion)))?;
             self.stage.cluster.nodes[node].kill();
-            self.stage.bus.ended(node);
+            self.stage.bus.ended(node, &self.stage.world.letters(self.states[n + 1]));
         }
         self.release_retries(n)?;
         self.cut_lost_links(&gate, n + 1);

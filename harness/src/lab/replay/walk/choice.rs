@@ -1,10 +1,11 @@
 //! Says which steps a random walk may take: those that a replay can force.
 
 use slotproof_model::check::world::{Deed, JobDeed, JobItem, Step, World, WorldState};
-use slotproof_model::{ElectionStage, ManualFailover, Timer};
+use slotproof_model::{ElectionStage, ManualFailover, NodeState, Peer, Timer};
 
 use crate::lab::replay::bus::kind_name;
 use crate::lab::replay::jobs::needs_cron;
+use crate::lab::replay::reading::has_circle;
 
 /// What a step is for a walk.
 pub(super) enum Rating {
@@ -22,9 +23,25 @@ pub(super) fn has_manual_failover(world: &World, state: &WorldState) -> bool {
     (0..nodes.len()).any(|n| !world.is_down(state, n) && nodes[n].0.manual_failover() != ManualFailover::None)
 }
 
-pub(super) fn rate(world: &World, from: &WorldState, step: &Step) -> Rating {
+/// Returns why real nodes cannot be held in a state.
+fn cannot_hold(world: &World, state: &WorldState) -> Option<&'static str> {
+    let nodes = world.node_states(state);
+    // A line carries one connection.
+    let connects_twice = |node: &NodeState| {
+        let is_doubled = |a: &Peer| node.peers().iter().any(|b| a.id != b.id && a.address == b.address);
+        node.peers().iter().any(|peer| peer.in_handshake() && is_doubled(peer))
+    };
+    if nodes.iter().any(|(node, _)| connects_twice(node)) {
+        return Some("a step after which a node has two connections to one address");
+    }
+    (0..nodes.len())
+        .any(|n| world.has_work_left(state, n))
+        .then_some("a step after which a node acts in its next cron")
+}
+
+pub(super) fn rate(world: &World, from: &WorldState, step: &Step, to: &WorldState) -> Rating {
     use Rating::{Free, LeftOut, Urgent};
-    if let Some(why) = world.cannot_replay(step) {
+    if let Some(why) = world.cannot_replay(step).or_else(|| cannot_hold(world, to).map(String::from)) {
         return LeftOut(why);
     }
     let deed = world.deed(from, step);
@@ -43,6 +60,7 @@ pub(super) fn rate(world: &World, from: &WorldState, step: &Step) -> Rating {
     let nodes = world.node_states(from);
     let is_master = |id| nodes.iter().any(|(it, _)| it.me() == id && it.myself().is_master());
     let follows_master = |node: usize| nodes[node].0.myself().master.is_some_and(is_master);
+    let knows = |node: usize, other: usize| nodes[node].0.peer(&nodes[other].0.me()).is_some();
     let meets_again = |node: usize, peer| {
         let rules = world.scenario().rules_of(world.scenario().nodes[node].rules.as_deref());
         rules.is_ok_and(|rules| rules.one_sided_peers_get_meet) && nodes.iter().any(|(it, _)| it.me() == peer)
@@ -53,6 +71,26 @@ pub(super) fn rate(world: &World, from: &WorldState, step: &Step) -> Rating {
                 && nodes[letter.to].0.election().stage == ElectionStage::Delayed =>
         {
             LeftOut("a vote for a replica that has planned an election and not asked yet".into())
+        }
+        // A node rarely has a connection to a node that it has just found to be failing.
+        Deed::Receives { letter, .. }
+            if kind_name(letter.kind) == "fail" && letter.about == Some(letter.to) =>
+        {
+            LeftOut("a FAIL about its receiver".into())
+        }
+        Deed::Receives { letter, .. }
+            if kind_name(letter.kind) == "fail" && !knows(letter.from, letter.to) =>
+        {
+            LeftOut("a FAIL for a node that its sender does not know".into())
+        }
+        Deed::Receives { letter, .. }
+            if kind_name(letter.kind) == "meet" && has_circle(&world.node_states(to)[letter.to].0) =>
+        {
+            LeftOut("a MEET at a node that sees a circle of replicas, which hangs Redis 8 (H84)".into())
+        }
+        // The short node timeout would end the handshake.
+        Deed::Suspects { node, .. } if nodes[node].0.peers().iter().any(Peer::in_handshake) => {
+            LeftOut("a suspicion of a node that is in a handshake".into())
         }
         Deed::Hears { .. } => Free("a new heartbeat arrives"),
         Deed::Receives { letter, .. } => Free(match kind_name(letter.kind) {

@@ -13,6 +13,7 @@ use slotproof_model::check::world::World;
 use stateright::Model;
 
 use super::all::cell;
+use super::begins_with_reports;
 use super::trial::{self, Case, Trial, Trials};
 use super::worlds::{fingerprint, share};
 use crate::lab::random::Random;
@@ -58,7 +59,7 @@ pub fn replay_walks(
     let mut worlds: Vec<Scenario> =
         scenarios.iter().map(|it| without_merged_steps(trials.world_of(it))).collect();
     let mut known = BTreeSet::new();
-    worlds.retain(|scenario| known.insert(fingerprint(scenario)));
+    worlds.retain(|scenario| !begins_with_reports(scenario) && known.insert(fingerprint(scenario)));
     let find = |add: &mut dyn FnMut(Case)| {
         let (mut random, mut known, mut misses) = (Random::new(seed), BTreeSet::new(), 0);
         while walked.kinds.len() < walks && misses < MAX_MISSES {
@@ -123,7 +124,7 @@ fn walk(
         let mut reasons = BTreeSet::new();
         world.for_each_step(from, &mut |action, Taken { to, kind, .. }| {
             let Some(to) = to.filter(|to| *to != from) else { return };
-            let (steps, name) = match rate(world, from, &action) {
+            let (steps, name) = match rate(world, from, &action, to) {
                 Rating::Urgent(name) => (&mut urgent, name),
                 Rating::Free(name) => (&mut free, name),
                 Rating::LeftOut(why) => return reasons.extend([why]),

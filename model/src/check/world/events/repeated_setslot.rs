@@ -68,7 +68,9 @@ impl World {
         let (master, _) = self.replicated_setslot(s, who)?;
         let (operator, nodes) = (s.operators[who], 0..self.shape.nodes);
         let has_repeated = |node: usize| operator.repeated >> node & 1 == 1;
-        if self.holds_writes(s, master) {
+        // A command that is in the stream already reaches the other replicas during a pause too.
+        let is_paused = self.holds_writes(s, master);
+        if is_paused && operator.repeated == 0 {
             return Some(Acknowledgements { may_execute: false, may_time_out: false });
         }
         let command = In::Command(self.command_number(who, operator.at.into()));
@@ -102,7 +104,29 @@ impl World {
                 self.take_step(next, node, self.repetition(s, who), (what, StepKind::Fair), steps);
             }
         }
-        Some(now)
+        Some(if is_paused { Acknowledgements { may_execute: false, may_time_out: false } } else { now })
+    }
+
+    /// Lets a replica that takes a full copy acknowledge the commands that wait at its master. Its stream
+    /// begins behind them, so it does not execute them.
+    pub(crate) fn skip_sent_setslots(&self, s: &mut Rest, replica: usize, master: usize) {
+        let shell = &self.contents.facts(s.nodes[replica].state).shell;
+        for who in (0..self.shape.operators).filter(|_| shell.awaits_full_sync && !shell.may_continue) {
+            let is_sent = s.operators[who].repeated != 0;
+            if is_sent && self.replicated_setslot(s, who).is_some_and(|(at, _)| at == master) {
+                s.operators[who].repeated |= 1 << replica;
+            }
+        }
+    }
+
+    /// Returns whether the stream of an online replica has a SETSLOT that only others have executed.
+    pub(crate) fn lacks_setslot(&self, s: &Rest, replica: usize) -> bool {
+        (0..self.shape.operators).any(|who| {
+            let repeated = s.operators[who].repeated;
+            repeated != 0
+                && repeated >> replica & 1 == 0
+                && self.replicated_setslot(s, who).map(|(master, _)| master) == self.online_master(s, replica)
+        })
     }
 
     /// Returns the input that ends the synchronisation of a replica, if it waits for one. After a failover

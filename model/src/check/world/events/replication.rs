@@ -21,6 +21,7 @@ impl World {
         if self.contents.facts(s.nodes[node].state).replica_of != Some(source) {
             return steps.add(Move::WrongResync { node: at, there: source }, StepKind::Fair, &mut next);
         }
+        self.skip_sent_setslots(&mut next, node, source.into());
         let doing = (Move::Resync { node: at }, StepKind::Fair);
         match self.full_sync(s, node).or_else(|| self.told_of_slots(s, source)) {
             Some(told) => self.take_step(next, node, told, doing, steps),
@@ -59,6 +60,7 @@ impl World {
             let is_told = self.told_of_slots(s, master).is_none_or(|told| !changes(told));
             is_told
                 && !facts.shell.awaits_full_sync
+                && !self.lacks_setslot(s, node)
                 && s.keys.iter().all(|k| k.memory[node] == k.memory[usize::from(master)])
         };
         let waits = matches!(facts.manual, ManualFailover::CatchingUp(_))

@@ -6,7 +6,7 @@ use crate::check::scenario::{FaultKind, Incident, ScriptStep};
 use crate::check::world::events::faults::OVER;
 use crate::check::world::events::held_replies::TimeLimit;
 use crate::check::world::events::links::{is_reply, source, target};
-use crate::check::world::shell::Pick;
+use crate::check::world::shell::{In, Pick};
 use crate::check::world::state::{Op, Stage, TransferCell, WorldState};
 use crate::check::world::store::messages::{Item, What};
 use crate::check::world::verdict::judge::copy;
@@ -210,6 +210,16 @@ impl World {
         s.messages.iter().map(|item| self.letter(*item)).collect()
     }
 
+    /// Returns the letters that [are routine](Letter::is_routine), each with a number that is equal for
+    /// heartbeats with equal contents.
+    pub fn old_heartbeats(&self, s: &WorldState) -> Vec<(Letter, u32)> {
+        let old = |item: &Item| match item.what {
+            What::Parked(header) => Some((self.letter(*item), header)),
+            _ => None,
+        };
+        s.messages.iter().filter_map(old).collect()
+    }
+
     /// Returns the copy of a key at each node.
     pub fn copies(&self, s: &WorldState, key: usize) -> Vec<Option<Copy>> {
         s.keys[key].memory[..self.shape.nodes].iter().map(|label| copy(*label)).collect()
@@ -239,6 +249,13 @@ impl World {
     /// Returns whether a node asks for votes without a delay, as soon as it may stand for election.
     pub fn asks_at_once(&self, s: &WorldState, node: usize) -> bool {
         self.contents.facts(s.nodes[node].state).state.is_best_candidate(&self.contents.configs[node].rules)
+    }
+
+    /// Returns whether a node that runs has work left which a real one does in its next cron, without any
+    /// input. The model does it with the next input. For example, FORGET has lowered the majority to the
+    /// votes that a candidate has.
+    pub fn has_work_left(&self, s: &WorldState, node: usize) -> bool {
+        s.runs(node) && self.contents.step(s.actor(node), In::BeforeSleep).changes(s.nodes[node].state)
     }
 
     /// Returns whether a node is blocked, because it waits for the answer of a MIGRATE.
