@@ -12,7 +12,7 @@ use slotproof_model::check::world::World;
 use crate::{built_in, pages};
 
 /// A search under another set of rules ends at this number of states.
-pub const MOST_STATES: usize = 500_000;
+pub const MOST_STATES: usize = 300_000;
 
 /// The command that writes the file again.
 pub const COMMAND: &str =

@@ -7,7 +7,7 @@ use slotproof_model::check::scenario::BUILT_IN;
 use slotproof_proofs::sets::{self, COMMAND, Found, Results};
 use slotproof_proofs::{built_in, long, pages};
 
-/// Searches with more states are repeated only with `SLOTPROOF_LONG`.
+/// Searches with more states are repeated only with `SLOTPROOF_LONG`, or written if the file lacks them.
 const SMALL: usize = 3_000;
 
 fn all_pairs() -> Vec<(String, String)> {
@@ -44,10 +44,14 @@ fn every_world_has_a_result_under_each_set() {
 #[ignore = "takes long"]
 fn worlds_have_their_results_under_the_other_sets() {
     let is_long = long();
-    if is_long && pages::is_writing() {
-        return sets::write(&explore(all_pairs()));
+    let mut known = sets::read();
+    if pages::is_writing() {
+        let mut pairs = all_pairs();
+        known.retain(|pair, found| !is_long && found.states > SMALL && pairs.contains(pair));
+        pairs.retain(|pair| !known.contains_key(pair));
+        known.extend(explore(pairs));
+        return sets::write(&known);
     }
-    let known = sets::read();
     let wanted = known.iter().filter(|(_, found)| is_long || found.states <= SMALL);
     let mut found = explore(wanted.map(|(pair, _)| pair.clone()).collect());
     assert!(!found.is_empty(), "no search is small");

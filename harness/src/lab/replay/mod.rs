@@ -209,6 +209,9 @@ pub fn live_on(
     {
         return Trouble::Impossible("a Slotproof node has no atomic migration".into()).at(0);
     }
+    if servers.lack_shard_ids_of(world.scenario()) {
+        return Trouble::Impossible("a Slotproof node has no shard ids".into()).at(0);
+    }
     if begins_with_reports(world.scenario()) {
         return Trouble::Impossible("a real node cannot begin with failure reports".into()).at(0);
     }

@@ -80,6 +80,13 @@ impl Servers {
         (0..scenario.nodes.len()).any(|node| self.of_node(scenario, node).is_some_and(Server::has_shard_ids))
     }
 
+    /// Whether Slotproof would have to run a node whose rules have shard ids.
+    pub(super) fn lack_shard_ids_of(&self, scenario: &Scenario) -> bool {
+        let has_ids =
+            |n: usize| scenario.rules_of(scenario.nodes[n].rules.as_deref()).is_ok_and(|it| it.shard_ids);
+        (0..scenario.nodes.len()).any(|n| has_ids(n) && self.of_node(scenario, n).is_none())
+    }
+
     /// Returns the program of the node at a position.
     pub(super) fn program(&self, scenario: &Scenario, node: usize) -> Result<Program, Trouble> {
         if let Some(Server { program, .. }) = self.of_node(scenario, node) {

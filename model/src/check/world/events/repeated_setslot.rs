@@ -101,7 +101,9 @@ impl World {
                     self.copy_keys(&mut next, node, master);
                 }
                 let what = Move::Repeats { node: node as u8, operator: who as u8 };
-                self.take_step(next, node, self.repetition(s, who), (what, StepKind::Fair), steps);
+                // The replica has executed the earlier writes, so the command sees their keys.
+                let outcome = self.contents.step(next.actor(node), self.repetition(s, who));
+                self.apply(next, node, outcome, (what, StepKind::Fair), steps);
             }
         }
         Some(if is_paused { Acknowledgements { may_execute: false, may_time_out: false } } else { now })
