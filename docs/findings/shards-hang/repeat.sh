@@ -33,5 +33,6 @@ echo "# A serves half of the slots. A client asks it for the shards."
 within() { timeout "$1" "$cli" -h 127.0.0.1 -p "${port[A]}" "${@:2}" >/dev/null; }
 show A PING
 within 5 CLUSTER SHARDS || echo "A> CLUSTER SHARDS  ->  no answer in 5 s"
+# shellcheck disable=SC2317 # verdict calls it
 is_stuck() { ! within 5 PING && ! is_down A; }
 verdict "A runs, and answers no client any more" is_stuck

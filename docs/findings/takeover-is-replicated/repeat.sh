@@ -1,0 +1,20 @@
+#!/usr/bin/env bash
+# A CLUSTER FAILOVER TAKEOVER that deletes a key reaches the replicas of the new master, which crash.
+# Usage: repeat.sh [SERVER]. README.md explains the fault.
+server=${1:-valkey-server}
+# shellcheck source-path=SCRIPTDIR source=../cluster.sh
+. "$(dirname "$0")/../cluster.sh"
+
+masters
+replica R B
+
+echo "# An import is cancelled, and leaves a key of A's slot at B and at its replica R."
+show B CLUSTER SETSLOT 3300 IMPORTING "${id[A]}"
+printf 'ASKING\nSET {b}k left\n' | "$cli" -h 127.0.0.1 -p "${port[B]}" >/dev/null
+show B CLUSTER SETSLOT 3300 STABLE
+await caught_up B R
+show R DBSIZE
+
+echo "# R replaces B, and deletes that key. B follows R, and reads the command in its stream."
+show R CLUSTER FAILOVER TAKEOVER
+verdict "B has executed the TAKEOVER of R, and has crashed" has_crashed B
