@@ -7,6 +7,7 @@
 
 mod format_16;
 mod format_3;
+mod job;
 mod shard;
 mod tracer;
 
@@ -17,6 +18,7 @@ use std::time::Instant;
 use serde::{Deserialize, Serialize};
 use slotproof_model::{Config, Effect, Input, NodeId, NodeState, Slot, wire};
 
+pub use job::JobEvent;
 pub use shard::{Entry, ShardEvent};
 pub(crate) use tracer::Tracer;
 
@@ -212,6 +214,11 @@ impl TraceWriter {
         self.frame(&(self.now_us(), shard::TAG, what))
     }
 
+    /// Appends a record about the jobs.
+    pub fn job(&mut self, what: &JobEvent) -> io::Result<()> {
+        self.frame(&(self.now_us(), job::TAG, what))
+    }
+
     fn now_us(&self) -> u64 {
         u64::try_from(self.begun.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
@@ -329,6 +336,7 @@ impl<R: Read> TraceReader<R> {
             (3, _) => format_3::record(bytes).map(Entry::Bus),
             (15 | 16, _) => format_16::record(bytes).map(Entry::Bus),
             (_, ((at_us, shard::TAG), rest)) => postcard::from_bytes(rest).map(|it| Entry::Shard(at_us, it)),
+            (_, ((at_us, job::TAG), rest)) => postcard::from_bytes(rest).map(|it| Entry::Job(at_us, it)),
             _ => postcard::from_bytes(bytes).map(Entry::Bus),
         }
     }
@@ -384,7 +392,7 @@ impl<R: Read> Iterator for TraceReader<R> {
     fn next(&mut self) -> Option<Self::Item> {
         std::iter::from_fn(|| self.next_entry()).find_map(|entry| match entry {
             Ok(Entry::Bus(record)) => Some(Ok(record)),
-            Ok(Entry::Shard(..)) => None,
+            Ok(Entry::Shard(..) | Entry::Job(..)) => None,
             Err(e) => Some(Err(e)),
         })
     }

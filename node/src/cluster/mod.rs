@@ -12,17 +12,18 @@ mod hook;
 mod recorded;
 mod settings;
 mod show;
+mod step;
 mod timers;
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use slotproof_model::shard::{self, conf};
+use slotproof_model::shard::conf;
 use slotproof_model::view::Statistics;
 use slotproof_model::{
-    Body, Config, Dice, Effect, Effects, FileReport, Input, Link, ManualFailover, Message, NodeId, NodeState,
-    Receipt, Reply, Saved, Stamp, Timer, To, nodes_conf, wire,
+    Body, Config, Dice, Effect, FileReport, Input, Link, ManualFailover, Message, NodeId, NodeState, Receipt,
+    Saved, Stamp, Timer, To, nodes_conf, wire,
 };
 use tokio::sync::Notify;
 
@@ -39,8 +40,8 @@ use bus::links::Links;
 use files::persist::NodesConf;
 use files::reports::Reports;
 use hook::Hook;
-use recorded::Recorded;
 use settings::{Adjust, announces_address, bus_port, core_config};
+use step::JobQueue;
 use timers::Timers;
 
 /// A cluster node: the protocol core, and what the shell keeps for it.
@@ -51,6 +52,7 @@ pub(crate) struct Cluster {
     clocks: Clocks,
     links: Links,
     timers: Timers,
+    job_queue: JobQueue,
     /// Wakes the task that fires timers which end before the next cron.
     armed_soon: Rc<Notify>,
     file: NodesConf,
@@ -156,6 +158,7 @@ impl Cluster {
             clocks: Clocks::default(),
             links: Links::default(),
             timers: Timers::default(),
+            job_queue: JobQueue::default(),
             armed_soon: Rc::default(),
             file,
             reports: Reports::load(&path).map_err(StartError)?,
@@ -217,48 +220,6 @@ impl Cluster {
 
     fn roll(&self) -> Dice {
         Dice::Roll(roll())
-    }
-
-    /// Handles one input: runs a step of the core, and then executes its effects in order. `link`
-    /// is the connection from which the input came.
-    fn input(&mut self, server: &mut Server<'_>, input: Input, link: Option<u64>) -> Option<Reply> {
-        let mut out = Effects::new();
-        let (mut saving, name) = (None, self.core.me());
-        let Self { core, config, file, written, links, clocks, unsaved, .. } = self;
-        let save = |core: &NodeState, fsync: bool| {
-            // An earlier save that failed may have had to be durable.
-            let result = write_file(file, written, core, links, clocks, fsync || unsaved.is_some());
-            saving.insert(result).clone()
-        };
-        if self.trace.is_on() {
-            let keys = Recorded { keyspace: &server.data.dbs[0], answers: RefCell::default() };
-            core.step_and_save(config, input.clone(), &keys, &mut out, save);
-            let digest = core.digest();
-            let answers = keys.answers.into_inner();
-            let unsaved = saving.clone().and_then(Result::err);
-            self.traced(|t| t.step(input, answers, unsaved, &out.0, digest));
-            // If the node is killed later, its trace then explains at least its nodes.conf.
-            if saving.is_some() {
-                self.traced(TraceWriter::flush);
-            }
-        } else {
-            core.step_and_save(config, input, &server.data.dbs[0], &mut out, save);
-        }
-        if let Some(result) = saving {
-            self.was_saved(result);
-        }
-        if self.core.me() != name {
-            server.lineage_step(shard::Event::Named(self.core.me()));
-        }
-        let mut reply = None;
-        for effect in out.0 {
-            if let Effect::Reply(r) = effect {
-                reply = Some(r);
-            } else {
-                self.execute(server, effect, link);
-            }
-        }
-        reply
     }
 
     fn execute(&mut self, server: &mut Server<'_>, effect: Effect, link: Option<u64>) {

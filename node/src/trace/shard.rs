@@ -9,7 +9,7 @@ use slotproof_model::shard::{
 };
 use slotproof_model::{Address, NodeId, Validity};
 
-use super::Record;
+use super::{JobEvent, Record};
 
 /// The number that stands where other records have the number of their [`super::Event`].
 pub(super) const TAG: u32 = 100;
@@ -22,6 +22,8 @@ pub enum Entry {
     Bus(Record),
     /// A record about the shard, after its time as in [`Record::at_us`].
     Shard(u64, ShardEvent),
+    /// A record about the jobs of atomic slot migrations, after its time.
+    Job(u64, JobEvent),
 }
 
 /// A step of the shard's protocol, or a question to it. The last fields are the results.

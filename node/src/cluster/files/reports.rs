@@ -107,6 +107,21 @@ pub(crate) struct Heard {
 }
 
 impl Cluster {
+    /// Returns the peers that have greeted as Slotproof nodes on an open connection.
+    #[allow(dead_code, reason = "no command starts a job yet")]
+    pub(crate) fn able_peers(&self) -> Vec<NodeId> {
+        let ids = self.core.peers().iter().map(|peer| peer.id);
+        ids.filter(|id| self.greeted_link(id).is_some()).collect()
+    }
+
+    /// Returns a connection on which this peer has greeted. The one that this node has opened comes first.
+    pub(crate) fn greeted_link(&self, peer: &NodeId) -> Option<u64> {
+        let has_greeted = |number: &u64| {
+            self.links.get(*number).is_some_and(|it| matches!(it.greetings.peer, PeerProgram::Greeted(_)))
+        };
+        [self.links.outbound(peer), self.links.inbound(peer)].into_iter().flatten().find(has_greeted)
+    }
+
     /// Adds the greeting to the first heartbeat on a connection, and the report to every frame for a
     /// Slotproof node.
     pub(crate) fn add_report(&mut self, number: u64, frame: &mut Vec<u8>) {
