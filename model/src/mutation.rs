@@ -125,6 +125,34 @@ pub enum Mutation {
     TakesSlotsAfterSnapshot,
     /// The target of an atomic migration takes the slots without a new config epoch (S6).
     TakesSlotsWithoutEpoch,
+    /// The source of a hand-over goes on serving the slots that it has called frozen (S6).
+    FreezesNothing,
+    /// The source of a hand-over freezes the slots before its replicas have the record (S6m).
+    SkipsSourceReplicas,
+    /// The target of a hand-over proposes the move before its replicas have the data (S6m).
+    SkipsTargetReplicas,
+    /// The source of a hand-over does not save its record (S6).
+    RecordIsNotDurable,
+    /// The source of a hand-over serves the slots again when its time limit is over (S6).
+    ThawsAtTimeLimit,
+    /// The target of a hand-over takes the slots without the votes of a majority (S6).
+    TargetDecidesAlone,
+    /// A voter of a hand-over votes in a ballot below one that it has promised (S6).
+    BreaksPromise,
+    /// A voter of a hand-over answers before its promise or vote is durable (S6).
+    BallotIsNotDurable,
+    /// The leader of a ballot proposes that the slots stay, although a voter has accepted the move (S6).
+    IgnoresAcceptedMove,
+    /// A replica asks for votes although it does not know the outcome of a hand-over (S6m).
+    StandsInDoubt,
+    /// A promoted replica of the target does not take the slots that have moved to its shard (S6m).
+    SuccessorTakesNoSlots,
+    /// A promoted replica of the source does not delete the keys that have moved (L5).
+    SuccessorKeepsOldCopy,
+    /// A node takes slots, and with them a new epoch, while it has frozen other slots (S6).
+    TakesSlotsWhileFrozen,
+    /// A voter forgets a hand-over as soon as it knows the outcome (S6).
+    ForgetsRecordEarly,
 }
 
 impl Mutation {

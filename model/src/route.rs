@@ -28,6 +28,8 @@ pub struct RouteTable {
     /// Slots that are migrating or importing. One look-up shows that a slot is not open, which is
     /// the common case.
     open: SlotSet,
+    /// Slots whose commands wait for the outcome of a hand-over. They count as open too.
+    held: SlotSet,
     migrating: BTreeMap<Slot, NodeId>,
     importing: BTreeMap<Slot, NodeId>,
     /// Whether every request for a slot that is not open goes to the owner of the slot. That is so
@@ -77,7 +79,7 @@ pub enum Route {
     Moved(Slot, NodeId),
     /// `-ASK`: the client is to send this one request to the named node.
     Ask(Slot, NodeId),
-    /// `-TRYAGAIN`.
+    /// `-TRYAGAIN`. If the table [holds](RouteTable::holds) the slot, the request waits instead.
     TryAgain,
     /// `-CROSSSLOT`.
     CrossSlot,
@@ -96,6 +98,11 @@ impl NodeState {
         for &slot in self.migrating.keys().chain(self.importing.keys()) {
             open.insert(slot);
         }
+        let mut held = SlotSet::new(self.slot_count());
+        for slot in self.held_slots(config) {
+            held.insert(slot);
+            open.insert(slot);
+        }
         let me = self.myself();
         let position = |id: &NodeId| self.index(id).map(|i| i as u16);
         let my_master = me.master.filter(|_| me.is_replica()).and_then(|m| position(&m));
@@ -109,6 +116,7 @@ impl NodeState {
                 .map(|p| RouteNode { id: p.id, address: p.address.clone(), hostname: p.hostname.clone() })
                 .collect(),
             open,
+            held,
             migrating: self.migrating.clone(),
             importing: self.importing.clone(),
             owner_serves: self.state_ok && my_master.is_none(),
@@ -194,6 +202,9 @@ impl RouteTable {
                 return Route::DownForWrites;
             }
         }
+        if self.holds(slot) {
+            return Route::TryAgain;
+        }
         if kind.migrate && (migrating.is_some() || importing) {
             return Route::Serve;
         }
@@ -230,6 +241,12 @@ impl RouteTable {
     /// The node that owns a slot, if one does.
     pub fn owner(&self, slot: Slot) -> Option<&RouteNode> {
         self.owners.get(slot.index()).filter(|&&o| o != NO_OWNER).map(|&o| &self.nodes[usize::from(o)])
+    }
+
+    /// Whether all commands for a slot wait until the routes change, because a hand-over of the slot is
+    /// being decided. Their route is [`Route::TryAgain`].
+    pub fn holds(&self, slot: Slot) -> bool {
+        self.held.contains(slot)
     }
 
     /// Whether a slot is recorded as mine.

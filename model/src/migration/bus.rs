@@ -59,7 +59,12 @@ impl NodeState {
             }
             _ => Cause::Other,
         };
-        Some(Before { cause, was_master: self.is_master(), was_paused: self.jobs_pause_writes() })
+        Some(Before { cause, ..self.before_job_step() })
+    }
+
+    /// Begins a step of the jobs.
+    pub(super) fn before_job_step(&self) -> Before {
+        Before { cause: Cause::Other, was_master: self.is_master(), was_paused: self.jobs_pause_writes() }
     }
 
     /// Notes that a claim is about to move this slot.
@@ -101,7 +106,10 @@ impl NodeState {
             }
         }
         match cause {
-            Cause::Start if self.is_master() => self.fail_imports("Process restarted", cx),
+            Cause::Start if self.is_master() => {
+                self.fail_imports("Process restarted", cx);
+                self.reapply_handovers(cx);
+            }
             Cause::Reset => self.jobs.of_master = None,
             Cause::SlotsOfTask => self.cancel_task("slots configuration updated"),
             Cause::Start | Cause::Other => {}
@@ -118,7 +126,7 @@ impl NodeState {
         let is_claimed = |job: &Job| claimed.iter().any(|(slot, _)| job.slots.contains(*slot));
         let all_exports = is_due || self.exports().any(is_claimed);
         // After the grant, the cron looks at the owners too.
-        self.review_exports(|job| all_exports || job.stage == Stage::Granted);
+        self.review_exports(|job| all_exports || job.stage == Stage::Granted, cx);
         if is_due || self.imports().any(is_claimed) {
             self.review_imports(cx);
         }

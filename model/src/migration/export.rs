@@ -5,6 +5,7 @@ use super::job::{Job, JobName, Role, Stage};
 use super::shared::{Event, NoSoleOwner};
 use super::vocabulary::{End, Export, JobEffect, JobTimer, Message};
 use crate::input::Dice;
+use crate::protocol::step::StepContext;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::{Slot, SlotSet};
@@ -18,7 +19,12 @@ pub(super) const DATA_REFUSED: &str =
 impl NodeState {
     /// CLUSTER MIGRATESLOTS: starts an export for each group, or for none if one is refused. The
     /// target need not be a master.
-    pub(super) fn migrate_slots(&mut self, exports: &[Export], dice: Dice) -> Result<(), Refusal> {
+    pub(super) fn migrate_slots(
+        &mut self,
+        exports: &[Export],
+        dice: Dice,
+        cx: &StepContext<'_>,
+    ) -> Result<(), Refusal> {
         self.may_migrate()?;
         let mut jobs: Vec<Job> = Vec::new();
         for Export { slots, target } in exports {
@@ -30,7 +36,10 @@ impl NodeState {
             {
                 return Err(format!("I am already migrating slot {slot}.").into());
             }
-            let name = JobName::new(self.me, &slots, dice);
+            if self.is_handing_over(&slots) {
+                return Err("A hand-over of these slots is being decided".into());
+            }
+            let name = JobName::numbered(self.me, &slots, dice, self.jobs.named);
             if jobs.iter().any(|job| job.overlaps(&slots)) || self.job(&name).is_some() {
                 return Err("Slot ranges in migrations overlap".into());
             }
@@ -40,8 +49,10 @@ impl NodeState {
             if *target == self.me {
                 return Err("Target node can not be this node.".into());
             }
-            jobs.push(Job { name, role: Role::Source, peer: Some(*target), slots, stage: Stage::Connecting });
+            jobs.push(Job::new(name, Role::Source, Some(*target), slots, Stage::Connecting));
         }
+        self.jobs.named =
+            self.jobs.named.wrapping_add((cx.config.rules.hands_over && dice == Dice::Least).into());
         for (job, export) in jobs.into_iter().zip(exports) {
             self.emit(JobEffect::Connect { job: job.name, to: export.target });
             self.add_job(job);
@@ -49,13 +60,14 @@ impl NodeState {
         Ok(())
     }
 
-    /// CLUSTER CANCELSLOTMIGRATIONS: ends all exports and their pause, also after the grant.
-    pub(super) fn cancel_exports(&mut self) -> Result<(), Refusal> {
+    /// CLUSTER CANCELSLOTMIGRATIONS: ends all exports and their pause, also after the grant. A
+    /// hand-over that has frozen its slots goes on until the voters have decided it.
+    pub(super) fn cancel_exports(&mut self, cx: &mut StepContext<'_>) -> Result<(), Refusal> {
         let exports: Vec<Job> = self.exports().cloned().collect();
         if exports.is_empty() {
             return Err("No migrations ongoing".into());
         }
-        exports.iter().for_each(|job| self.end_export(job, End::Cancelled, ""));
+        exports.iter().for_each(|job| self.end_export(job, End::Cancelled, "", cx));
         Ok(())
     }
 
@@ -66,7 +78,7 @@ impl NodeState {
     /// - **Source**: none, Redis 7.0 has no such rule. Valkey: `proceedWithSlotMigration`
     /// - **Switches**: `exports_slots`
     /// - **Worlds**: `atomic-valkey-clients`, `atomic-valkey-pause-expires`
-    pub(super) fn export_event(&mut self, job: &Job, event: Event) {
+    pub(super) fn export_event(&mut self, job: &Job, event: Event, cx: &mut StepContext<'_>) {
         use Event::{ConnectionLost, DataRefused, Proceed, Received, Timer};
         let failure: &str = match (job.stage, event) {
             (Stage::Connecting, Proceed) => {
@@ -76,7 +88,7 @@ impl NodeState {
             (Stage::Establishing, Received(Message::Refused(text))) => {
                 &format!("Received error during handshake to target: -ERR {text}\r\n")
             }
-            (Stage::Establishing, Received(Message::Established)) => {
+            (Stage::Establishing, Received(Message::Established | Message::Offered)) => {
                 return self.send_and_enter(job, Message::Ack, Stage::WaitingToSnapshot);
             }
             (Stage::WaitingToSnapshot, Proceed) => return self.send_snapshot(job, Stage::Snapshotting),
@@ -107,7 +119,7 @@ impl NodeState {
             (_, Received(_)) => UNEXPECTED,
             (_, DataRefused) => DATA_REFUSED,
         };
-        self.end_export(job, End::Failed, failure);
+        self.end_export(job, End::Failed, failure, cx);
     }
 
     /// Whether I have granted this slot to the target of an export. Any master that claims the slot
@@ -122,17 +134,20 @@ impl NodeState {
 
     /// Ends each of these exports whose slots are not all mine any more. It has succeeded, in whatever
     /// stage it is, if its target has all of them.
-    pub(super) fn review_exports(&mut self, which: impl Fn(&Job) -> bool) {
+    pub(super) fn review_exports(&mut self, which: impl Fn(&Job) -> bool, cx: &mut StepContext<'_>) {
         for job in self.exports().filter(|job| which(job)).cloned().collect::<Vec<_>>() {
             match self.sole_owner(&job.slots).ok() {
                 Some(owner) if owner == self.me => {}
-                owner if owner == job.peer => self.end_export(&job, End::Success, ""),
-                _ => self.end_export(&job, End::Failed, "Slots are no longer owned by myself"),
+                owner if owner == job.peer && !job.is_handover => self.end_export(&job, End::Success, "", cx),
+                _ => self.end_export(&job, End::Failed, "Slots are no longer owned by myself", cx),
             }
         }
     }
 
-    pub(super) fn end_export(&mut self, job: &Job, end: End, message: &str) {
+    pub(super) fn end_export(&mut self, job: &Job, end: End, message: &str, cx: &mut StepContext<'_>) {
+        if !self.releases_job(job, end, cx) {
+            return;
+        }
         self.emit(JobEffect::Close(job.name));
         self.remove_job(job, end, message);
     }

@@ -29,20 +29,18 @@ impl NodeState {
         let slots = self.own_sized(slots)?;
         let owner = self.owner_of_ranges(&slots)?;
         self.is_new_import(name, &slots)?;
+        if self.is_handing_over(&slots) {
+            return Err("A hand-over of these slots is being decided".into());
+        }
         if owner != source {
             return Err("Target node does not agree about current slot ownership".into());
         }
         self.require_no_keys(&slots, cx)?;
         self.emit(JobEffect::Accept(name));
-        self.emit(JobEffect::Send { job: name, message: Message::Established });
+        let message = if cx.config.rules.hands_over { Message::Offered } else { Message::Established };
+        self.emit(JobEffect::Send { job: name, message });
         self.emit(JobEffect::TellReplicas(Notice::Importing { job: name, slots: slots.clone() }));
-        self.add_job(Job {
-            name,
-            role: Role::Target,
-            peer: Some(source),
-            slots,
-            stage: Stage::WaitingForAck,
-        });
+        self.add_job(Job::new(name, Role::Target, Some(source), slots, Stage::WaitingForAck));
         Ok(())
     }
 
@@ -95,7 +93,10 @@ impl NodeState {
     /// - **Source**: none, Redis 7.0 has no such rule. Valkey: `finishSlotMigrationJob`
     /// - **Switches**: `exports_slots`, `import_assertions_abort`
     /// - **Worlds**: `atomic-valkey-target-dies`
-    fn end_import(&mut self, job: &Job, end: End, message: &str, cx: &StepContext<'_>) {
+    pub(super) fn end_import(&mut self, job: &Job, end: End, message: &str, cx: &mut StepContext<'_>) {
+        if !self.releases_job(job, end, cx) {
+            return;
+        }
         if job.role == Role::Target {
             self.emit(JobEffect::Close(job.name));
         }
@@ -114,12 +115,12 @@ impl NodeState {
 
     /// Ends the imports whose source does not own all slots any more. At a node that has become a
     /// replica they turn into tracking jobs, and their keys stay.
-    pub(super) fn review_imports(&mut self, cx: &StepContext<'_>) {
+    pub(super) fn review_imports(&mut self, cx: &mut StepContext<'_>) {
         for job in self.imports().filter(|job| job.role == Role::Target).cloned().collect::<Vec<_>>() {
             if !self.is_master() {
                 self.emit(JobEffect::Close(job.name));
                 self.jobs.open.retain(|open| open.name != job.name);
-                self.add_job(Job { role: Role::Tracking, peer: None, stage: Stage::OnPrimary, ..job });
+                self.add_job(Job::new(job.name, Role::Tracking, None, job.slots, Stage::OnPrimary));
                 continue;
             }
             let message = match self.sole_owner(&job.slots).ok() {
@@ -132,16 +133,16 @@ impl NodeState {
     }
 
     /// Fails all imports of Valkey, also those that I only track.
-    pub(super) fn fail_imports(&mut self, message: &str, cx: &StepContext<'_>) {
+    pub(super) fn fail_imports(&mut self, message: &str, cx: &mut StepContext<'_>) {
         for job in self.imports().cloned().collect::<Vec<_>>() {
             self.end_import(&job, End::Failed, message, cx);
         }
     }
 
     /// Fails a job of Valkey, on either side.
-    pub(super) fn fail_job(&mut self, job: &Job, message: &str, cx: &StepContext<'_>) {
+    pub(super) fn fail_job(&mut self, job: &Job, message: &str, cx: &mut StepContext<'_>) {
         match job.role {
-            Role::Source => self.end_export(job, End::Failed, message),
+            Role::Source => self.end_export(job, End::Failed, message, cx),
             Role::Target | Role::Tracking => self.end_import(job, End::Failed, message, cx),
         }
     }
@@ -163,7 +164,7 @@ impl NodeState {
         if let Ok(slots) = self.own_sized(slots)
             && self.is_new_import(name, &slots).is_ok()
         {
-            self.add_job(Job { name, role: Role::Tracking, peer: None, slots, stage: Stage::OnPrimary });
+            self.add_job(Job::new(name, Role::Tracking, None, slots, Stage::OnPrimary));
         }
     }
 

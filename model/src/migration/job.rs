@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use super::handover::Handover;
 use super::vocabulary::{JobTimer, Task};
 use crate::input::Dice;
 use crate::state::digest::Hash;
@@ -28,14 +29,28 @@ impl JobName {
     /// Returns the name of a job that `creator` starts for `slots`. Without random bits it depends
     /// only on the creator and the first slot, so a job that is repeated leads to no new states.
     pub fn new(creator: NodeId, slots: &SlotSet, dice: Dice) -> Self {
+        Self::numbered(creator, slots, dice, 0)
+    }
+
+    /// Like [`Self::new`]. Without random bits the name also depends on `number`.
+    pub(super) fn numbered(creator: NodeId, slots: &SlotSet, dice: Dice, number: u8) -> Self {
         let first = slots.iter().next().map_or(0, u16::from);
         Self(match dice {
             Dice::Roll(bits) => NodeId::from_seed(bits.wrapping_add(first.into())),
             Dice::Least => {
-                let text = format!("j{first:05}{}", &creator.as_str()[6..]);
+                let text = match number {
+                    0 => format!("j{first:05}{}", &creator.as_str()[6..]),
+                    _ => format!("j{first:05}n{number:03}{}", &creator.as_str()[10..]),
+                };
                 NodeId::parse(text.as_bytes()).expect("40 letters and digits")
             }
         })
+    }
+}
+
+impl Digested for JobName {
+    fn add_to(&self, h: &mut Hash) {
+        self.0.add_to(h);
     }
 }
 
@@ -80,11 +95,19 @@ pub enum Wait {
     BufferApplied,
     /// Valkey: the turn of the event loop ends.
     EndOfTurn,
+    /// Hand-over: the shell names the peers that can vote, by [`JobInput::Voters`](super::JobInput::Voters).
+    /// With `Proceed` all peers can.
+    Voters,
+    /// Hand-over: the replicas and the files nearly have the data. This only keeps the freeze short.
+    CaughtUp,
+    /// Hand-over: the append-only file, if there is one, is as durable up to here as `appendfsync` ever
+    /// makes it.
+    Durable,
 }
 
 macro_rules! stages {
     ($($stage:ident $name:literal $($wait:ident)?: $doc:literal,)*) => {
-        /// The stage of a job that has not ended. The stages of Valkey come first. A server has more
+        /// The stage of a job that has not ended. The stages of Redis come last. A server has more
         /// stages for the login, which is left to the shell.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -125,6 +148,15 @@ stages! {
     FailoverRequested "failover-requested": "Valkey, target: it has asked for the slots.",
     TakingOver "failover-granted" EndOfTurn: "Valkey, target: it may take the slots.",
     OnPrimary "occurring-on-primary": "Valkey, replica: its master imports the slots.",
+    Enlisting "waiting-for-voters" Voters: "Hand-over, source: the target has asked for the freeze.",
+    Announcing "waiting-for-replicas": "Hand-over, source: its replicas have to confirm the terms.",
+    WaitingToFreeze "waiting-to-freeze" OutputDrained: "Hand-over, source: its replicas have confirmed.",
+    Frozen "frozen": "Hand-over, source: it holds the slots until it knows the outcome.",
+    Withdrawing "cancelling": "Hand-over, source: it is frozen, and asks the voters to undo the job.",
+    CatchingUp "catching-up" CaughtUp: "Hand-over, target: it has the snapshot.",
+    Securing "waiting-for-files" Durable: "Hand-over, target: it has the last write.",
+    Confirming "waiting-for-replicas": "Hand-over, target: its replicas have to confirm the data.",
+    Deciding "deciding": "Hand-over, target: it has proposed the move.",
     Waiting "none": "Redis, target: a pause or a trim keeps it from starting.",
     Dialing "connecting" Connected: "Redis, target: it opens the main connection.",
     Syncing "syncslots-reply": "Redis, target: it has sent SYNC.",
@@ -163,9 +195,15 @@ pub struct Job {
     pub slots: SlotSet,
     /// How far the job is.
     pub stage: Stage,
+    /// Whether both sides have agreed on the hand-over.
+    pub is_handover: bool,
 }
 
 impl Job {
+    pub(super) fn new(name: JobName, role: Role, peer: Option<NodeId>, slots: SlotSet, stage: Stage) -> Self {
+        Self { name, role, peer, slots, stage, is_handover: false }
+    }
+
     /// Returns what has to happen at this node before [`JobInput::Proceed`](super::JobInput::Proceed).
     pub fn waits_for(&self) -> Option<Wait> {
         self.stage.waits_for()
@@ -177,7 +215,7 @@ impl Job {
         matches!(
             self.stage,
             Snapshotting | Replicating | WaitingToPause | Paused | Granted | SendingBulk | SendingStream
-        )
+        ) || matches!(self.stage, Stage::Enlisting | Stage::Announcing | Stage::WaitingToFreeze)
     }
 
     /// Whether this job keeps all writes of the node paused.
@@ -190,6 +228,7 @@ impl Job {
         use Stage::{FailoverRequested, Paused, ReceivingSnapshot, Replicating};
         matches!(self.stage, Stage::WaitingToSnapshot | Replicating | Stage::WaitingToPause | Paused)
             || matches!(self.stage, ReceivingSnapshot | Stage::WaitingForPaused | FailoverRequested)
+            || (Stage::Enlisting..=Stage::Deciding).contains(&self.stage)
     }
 
     /// Whether this timer runs.
@@ -200,7 +239,10 @@ impl Job {
             JobTimer::Silence if self.stage.is_of_redis() => {
                 matches!(self.stage, Stage::Accumulating | Stage::WaitingForEof | Stage::SendingStream)
             }
-            JobTimer::Silence => !matches!(self.stage, Stage::Granted | Stage::OnPrimary),
+            JobTimer::Silence => !matches!(
+                self.stage,
+                Stage::Granted | Stage::OnPrimary | Stage::Frozen | Stage::Withdrawing | Stage::Deciding
+            ),
         }
     }
 
@@ -219,12 +261,20 @@ pub(crate) struct Jobs {
     pub(super) of_master: Option<Task>,
     /// Redis: the slots that are trimmed as soon as no pause is in effect.
     pub(super) to_trim: std::collections::BTreeSet<Slot>,
+    /// The records of hand-overs, sorted by name.
+    pub(crate) handovers: Vec<Handover>,
+    /// How many commands have started hand-overs without random bits. A record can outlive its job, so a
+    /// repeated job needs another name.
+    pub(crate) named: u8,
 }
 
 impl Jobs {
     /// Whether there is nothing to remember.
     pub(crate) fn is_empty(&self) -> bool {
-        self.open.is_empty() && self.of_master.is_none() && self.to_trim.is_empty()
+        self.open.is_empty()
+            && self.of_master.is_none()
+            && self.to_trim.is_empty()
+            && self.handovers.is_empty()
     }
 
     /// Whether all slots that are named here exist in a cluster with `count` slots.
@@ -232,6 +282,7 @@ impl Jobs {
     pub(crate) fn fits(&self, count: usize) -> bool {
         let sets =
             self.open.iter().map(|job| &job.slots).chain(self.of_master.iter().map(|task| &task.slots));
+        let sets = sets.chain(self.handovers.iter().map(|record| &record.terms().slots));
         sets.flat_map(SlotSet::iter).chain(self.to_trim.iter().copied()).all(|slot| slot.index() < count)
     }
 }
@@ -241,7 +292,7 @@ impl Digested for Jobs {
         let add_slots = |slots: &SlotSet, h: &mut Hash| slots.words().iter().for_each(|word| word.add_to(h));
         for job in &self.open {
             (job.name.0, job.peer).add_to(h);
-            (job.role as u8, job.stage as u8).add_to(h);
+            ((job.role as u8, job.stage as u8), job.is_handover).add_to(h);
             add_slots(&job.slots, h);
         }
         if let Some(task) = &self.of_master {
@@ -249,5 +300,7 @@ impl Digested for Jobs {
             add_slots(&task.slots, h);
         }
         self.to_trim.add_to(h);
+        self.handovers.iter().for_each(|record| record.add_to(h));
+        self.named.add_to(h);
     }
 }

@@ -1,4 +1,5 @@
-//! Atomic slot migration: the jobs of Valkey (CLUSTER MIGRATESLOTS) and of Redis (CLUSTER MIGRATION).
+//! Atomic slot migration: the jobs of Valkey (CLUSTER MIGRATESLOTS) and of Redis (CLUSTER MIGRATION), and
+//! the [hand-over](#the-hand-over) of the hardened rules.
 //!
 //! A *job* copies whole slots from a source to a target over a connection of its own, the *stream*.
 //! The source sends a snapshot and then its later writes. It pauses all writes, and the target takes
@@ -47,9 +48,28 @@
 //!   [`JobInput::Loaded`] before [`Input::Start`](crate::Input).
 //!
 //! A job that has ended leaves the state. A shell that keeps a log of jobs reads [`JobEffect::Ended`].
+//!
+//! # The hand-over
+//!
+//! Two nodes with the switch `hands_over` agree on it in Valkey's stream ([`Job::is_handover`]). The job
+//! pauses no writes. A majority of voters decides its end, and each voter has a [`Handover`] record
+//! meanwhile. A shell must also do the following.
+//!
+//! - **Records.** Each `Persist` saves [`saved_handovers`](crate::NodeState::saved_handovers) together with
+//!   nodes.conf, and a start loads them. While that file cannot be saved, the shell gives no
+//!   [`JobInput::Called`].
+//! - **Calls.** [`JobEffect::Call`] is sent on the bus, and arrives as [`JobInput::Called`]. It may be lost.
+//! - **Time.** While there are records, the shell gives [`JobInput::Repeat`] and [`JobInput::Tidy`] every
+//!   100 ms, and [`JobInput::Overdue`] for each record without an outcome after [`Handover::patience_ms`].
+//! - **Held slots.** While [`RouteTable::holds`](crate::RouteTable::holds) a slot, its commands wait, and
+//!   nothing writes to it.
+//! - **Replicas.** [`Notice::Handover`] and [`Notice::Settled`] go to replicas, and are never loaded from a
+//!   file. No full synchronisation begins unless
+//!   [`gives_full_copies`](crate::NodeState::gives_full_copies) holds.
 
 mod bus;
 mod export;
+mod handover;
 mod import;
 mod job;
 mod redis_source;
@@ -59,6 +79,7 @@ mod vocabulary;
 mod words;
 
 pub(crate) use bus::JobScratch;
+pub use handover::{Call, Handover, MAX_RECORDS, MAX_VOTERS, MAX_WITNESSES, Outcome, Terms};
 pub(crate) use job::Jobs;
 pub use job::{Job, JobName, Role, Stage, Wait};
 pub use vocabulary::{End, Export, JobCommand, JobEffect, JobInput, JobTimer, Message, Notice, Task};

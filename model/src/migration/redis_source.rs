@@ -36,8 +36,14 @@ impl NodeState {
             self.jobs.open.clear();
         }
         self.cancel_task("new migration requested");
-        let job =
-            Job { name, role: Role::Source, peer: Some(target), slots, stage: Stage::WaitingForChannel };
+        let job = Job {
+            name,
+            role: Role::Source,
+            peer: Some(target),
+            slots,
+            stage: Stage::WaitingForChannel,
+            is_handover: false,
+        };
         self.emit(JobEffect::Accept(name));
         self.emit(JobEffect::TellReplicas(job.task(None)));
         self.emit(JobEffect::Send { job: name, message: Message::SyncAccepted });

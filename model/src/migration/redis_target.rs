@@ -25,7 +25,14 @@ impl NodeState {
         }
         self.cancel_task("new import requested");
         let name = JobName::new(self.me, &slots, dice);
-        self.add_job(Job { name, role: Role::Target, peer: Some(source), slots, stage: Stage::Waiting });
+        self.add_job(Job {
+            name,
+            role: Role::Target,
+            peer: Some(source),
+            slots,
+            stage: Stage::Waiting,
+            is_handover: false,
+        });
         Ok(name)
     }
 

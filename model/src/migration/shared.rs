@@ -13,10 +13,45 @@ use crate::types::slot::{Slot, SlotSet};
 
 impl NodeState {
     /// Takes one input of the jobs, like [`Self::step`]. The shell executes `out`, and then
-    /// [`Self::take_job_effects`]. A node that can't execute the `Persist` of this step must end.
+    /// [`Self::take_job_effects`]. A node whose disk may be full uses [`Self::job_step_and_save`].
     pub fn job_step(&mut self, config: &Config, input: JobInput, keys: &dyn Keyspace, out: &mut Effects) {
         self.scratch.jobs = Default::default();
         self.with_jobs(&mut StepContext { config, keys, out }, |node, cx| node.job_input(input, cx));
+    }
+
+    /// Takes one input like [`Self::job_step`], and saves its result like [`Self::step_and_save`].
+    ///
+    /// If `save` fails, the step is taken back, as if its input had been lost. A command is answered with
+    /// the error, and the job of the input fails if it still may. Only what my master has settled is kept.
+    pub fn job_step_and_save(
+        &mut self,
+        config: &Config,
+        input: JobInput,
+        keys: &dyn Keyspace,
+        out: &mut Effects,
+        save: impl FnOnce(&Self, bool) -> Result<(), Box<str>>,
+    ) {
+        let (start, before) = (out.0.len(), self.clone());
+        self.job_step(config, input.clone(), keys, out);
+        let Some(&Effect::Persist { fsync }) = out.0.get(start) else { return };
+        let Err(why) = save(self, fsync) else { return };
+        if let JobInput::FromMaster(Notice::Settled { .. }) | JobInput::Loaded(_) = input {
+            out.0.remove(start);
+            return;
+        }
+        *self = before;
+        self.scratch.jobs = Default::default();
+        out.0.truncate(start);
+        let why = format!("error saving the cluster node config: {why}");
+        match input {
+            JobInput::Command { .. } => out.push(Effect::Reply(Reply::Error(why.into()))),
+            JobInput::Received { job, .. } | JobInput::Proceed(job) | JobInput::Voters { job, .. } => {
+                let Some(job) = self.job(&job).cloned() else { return };
+                let cx = &mut StepContext { config, keys, out };
+                self.with_jobs(cx, |node, cx| node.fail_job(&job, &why, cx));
+            }
+            _ => {}
+        }
     }
 
     /// Takes one input like [`Self::job_step`], and lets all jobs proceed until none waits for
@@ -82,12 +117,17 @@ impl NodeState {
 
     fn with_jobs(&mut self, cx: &mut StepContext<'_>, change: impl FnOnce(&mut Self, &mut StepContext<'_>)) {
         let start = cx.out.0.len();
-        let was_paused = self.jobs_pause_writes();
+        let (was_paused, was_master, before) =
+            (self.jobs_pause_writes(), self.is_master(), self.before_job_step());
         (self.scratch.successor, self.scratch.has_news) = (None, false);
         change(self, cx);
         self.trim_and_start(cx);
-        self.report_pause(was_paused);
         self.before_sleep(start, cx);
+        // The outcome of a hand-over can change my role, which concerns my other jobs.
+        match self.is_master() == was_master {
+            true => self.report_pause(was_paused),
+            false => self.jobs_after(before, start, cx),
+        }
         self.announce_changes(start, cx);
         if core::mem::take(&mut self.scratch.routes_changed) {
             cx.out.push(Effect::RoutesChanged);
@@ -126,16 +166,25 @@ impl NodeState {
             JobInput::Loaded(notices) => {
                 self.fail_imports("Full resynchronization occurred", cx);
                 self.master_has_no_task();
+                if self.started {
+                    self.data_is_settled();
+                }
                 self.jobs.to_trim.clear();
                 for notice in notices {
                     match notice {
                         Notice::Importing { job, slots } if cx.config.rules.exports_slots => {
                             self.load_import(job, &slots)
                         }
+                        Notice::Handover(_) | Notice::Settled { .. } => {}
                         notice => self.notice(notice, cx),
                     }
                 }
             }
+            JobInput::Voters { job, able } => self.enlist(job, &able, cx),
+            JobInput::Called { from, call } => self.called(from, call, cx),
+            JobInput::Overdue(job) => self.overdue(job, cx),
+            JobInput::Repeat => self.repeat_calls(),
+            JobInput::Tidy => self.tidy(cx),
             JobInput::Flushed => {
                 // The keys are gone already, so a trim has nothing to do.
                 self.cancel_task("FLUSHALL");
@@ -155,8 +204,11 @@ impl NodeState {
     ) -> Result<Reply, Refusal> {
         let rules = &cx.config.rules;
         match command {
-            JobCommand::MigrateSlots(exports) if rules.exports_slots => self.migrate_slots(&exports, dice)?,
-            JobCommand::CancelSlotMigrations if rules.exports_slots => self.cancel_exports()?,
+            JobCommand::MigrateSlots(exports) if rules.exports_slots => {
+                self.migrate_slots(&exports, dice, cx)?
+            }
+            JobCommand::CancelSlotMigrations if rules.exports_slots => self.cancel_exports(cx)?,
+            JobCommand::DecideAlone if rules.hands_over => self.decide_alone(cx)?,
             JobCommand::Import(slots) if rules.imports_slots => {
                 return Ok(Reply::Status(self.start_import(&slots, dice)?.as_str().into()));
             }
@@ -189,16 +241,21 @@ impl NodeState {
             Notice::Importing { job, slots } if rules.exports_slots => self.track_import(job, &slots, cx),
             Notice::Finished { job, success } => self.finish_tracking(job, success),
             Notice::Task(task) if rules.imports_slots => self.track_task(task),
-            Notice::Importing { .. } | Notice::Task(_) => {}
+            Notice::Handover(terms) if rules.hands_over => self.announced(&terms),
+            Notice::Settled { job, outcome } => self.master_settled(job, outcome, cx),
+            Notice::Importing { .. } | Notice::Task(_) | Notice::Handover(_) => {}
         }
     }
 
     fn job_event(&mut self, name: JobName, event: Event, cx: &mut StepContext<'_>) {
         let Some(job) = self.job(&name).cloned() else { return };
+        if self.handover_event(&job, &event, cx) {
+            return;
+        }
         match (&event, job.stage.is_of_redis(), job.role) {
             (Event::Timer(timer), ..) if !job.runs(*timer) => {}
             (_, _, Role::Tracking) => {}
-            (_, false, Role::Source) => self.export_event(&job, event),
+            (_, false, Role::Source) => self.export_event(&job, event, cx),
             (_, false, Role::Target) => self.import_event(&job, event, cx),
             (_, true, Role::Source) => self.source_event(&job, event, cx),
             (_, true, Role::Target) => self.target_event(&job, event, cx),

@@ -1,8 +1,9 @@
 //! The inputs and effects of jobs, the messages of a stream, and what replicas hear.
 
+use super::handover::{Call, Outcome, Terms};
 use super::job::{Job, JobName, Role, Stage};
 use crate::input::Dice;
-use crate::types::id::NodeId;
+use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::SlotSet;
 
 /// One thing that has happened to the jobs of a node. An input about a job that the node does not
@@ -48,6 +49,28 @@ pub enum JobInput {
     Loaded(Vec<Notice>),
     /// A client has executed FLUSHALL or FLUSHDB.
     Flushed,
+    /// The answer to [`Wait::Voters`](super::Wait::Voters).
+    Voters {
+        /// The job.
+        job: JobName,
+        /// The peers that are known to have the hand-over.
+        able: Vec<NodeId>,
+    },
+    /// A call of a hand-over has arrived on the bus.
+    Called {
+        /// The sender.
+        from: NodeId,
+        /// The call.
+        call: Call,
+    },
+    /// The outcome of a hand-over has been unknown for [`Handover::patience_ms`](super::Handover::patience_ms)
+    /// and a random time. It is repeated until the outcome is known.
+    Overdue(JobName),
+    /// It is time to repeat the calls that have no answer.
+    Repeat,
+    /// It is time to ask whether records are still needed. All that the data files had at the last change
+    /// of a record must be durable.
+    Tidy,
 }
 
 /// A command of an operator.
@@ -63,6 +86,9 @@ pub enum JobCommand {
     Import(SlotSet),
     /// Redis: CLUSTER MIGRATION CANCEL, at either side, with an ID or with ALL.
     Cancel(Option<JobName>),
+    /// CLUSTER CANCELSLOTMIGRATIONS FORCE: decides my hand-overs without the voters, in favour of the copy
+    /// that this node has. It is for a majority that is lost for good, and can lose writes.
+    DecideAlone,
 }
 
 /// One group of CLUSTER MIGRATESLOTS.
@@ -110,6 +136,19 @@ pub enum Message {
     RequestFailover,
     /// Valkey, from the source: FAILOVER-GRANTED.
     FailoverGranted,
+    /// From the target: the reply `+OK handover` to ESTABLISH. Valkey reads it as `+OK`.
+    Offered,
+    /// Hand-over, from the source: HANDOVER, in place of the first ACK.
+    HandOver,
+    /// Hand-over, from the source: FROZEN, behind the last write.
+    Frozen {
+        /// The terms.
+        terms: Box<Terms>,
+        /// The greatest epoch that the source knows.
+        epoch: Epoch,
+    },
+    /// Hand-over, from the target: DECIDED. It is faster than the bus, and comes before the close.
+    Decided(Outcome),
     /// Redis, from the target: CONF NODE-ID and SYNC.
     Sync {
         /// The name of the job.
@@ -166,6 +205,15 @@ pub enum Notice {
     },
     /// Redis: CONF ASM-TASK.
     Task(Task),
+    /// TERMS: the master has opened the record of a hand-over.
+    Handover(Box<Terms>),
+    /// SETTLED: the master has acted on the outcome of a hand-over.
+    Settled {
+        /// The name of the job.
+        job: JobName,
+        /// The outcome.
+        outcome: Outcome,
+    },
 }
 
 /// What a replica of Redis keeps of the last job of its master.
@@ -273,6 +321,13 @@ pub enum JobEffect {
     /// End the process at once, and execute no other effect of this step: an assertion of the server
     /// has failed, with this text. Only a node with `import_assertions_abort` emits it.
     Abort(Box<str>),
+    /// Send a call to a peer on the bus, if it is known to have the hand-over.
+    Call {
+        /// The peer.
+        to: NodeId,
+        /// The call.
+        call: Call,
+    },
     /// A job has ended.
     Ended {
         /// The job, in its last stage.

@@ -1,13 +1,15 @@
 //! Commands, messages and notices as the words of RESP requests.
 
+use super::handover::{Outcome, Terms};
 use super::job::JobName;
 use super::vocabulary::{Export, JobCommand, Message, Notice};
 use crate::protocol::command::{CommandError, integer, parse_slot};
-use crate::types::id::NodeId;
+use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{SLOTS, Slot, SlotSet};
 
 /// The messages that are one word.
-const BARE: [(&str, Message); 7] = [
+const BARE: [(&str, Message); 8] = [
+    ("HANDOVER", Message::HandOver),
     ("ACK", Message::Ack),
     ("SNAPSHOT-EOF", Message::SnapshotEof),
     ("REQUEST-PAUSE", Message::RequestPause),
@@ -29,6 +31,7 @@ impl JobCommand {
             (b"migrateslots", [] | [_]) => return Err(CommandError::Arity("migrateslots")),
             (b"migrateslots", _) => Self::MigrateSlots(exports(rest)?),
             (b"cancelslotmigrations", []) => Self::CancelSlotMigrations,
+            (b"cancelslotmigrations", [word]) if is(word, "force") => Self::DecideAlone,
             (b"cancelslotmigrations", _) => return Err(CommandError::Arity("cancelslotmigrations")),
             (b"migration", [verb, ..]) if is(verb, "status") => return Ok(None),
             (b"migration", _) => migration(rest)?,
@@ -45,6 +48,7 @@ impl JobCommand {
                 exports.iter().map(group).collect::<Vec<_>>().join(" ")
             }
             Self::CancelSlotMigrations => String::new(),
+            Self::DecideAlone => "FORCE".into(),
             Self::Import(slots) => format!("IMPORT {}", ranges(slots)),
             Self::Cancel(Some(job)) => format!("CANCEL ID {job}"),
             Self::Cancel(None) => "CANCEL ALL".into(),
@@ -56,7 +60,7 @@ impl JobCommand {
     pub fn name(&self) -> &'static str {
         match self {
             Self::MigrateSlots(_) => "MIGRATESLOTS",
-            Self::CancelSlotMigrations => "CANCELSLOTMIGRATIONS",
+            Self::CancelSlotMigrations | Self::DecideAlone => "CANCELSLOTMIGRATIONS",
             Self::Import(_) | Self::Cancel(_) => "MIGRATION",
         }
     }
@@ -73,6 +77,16 @@ impl Message {
         if is(name, "establish") {
             return establish(rest).map(Some);
         }
+        match rest {
+            [terms, epoch] if is(name, "frozen") => {
+                let epoch = read(epoch, |text| text.parse().ok().map(Epoch))?;
+                return Ok(Some(Self::Frozen { terms: Box::new(read(terms, Terms::parse)?), epoch }));
+            }
+            [outcome] if is(name, "decided") => {
+                return read(outcome, Outcome::parse).map(|it| Some(Self::Decided(it)));
+            }
+            _ => {}
+        }
         let bare = BARE.into_iter().find(|(word, _)| is(name, word)).map(|(_, message)| message);
         Ok((!is(name, "capa")).then(|| bare.unwrap_or(Self::Unknown)))
     }
@@ -85,6 +99,8 @@ impl Message {
                 format!("ESTABLISH SOURCE {source} NAME {job} SLOTSRANGE {}", ranges(slots))
             }
             Self::Sync { job, slots, .. } => format!("SYNC {job} {}", ranges(slots)),
+            Self::Frozen { terms, epoch } => format!("FROZEN {terms} {epoch}"),
+            Self::Decided(outcome) => format!("DECIDED {outcome}"),
             Self::RdbChannel => format!("RDBCHANNEL {job}"),
             _ => BARE.into_iter().find(|(_, message)| message == self)?.0.into(),
         }))
@@ -100,6 +116,13 @@ impl Notice {
     pub fn parse(args: &[&[u8]]) -> Result<Option<Self>, CommandError> {
         match args {
             [name, options @ ..] if is(name, "finish") => finish(options).map(Some),
+            [name, terms] if is(name, "terms") => {
+                Ok(Some(Self::Handover(Box::new(read(terms, Terms::parse)?))))
+            }
+            [name, job, outcome] if is(name, "settled") => {
+                let job = JobName::parse(job).ok_or_else(syntax)?;
+                Ok(Some(Self::Settled { job, outcome: read(outcome, Outcome::parse)? }))
+            }
             _ => Ok(match Message::parse(args)? {
                 Some(Message::Establish { job, slots, .. }) => Some(Self::Importing { job, slots }),
                 _ => None,
@@ -118,6 +141,8 @@ impl Notice {
                 let state = if *success { "SUCCESS" } else { "FAILED" };
                 Some(split(&format!("FINISH STATE {state} NAME {job}")))
             }
+            Self::Handover(terms) => Some(split(&format!("TERMS {terms}"))),
+            Self::Settled { job, outcome } => Some(split(&format!("SETTLED {job} {outcome}"))),
             Self::Task(_) => None,
         }
     }
@@ -249,6 +274,11 @@ fn between(first: Slot, last: Slot) -> impl Iterator<Item = Slot> {
 
 fn ranges(slots: &SlotSet) -> String {
     slots.ranges().map(|(first, last)| format!("{first} {last}")).collect::<Vec<_>>().join(" ")
+}
+
+/// Reads a word of a hand-over.
+fn read<T>(word: &[u8], parse: impl FnOnce(&str) -> Option<T>) -> Result<T, CommandError> {
+    core::str::from_utf8(word).ok().and_then(parse).ok_or_else(syntax)
 }
 
 fn split(line: &str) -> Vec<String> {

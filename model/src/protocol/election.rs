@@ -98,6 +98,9 @@ impl NodeState {
     /// after each vote.
     pub(crate) fn go_on_with_election(&mut self, cx: &mut StepContext<'_>) {
         let Some(master) = self.master_to_replace(cx) else { return };
+        if self.awaits_outcome(cx) {
+            return;
+        }
         match self.election.stage {
             Stage::None if self.is_wanted_by_operator(cx) => {
                 self.election.stage = Stage::Due;
@@ -267,7 +270,8 @@ impl NodeState {
 
     fn send_vote_requests(&self, cx: &mut StepContext<'_>) {
         let force_ack = self.is_wanted_by_operator(cx) || self.is_best_candidate(&cx.config.rules);
-        let header = Header { force_ack, ..self.header(cx.config) };
+        let mut header = Header { force_ack, ..self.header(cx.config) };
+        header.config_epoch = header.config_epoch.max(self.epoch_of_handed_slots());
         for p in self.peers.iter().filter(|p| p.id != self.me && !p.in_handshake()) {
             if self.election.votes.binary_search(&p.id).is_err() {
                 let message = Box::new(Message { header: header.clone(), body: Body::AuthRequest });
@@ -417,6 +421,7 @@ impl NodeState {
         self.take_announced_slots(master, cx);
         self.end_manual_failover(cx);
         self.leave_election(cx);
+        self.apply_handovers(cx);
         if cx.config.rules.promotion_checks_keys {
             self.check_foreign_keys(cx);
         }

@@ -65,8 +65,11 @@ impl NodeState {
     }
 
     /// Raises the current epoch, and makes it my config epoch. Returns `false` if there is no
-    /// greater epoch.
+    /// greater epoch, or if a hand-over needs my epoch to stay.
     fn take_next_epoch(&mut self) -> bool {
+        if self.keeps_epoch() {
+            return false;
+        }
         // An UPDATE of a peer that lies can raise my config epoch above the current epoch. Redis
         // would lower the config epoch again here.
         let Some(next) = self.current_epoch.max(self.myself().config_epoch).next() else { return false };

@@ -163,7 +163,8 @@ impl NodeState {
     pub(crate) fn own_successor(&mut self, cx: &StepContext<'_>) -> Option<NodeId> {
         let has_taken_over = |id: &NodeId| self.peer(id).is_some_and(|p| p.is_voting());
         let stays = cx.config.rules.stopped_master_stays_in_shard;
-        let successor = self.successor().filter(|id| stays && has_taken_over(id))?;
+        let successor = self.successor().filter(|id| stays && has_taken_over(id));
+        let successor = successor.or_else(|| self.successor_in_handover())?;
         // My data belongs to its shard.
         self.scratch.successor = Some(successor);
         Some(successor)

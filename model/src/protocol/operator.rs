@@ -16,6 +16,9 @@ type Refusal = Box<str>;
 
 impl NodeState {
     pub(crate) fn command(&mut self, command: Command, dice: Dice, cx: &mut StepContext<'_>) -> Reply {
+        if let Err(text) = self.handovers_allow(&command) {
+            return Reply::Error(text);
+        }
         let done = match command {
             Command::Meet { ip, port, cport } => self.meet(&ip, port, cport, dice, cx),
             Command::AddSlots(list) => self.add_or_del_slots(&list, true, cx),
@@ -30,7 +33,7 @@ impl NodeState {
                 return Reply::Status(format!("{word} {}", self.myself().config_epoch).into());
             }
             Command::SetConfigEpoch(n) => self.set_config_epoch(n),
-            Command::Reset { hard } => self.reset(hard, dice, cx),
+            Command::Reset { hard } => self.reset(hard, dice, cx).map(|()| self.drop_handovers()),
             Command::Failover(how) => self.fail_over(how, cx),
             Command::SaveConfig => {
                 self.save_fsync();

@@ -66,7 +66,9 @@ impl NodeState {
                 self.set_not_claiming(slot, false);
                 continue;
             }
-            if rules.importing_ignores_claims && self.importing.contains_key(&slot) {
+            if rules.importing_ignores_claims && self.importing.contains_key(&slot)
+                || self.is_handed_over(slot, &sender, epoch)
+            {
                 continue;
             }
             let yields = owner == Some(me) && replaces_me;

@@ -122,6 +122,7 @@ impl NodeState {
     pub(crate) fn before_sleep(&mut self, start: usize, cx: &mut StepContext<'_>) {
         self.go_on_with_manual_failover(cx);
         self.go_on_with_election(cx);
+        self.apply_handovers(cx);
         self.look_for_orphan(cx);
         self.forget_old_vote();
         self.forget_slotless_failover();

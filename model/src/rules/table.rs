@@ -249,7 +249,10 @@ switches! {
 
     "Atomic slot migration" {
         /// A node has Valkey's atomic migration: CLUSTER MIGRATESLOTS at the source (valkey #1949).
-        exports_slots: off off, changed [valkey(9, 0, 0)];
+        exports_slots: off on, changed [valkey(9, 0, 0)], needed world(&[], "handover", "the slot stays at the source");
+        /// Between two nodes with this rule, such a migration is a hand-over: only the moving slots are
+        /// frozen, all replicas of both shards take part, and a majority decides the end.
+        hands_over: off on, needed world(&["H01", "H02", "H03", "H07"], "handover-time-limit", "S6");
         /// The target of Valkey's migration crashes by a failed assertion if it has a key in a slot of a
         /// new import (H74), or if an import ends while its writes are paused (H75). If it is off, it
         /// refuses such an import, and an import may end during a pause.

@@ -313,6 +313,8 @@ impl World {
             JobEffect::PauseWrites(_) => {}
             // A step with this effect is not executed: `World::apply` ends the process.
             JobEffect::Abort(_) => {}
+            // A call is delivered from the state of its sender: see `calls.rs`.
+            JobEffect::Call { .. } => {}
             // A world has no clock and no log.
             JobEffect::Arm { .. } | JobEffect::ExtendPause(_) | JobEffect::Ended { .. } => {}
         }

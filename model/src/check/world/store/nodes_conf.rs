@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::check::world::{World, WorldState};
 use crate::config::Config;
+use crate::migration::Handover;
 use crate::state::{NodeState, Saved};
 use crate::types::id::NodeId;
 use crate::types::shard_id::ShardId;
@@ -15,16 +16,20 @@ pub(crate) struct NodesConf {
     shards: BTreeMap<NodeId, ShardId>,
     /// No file has this number. It keeps ids that are drawn after a restart apart from older ones.
     shard_draws: u32,
+    /// The records of hand-overs, and a number like `shard_draws` for the names of their jobs.
+    handovers: (Vec<Handover>, u8),
 }
 
 impl NodesConf {
     pub(crate) fn of(state: &NodeState) -> Self {
-        Self { saved: state.saved(), shards: state.shards.clone(), shard_draws: state.shard_draws }
+        let handovers = (state.handovers().iter().map(Handover::saved).collect(), state.jobs.named);
+        Self { saved: state.saved(), shards: state.shards.clone(), shard_draws: state.shard_draws, handovers }
     }
 
     /// Returns the state of a node that has read this file.
     pub(crate) fn load(&self, config: &Config) -> NodeState {
         let mut state = NodeState::from_saved(&self.saved, config);
+        (state.jobs.handovers, state.jobs.named) = self.handovers.clone();
         if config.rules.shard_ids {
             (state.shards, state.shard_draws) = (self.shards.clone(), self.shard_draws);
             state.give_replicas_their_masters_shard();

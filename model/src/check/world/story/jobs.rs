@@ -7,7 +7,7 @@ use crate::check::properties::Copy;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::{Move, World, WorldState};
-use crate::migration::{End, JobEffect, JobName, Message, Notice, Role, Task};
+use crate::migration::{End, JobEffect, JobName, Message, Notice, Outcome, Role, Task};
 use crate::types::slot::SlotSet;
 
 impl World {
@@ -108,7 +108,11 @@ impl World {
             Message::Establish { slots: of, .. } => return format!("ESTABLISH of {}", slots(of)),
             Message::Sync { slots: of, .. } => return format!("SYNC of {}", slots(of)),
             Message::Refused(why) => return format!("the error \"{}\"", self.with_names_in(why)),
+            Message::Decided(outcome) => return format!("DECIDED ({})", tell_outcome(*outcome)),
             Message::Established => "+OK",
+            Message::Offered => "+OK handover",
+            Message::HandOver => "HANDOVER",
+            Message::Frozen { .. } => "FROZEN",
             Message::Ack | Message::Applied => "ACK",
             Message::RequestPause => "REQUEST-PAUSE",
             Message::Paused => "PAUSED",
@@ -133,6 +137,10 @@ impl World {
             }
             ReplicaEntry::Notice(Notice::Finished { success: true, .. }) => "FINISH SUCCESS".into(),
             ReplicaEntry::Notice(Notice::Finished { .. }) => "FINISH FAILED".into(),
+            ReplicaEntry::Notice(Notice::Handover(terms)) => format!("TERMS of {}", slots(&terms.slots)),
+            ReplicaEntry::Notice(Notice::Settled { outcome, .. }) => {
+                format!("SETTLED ({})", tell_outcome(*outcome))
+            }
             ReplicaEntry::Notice(Notice::Task(task)) => format!("ASM-TASK ({})", tell_task(task)),
         }
     }
@@ -200,6 +208,13 @@ impl World {
     }
 }
 
+pub(super) fn tell_outcome(outcome: Outcome) -> String {
+    match outcome {
+        Outcome::Stayed => "stay".into(),
+        Outcome::Moved(epoch) => format!("move at epoch {epoch}"),
+    }
+}
+
 fn tell_task(task: &Task) -> String {
     let what = if task.role == Role::Source { "export" } else { "import" };
     let state = match task.end {
@@ -211,6 +226,6 @@ fn tell_task(task: &Task) -> String {
 }
 
 /// Returns `slot 1` or `slots 1-2`.
-fn slots(set: &SlotSet) -> String {
+pub(super) fn slots(set: &SlotSet) -> String {
     format!("slot{} {}", if set.len() == 1 { "" } else { "s" }, format!("{set:?}").trim_matches(['{', '}']))
 }

@@ -1,0 +1,164 @@
+//! The decision: one instance of Paxos for each hand-over, among the voters of its terms.
+//!
+//! Ballot 0 belongs to the target, which proposes the move in it without asking for promises. Each
+//! later ballot belongs to one voter. Its leader proposes the latest proposal that a majority has told it
+//! of, and else that the slots stay. So only the target can introduce the move.
+
+use super::call::Call;
+use super::record::{Lead, MAX_VOTERS, Outcome, Proposal, Terms};
+use crate::migration::{JobName, Role};
+use crate::protocol::step::{StepContext, mutation};
+use crate::state::NodeState;
+use crate::types::id::NodeId;
+
+impl NodeState {
+    /// Handles that the outcome of a hand-over is overdue. A job that can still end alone fails. Otherwise
+    /// the node asks the voters: the time limit itself decides nothing.
+    ///
+    /// - **Source**: none, Valkey and Redis 8 end the pause at its time limit (H03)
+    /// - **Switches**: `hands_over`
+    /// - **Worlds**: `handover-time-limit`
+    /// - **Seeded faults**: `ThawsAtTimeLimit` (S6)
+    pub(in crate::migration) fn overdue(&mut self, name: JobName, cx: &mut StepContext<'_>) {
+        let Some(side) = self.record(name).filter(|it| it.outcome.is_none()).and_then(|it| it.side) else {
+            return;
+        };
+        match self.job(&name).filter(|job| self.may_give_up(job)).cloned() {
+            Some(job) => {
+                let why = match self.awaited_replicas(name).unwrap_or_default().first() {
+                    Some(id) => format!("Replica {id} has not confirmed the hand-over in time"),
+                    None => "Timed out before the hand-over could be decided".to_owned(),
+                };
+                self.fail_job(&job, &why, cx);
+            }
+            None if side == Role::Source && mutation!(cx.config, ThawsAtTimeLimit) => {
+                self.learn(name, Outcome::Stayed, cx);
+            }
+            None => self.lead(name, cx),
+        }
+    }
+
+    /// Begins a ballot above all that I know, unless I lead one already.
+    pub(super) fn lead(&mut self, job: JobName, cx: &mut StepContext<'_>) {
+        let me = self.me;
+        let Some(record) = self.record_mut(job).filter(|it| it.is_in_doubt() && it.lead.is_none()) else {
+            return;
+        };
+        let place = record.terms.voters().position(|id| id == me).unwrap_or(0) as u64;
+        let round = (record.promised / MAX_VOTERS as u64 + 1).checked_mul(MAX_VOTERS as u64);
+        let Some(ballot) = round.map(|first| first + place) else { return };
+        (record.promised, record.lead) = (ballot, Some(Lead::Preparing(None)));
+        record.heard.clear();
+        let accepted = record.accepted;
+        self.save_fsync();
+        self.promised(job, me, ballot, accepted, cx);
+        self.send_requests(job);
+    }
+
+    /// Answers a leader that asks for a promise, or with `proposal` for a vote. Both are durable before the
+    /// answer leaves, and neither is given below a ballot that the voter has promised.
+    ///
+    /// - **Source**: none, no server has such a rule
+    /// - **Switches**: `hands_over`
+    /// - **Worlds**: `handover-time-limit`, `handover-power-loss`
+    /// - **Seeded faults**: `BreaksPromise` (S6), `BallotIsNotDurable` (S6)
+    pub(super) fn vote(
+        &mut self,
+        terms: &Terms,
+        ballot: u64,
+        proposal: Option<Outcome>,
+        cx: &mut StepContext<'_>,
+    ) -> Option<Call> {
+        let job = terms.job;
+        self.record_for(terms)?;
+        if let Some(own) = self.job(&job).filter(|own| self.may_give_up(own)).cloned() {
+            self.fail_job(&own, "Another voter has given up waiting for this job", cx);
+            self.learn(job, Outcome::Stayed, cx);
+        }
+        let record = self.record_mut(job)?;
+        if let Some(outcome) = record.outcome {
+            return Some(Call::Decided { job, outcome });
+        }
+        if ballot < record.promised && !(proposal.is_some() && mutation!(cx.config, BreaksPromise)) {
+            return Some(Call::Refused { job, ballot: record.promised });
+        }
+        let before = (record.promised, record.accepted);
+        record.accepted = proposal.map(|outcome| (ballot, outcome)).or(record.accepted);
+        let accepted = record.accepted;
+        self.give_way(job, ballot);
+        if before != (ballot.max(before.0), accepted) {
+            if mutation!(cx.config, BallotIsNotDurable) { self.save() } else { self.save_fsync() }
+        }
+        Some(match proposal {
+            Some(_) => Call::Accepted { job, ballot },
+            None => Call::Promise { job, ballot, accepted },
+        })
+    }
+
+    /// Promises a ballot of another node if it is later than all that I know, and gives mine up.
+    pub(super) fn give_way(&mut self, job: JobName, ballot: u64) {
+        let is_undecided = self.job(&job).is_none_or(|own| !self.may_give_up(own));
+        let record = self.record_mut(job).filter(|it| it.outcome.is_none() && it.promised < ballot);
+        if let Some(record) = record.filter(|_| is_undecided) {
+            (record.promised, record.lead) = (ballot, None);
+            record.heard.clear();
+        }
+    }
+
+    /// Counts a promise. With a majority the leader proposes the latest proposal that these voters have
+    /// accepted, because that one may have been chosen.
+    ///
+    /// - **Source**: none, no server has such a rule
+    /// - **Switches**: `hands_over`
+    /// - **Worlds**: `handover-time-limit`, `handover-target-dies`
+    /// - **Seeded faults**: `IgnoresAcceptedMove` (S6)
+    pub(super) fn promised(
+        &mut self,
+        job: JobName,
+        voter: NodeId,
+        ballot: u64,
+        accepted: Option<Proposal>,
+        cx: &mut StepContext<'_>,
+    ) {
+        let Some(record) = self.record_mut(job).filter(|record| record.promised == ballot) else { return };
+        let Some(Lead::Preparing(latest)) = record.lead else { return };
+        let latest = latest.max(accepted).filter(|_| !mutation!(cx.config, IgnoresAcceptedMove));
+        record.lead = Some(Lead::Preparing(latest));
+        record.heard.insert(voter);
+        if record.heard.len() >= record.terms.majority() {
+            self.propose(job, latest.map_or(Outcome::Stayed, |(_, outcome)| outcome), cx);
+        }
+    }
+
+    /// Proposes an outcome in my ballot, and votes for it.
+    pub(super) fn propose(&mut self, job: JobName, outcome: Outcome, cx: &mut StepContext<'_>) {
+        let Some(record) = self.record_mut(job) else { return };
+        let ballot = record.promised;
+        (record.accepted, record.lead) = (Some((ballot, outcome)), Some(Lead::Proposing));
+        record.heard.clear();
+        if let Outcome::Moved(epoch) = outcome {
+            self.current_epoch = self.current_epoch.max(epoch);
+        }
+        self.save_fsync();
+        self.voted(job, self.me, ballot, cx);
+        self.send_requests(job);
+    }
+
+    /// Counts a vote. The votes of a majority in one ballot decide the hand-over.
+    ///
+    /// - **Source**: none, in Valkey and Redis 8 the target decides alone
+    /// - **Switches**: `hands_over`
+    /// - **Worlds**: `handover-time-limit`, `handover-source-dies`
+    /// - **Seeded faults**: `TargetDecidesAlone` (S6)
+    pub(super) fn voted(&mut self, job: JobName, voter: NodeId, ballot: u64, cx: &mut StepContext<'_>) {
+        let Some(record) = self.record_mut(job).filter(|record| record.promised == ballot) else { return };
+        let (Some(Lead::Proposing), Some((_, outcome))) = (record.lead, record.accepted) else { return };
+        record.heard.insert(voter);
+        let is_alone = ballot == 0 && mutation!(cx.config, TargetDecidesAlone);
+        if record.heard.len() >= record.terms.majority() || is_alone {
+            let voters = record.terms.voters().collect();
+            self.learn(job, outcome, cx);
+            self.call_unheard(voters, &Call::Decided { job, outcome });
+        }
+    }
+}

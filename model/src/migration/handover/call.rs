@@ -1,0 +1,107 @@
+//! The messages between the voters of a hand-over, and what a node does with each.
+//!
+//! A call may be lost, repeated, or late by any time. A node can derive all its requests from its
+//! state, so it repeats them until they are answered.
+
+use super::record::{Lead, Outcome, Proposal, Terms};
+use crate::migration::{JobEffect, JobName};
+use crate::protocol::step::StepContext;
+use crate::state::NodeState;
+use crate::types::id::NodeId;
+
+/// A message between two voters of a hand-over. It travels on the cluster bus ([`Call::body`]).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the fields are named like what they are")]
+pub enum Call {
+    /// A master asks its replica whether it has read the announcement in the stream.
+    Confirm(JobName),
+    /// The replica has saved the record, and has all data that came before it.
+    Confirmed(JobName),
+    /// A leader asks for the promise to vote in no earlier ballot.
+    Prepare { terms: Box<Terms>, ballot: u64 },
+    /// The promise, with the last proposal that the voter has accepted.
+    Promise { job: JobName, ballot: u64, accepted: Option<Proposal> },
+    /// A leader proposes an outcome.
+    Accept { terms: Box<Terms>, ballot: u64, outcome: Outcome },
+    /// The vote for a proposal.
+    Accepted { job: JobName, ballot: u64 },
+    /// The voter has promised this later ballot.
+    Refused { job: JobName, ballot: u64 },
+    /// The outcome is certain.
+    Decided { job: JobName, outcome: Outcome },
+    /// The sender asks whether the receiver still needs its record, and says what it knows.
+    Inquire { job: JobName, outcome: Option<Outcome> },
+    /// The receiver of an inquiry needs no record of another node.
+    Settled(JobName),
+}
+
+impl Call {
+    /// Returns the name of the job that the call is about.
+    pub fn job(&self) -> JobName {
+        match self {
+            Self::Prepare { terms, .. } | Self::Accept { terms, .. } => terms.job,
+            Self::Confirm(job) | Self::Confirmed(job) | Self::Settled(job) => *job,
+            Self::Promise { job, .. } | Self::Accepted { job, .. } | Self::Refused { job, .. } => *job,
+            Self::Decided { job, .. } | Self::Inquire { job, .. } => *job,
+        }
+    }
+}
+
+impl NodeState {
+    /// Handles a call. Only voters are heard.
+    pub(in crate::migration) fn called(&mut self, from: NodeId, call: Call, cx: &mut StepContext<'_>) {
+        let terms = match &call {
+            Call::Prepare { terms, .. } | Call::Accept { terms, .. } => Some(&**terms),
+            _ => self.record(call.job()).map(|record| &record.terms),
+        };
+        let is_voter = terms.is_none_or(|terms| terms.voters().any(|id| id == from));
+        if !cx.config.rules.hands_over || !is_voter || from == self.me || self.peer(&from).is_none() {
+            return;
+        }
+        let answer = match call {
+            Call::Confirm(job) => self.confirmation(job),
+            Call::Confirmed(job) => return self.replica_confirmed(job, from, cx),
+            Call::Prepare { terms, ballot } => self.vote(&terms, ballot, None, cx),
+            Call::Accept { terms, ballot, outcome } => self.vote(&terms, ballot, Some(outcome), cx),
+            Call::Promise { job, ballot, accepted } => return self.promised(job, from, ballot, accepted, cx),
+            Call::Accepted { job, ballot } => return self.voted(job, from, ballot, cx),
+            Call::Refused { job, ballot } => return self.give_way(job, ballot),
+            Call::Decided { job, outcome } => return self.learn(job, outcome, cx),
+            Call::Inquire { job, outcome } => self.inquired(job, outcome, cx),
+            Call::Settled(job) => return self.member_settled(job, from, cx),
+        };
+        if let Some(call) = answer {
+            self.emit(JobEffect::Call { to: from, call });
+        }
+    }
+
+    /// Sends the requests of all records again.
+    pub(in crate::migration) fn repeat_calls(&mut self) {
+        let jobs: Vec<JobName> = self.handovers().iter().map(|record| record.terms.job).collect();
+        jobs.into_iter().for_each(|job| self.send_requests(job));
+    }
+
+    /// Sends what a record asks for to the nodes that have not answered.
+    pub(super) fn send_requests(&mut self, job: JobName) {
+        let Some(record) = self.record(job).filter(|record| record.outcome.is_none()) else { return };
+        let (terms, ballot) = (Box::new(record.terms.clone()), record.promised);
+        let voters = || record.terms.voters().collect();
+        let (call, asked) = match (record.lead, record.accepted) {
+            (Some(Lead::Preparing(_)), _) => (Call::Prepare { terms, ballot }, voters()),
+            (Some(Lead::Proposing), Some((_, outcome))) => {
+                (Call::Accept { terms, ballot, outcome }, voters())
+            }
+            _ => (Call::Confirm(job), self.awaited_replicas(job).unwrap_or_default()),
+        };
+        self.call_unheard(asked, &call);
+    }
+
+    /// Sends a call to those of these nodes that have not answered its record yet.
+    pub(super) fn call_unheard(&mut self, mut nodes: Vec<NodeId>, call: &Call) {
+        let has_answered = |id: &NodeId| self.record(call.job()).is_some_and(|it| it.heard.contains(id));
+        nodes.retain(|id| *id != self.me && self.peer(id).is_some() && !has_answered(id));
+        nodes.into_iter().for_each(|to| self.emit(JobEffect::Call { to, call: call.clone() }));
+    }
+}

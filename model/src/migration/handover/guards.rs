@@ -1,0 +1,119 @@
+//! What the rules of the bus, routing and replication ask the records of hand-overs.
+
+use super::record::{Handover, Outcome};
+use crate::config::Config;
+use crate::migration::{JobName, Refusal, Role};
+use crate::protocol::command::{Command, Failover};
+use crate::protocol::step::{StepContext, mutation};
+use crate::state::NodeState;
+use crate::types::id::{Epoch, NodeId};
+use crate::types::slot::{Slot, SlotSet};
+
+impl NodeState {
+    /// Returns the slots for which this master holds all commands. The source holds them from the freeze or
+    /// from a restart until it knows the outcome, and the target until it has taken them.
+    pub(crate) fn held_slots(&self, config: &Config) -> Vec<Slot> {
+        let mut held = Vec::new();
+        for record in self.handovers().iter().filter(|record| record.is_open() && self.is_master()) {
+            let is_early = self.job(&record.terms.job).is_some_and(|job| self.may_give_up(job));
+            let slots = record.terms.slots.iter();
+            match record.side {
+                Some(Role::Source)
+                    if is_early || !record.is_in_doubt() || mutation!(config, FreezesNothing) => {}
+                Some(Role::Source) => held.extend(slots.filter(|slot| self.myself().slots.contains(*slot))),
+                _ => held.extend(slots),
+            }
+        }
+        held
+    }
+
+    /// Whether this node may begin a full synchronisation for a replica. It may not while it has an open
+    /// record: the copy would lack the record, and its node could be elected without it.
+    pub fn gives_full_copies(&self) -> bool {
+        !self.handovers().iter().any(Handover::is_open)
+    }
+
+    /// Whether my config epoch must not rise. I may have frozen slots, which I still claim, and the target
+    /// will claim them just above the epoch that I have told it.
+    pub(crate) fn keeps_epoch(&self) -> bool {
+        self.handovers().iter().any(|record| record.is_in_doubt() && record.side == Some(Role::Source))
+    }
+
+    /// Whether this replica has to learn an outcome before it may replace its master. It asks the voters
+    /// at once, unless another node has begun to.
+    ///
+    /// - **Source**: none, no server has such a rule
+    /// - **Switches**: `hands_over`
+    /// - **Worlds**: `handover-source-dies`, `handover-target-dies`, `handover-source-failover`
+    /// - **Seeded faults**: `StandsInDoubt` (S6m)
+    pub(crate) fn awaits_outcome(&mut self, cx: &mut StepContext<'_>) -> bool {
+        if mutation!(cx.config, StandsInDoubt) {
+            return false;
+        }
+        let unasked = self.handovers().iter().filter(|record| record.is_in_doubt() && record.promised == 0);
+        for job in unasked.map(|record| record.terms.job).collect::<Vec<JobName>>() {
+            self.lead(job, cx);
+        }
+        self.handovers().iter().any(Handover::is_in_doubt)
+    }
+
+    /// Returns the greatest epoch of the moves whose slots I would take if I were elected. A candidate
+    /// claims its slots at this epoch, because voters may still have them at the source.
+    pub(crate) fn epoch_of_handed_slots(&self) -> Epoch {
+        let mine =
+            self.handovers().iter().filter(|record| record.is_open() && record.side == Some(Role::Target));
+        let epochs = mine
+            .filter_map(|it| if let Some(Outcome::Moved(epoch)) = it.outcome { Some(epoch) } else { None });
+        epochs.max().unwrap_or(Epoch::ZERO)
+    }
+
+    /// Whether a claim is one of the source's shard from before a move that I know of.
+    pub(crate) fn is_handed_over(&self, slot: Slot, claimer: &NodeId, epoch: Epoch) -> bool {
+        self.handovers().iter().any(|record| {
+            matches!(record.outcome, Some(Outcome::Moved(decided)) if epoch < decided)
+                && record.side.is_some()
+                && record.terms.slots.contains(slot)
+                && record.terms.source.contains(claimer)
+        })
+    }
+
+    /// Returns a node of my shard that has become a master with slots during a hand-over of ours. The moving
+    /// slots may be the last that I lose, and I must still follow that node.
+    pub(crate) fn successor_in_handover(&self) -> Option<NodeId> {
+        let ours =
+            self.handovers().iter().filter(|record| record.is_open() && record.side == Some(Role::Source));
+        let mut nodes = ours.flat_map(|record| record.terms.source.iter().skip(1).copied());
+        nodes.find(|id| *id != self.me && self.peer(id).is_some_and(|peer| peer.is_voting()))
+    }
+
+    /// Whether one of these slots belongs to a hand-over on which I have not acted yet.
+    pub(in crate::migration) fn is_handing_over(&self, slots: &SlotSet) -> bool {
+        let mut open = self.handovers().iter().filter(|record| record.is_open());
+        open.any(|record| record.terms.slots.iter().any(|slot| slots.contains(slot)))
+    }
+
+    /// Refuses the commands that would change my slots or my role, or erase a vote, while a hand-over is
+    /// being decided.
+    pub(crate) fn handovers_allow(&self, command: &Command) -> Result<(), Refusal> {
+        let is_busy = |it: &Handover| it.is_in_doubt() || it.is_open() && self.is_master();
+        let is_refused = match command {
+            Command::Reset { .. } => self.handovers().iter().any(|it| is_busy(it) || it.outcome.is_none()),
+            Command::AddSlots(_)
+            | Command::DelSlots(_)
+            | Command::FlushSlots
+            | Command::SetSlot { .. }
+            | Command::Replicate(_)
+            | Command::Failover(Failover::Takeover) => self.handovers().iter().any(is_busy),
+            _ => false,
+        };
+        match is_refused {
+            true => Err("A hand-over of slots is being decided. Try again in a moment".into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Drops all records, at CLUSTER RESET.
+    pub(crate) fn drop_handovers(&mut self) {
+        self.jobs.handovers.clear();
+    }
+}

@@ -1,0 +1,205 @@
+//! What a node remembers of a hand-over, from its announcement until all nodes of both shards know
+//! its outcome.
+
+use std::collections::BTreeSet;
+
+use crate::migration::{JobName, Role};
+use crate::state::NodeState;
+use crate::state::digest::Hash;
+use crate::state::value::Digested;
+use crate::types::id::{Epoch, NodeId};
+use crate::types::slot::SlotSet;
+
+/// The greatest number of voters of one hand-over.
+pub const MAX_VOTERS: usize = 256;
+/// The greatest number of voters that belong to neither shard.
+pub const MAX_WITNESSES: usize = 31;
+/// The greatest number of records of one node. With that many it takes part in no further hand-over.
+pub const MAX_RECORDS: usize = 1024;
+
+/// What a hand-over is about, and which nodes decide it. The terms never change.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Terms {
+    /// The name of the job.
+    pub job: JobName,
+    /// The slots that move.
+    pub slots: SlotSet,
+    /// The source, and then its replicas.
+    pub source: Vec<NodeId>,
+    /// The target, and then its replicas.
+    pub target: Vec<NodeId>,
+    /// Other masters that vote.
+    pub witnesses: Vec<NodeId>,
+}
+
+impl Terms {
+    /// Returns the nodes of both shards.
+    pub fn members(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.source.iter().chain(&self.target).copied()
+    }
+
+    /// Returns the nodes of both shards, and the witnesses.
+    pub fn voters(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.members().chain(self.witnesses.iter().copied())
+    }
+
+    /// Returns how many voters are a majority.
+    pub fn majority(&self) -> usize {
+        self.voters().count() / 2 + 1
+    }
+
+    /// Returns the nodes of one shard, the master first.
+    pub(super) fn shard(&self, side: Role) -> &[NodeId] {
+        if side == Role::Source { &self.source } else { &self.target }
+    }
+
+    /// Whether each shard has a node, no node is named twice, and some slot moves.
+    pub(super) fn is_well_formed(&self) -> bool {
+        let count = self.voters().count();
+        !(self.source.is_empty() || self.target.is_empty() || self.slots.is_empty())
+            && count <= MAX_VOTERS
+            && self.voters().collect::<BTreeSet<_>>().len() == count
+    }
+}
+
+/// How a hand-over ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Outcome {
+    /// The slots stay in the shard of the source.
+    Stayed,
+    /// The slots go to the shard of the target, which claims them at this epoch or a greater one.
+    Moved(Epoch),
+}
+
+/// A proposal with the number of its ballot.
+pub(super) type Proposal = (u64, Outcome);
+
+/// A ballot that this node leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(super) enum Lead {
+    /// It collects promises. The value is the latest proposal that one of them has named.
+    Preparing(Option<Proposal>),
+    /// It collects votes for the proposal that it has accepted itself.
+    Proposing,
+}
+
+/// The record of one hand-over at one node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Handover {
+    pub(super) terms: Terms,
+    /// The shard for which this node acts. It is set only by the job or by the replication stream, so a
+    /// late call can make a node vote, but never move a slot or delete a key.
+    pub(super) side: Option<Role>,
+    /// This node votes in no ballot below this one. If it leads a ballot, it is this one.
+    pub(super) promised: u64,
+    pub(super) accepted: Option<Proposal>,
+    pub(super) outcome: Option<Outcome>,
+    /// Whether the data and the slots of this node need nothing more from the record.
+    pub(super) is_applied: bool,
+    /// A restart loses this field and the next one.
+    pub(super) lead: Option<Lead>,
+    /// The nodes that have answered what this node asks at the moment.
+    pub(super) heard: BTreeSet<NodeId>,
+}
+
+impl Handover {
+    pub(super) fn new(terms: Terms) -> Self {
+        let (lead, heard) = (None, BTreeSet::new());
+        Self { terms, side: None, promised: 0, accepted: None, outcome: None, is_applied: false, lead, heard }
+    }
+
+    /// What the hand-over is about.
+    pub fn terms(&self) -> &Terms {
+        &self.terms
+    }
+
+    /// The outcome, if this node knows it.
+    pub fn outcome(&self) -> Option<Outcome> {
+        self.outcome
+    }
+
+    /// The shard for which this node acts, or `None` if it only votes.
+    pub fn side(&self) -> Option<Role> {
+        self.side
+    }
+
+    /// Whether this node still has to learn the outcome, or to act on it. A record that is not open
+    /// only serves other nodes.
+    pub fn is_open(&self) -> bool {
+        self.side.is_some() && (self.outcome.is_none() || !self.is_applied)
+    }
+
+    /// Returns how long this node waits for the outcome before
+    /// [`JobInput::Overdue`](crate::migration::JobInput::Overdue), in milliseconds. Safety does not
+    /// depend on it.
+    pub fn patience_ms(&self, node_timeout_ms: u64) -> u64 {
+        (node_timeout_ms / 4).clamp(500, 2_000)
+    }
+
+    /// Whether this node acts for a shard, and does not know the outcome.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.side.is_some() && self.outcome.is_none()
+    }
+
+    /// Returns what a restart keeps of the record.
+    #[cfg(feature = "check")]
+    pub(crate) fn saved(&self) -> Self {
+        Self { lead: None, heard: BTreeSet::new(), ..self.clone() }
+    }
+}
+
+impl NodeState {
+    /// The records of hand-overs, sorted by the names of their jobs.
+    pub fn handovers(&self) -> &[Handover] {
+        &self.jobs.handovers
+    }
+
+    pub(super) fn record(&self, job: JobName) -> Option<&Handover> {
+        self.handovers().iter().find(|record| record.terms.job == job)
+    }
+
+    pub(super) fn record_mut(&mut self, job: JobName) -> Option<&mut Handover> {
+        self.jobs.handovers.iter_mut().find(|record| record.terms.job == job)
+    }
+
+    /// Returns the record with these terms, and creates it if there is none. Returns `None` if the terms
+    /// are malformed, do not name this node or differ from the recorded ones, or if there is no room.
+    pub(super) fn record_for(&mut self, terms: &Terms) -> Option<&mut Handover> {
+        let terms = Terms { slots: self.own_sized(&terms.slots).ok()?, ..terms.clone() };
+        let is_voter = terms.is_well_formed() && terms.voters().any(|id| id == self.me);
+        let all = &mut self.jobs.handovers;
+        match all.binary_search_by_key(&terms.job, |record| record.terms.job) {
+            Ok(at) => Some(&mut all[at]).filter(|record| record.terms == terms),
+            Err(at) if is_voter && all.len() < MAX_RECORDS => {
+                all.insert(at, Handover::new(terms));
+                Some(&mut all[at])
+            }
+            Err(_) => None,
+        }
+    }
+}
+
+impl Digested for Outcome {
+    fn add_to(&self, h: &mut Hash) {
+        if let Self::Moved(epoch) = self { Some(*epoch) } else { None }.add_to(h);
+    }
+}
+
+impl Digested for Handover {
+    fn add_to(&self, h: &mut Hash) {
+        let Self { terms, side, promised, accepted, outcome, is_applied, lead, heard } = self;
+        terms.job.add_to(h);
+        terms.slots.words().iter().for_each(|word| word.add_to(h));
+        terms.voters().for_each(|id| id.add_to(h));
+        ((side.map(|side| side as u8), *promised), (*accepted, *outcome)).add_to(h);
+        let lead = lead.map(|lead| if let Lead::Preparing(latest) = lead { Some(latest) } else { None });
+        (*is_applied, lead).add_to(h);
+        heard.add_to(h);
+    }
+}

@@ -1,0 +1,236 @@
+//! What a node does when it knows the outcome of a hand-over.
+//!
+//! A master acts at once. A replica changes only its table of slots: the keys and the slots of its
+//! shard come with the stream. If it is promoted before the stream has brought [`Notice::Settled`], it
+//! acts in place of its master.
+
+use std::collections::BTreeSet;
+
+use super::record::{Handover, Outcome, Terms};
+use crate::effect::{Effect, Stamp};
+use crate::input::{Arrival, Dice, Receipt};
+use crate::migration::{End, JobEffect, JobName, Message, Notice, Refusal, Role, Stage};
+use crate::protocol::step::{StepContext, mutation};
+use crate::state::NodeState;
+use crate::types::id::{Epoch, NodeId};
+use crate::types::slot::{Slot, SlotSet};
+
+const STAYED: &str =
+    "The hand-over was undone. Check CLUSTER GETSLOTMIGRATIONS on the other node for more information.";
+
+impl NodeState {
+    /// Handles the outcome of a hand-over. My job ends with it, but a target takes the slots first.
+    pub(super) fn learn(&mut self, name: JobName, outcome: Outcome, cx: &mut StepContext<'_>) {
+        if self.record(name).is_some_and(|record| record.outcome.is_none()) {
+            self.note_outcome(name, outcome, cx);
+            self.save_fsync();
+        }
+        let outcome = self.record(name).map_or(Some(outcome), |record| record.outcome);
+        let Some(job) = self.job(&name).cloned() else { return };
+        match (outcome, job.role) {
+            (Some(Outcome::Stayed), Role::Source) if job.stage == Stage::Withdrawing => {
+                self.end_export(&job, End::Cancelled, "", cx);
+            }
+            (Some(Outcome::Stayed), Role::Tracking) if !self.is_master() => {}
+            (Some(Outcome::Stayed), _) => self.fail_job(&job, STAYED, cx),
+            (_, Role::Source) if self.record(name).is_some() => {
+                self.emit(JobEffect::Close(name));
+                self.remove_job(&job, End::Success, "");
+            }
+            _ => {}
+        }
+    }
+
+    /// Notes the outcome, and does all that a node does for it in any role.
+    pub(super) fn note_outcome(&mut self, job: JobName, outcome: Outcome, cx: &mut StepContext<'_>) {
+        let Some(record) = self.record_mut(job) else { return };
+        (record.outcome, record.promised, record.accepted, record.lead) = (Some(outcome), 0, None, None);
+        record.heard.clear();
+        record.is_applied |= outcome == Outcome::Stayed || record.side.is_none();
+        let (Some(side), terms) = (record.side, record.terms.clone()) else { return };
+        self.routes_changed();
+        if self.job(&job).is_some_and(|own| own.role == Role::Target) {
+            self.emit(JobEffect::Send { job, message: Message::Decided(outcome) });
+        }
+        match outcome {
+            Outcome::Moved(epoch) => {
+                self.current_epoch = self.current_epoch.max(epoch);
+                // My master may claim its slots at this epoch, so I could not replace it at an earlier one.
+                if side == Role::Target && self.election.epoch != Epoch::ZERO && self.election.epoch <= epoch
+                {
+                    self.end_election(cx);
+                }
+                self.rebind(&terms, cx);
+            }
+            // A master that has stopped its writes adds nothing to its stream. Its replica asks.
+            Outcome::Stayed if self.reports_slots(&cx.config.rules) => {
+                self.emit(JobEffect::TellReplicas(Notice::Settled { job, outcome }));
+            }
+            Outcome::Stayed => {}
+        }
+    }
+
+    /// Gives the slots to the master of the target's shard in my table, as its claim would. If all nodes of
+    /// that shard were forgotten, the source has the only copy, and keeps the slots.
+    fn rebind(&mut self, terms: &Terms, cx: &mut StepContext<'_>) {
+        let is_left = |slot: &Slot| self.owner(*slot).is_none_or(|owner| terms.source.contains(&owner.id));
+        let slots: Vec<Slot> = terms.slots.iter().filter(is_left).collect();
+        let known = || terms.target.iter().filter_map(|id| self.peer(id));
+        let mut masters =
+            known().filter_map(|peer| if peer.is_master() { Some(peer) } else { self.peer(&peer.master?) });
+        let Some(heir) = masters.find(|peer| peer.is_master()) else {
+            if known().next().is_some() {
+                slots.iter().for_each(|&slot| self.del_slot(slot, cx));
+                self.own_slots_changed(cx);
+            }
+            return;
+        };
+        let (heir, epoch, mut claimed) = (heir.id, heir.config_epoch, heir.slots.clone());
+        if heir == self.me || slots.is_empty() {
+            return;
+        }
+        for slot in self.not_claiming.iter() {
+            claimed.remove(slot);
+        }
+        for slot in slots {
+            claimed.insert(slot);
+            // The source has given the slot up, so the epochs do not matter.
+            self.set_not_claiming(slot, true);
+        }
+        self.claim(heir, epoch, &claimed, Arrival { receipt: &Receipt::default(), dice: Dice::Least }, cx);
+    }
+
+    /// Lets a master act on the moves that it knows of. In the target's shard it takes the slots, and in the
+    /// source's shard it deletes their keys. A replica does so when it is promoted.
+    ///
+    /// A master takes no slots while it has frozen others: it would claim those at its new epoch too.
+    ///
+    /// - **Source**: none, no server has such a rule
+    /// - **Switches**: `hands_over`
+    /// - **Worlds**: `handover-target-dies`, `handover-source-dies`, `handover-crossing`
+    /// - **Seeded faults**: `SuccessorTakesNoSlots` (S6m), `SuccessorKeepsOldCopy` (L5),
+    ///   `TakesSlotsWhileFrozen` (S6)
+    pub(crate) fn apply_handovers(&mut self, cx: &mut StepContext<'_>) {
+        if self.handovers().is_empty() || !self.is_master() || self.successor().is_some() {
+            return;
+        }
+        for record in self.handovers().iter().filter(|it| it.is_open()).cloned().collect::<Vec<_>>() {
+            let (Some(side), Some(outcome @ Outcome::Moved(epoch))) = (record.side, record.outcome) else {
+                continue;
+            };
+            let (job, is_successor) = (record.terms.job, record.terms.shard(side).first() != Some(&self.me));
+            match side {
+                Role::Source if is_successor && mutation!(cx.config, SuccessorKeepsOldCopy) => {}
+                Role::Source => self.drop_moved_keys(&record.terms.slots, cx),
+                _ if self.keeps_epoch() && !mutation!(cx.config, TakesSlotsWhileFrozen) => continue,
+                _ if is_successor && mutation!(cx.config, SuccessorTakesNoSlots) => {
+                    record.terms.slots.iter().for_each(|slot| self.del_slot(slot, cx));
+                }
+                _ => self.take_handed_slots(&record.terms, epoch, cx),
+            }
+            self.record_mut(job).into_iter().for_each(|record| record.is_applied = true);
+            self.routes_changed();
+            self.save_fsync();
+            if let Some(import) = self.job(&job).filter(|job| job.role != Role::Source).cloned() {
+                let has_all = self.foreign_slots(&import.slots).is_empty();
+                self.end_import(&import, if has_all { End::Success } else { End::Failed }, "", cx);
+            }
+            self.emit(JobEffect::TellReplicas(Notice::Settled { job, outcome }));
+        }
+    }
+
+    /// Takes the slots of a hand-over at its epoch, except those that have moved on since.
+    fn take_handed_slots(&mut self, terms: &Terms, epoch: Epoch, cx: &mut StepContext<'_>) {
+        let me = self.my_index();
+        self.promises_all(cx.out);
+        self.myself_mut().config_epoch = self.myself().config_epoch.max(epoch);
+        let source = terms.source.first().copied().filter(|id| self.peer(id).is_some());
+        let source = source.filter(|_| cx.config.rules.target_outbids_source);
+        for slot in terms.slots.iter() {
+            let is_stranger = |id: NodeId| terms.members().all(|member| member != id);
+            if self.owner(slot).is_some_and(|it| is_stranger(it.id) && it.config_epoch > epoch) {
+                continue;
+            }
+            self.del_slot(slot, cx);
+            self.bind(slot, me);
+            self.set_not_claiming(slot, false);
+            // A node that has not heard of the move can pass on the old claim with a new epoch of the source.
+            self.set_recent_import(slot, source);
+        }
+        cx.out.0.extend(source.map(|node| Effect::Stamp { node, stamp: Stamp::TookOver }));
+        self.todo.update_state = true;
+        self.own_slots_changed(cx);
+        self.broadcast_pong(Dice::Least, cx);
+    }
+
+    /// Deletes the keys of slots that have left my shard, unless they are on their way back.
+    fn drop_moved_keys(&mut self, slots: &SlotSet, cx: &mut StepContext<'_>) {
+        let dropped =
+            cx.out.0.iter().filter_map(|it| if let Effect::DropKeys(slot) = it { Some(*slot) } else { None });
+        let dropped: BTreeSet<Slot> = dropped.collect();
+        let is_awaited = |slot: Slot| {
+            let is_import = |it: &Handover| it.is_open() && it.side == Some(Role::Target);
+            self.importing.contains_key(&slot)
+                || self.imports().any(|job| job.slots.contains(slot))
+                || self.handovers().iter().any(|it| is_import(it) && it.terms.slots.contains(slot))
+        };
+        for slot in self.foreign_slots(slots) {
+            if cx.keys.keys_in_slot(slot) > 0 && !dropped.contains(&slot) && !is_awaited(slot) {
+                cx.out.push(Effect::DropKeys(slot));
+            }
+        }
+    }
+
+    /// Repeats at a start what a power failure may have undone in the data files: the deletion of moved
+    /// keys, and the notices for my replicas.
+    pub(in crate::migration) fn reapply_handovers(&mut self, cx: &mut StepContext<'_>) {
+        for record in self.handovers().iter().filter(|it| !it.is_open()).cloned().collect::<Vec<_>>() {
+            let (Some(side), Some(outcome)) = (record.side, record.outcome) else { continue };
+            if side == Role::Source && outcome != Outcome::Stayed {
+                self.drop_moved_keys(&record.terms.slots, cx);
+            }
+            self.emit(JobEffect::TellReplicas(Notice::Settled { job: record.terms.job, outcome }));
+        }
+    }
+
+    /// Notes at a replica that its master has acted on the outcome.
+    pub(in crate::migration) fn master_settled(
+        &mut self,
+        job: JobName,
+        outcome: Outcome,
+        cx: &mut StepContext<'_>,
+    ) {
+        self.learn(job, outcome, cx);
+        if let Some(record) = self.record_mut(job).filter(|record| !record.is_applied) {
+            record.is_applied = true;
+            self.save_fsync();
+        }
+    }
+
+    /// Notes that my data is a full copy of a master. That master had acted on all its records
+    /// ([`Self::gives_full_copies`]).
+    pub(in crate::migration) fn data_is_settled(&mut self) {
+        if self.handovers().iter().any(|record| record.side.is_some() && !record.is_applied) {
+            self.jobs.handovers.iter_mut().for_each(|record| record.is_applied |= record.side.is_some());
+            self.save_fsync();
+        }
+    }
+
+    /// CANCELSLOTMIGRATIONS FORCE: decides all hand-overs without the voters, in favour of the copy that
+    /// this node has. Writes are lost if another node has decided otherwise.
+    pub(in crate::migration) fn decide_alone(&mut self, cx: &mut StepContext<'_>) -> Result<(), Refusal> {
+        let undecided = self.handovers().iter().filter(|record| record.outcome.is_none());
+        let undecided: Vec<_> = undecided.map(|record| (record.terms.job, record.side)).collect();
+        if undecided.is_empty() {
+            return Err("No hand-over is undecided".into());
+        }
+        for (job, side) in undecided {
+            match (side, self.max_epoch().next()) {
+                (None, _) => self.forget_record(job),
+                (Some(Role::Target), Some(epoch)) => self.learn(job, Outcome::Moved(epoch), cx),
+                _ => self.learn(job, Outcome::Stayed, cx),
+            }
+        }
+        Ok(())
+    }
+}
