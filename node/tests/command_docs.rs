@@ -7,7 +7,16 @@ use crate::support::{TestClient, TestServer, Value};
 const SENTENCES: [&str; 5] = ["summary", "complexity", "history", "replaced_by", "notes"];
 
 /// Commands that Redis 7.0 does not have.
-const NEWER: [&str; 4] = ["client|setinfo", "client|no-touch", "cluster|files", "cluster|setslotsrange"];
+const NEWER: [&str; 8] = [
+    "client|setinfo",
+    "client|no-touch",
+    "cluster|cancelslotmigrations",
+    "cluster|files",
+    "cluster|getslotmigrations",
+    "cluster|migrateslots",
+    "cluster|setslotsrange",
+    "cluster|syncslots",
+];
 
 #[test]
 #[ignore = "needs redis-server"]

@@ -61,15 +61,15 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "node",
         folder: "engine",
-        order: "databases < clients outbox session < call command < names < evict < sweep < limits < propagate \
-                < slowlog < monitor < pubsub < blocked dispatch transaction < repeat < shutdown < scripts",
+        order: "databases < clients outbox session < call command < names < evict < sweep < limits < propagate moves \
+                < slowlog < monitor < pubsub < blocked dispatch transaction imports < repeat < shutdown < scripts",
         // A session holds what its client waits for, and its open transaction.
         exceptions: &["engine/session.rs -> blocked", "engine/session.rs -> transaction"],
     },
     Layers {
         package: "node",
         folder: "cluster",
-        order: "settings < recorded < files < admission < bus < timers < show < hook",
+        order: "settings < recorded < files < admission < bus < timers < migration < show < hook",
         exceptions: &[],
     },
     Layers {

@@ -124,6 +124,10 @@ impl Connection {
             if let Event::Ended = event.await {
                 return;
             }
+            // The source of an import always has more, so it would keep other clients waiting.
+            if self.shared.borrow().control.clients[self.client].inflow.is_some() {
+                tokio::task::yield_now().await;
+            }
         }
     }
 
@@ -278,7 +282,8 @@ impl Connection {
             // Requests that waited for room can run now.
             return Poll::Ready(Event::Progress);
         }
-        if self.input.start < self.input.end && control.aof.is_full() {
+        let import_waits = session.inflow.is_some() && session.blocked.is_some();
+        if self.input.start < self.input.end && (control.aof.is_full() || import_waits) {
             // The client is woken when there is room.
             return Poll::Pending;
         }

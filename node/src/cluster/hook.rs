@@ -4,6 +4,7 @@ use std::io::Read;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
+use slotproof_model::migration::JobInput;
 use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
 use slotproof_model::shard::{self, ends_wait};
 use slotproof_model::{Command, Input, NodeId, OwnSlots, Slot, wire};
@@ -11,7 +12,7 @@ use tokio::task::spawn_local;
 
 use super::bus::{during_script, tasks as bus};
 use super::settings::core_config;
-use super::{Cluster, cannot_save, show};
+use super::{Cluster, cannot_save, migration, show};
 use crate::config::key;
 use crate::engine::{Call, ClusterHook, Server};
 use crate::net::{Connection, PortListener};
@@ -58,6 +59,7 @@ impl Hook {
         server.lineage_step(shard::Event::Named(self.node.borrow().core.me()));
         server.lineage_step(shard::Event::Joins { has_keys: server.has_keys(), seed: seed() });
         self.node.borrow_mut().reports.own = server.file_report();
+        migration::start(&shared, &self.node, server);
         self.node.borrow_mut().input(server, Input::Start, None);
         // At its start the node may have taken slots that had no owner.
         if let Some(why) = &self.node.borrow().unsaved {
@@ -86,7 +88,14 @@ impl ClusterHook for Hook {
                 return call.reply.error(why);
             }
         }
-        show::command(&mut self.node.borrow_mut(), call);
+        let mut cluster = self.node.borrow_mut();
+        if !migration::command(&mut cluster, call) {
+            show::command(&mut cluster, call);
+        }
+    }
+
+    fn job_input(&mut self, server: &mut Server<'_>, input: JobInput) {
+        self.node.borrow_mut().engine_input(server, input);
     }
 
     fn config_changed(&mut self, server: &mut Server<'_>, names: &[&'static str]) -> Result<(), String> {

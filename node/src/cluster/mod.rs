@@ -9,6 +9,7 @@ mod admission;
 mod bus;
 mod files;
 mod hook;
+mod migration;
 mod recorded;
 mod settings;
 mod show;
@@ -53,6 +54,7 @@ pub(crate) struct Cluster {
     links: Links,
     timers: Timers,
     job_queue: JobQueue,
+    transfers: migration::Transfers,
     /// Wakes the task that fires timers which end before the next cron.
     armed_soon: Rc<Notify>,
     file: NodesConf,
@@ -159,6 +161,7 @@ impl Cluster {
             links: Links::default(),
             timers: Timers::default(),
             job_queue: JobQueue::default(),
+            transfers: migration::Transfers::default(),
             armed_soon: Rc::default(),
             file,
             reports: Reports::load(&path).map_err(StartError)?,
@@ -270,6 +273,7 @@ impl Cluster {
             Effect::Stamp { node, stamp } => self.stamp(node, stamp),
             Effect::DropKeys(slot) => {
                 let keys = match self.config.rules.lost_keys_stay_deleted {
+                    true if self.is_exported(slot) => server.let_slot_leave(slot) as u64,
                     true => server.keyspace().drop_slot(slot) as u64,
                     false => server.keyspace().drop_slot_silently(slot) as u64,
                 };
@@ -490,6 +494,9 @@ impl Cluster {
         if begins || self.core.manual_failover() != ManualFailover::None {
             // A new replica learns the slots of this master before the stream ends.
             self.report_joined(server);
+            if begins {
+                server.free_all_left_keys();
+            }
             server.hand_over();
             self.report_replication(server);
         }

@@ -67,7 +67,6 @@ impl Cluster {
     }
 
     /// Handles one input of the jobs. Its [`JobEffect`]s are in [`Cluster::job_queue`] afterwards.
-    #[allow(dead_code, reason = "no command starts a job yet")]
     pub(super) fn job_input(&mut self, server: &mut Server<'_>, input: JobInput) -> Option<Reply> {
         self.job_queue.changed.notify_one();
         self.step(server, Step::Job(input), None)
@@ -93,6 +92,7 @@ impl Cluster {
             self.job_queue.effects.extend(of_jobs);
             self.job_queue.changed.notify_one();
         }
+        self.run_job_effects(server);
         reply
     }
 

@@ -43,6 +43,12 @@ const CLUSTER_SUBS: &[Spec] = &[
     Spec::new("bumpepoch", 2, "admin stale no_async_loading", "admin slow dangerous", hook)
         .tips("nondeterministic_output")
         .about("cluster", "3.0.0", "Raises the configuration epoch of this node."),
+    Spec::new("cancelslotmigrations", -2, "admin stale no_async_loading", "admin slow dangerous", hook)
+        .about(
+            "cluster",
+            "0.1.0",
+            "Cancels the atomic migrations of slots that this node has begun. Redis does not have it.",
+        ),
     Spec::new("count-failure-reports", 3, "admin stale", "admin slow dangerous", hook)
         .tips("nondeterministic_output")
         .about("cluster", "3.0.0", "Counts the failure reports about a node."),
@@ -86,6 +92,13 @@ const CLUSTER_SUBS: &[Spec] = &[
         "3.0.0",
         "Lists keys of a slot.",
     ),
+    Spec::new("getslotmigrations", 2, "admin stale", "admin slow dangerous", hook)
+        .tips("nondeterministic_output")
+        .about(
+            "cluster",
+            "0.1.0",
+            "Lists running and ended atomic migrations of slots. Redis does not have it.",
+        ),
     Spec::new("help", 2, "loading stale", "slow", cluster_help).about(
         "cluster",
         "5.0.0",
@@ -106,6 +119,11 @@ const CLUSTER_SUBS: &[Spec] = &[
         "cluster",
         "3.0.0",
         "Introduces another node.",
+    ),
+    Spec::new("migrateslots", -4, "admin stale no_async_loading", "admin slow dangerous", hook).about(
+        "cluster",
+        "0.1.0",
+        "Moves slots with their keys to other nodes, each group in one step. Redis does not have it.",
     ),
     Spec::new("myid", 2, "stale", "slow", hook).about("cluster", "3.0.0", "Answers the name of this node."),
     Spec::new("nodes", 2, "stale", "slow", hook).tips("nondeterministic_output").about(
@@ -158,6 +176,18 @@ const CLUSTER_SUBS: &[Spec] = &[
         "cluster",
         "3.0.0",
         "Answers which node serves which slots.",
+    ),
+    Spec::new(
+        "syncslots",
+        -3,
+        "admin noscript stale no_async_loading no_multi",
+        "admin slow dangerous",
+        hook,
+    )
+    .about(
+        "cluster",
+        "0.1.0",
+        "Carries a message of an atomic migration between two nodes. Redis 7.0 does not have it.",
     ),
 ];
 

@@ -77,7 +77,7 @@ impl Digest {
 /// Answers the digest of all databases.
 pub(super) fn all(call: &mut Call<'_>) {
     let mut sum = Digest::default();
-    for (number, db) in call.data.dbs.iter().enumerate().filter(|(_, db)| !db.is_empty()) {
+    for (number, db) in call.data.dbs.iter().enumerate().filter(|(_, db)| db.visible_len() > 0) {
         sum.mix(&(number as u32).to_be_bytes());
         for (key, value, expiry) in db.iter() {
             let mut one = Digest::default();

@@ -371,8 +371,8 @@ fn cluster_section(call: &Call<'_>, out: &mut String) {
 }
 
 fn keyspace_section(call: &Call<'_>, out: &mut String) {
-    for (i, db) in call.data.dbs.iter().enumerate().filter(|(_, db)| !db.is_empty()) {
-        let (keys, expires, ttl) = (db.len(), db.expires(), db.mean_ttl(call.data.now_ms));
+    for (i, db) in call.data.dbs.iter().enumerate().filter(|(_, db)| db.visible_len() > 0) {
+        let (keys, expires, ttl) = (db.visible_len(), db.expires(), db.mean_ttl(call.data.now_ms));
         let _ = write!(out, "db{i}:keys={keys},expires={expires},avg_ttl={ttl}\r\n");
     }
 }

@@ -180,7 +180,8 @@ fn randomkey(call: &mut Call<'_>) {
         let Some(key) = db.some_key(random).map(<[u8]>::to_vec) else {
             return call.reply.null();
         };
-        let is_last = tries == TRIES && db.overdue() != Overdue::Dropped && db.expires() == db.len();
+        let may_stay = db.overdue() != Overdue::Dropped || db.has_held_slots();
+        let is_last = tries >= TRIES && may_stay && db.expires() == db.visible_len();
         if db.use_or_expire(&key, now).is_some() || is_last {
             return call.reply.bulk(key);
         }

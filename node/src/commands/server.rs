@@ -42,7 +42,7 @@ pub(super) const SPECS: &[Spec] = &[
 ];
 
 fn dbsize(call: &mut Call<'_>) {
-    call.reply.len(call.data.db().len());
+    call.reply.len(call.data.db().visible_len());
 }
 
 /// Reads the option of FLUSHALL and FLUSHDB. Returns whether another thread frees the memory.
@@ -65,6 +65,7 @@ fn flush_option(call: &mut Call<'_>) -> Option<bool> {
 fn flushall(call: &mut Call<'_>) {
     let Some(lazy) = flush_option(call) else { return };
     call.data.dbs.iter_mut().for_each(|db| db.clear(lazy));
+    call.control.moves.was_flushed = !call.session().repeats;
     // As in Redis, replicas get this command even if there were no keys.
     call.propagate_instead(call.args.iter());
     let session = call.session();
@@ -80,6 +81,7 @@ fn flushall(call: &mut Call<'_>) {
 fn flushdb(call: &mut Call<'_>) {
     if let Some(lazy) = flush_option(call) {
         call.data.db().clear(lazy);
+        call.control.moves.was_flushed = !call.session().repeats;
         call.propagate_instead(call.args.iter());
         call.reply.ok();
     }

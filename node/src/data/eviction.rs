@@ -1,7 +1,7 @@
 //! Eviction: chooses the best of several randomly drawn keys, as evict.c `evictionPoolPopulate`
 //! does.
 
-use slotproof_model::Slot;
+use slotproof_model::{Slot, key_slot};
 
 use super::containers::record::{NEVER, Record};
 use super::{Keyspace, random_below};
@@ -59,7 +59,9 @@ impl Candidates {
             self.keys.clear();
         }
         // The second round is needed if all candidates were used or deleted since they were drawn.
-        for _ in 0..2 {
+        // More are needed if draws find keys of held slots.
+        let rounds = if dbs.iter().any(Keyspace::has_held_slots) { 64 } else { 2 };
+        for _ in 0..rounds {
             for (number, db) in dbs.iter().enumerate().filter(|(_, db)| !db.is_empty()) {
                 let samples = draw.samples.max(1);
                 for first in (0..samples).step_by(AT_ONCE) {
@@ -79,7 +81,7 @@ impl Candidates {
                     (!draw.volatile || r.expiry() != NEVER)
                         && (draw.pick == Pick::Random || dbs[db].merit(r, draw.pick, now) >= merit)
                 };
-                if record.is_some_and(still) {
+                if record.is_some_and(still) && !dbs[db].moving.keeps(key_slot(&key)) {
                     return Some((db, key));
                 }
             }
@@ -120,7 +122,7 @@ impl Keyspace {
         }
         // No step of this loop needs memory that the loop has just requested.
         places.map(|place| {
-            let (slot, nth) = place?;
+            let (slot, nth) = place.filter(|(slot, _)| !self.moving.keeps(*slot))?;
             match draw.volatile {
                 true => self.draw_volatile(slot, draw.pick),
                 false => self.slots[slot.index()].record(nth as u32),

@@ -21,6 +21,7 @@ mod eviction;
 mod garbage;
 mod glob;
 mod hashed_key;
+mod moving;
 mod random;
 mod set_aside;
 mod snapshot;
@@ -61,6 +62,7 @@ use census::Census;
 use containers::record::{Content, NEVER, Record};
 use containers::slot_map::SlotMap;
 use events::Events;
+use moving::Moving;
 use snapshot::{DeletedSlots, Snapshot};
 use watch::Watched;
 
@@ -125,6 +127,7 @@ pub struct Keyspace {
     snapshots: Vec<Snapshot>,
     /// Deleted slots whose keys a snapshot still has to hand over.
     deleted_slots: Vec<DeletedSlots>,
+    moving: Moving,
     /// Keyspace events that are not published yet.
     events: Events,
     /// The thread that frees large values, and which values it gets.
@@ -160,15 +163,17 @@ impl Keyspace {
             changes: 0,
             snapshots: Vec::new(),
             deleted_slots: Vec::new(),
+            moving: Moving::default(),
             events: Events::default(),
             garbage: Arc::default(),
             lazy: Lazy::default(),
         }
     }
 
-    /// Returns the number of keys, including expired keys that are not deleted yet.
+    /// Returns the number of keys, including expired keys that are not deleted yet, and those of an
+    /// import.
     pub fn len(&self) -> usize {
-        self.census.total()
+        self.census.total() + self.moving.census.total()
     }
 
     /// Returns whether there are no keys.
@@ -286,7 +291,7 @@ impl Keyspace {
     /// that watch the key.
     pub fn get_mut(&mut self, key: &[u8], now: i64) -> Option<&mut Value> {
         let (slot, at) = self.find_and_use(key, now)?;
-        self.preserve(slot);
+        self.preserve_value(slot, Some(at));
         self.changed(key);
         self.slots[slot.index()].record_mut(at).map(Record::value_mut)
     }
@@ -295,7 +300,7 @@ impl Keyspace {
     /// changing the value.
     pub fn get_mut_silently(&mut self, key: &[u8], now: i64) -> Option<&mut Value> {
         let (slot, at) = self.find_and_use(key, now)?;
-        self.preserve(slot);
+        self.preserve_value(slot, Some(at));
         self.slots[slot.index()].record_mut(at).map(Record::value_mut)
     }
 
@@ -317,7 +322,7 @@ impl Keyspace {
         let hash = self.hasher.hash_one(key);
         let at = self.slots.get(slot.index())?.find(hash, key)?;
         if self.is_expired(self.slots[slot.index()].record(at)?, now) {
-            if self.overdue == Overdue::Dropped {
+            if self.overdue == Overdue::Dropped && !self.moving.keeps(slot) {
                 self.expire(slot, hash, at);
             }
             return None;
@@ -419,6 +424,7 @@ impl Keyspace {
         if self.slots.is_empty() {
             self.slots.resize_with(usize::from(SLOTS), SlotMap::default);
         }
+        self.settle_left_keys(slot);
         if matches!(expiry, Expiry::At(_)) {
             self.expire_for_another(slot, now);
         }
@@ -432,7 +438,7 @@ impl Keyspace {
             found = None;
         }
         self.changed(key);
-        self.preserve(slot);
+        self.preserve_value(slot, found);
         let map = &mut self.slots[slot.index()];
         let before = found.and_then(|at| map.record_mut(at));
         let expiry = match expiry {
@@ -528,21 +534,27 @@ impl Keyspace {
 
     /// Deletes all keys of a slot and returns their number.
     pub fn drop_slot(&mut self, slot: Slot) -> usize {
-        self.note_lost_streams(Some(slot));
-        self.preserve(slot);
-        let Some(map) = self.slots.get_mut(slot.index()) else { return 0 };
-        let mut dropped = std::mem::take(map);
-        self.leave_large_values(slot, &mut dropped);
+        let dropped = self.take_slot(slot);
         if let Some(keys) = &mut self.dropped {
             keys.extend(dropped.newest_first().map(|record| record.key().into()));
         }
-        self.changes += dropped.len() as u64;
-        self.count(slot, NEVER);
         let count = dropped.len();
         if self.lazy.replaced {
             self.garbage.throw_slots(vec![dropped], None);
         }
         count
+    }
+
+    /// Removes all keys of a slot, and returns them.
+    fn take_slot(&mut self, slot: Slot) -> SlotMap {
+        self.note_lost_streams(Some(slot));
+        self.preserve(slot);
+        let Some(map) = self.slots.get_mut(slot.index()) else { return SlotMap::default() };
+        let mut taken = std::mem::take(map);
+        self.leave_large_values(slot, &mut taken);
+        self.changes += taken.len() as u64;
+        self.count(slot, NEVER);
+        taken
     }
 
     /// Does what [`Self::drop_slot`] does, but [`Self::take_dropped`] does not return these keys.
@@ -558,7 +570,8 @@ impl Keyspace {
     pub fn clear(&mut self, lazy: bool) {
         self.note_lost_streams(None);
         let len = self.len() as u64;
-        let slots = self.take_slots();
+        let (moving, mut slots) = std::mem::take(&mut self.moving).emptied();
+        slots.append(&mut self.take_slots());
         if lazy {
             self.garbage.throw_slots(slots, None);
         } else {
@@ -573,6 +586,7 @@ impl Keyspace {
         let (overdue, expires_actively) = (self.overdue, self.expires_actively);
         *self = Self {
             deleted_slots,
+            moving,
             overdue,
             expires_actively,
             expired,
@@ -589,9 +603,10 @@ impl Keyspace {
         };
     }
 
-    /// Returns every key with its value and expiry, slot by slot, including expired keys.
+    /// Returns every key with its value and expiry, slot by slot, including expired keys. The keys
+    /// of an import are left out.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], ValueRef<'_>, Option<i64>)> {
-        let slots = self.occupied.iter().map(|slot| &self.slots[slot.index()]);
+        let slots = self.visible_slots().map(|slot| &self.slots[slot.index()]);
         slots.flat_map(|map| map.newest_first().map(|r| (r.key(), r.value(), r.expires())))
     }
 
@@ -609,7 +624,7 @@ impl Keyspace {
     ) -> u64 {
         let mut left = count.max(1);
         let (first, mut from) = ((cursor >> 32) as usize, cursor as u32);
-        for slot in self.occupied.iter().skip_while(|s| s.index() < first) {
+        for slot in self.visible_slots().skip_while(|s| s.index() < first) {
             if left == 0 {
                 return (slot.index() as u64) << 32;
             }
@@ -625,9 +640,13 @@ impl Keyspace {
         0
     }
 
+    fn visible_slots(&self) -> impl Iterator<Item = Slot> {
+        self.occupied.iter().filter(|slot| !self.moving.hides(*slot))
+    }
+
     /// Returns the key that the number `random` selects. Each key has an equal chance.
     pub fn some_key(&self, random: u64) -> Option<&[u8]> {
-        let (slot, nth) = self.census.find((random as usize).checked_rem(self.len())?)?;
+        let (slot, nth) = self.census.find((random as usize).checked_rem(self.visible_len())?)?;
         self.slots[slot.index()].record(nth as u32).map(Record::key)
     }
 
@@ -640,7 +659,7 @@ impl Keyspace {
         }
         for _ in 0..self.next_expiry.len() {
             let slot = self.cycle_slot;
-            if self.next_expiry[slot] < now {
+            if self.next_expiry[slot] < now && !self.moving.keeps(Slot::new(slot as u16)) {
                 while let Some((hash, at)) = self.slots[slot].due(now) {
                     if dropped == limit {
                         return dropped;
@@ -694,7 +713,7 @@ impl Keyspace {
     }
 
     fn remove_at(&mut self, slot: Slot, hash: u64, at: u32) -> Record {
-        self.preserve(slot);
+        self.preserve_value(slot, Some(at));
         let map = &mut self.slots[slot.index()];
         let record = map.remove(hash, at, &self.hasher);
         self.count(slot, NEVER);
@@ -713,8 +732,13 @@ impl Keyspace {
             let next = &mut self.next_expiry[slot.index()];
             *next = expiry.min(*next);
         }
-        self.volatile.set(slot, map.volatile_len());
-        if self.census.set(slot, map.len()) {
+        let has_changed = if self.moving.hides(slot) {
+            self.moving.census.set(slot, map.len())
+        } else {
+            self.volatile.set(slot, map.volatile_len());
+            self.census.set(slot, map.len())
+        };
+        if has_changed {
             match map.len() {
                 0 => self.occupied.remove(slot),
                 _ => self.occupied.insert(slot),

@@ -12,7 +12,8 @@
 //!
 //! - **Hashes, sets and sorted sets**: members are copied before they change (see `rest.rs`).
 //! - **Lists and streams**: the snapshot has a copy that shares its memory with the value.
-//! - **Strings**: before a string changes, the rest of it is handed over at once.
+//! - **Strings**: before a string changes, the rest of it is handed over at once. A snapshot of
+//!   some slots does this only for the string itself, and others for all strings of its slot.
 
 pub(super) mod large;
 pub(super) mod rest;
@@ -27,7 +28,7 @@ use super::containers::record::Record;
 use super::containers::slot_map::SlotMap;
 use super::set_aside::{SetAside, Unevictable};
 use super::{Keyspace, Str, StrRef, Usage, UseNote, Value, ValueRef};
-use large::{LARGE, LargeValue, Outline, ValuePart};
+use large::{LARGE, LargeValue, Outline, PART, ValuePart};
 use rest::lock;
 
 /// The receiver of the keys of a snapshot.
@@ -84,6 +85,8 @@ pub(super) struct Snapshot {
     large: VecDeque<LargeValue>,
     /// When the snapshot began, if it includes the use of keys.
     began: Option<i64>,
+    /// Whether long strings wait like large collections, so that a write to their slot copies none.
+    defers_strings: bool,
     to: Arc<Mutex<dyn SnapshotSink>>,
     unevictable: Unevictable,
 }
@@ -126,8 +129,6 @@ impl Snapshot {
     /// Hands over the rest of a slot. With `bounded` it stops when the receiver has enough for now.
     /// Large collections are only set aside. Returns false if the receiver can take no more at all.
     fn hand_over(&mut self, slot: Slot, map: &mut SlotMap, usage: Usage, bounded: bool) -> bool {
-        /// A long string is handed over in parts of this number of bytes.
-        const PART: usize = 64 * 1024;
         let mut to = lock(&self.to);
         let start = Position { slot, place: 0, bytes: 0 };
         let mut at = self.current.filter(|current| current.slot == slot).unwrap_or(start);
@@ -142,7 +143,7 @@ impl Snapshot {
             let used = self.began.map(|began| usage.note(record.used(), began));
             let long = match record.value() {
                 ValueRef::Str(StrRef::Fixed(text) | StrRef::Grown(text))
-                    if at.bytes > 0 || bounded && text.len() > LARGE =>
+                    if at.bytes > 0 || bounded && text.len() > LARGE && !self.defers_strings =>
                 {
                     Some(text)
                 }
@@ -160,7 +161,9 @@ impl Snapshot {
                 }
                 to.end_value();
                 at.bytes = 0;
-            } else if let Some(large) = LargeValue::new(record, used, &self.to, &self.unevictable) {
+            } else if let Some(large) = LargeValue::new(record, used, &self.to, &self.unevictable)
+                .or_else(|| self.defers_strings.then(|| LargeValue::string(record, &self.unevictable))?)
+            {
                 self.large.push_back(large);
             } else {
                 to.add_key(record.key(), record.value(), record.expires(), used);
@@ -234,9 +237,21 @@ impl Keyspace {
     /// Starts a snapshot of all keys, with the number `id`. If `began` has the current time, the
     /// snapshot includes the use of keys.
     pub fn start_snapshot(&mut self, id: u64, to: Arc<Mutex<dyn SnapshotSink>>, began: Option<i64>) {
+        let snapshot = self.new_snapshot(id, to);
+        self.snapshots.push(Snapshot { began, ..snapshot });
+    }
+
+    /// Starts a snapshot of the keys of some slots, with the number `id`.
+    pub(crate) fn start_snapshot_of(&mut self, slots: &SlotSet, id: u64, to: Arc<Mutex<dyn SnapshotSink>>) {
+        let both = slots.words().iter().zip(self.occupied.words()).map(|(a, b)| a & b);
+        let (pending, snapshot) = (SlotSet::from_words(both.collect()), self.new_snapshot(id, to));
+        self.snapshots.push(Snapshot { pending, defers_strings: true, ..snapshot });
+    }
+
+    fn new_snapshot(&self, id: u64, to: Arc<Mutex<dyn SnapshotSink>>) -> Snapshot {
         let (pending, large) = (self.occupied.clone(), VecDeque::new());
         let unevictable = self.garbage.unevictable.clone();
-        self.snapshots.push(Snapshot { id, pending, current: None, large, began, to, unevictable });
+        Snapshot { id, pending, current: None, large, began: None, defers_strings: false, to, unevictable }
     }
 
     /// Hands over more keys, until the receiver has enough for now.
@@ -296,6 +311,22 @@ impl Keyspace {
     pub(super) fn preserve(&mut self, slot: Slot) {
         for snapshot in self.snapshots.iter_mut().filter(|snapshot| snapshot.pending.contains(slot)) {
             snapshot.hand_over(slot, &mut self.slots[slot.index()], self.usage, false);
+        }
+    }
+
+    /// Does what [`Self::preserve`] does, before the value at a place of the slot changes.
+    #[inline]
+    pub(super) fn preserve_value(&mut self, slot: Slot, at: Option<u32>) {
+        if self.snapshots.is_empty() {
+            return;
+        }
+        self.preserve(slot);
+        if let Some(record) = at.and_then(|at| self.slots[slot.index()].record(at))
+            && let Some(text) = large::long_string(record.value())
+        {
+            for Snapshot { large, to, .. } in self.snapshots.iter_mut().filter(|it| it.defers_strings) {
+                large.iter_mut().for_each(|large| large.keep_string(record.key(), text, &mut *lock(to)));
+            }
         }
     }
 

@@ -42,9 +42,11 @@ impl Blocked {
 /// What a client waits for.
 #[derive(Debug)]
 pub enum Waiting {
-    /// The end of CLIENT PAUSE: the request runs then.
+    /// The end of CLIENT PAUSE: the request runs then. Without a time limit it is a change of a slot
+    /// migration.
     Pause,
-    /// The answers to imported keys: the request runs when they are sent.
+    /// The answers to imported keys: the request runs when they are sent. The stream of an import
+    /// also waits like this between two attempts.
     Imports,
     /// A replica that knows of the slots which the request gives to this node: the request runs
     /// then.
@@ -392,7 +394,7 @@ impl Server<'_> {
         let Some(blocked) = &self.control.clients[client].blocked else { return true };
         let over = blocked.until_ms.is_some_and(|until| until <= self.data.now_ms);
         let has_ended = match blocked.why {
-            Waiting::Pause => self.paused().is_none(),
+            Waiting::Pause => blocked.until_ms.is_none() || self.paused().is_none(),
             Waiting::Imports => self.control.replication.imports_are_confirmed(),
             Waiting::Informed { offset } => self.is_known(offset),
             _ => return over && self.unblock(client, Unblocked::TimedOut),

@@ -156,7 +156,8 @@ pub enum Flag {
     Subscribes = 4096,
     /// It is SPUBLISH, SSUBSCRIBE or SUNSUBSCRIBE.
     IsShardPubSub = 8192,
-    /// It is no write, but may send something to replicas: PUBLISH, SPUBLISH, PFCOUNT or a script.
+    /// It is no write, but may send something to replicas: PUBLISH, SPUBLISH, PFCOUNT, a script or
+    /// CLUSTER SYNCSLOTS.
     MayPropagate = 16384,
     /// It is SORT.
     IsSort = 32768,
@@ -253,7 +254,8 @@ impl Command {
             (Flag::IsShardPubSub, matches!(full_name, "spublish" | "ssubscribe" | "sunsubscribe")),
             (
                 Flag::MayPropagate,
-                matches!(full_name, "publish" | "spublish" | "pfcount" | "eval" | "evalsha" | "fcall"),
+                matches!(full_name, "publish" | "spublish" | "pfcount" | "eval" | "evalsha" | "fcall")
+                    || full_name == "cluster|syncslots",
             ),
             (Flag::IsSort, full_name == "sort"),
             (Flag::IsRadius, matches!(full_name, "georadius" | "georadiusbymember")),
@@ -304,6 +306,11 @@ impl Command {
     /// Whether it has a property.
     pub fn has(&self, flag: Flag) -> bool {
         self.flags & flag as u32 != 0
+    }
+
+    /// Whether it deletes the keys of all slots.
+    pub(crate) fn is_flush(&self) -> bool {
+        matches!(self.full_name, "flushall" | "flushdb")
     }
 
     /// Whether a request may have `n` arguments.

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use slotproof_model::migration::JobInput;
 use slotproof_model::{RequestKind, Route, RouteTable, key_slot};
 
 use super::transaction::enqueue;
@@ -15,12 +16,16 @@ use crate::resp::{Args, Reply};
 /// here. Returns false if the request has to wait: the caller passes it again when the wait is
 /// over.
 pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args: Args<'_>) -> bool {
+    if server.control.clients[client].inflow.is_some() {
+        return server.import(client, reply, args);
+    }
     let mark = reply.mark();
     let mut keeps_asking = false;
     match accept(server, client, reply, args) {
         Some(command) if server.control.pause.is_some() && postpone(server, client, command) => {
             return false;
         }
+        Some(command) if waits_for_job(server, client, command, args) => return false,
         Some(command) if command.has(Flag::IsMigrate) && server.postpones_migrate(client) => return false,
         Some(command) => 'run: {
             if command.has(Flag::IsSetSlot) {
@@ -44,9 +49,15 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
                 if command.has(Flag::Write) || command.has(Flag::MayPropagate) || command.has(Flag::IsExec) {
                     server.control.propagation.group(first);
                 }
+                if server.control.moves.was_flushed && server.control.scripts.run.is_none() {
+                    server.control.moves.was_flushed = false;
+                    server.tell_jobs(JobInput::Flushed);
+                }
             }
             keeps_asking = command.has(Flag::IsAsking);
         }
+        // Its slot is held.
+        None if server.control.clients[client].blocked.is_some() => return false,
         None => {}
     }
     let session = &mut server.control.clients[client];
@@ -81,18 +92,48 @@ pub(super) fn finish_reply(session: &mut Session, reply: &mut Reply, mark: usize
 fn postpone(server: &mut Server<'_>, client: Place, command: &'static Command) -> bool {
     let Some(pause) = server.paused() else { return false };
     let session = &mut server.control.clients[client];
-    if session.repeats || session.replica.is_some() {
-        return false;
+    let waits = !session.repeats && session.replica.is_none() && (pause.all || writes_now(session, command));
+    if waits {
+        session.blocked = Some(Blocked { why: Waiting::Pause, until_ms: Some(pause.until_ms) });
     }
+    waits
+}
+
+/// Whether a command may write or propagate something. One that is only queued changes nothing yet.
+fn writes_now(session: &Session, command: &Command) -> bool {
     let queued = session.multi.as_ref().is_some_and(|m| m.may_propagate && command.has(Flag::IsExec));
     let writes = command.has(Flag::Write) || command.has(Flag::MayPropagate) || queued;
-    // A command that is only queued changes nothing yet.
-    let runs = session.multi.is_none() || command.has(Flag::RunsInMulti);
-    if pause.all || writes && runs {
-        session.blocked = Some(Blocked { why: Waiting::Pause, until_ms: Some(pause.until_ms) });
-        return true;
+    writes && (session.multi.is_none() || command.has(Flag::RunsInMulti))
+}
+
+/// The wait of a client for a job. It tries its request again whenever it is woken.
+const FOR_JOB: Blocked = Blocked { why: Waiting::Pause, until_ms: None };
+
+/// Whether a command waits because a job pauses all writes, or because it may use a held slot that
+/// it does not name.
+#[inline]
+fn waits_for_job(server: &mut Server<'_>, client: Place, command: &Command, args: Args<'_>) -> bool {
+    let (is_paused, holds) = (server.is_paused_for_job(), server.data.dbs[0].has_held_slots());
+    if !is_paused && !holds {
+        return false;
     }
-    false
+    let session = &mut server.control.clients[client];
+    let uses_any_slot = |command: &Command, args: Args<'_>| {
+        command.is_flush() || command.has(Flag::IsScript) && command.keys(args).next().is_none()
+    };
+    let may_use_held = match &session.multi {
+        Some(multi) if command.has(Flag::IsExec) => {
+            multi.queue.iter().any(|(command, args)| uses_any_slot(command, args.args()))
+        }
+        Some(_) => false,
+        None => uses_any_slot(command, args),
+    };
+    let is_client = !session.repeats && session.replica.is_none();
+    let waits = is_client && (holds && may_use_held || is_paused && writes_now(session, command));
+    if waits {
+        session.blocked = Some(FOR_JOB);
+    }
+    waits
 }
 
 /// Runs a command that has passed all checks.

@@ -77,7 +77,7 @@ impl Server<'_> {
     fn evict_some(&mut self) -> Room {
         // Whatever is added while no key may be evicted is removed step by step later.
         let ceiling = std::mem::replace(&mut self.control.limits.ceiling, usize::MAX);
-        if self.control.loading.is_some() || self.paused().is_some() {
+        if self.control.loading.is_some() || self.writes_wait() {
             // As in Redis, no key is evicted while the data set is loaded or writes are paused.
             return Room::Enough;
         }

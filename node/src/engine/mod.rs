@@ -11,8 +11,10 @@ mod command;
 mod databases;
 mod dispatch;
 mod evict;
+mod imports;
 mod limits;
 mod monitor;
+mod moves;
 mod names;
 mod outbox;
 mod propagate;
@@ -30,6 +32,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use slotproof_model::migration::JobInput;
 use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
 use slotproof_model::{NodeId, RouteTable, Slot};
 use tokio::sync::Notify;
@@ -50,7 +53,9 @@ pub use clients::{Clients, Place};
 pub use command::{Command, Flag, Handler, Spec};
 pub use databases::Data;
 pub use dispatch::dispatch;
+pub(crate) use imports::Inflow;
 pub use limits::Pause;
+pub(crate) use moves::{Outflow, is_write_of_job, message_words, notice_request, notice_text, parse_notice};
 pub use names::{Commands, Table};
 pub use outbox::Outbox;
 pub use propagate::{PropagatedWrites, Propagation};
@@ -64,6 +69,7 @@ pub use transaction::Transaction;
 
 use evict::Policy;
 use limits::OutputLimit;
+use moves::Moves;
 
 /// The version of Redis whose behaviour this server has. Clients choose features by it.
 pub(crate) const REDIS_VERSION: &str = "7.0.15";
@@ -120,6 +126,8 @@ pub struct Control {
     pub routes: Option<Rc<RouteTable>>,
     /// The cluster, absent without cluster support.
     pub cluster: Option<Box<dyn ClusterHook>>,
+    /// What atomic migrations of slots need.
+    pub(crate) moves: Moves,
     /// 40 random hexadecimal digits, new at each start.
     pub run_id: String,
     /// The replicas of this server, and its master.
@@ -252,6 +260,11 @@ pub trait ClusterHook {
         let _ = (server, slots);
     }
 
+    /// Handles what a stream, the master or a command has for the jobs of atomic migrations.
+    fn job_input(&mut self, server: &mut Server<'_>, input: JobInput) {
+        let _ = (server, input);
+    }
+
     /// Whether the last attempt to write nodes.conf succeeded.
     fn is_saved(&self) -> bool {
         true
@@ -371,6 +384,7 @@ impl Engine {
             stats: Stats::default(),
             routes: None,
             cluster: None,
+            moves: Moves::default(),
             run_id: random_hex(),
             replication: Replication::default(),
             dumps: 0,
@@ -595,6 +609,9 @@ impl Server<'_> {
         if session.monitor {
             session.monitor = false;
             self.control.monitors -= 1;
+        }
+        if session.inflow.is_some() {
+            self.control.moves.wake.notify_one();
         }
         self.forget_replica(client);
     }

@@ -81,6 +81,8 @@ pub struct Propagation {
     for_file: bool,
     /// Whether replicas read them.
     for_replicas: bool,
+    /// Whether the target of an export reads some of them.
+    for_exports: bool,
     writes: PropagatedWrites,
     /// How often the writes have been taken.
     taken: u64,
@@ -103,8 +105,12 @@ pub(crate) struct Mark {
 }
 
 impl Propagation {
-    /// Whether replicas or the append-only file read the writes.
+    /// Whether replicas, the append-only file or the target of an export read the writes.
     pub fn is_read(&self) -> bool {
+        self.is_recorded() || self.for_exports
+    }
+
+    fn is_recorded(&self) -> bool {
         self.for_file || self.for_replicas
     }
 
@@ -189,7 +195,7 @@ impl Propagation {
     fn add_chosen(&mut self, db: usize, request: Args<'_>) {
         match self.audience {
             Audience::All => self.add(db, request),
-            Audience::Only(reader) if self.is_read() => {
+            Audience::Only(reader) if self.is_recorded() => {
                 self.select(db);
                 let start = self.writes.bytes.len();
                 self.add(db, request);
@@ -199,8 +205,8 @@ impl Propagation {
         }
     }
 
-    fn add(&mut self, db: usize, request: Args<'_>) {
-        if self.is_read() {
+    pub(super) fn add(&mut self, db: usize, request: Args<'_>) {
+        if self.is_recorded() {
             self.select(db);
             write_request(&mut self.writes.bytes, request.iter());
             self.requests += 1;
@@ -271,6 +277,14 @@ impl Server<'_> {
         self.change_readers(|propagation| propagation.for_replicas = on);
     }
 
+    /// Starts or stops giving writes to the exports. The deletions until now have been propagated.
+    pub(crate) fn propagate_to_exports(&mut self, on: bool) {
+        if std::mem::replace(&mut self.control.propagation.for_exports, on) != on {
+            let is_read = self.control.propagation.is_read();
+            self.keyspace().record_dropped(is_read);
+        }
+    }
+
     fn change_readers(&mut self, change: impl FnOnce(&mut Propagation)) {
         // The requests until now belong to the readers until now.
         self.hand_over();
@@ -319,9 +333,9 @@ impl Server<'_> {
         if !self.control.propagation.is_read() {
             return;
         }
-        for (number, db) in self.data.dbs.iter_mut().enumerate() {
-            for key in db.take_dropped() {
-                self.control.propagation.add(number, OwnedArgs::new([&b"DEL"[..], &key]).args());
+        for number in 0..self.data.dbs.len() {
+            for key in self.data.dbs[number].take_dropped() {
+                self.propagate_dropped_key(number, &key);
             }
         }
     }
@@ -329,7 +343,11 @@ impl Server<'_> {
     /// Propagates a DEL for a key that was evicted, or that had expired before it was loaded.
     pub(crate) fn propagate_dropped_key(&mut self, db: usize, key: &[u8]) {
         if self.control.propagation.is_read() {
-            self.control.propagation.add(db, OwnedArgs::new([b"DEL", key]).args());
+            let request = OwnedArgs::new([b"DEL", key]);
+            self.control.propagation.add(db, request.args());
+            if self.control.propagation.for_exports {
+                self.control.moves.forward(key, request.args());
+            }
         }
     }
 
@@ -338,13 +356,19 @@ impl Server<'_> {
     pub(super) fn propagate_command(&mut self, command: &Command, args: Args<'_>, before: u64) {
         // Expired keys were deleted before the command wrote to them.
         self.propagate_dropped();
-        let propagation = &mut self.control.propagation;
+        let (propagation, moves) = (&mut self.control.propagation, &mut self.control.moves);
         let instead = std::mem::take(&mut propagation.instead);
+        // A target needs each write, whatever readers a script has chosen.
+        let key = if propagation.for_exports { command.keys(args).next() } else { None };
+        let mut add = |request: Args<'_>| {
+            propagation.add_chosen(self.data.selected, request);
+            key.inspect(|key| moves.forward(key, request));
+        };
         if !instead.is_empty() {
-            instead.iter().for_each(|request| propagation.add_chosen(self.data.selected, request.args()));
+            instead.iter().for_each(|request| add(request.args()));
         } else if command.has(Flag::Write) && !command.has(Flag::IsScript) && self.data.changes() != before {
             // The commands of a script have recorded their own writes.
-            propagation.add_chosen(self.data.selected, args);
+            add(args);
         }
     }
 }

@@ -29,6 +29,9 @@ impl Server<'_> {
 
     /// Runs a request of a client that repeats writes. The error is the error reply.
     pub fn repeat(&mut self, client: Place, request: Args<'_>) -> Result<(), String> {
+        if self.control.cluster.is_some() && self.repeat_for_job(request) {
+            return Ok(());
+        }
         let mut reply = self.control.clients[client].outbox.lend();
         let mark = reply.mark();
         dispatch(self, client, &mut reply, request);

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::{Blocked, Outbox, Transaction};
+use super::{Blocked, Inflow, Outbox, Transaction};
 use crate::io_threads::Stream;
 use crate::replication::Replica;
 use crate::resp::Protocol;
@@ -137,6 +137,8 @@ pub struct Session {
     pub handshake: Handshake,
     /// Present if it is a replica, or takes a dump.
     pub replica: Option<Box<Replica>>,
+    /// Present if it is the source of an import.
+    pub(crate) inflow: Option<Box<Inflow>>,
     /// The offset in the replication stream after its last write. `None` if it has to be looked up.
     pub last_write: Option<i64>,
     /// Whether its last requests have imported keys from another node and are not answered yet.
@@ -201,6 +203,7 @@ impl Session {
             monitor: false,
             handshake: Handshake::default(),
             replica: None,
+            inflow: None,
             last_write: Some(0),
             has_imported: false,
             is_sent_on: false,
@@ -296,6 +299,7 @@ impl Session {
             ('O', self.monitor),
             ('S', self.replica.is_some()),
             ('M', self.repeats),
+            ('i', self.inflow.is_some()),
             ('P', !self.subscriptions.is_empty()),
             ('x', self.multi.is_some()),
             ('b', self.blocked.is_some()),

@@ -115,6 +115,7 @@ pub(crate) async fn finish_shutdown(shared: &Shared) -> bool {
         return false;
     }
     shared.borrow().control.log.warning("User requested shutdown...");
+    shared.borrow_mut().server().free_all_left_keys();
     let_replicas_catch_up(shared).await;
     while shared.borrow().control.awaits_rewrite() {
         tokio::time::sleep(LOOK).await;

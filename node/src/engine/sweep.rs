@@ -1,7 +1,7 @@
 //! Deletes keys in the background: expired ones (expire.c `activeExpireCycle`), and those that have
-//! to be evicted because of `maxmemory`.
+//! to be evicted because of `maxmemory`. It also frees the keys of slots that have moved.
 //!
-//! Each of the two runs for a short time, and then clients are served. If keys are left, the next
+//! Each of these runs for a short time, and then clients are served. If keys are left, the next
 //! round follows soon, so that they do not pile up.
 
 use std::rc::Rc;
@@ -25,7 +25,7 @@ pub(crate) async fn sweep(shared: Shared) {
                 let mut engine = shared.borrow_mut();
                 let mut server = engine.server();
                 server.tick();
-                (server.is_short_of_room(), server.expire_some(since.elapsed()))
+                (server.free_left_keys() | server.is_short_of_room(), server.expire_some(since.elapsed()))
             };
             since = Instant::now();
             match (evicts, expires) {
@@ -49,7 +49,7 @@ impl Server<'_> {
         // A server that is ending saves its position in the replication stream. No write may
         // follow.
         let ends = self.control.shutdown.is_some();
-        if self.control.loading.is_some() || self.paused().is_some() || ends {
+        if self.control.loading.is_some() || self.writes_wait() || ends {
             return false;
         }
         // By default a third of that time, and two thirds with the greatest effort. So the server

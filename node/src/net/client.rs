@@ -6,7 +6,7 @@
 use std::io::{self, ErrorKind, Read, Write};
 use std::time::{Duration, Instant};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 
 use super::{BlockingConnection, Connection};
 use crate::config::{Config, key};
@@ -143,6 +143,25 @@ impl Client {
         if let Ok(sent) = self.connection.try_write(&self.output) {
             self.output.drain(..sent);
         }
+    }
+
+    /// Sends as many of these bytes as the system takes at once, and returns their number.
+    pub(crate) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+        self.connection.try_write(bytes)
+    }
+
+    /// Reads the bytes that have arrived, and returns their number. That is 0 at the end.
+    pub(crate) fn try_fill(&mut self) -> io::Result<usize> {
+        self.compact();
+        self.input.reserve(ROOM);
+        self.connection.try_read_buf(&mut self.input)
+    }
+
+    /// Waits until there is something to read, or with `writes` also until there is room to write.
+    /// The next attempt to do so reports an error.
+    pub(crate) async fn ready(&self, writes: bool) {
+        let interest = if writes { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE };
+        let _ = self.connection.ready(interest).await;
     }
 
     /// Waits until `reader` finds a value.

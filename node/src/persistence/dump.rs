@@ -12,10 +12,10 @@ use tokio::sync::Notify;
 use super::appending::Requests;
 use crate::config::key;
 use crate::data::{Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef};
-use crate::engine::{REDIS_VERSION, Server};
+use crate::engine::{REDIS_VERSION, Server, notice_request, notice_text};
 use crate::observe::unix_micros;
 use crate::persistence::version;
-use crate::rdb::RdbFile;
+use crate::rdb::{IMPORT_FIELD, RdbFile};
 
 /// A piece has about this number of bytes at most.
 pub(crate) const PIECE: usize = 64 * 1024;
@@ -358,18 +358,20 @@ impl Server<'_> {
         file.field("ctime", (unix_micros() / 1_000_000).to_string().as_bytes());
         file.field("used-mem", control.used_memory().to_string().as_bytes());
         let mut names = position.iter().map(|(name, _)| *name).chain(fields.iter().map(|(name, _)| *name));
-        if names.any(version::covers_field) {
+        if names.any(version::covers_field) || !control.moves.imports.is_empty() {
             file.field(version::FIELD, version::VERSION.to_string().as_bytes());
         }
         position.iter().for_each(|(name, value)| file.field(name, value));
         fields.iter().for_each(|(name, value)| file.field(name, value));
+        control.moves.imports.iter().for_each(|notice| file.field(IMPORT_FIELD, &notice_text(notice)));
         self.start_snapshots(Form::Rdb(file), wake)
     }
 
     /// Begins a dump that consists of requests, as in an append-only file.
     pub fn start_dump_as_requests(&mut self) -> Dump {
         let stamps = self.control.config.yes(key::AOF_TIMESTAMP_ENABLED);
-        let file = Requests::new(stamps.then_some(self.data.now_ms / 1000));
+        let mut file = Requests::new(stamps.then_some(self.data.now_ms / 1000));
+        self.control.moves.imports.iter().for_each(|notice| file.request(notice_request(notice).args()));
         self.start_snapshots(Form::Requests(file), Arc::default())
     }
 

@@ -72,7 +72,9 @@ pub async fn load_rdb(shared: &Shared, file: &mut FileReader, rules: LoadRules) 
         }
     }
     if !rules.only_checks {
-        shared.borrow().control.log.notice(&load.summary());
+        let mut engine = shared.borrow_mut();
+        engine.control.log.notice(&load.summary());
+        load.imports.iter().for_each(|notice| engine.server().note_loaded_notice(notice.clone()));
     }
     Ok(load)
 }

@@ -5,14 +5,16 @@
 
 use std::time::{Duration, Instant};
 
+use slotproof_model::SLOTS;
+use slotproof_model::migration::Notice;
 use slotproof_model::shard::{Event, FilePlace, Origin, Start};
 
 use crate::config::key;
 use crate::data::{Expiry, Overdue, UseNote};
-use crate::engine::Server;
+use crate::engine::{Server, parse_notice};
 use crate::observe::{Level, unix_micros};
 use crate::persistence::version;
-use crate::rdb::{BadFile, Item, RdbReader};
+use crate::rdb::{BadFile, IMPORT_FIELD, Item, RdbReader};
 
 /// What was loaded so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -74,6 +76,8 @@ pub struct RdbLoad {
     db: Option<usize>,
     /// With which data the master has started, if this is its dump.
     pub(crate) start: Option<Start>,
+    /// The imports that were open when the file was written.
+    pub(crate) imports: Vec<Notice>,
 }
 
 impl RdbLoad {
@@ -90,6 +94,7 @@ impl RdbLoad {
             offset: None,
             db: None,
             start: None,
+            imports: Vec::new(),
         }
     }
 
@@ -200,6 +205,9 @@ impl RdbLoad {
                 server.lineage_step(Event::Loaded(FilePlace::Mark(Origin::parse(value).unwrap_or_default())));
             }
             _ if name == Start::FIELD.as_bytes() => self.start = Start::parse(value),
+            _ if name == IMPORT_FIELD.as_bytes() => {
+                self.imports.extend(parse_notice(value).filter(|_| self.imports.len() < usize::from(SLOTS)));
+            }
             b"redis-bits" | b"aof-preamble" | b"aof-base" | b"repl-id" | b"lua" => {}
             [b'%', ..] => log.notice(&format!("RDB '{}': {text}", name.escape_ascii())),
             _ => {

@@ -8,7 +8,7 @@
 use std::fmt;
 
 use super::stream::StreamReader;
-use super::{crc64, is_readable, kind, lzf, opcode, read, unfolded};
+use super::{IMPORT_FIELD, crc64, is_readable, kind, lzf, opcode, read, unfolded};
 use crate::data::{EncodingLimits, Str, Typed, UseNote, Value, ValueRef};
 
 /// An item of a file.
@@ -368,6 +368,7 @@ impl RdbReader {
             opcode::EXPIRY_SECONDS => &[Part::Bytes(4)],
             opcode::END => &[],
             opcode::LIBRARY => &[Part::Text],
+            opcode::SLOT_IMPORT if self.version == 80 => return self.slot_import(),
             opcode::OLD_FUNCTION => {
                 return Err("The file has functions of a release candidate of Redis 7.0".to_owned());
             }
@@ -418,6 +419,35 @@ impl RdbReader {
         }
         self.consume(at);
         Ok(item.map_or(Progress::Read, Progress::Item))
+    }
+
+    /// Reads an open import of Valkey: its name, the number of its ranges, and the ends of each. It
+    /// becomes the field that this server writes for an import.
+    fn slot_import(&mut self) -> Result<Progress, String> {
+        let pending = self.pending();
+        let Some(len) = part(&pending[1..], Part::Text).map_err(|Malformed| malformed())? else {
+            return Ok(Progress::Cut);
+        };
+        let mut reader = read::Reader::new(&pending[1..=len], &self.limits, unfolded(len));
+        let name = reader.bytes().ok_or_else(malformed)?;
+        let mut value = [b"ESTABLISH SOURCE ", &*name, b" NAME ", &*name, b" SLOTSRANGE"].concat();
+        let (mut at, mut left) = (1 + len, None);
+        while left != Some(0) {
+            let Some((len, number)) = length(&pending[at..]).map_err(|Malformed| malformed())? else {
+                return Ok(Progress::Cut);
+            };
+            at += len;
+            left = Some(match left {
+                _ if number > u64::from(slotproof_model::SLOTS) => return Err(malformed()),
+                None => 2 * number,
+                Some(left) => {
+                    value.extend(format!(" {number}").bytes());
+                    left - 1
+                }
+            });
+        }
+        self.consume(at);
+        Ok(Progress::Item(Item::Field { name: IMPORT_FIELD.into(), value }))
     }
 
     /// Reads a key, and the number of entries of its value.

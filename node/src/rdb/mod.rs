@@ -33,6 +33,9 @@ const fn is_readable(version: u16) -> bool {
     matches!(version, 1..=11 | 80)
 }
 
+/// The field of a file that names an open import of slots, with the words of its ESTABLISH.
+pub(crate) const IMPORT_FIELD: &str = "slotproof-import";
+
 const FOOTER: usize = 10;
 
 /// The types and encodings of values (rdb.h).
@@ -69,6 +72,8 @@ mod kind {
 
 /// The codes of entries that are not keys (rdb.h).
 mod opcode {
+    /// Only files of Valkey 9 and later have it.
+    pub(super) const SLOT_IMPORT: u8 = 243;
     pub(super) const LIBRARY: u8 = 245;
     pub(super) const OLD_FUNCTION: u8 = 246;
     pub(super) const MODULE: u8 = 247;

@@ -236,6 +236,9 @@ impl Server<'_> {
 
     /// Starts a dump for the replicas that wait for one.
     pub(super) fn start_dump_for_replicas(&mut self) {
+        if self.control.moves.withholds_copies {
+            return;
+        }
         let waiting = self.replicas_at(Stage::Waiting);
         let handshake = |place: Place| &self.control.clients[place].handshake;
         let Some(contents) = waiting.first().map(|&place| handshake(place).wants) else { return };

@@ -253,7 +253,9 @@ impl Server<'_> {
 
     /// Sets what happens to expired keys. A replica leaves them to its master.
     pub(crate) fn refresh_overdue(&mut self) {
-        let stay = self.control.replication.master.is_some() || self.control.pause.is_some();
+        let stay = self.control.replication.master.is_some()
+            || self.control.pause.is_some()
+            || self.is_paused_for_job();
         // While writes are repeated, no key expires.
         for db in self.data.dbs.iter_mut().filter(|db| db.overdue() != Overdue::Kept) {
             db.set_overdue(if stay { Overdue::Hidden } else { Overdue::Dropped });

@@ -17,6 +17,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slotproof_model::migration::{JobInput, Notice};
 use slotproof_model::shard::{Event, Start};
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::{Instant, sleep, timeout};
@@ -259,7 +260,7 @@ pub(super) async fn receive_dump(
     if beside || is_quick {
         server.lineage_step(Event::DataDropped);
     }
-    server.take_over(&mut hidden, id, position);
+    server.take_over(&mut hidden, id, position, load.imports);
     if let Some(file) = collected {
         server.keep_received_file(file);
     }
@@ -473,7 +474,7 @@ impl Server<'_> {
     }
 
     /// Replaces the old data by that of the master. The stream continues at `position`.
-    fn take_over(&mut self, hidden: &mut Hidden, id: &str, position: u64) {
+    fn take_over(&mut self, hidden: &mut Hidden, id: &str, position: u64, imports: Vec<Notice>) {
         let now = self.data.now_ms;
         self.forget_save();
         for (db, new) in self.data.dbs.iter_mut().zip(&mut hidden.dbs) {
@@ -485,6 +486,7 @@ impl Server<'_> {
         self.lineage_step(Event::DumpLoaded { id: id.to_owned(), offset: position });
         self.control.replication.rewrites_aof = true;
         self.refresh();
+        self.tell_jobs(JobInput::Loaded(imports));
         self.restart_aof();
     }
 

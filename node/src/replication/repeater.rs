@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::shard::Event;
 
-use crate::engine::{Place, Server};
+use crate::engine::{Place, Server, is_write_of_job};
 use crate::resp::{Args, Limits, OwnedArgs, Parser};
 
 /// The longest string in the stream, in bytes. The local `proto-max-bulk-len` does not matter,
@@ -123,6 +123,7 @@ impl Repeater {
 fn is_write(request: &Args<'_>) -> bool {
     const OTHERS: [&[u8]; 6] = [b"PING", b"ECHO", b"REPLCONF", b"SELECT", b"PUBLISH", b"SPUBLISH"];
     !request.is_empty() && !OTHERS.iter().any(|name| request[0].eq_ignore_ascii_case(name))
+        || is_write_of_job(*request)
 }
 
 /// Returns the slots that a request of the master reports, or `None` for any other request.

@@ -159,6 +159,18 @@ impl Control {
         sessions.filter_map(|session| Some((session, session.replica.as_deref()?)))
     }
 
+    /// Whether a replica reads the stream, but so slowly that an import should wait for it. Otherwise
+    /// its buffer would overflow.
+    pub(crate) fn replica_falls_behind(&self, now_ms: i64) -> bool {
+        const MOST_BYTES: usize = 4 << 20;
+        const STALLED_MS: i64 = 1000;
+        self.replicas().any(|(_, replica)| {
+            replica.is_online()
+                && now_ms - replica.taken_ms < STALLED_MS
+                && self.replication.waiting_for(replica) > MOST_BYTES.min(self.most_for_replicas() / 2)
+        })
+    }
+
     /// How many replicas have acknowledged an offset.
     pub fn acknowledgements(&self, offset: i64) -> i64 {
         let online = self.replicas().filter(|(_, replica)| replica.stage == Stage::Online);

@@ -185,6 +185,12 @@ impl SlotMap {
         record
     }
 
+    /// Removes any record of a map that is being freed. No key can be found in it afterwards.
+    pub(crate) fn dismantle(&mut self) -> Option<Record> {
+        (self.many, self.expiring) = (None, None);
+        self.records.pop()
+    }
+
     /// Changes the value and the expiry of the key at a place.
     pub(crate) fn replace(
         &mut self,

@@ -9,11 +9,14 @@ use crate::data::containers::record::Record;
 use crate::data::set_aside::{SetAside, Unevictable};
 use crate::data::types::list::List;
 use crate::data::types::stream::{StreamPart, StreamParts};
-use crate::data::types::value::{Value, ValueRef};
+use crate::data::types::value::{StrRef, Value, ValueRef};
 use crate::data::usage::UseNote;
 
 /// A value of more bytes than this is large.
 pub(crate) const LARGE: usize = 1 << 20;
+
+/// A long string is handed over in parts of this number of bytes.
+pub(crate) const PART: usize = 64 * 1024;
 
 /// The type of a large value, and its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,6 +107,14 @@ impl<'a> ValuePart<'a> {
     }
 }
 
+/// Returns the bytes of a string that is large.
+pub(crate) fn long_string(value: ValueRef<'_>) -> Option<&[u8]> {
+    match value {
+        ValueRef::Str(StrRef::Fixed(text) | StrRef::Grown(text)) if text.len() > LARGE => Some(text),
+        _ => None,
+    }
+}
+
 /// Returns whether a value is a large collection.
 fn is_large(value: ValueRef<'_>) -> bool {
     /// This number of members can be handed over at once.
@@ -142,6 +153,9 @@ enum Source {
     Stream(Box<StreamParts>),
     /// The members that are not handed over yet.
     Members(Arc<Mutex<Rest>>),
+    /// The number of bytes at the end of a string that are not handed over yet. They are copied
+    /// before the string changes.
+    Text { left: usize, copy: Option<Vec<u8>> },
 }
 
 impl LargeValue {
@@ -173,6 +187,31 @@ impl LargeValue {
         })
     }
 
+    /// Begins with the value of a key, as it is now. Returns `None` if it is not a long string.
+    pub(crate) fn string(record: &Record, unevictable: &Unevictable) -> Option<Self> {
+        let left = long_string(record.value())?.len();
+        Some(Self {
+            key: record.key().into(),
+            outline: Outline::Str(left),
+            expiry: record.expires(),
+            used: None,
+            source: Source::Text { left, copy: None },
+            _shared: unevictable.set_aside(0),
+            is_begun: false,
+        })
+    }
+
+    /// Copies the rest of this value if it is the string of `key`, which is about to change.
+    pub(crate) fn keep_string(&mut self, key: &[u8], text: &[u8], to: &mut dyn SnapshotSink) {
+        if let Source::Text { left, copy: copy @ None } = &mut self.source
+            && *self.key == *key
+        {
+            to.note_kept(*left as isize);
+            let rest = text.len().checked_sub(*left).filter(|_| !to.is_cut());
+            *copy = Some(rest.map_or(Vec::new(), |from| text[from..].to_vec()));
+        }
+    }
+
     /// Hands over the next parts. `find` returns the collection of a key. Returns whether there are
     /// more parts, or `None` if the collection is missing.
     pub(crate) fn hand_over<'v>(
@@ -192,6 +231,19 @@ impl LargeValue {
             }
             Source::Stream(parts) => parts.hand_over(&mut |part| to.add_part(ValuePart::Stream(part))),
             Source::Members(rest) => lock(rest).hand_over(find, to)?,
+            Source::Text { left, copy } => {
+                let text = match copy {
+                    Some(copy) => &copy[..],
+                    None => long_string(find(&self.key)?)?,
+                };
+                let part = &text[text.len().checked_sub(*left)?..][..PART.min(*left)];
+                to.add_part(ValuePart::Bytes(part));
+                *left -= part.len();
+                if let (Some(copy), 0) = (copy, *left) {
+                    to.note_kept(-(copy.len() as isize));
+                }
+                *left > 0
+            }
         };
         if !has_more {
             to.end_value();
@@ -203,6 +255,7 @@ impl LargeValue {
     pub(crate) fn kept(&self) -> usize {
         match &self.source {
             Source::List(_) | Source::Stream(_) => 0,
+            Source::Text { copy, .. } => copy.as_ref().map_or(0, Vec::len),
             Source::Members(rest) => lock(rest).kept(),
         }
     }
@@ -211,7 +264,7 @@ impl LargeValue {
     /// the collection itself.
     pub(crate) fn place(&self) -> Option<Box<[u8]>> {
         match &self.source {
-            Source::List(_) | Source::Stream(_) => None,
+            Source::List(_) | Source::Stream(_) | Source::Text { .. } => None,
             Source::Members(rest) => Some(lock(rest).key.clone()),
         }
     }

@@ -206,6 +206,9 @@ impl Server<'_> {
         if !command.has(Flag::Stale) && self.control.is_stale() {
             return Some("Can not execute the command on a stale replica".into());
         }
+        if command.is_flush() && self.data.dbs[0].has_held_slots() && !self.control.clients[client].repeats {
+            return Some("Script attempted to delete all keys while slots are being handed over".into());
+        }
         let run = self.control.scripts.run.as_ref()?;
         let writes = command.has(Flag::Write);
         if run.reads_only && (writes || command.has(Flag::MayPropagate)) {

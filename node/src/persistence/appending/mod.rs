@@ -13,6 +13,7 @@
 //!
 //! While the disk is slow or fails, the main thread leaves all writing to the other thread.
 
+mod barrier;
 mod groups;
 mod load;
 mod requests;
@@ -33,6 +34,7 @@ use crate::engine::{Command, Control, Flag, Place, PropagatedWrites, Server};
 use crate::persistence::aof::{Directory, Manifest};
 use crate::persistence::{NameLocks, version};
 
+pub(crate) use barrier::Barrier;
 use groups::{Done, Flight, Handoff, Target};
 pub(crate) use load::load_aof;
 pub(crate) use requests::Requests;

@@ -4,10 +4,12 @@
 use std::borrow::Cow;
 
 use crate::data::{Outline, StreamPart, ValuePart, ValueRef, unpack};
-use crate::resp::{score_text, write_request};
+use crate::resp::{Args, score_text, write_request};
 
 /// A request adds at most this number of elements, as in Redis.
 const ELEMENTS: usize = 64;
+/// A request gets no further element when it has this number of bytes.
+const MOST_BYTES: usize = 256 * 1024;
 
 /// Requests that create the keys of a data set.
 #[derive(Debug, Default)]
@@ -34,6 +36,9 @@ struct Adding {
     words: Vec<Vec<u8>>,
     /// How many words a full request has.
     most: usize,
+    /// How many words belong to one element, and how many bytes the elements have.
+    step: usize,
+    bytes: usize,
     /// The last group of a stream.
     group: Vec<u8>,
 }
@@ -49,7 +54,8 @@ impl Adding {
             // Each part of a stream has requests of its own.
             Outline::Stream(_) => (b"XADD", 0),
         };
-        Self { words: vec![command.to_vec(), key.to_vec()], most: 2 + most, group: Vec::new() }
+        let (words, step) = (vec![command.to_vec(), key.to_vec()], (most / ELEMENTS).max(1));
+        Self { words, most: 2 + most, step, bytes: 0, group: Vec::new() }
     }
 
     fn add(&mut self, part: ValuePart<'_>, out: &mut Vec<u8>) {
@@ -121,7 +127,9 @@ impl Adding {
     /// Adds a word. Writes the request if it is full, and begins another one.
     fn word(&mut self, word: &[u8], out: &mut Vec<u8>) {
         self.words.push(word.to_vec());
-        if self.words.len() == self.most {
+        self.bytes += word.len();
+        let is_long = self.bytes >= MOST_BYTES && self.words.len().is_multiple_of(self.step);
+        if self.words.len() == self.most || is_long {
             self.finish(out);
         }
     }
@@ -131,6 +139,7 @@ impl Adding {
         if self.words.len() > 2 {
             write_request(out, self.words.iter());
             self.words.truncate(2);
+            self.bytes = 0;
         }
     }
 }
@@ -145,6 +154,11 @@ impl Requests {
     /// Adds a library of functions.
     pub(crate) fn library(&mut self, text: &[u8]) {
         write_request(&mut self.bytes, [&b"FUNCTION"[..], b"LOAD", text].iter());
+    }
+
+    /// Adds a request that is about no key.
+    pub(crate) fn request(&mut self, request: Args<'_>) {
+        write_request(&mut self.bytes, request.iter());
     }
 
     fn select(&mut self, db: usize) {

@@ -290,11 +290,16 @@ impl Server<'_> {
             }
             return;
         }
-        let Some(target) = aof.target.as_ref().filter(|target| target.synced < target.len) else { return };
         let is_early = aof.synced.is_some_and(|when| now - when < BETWEEN_FSYNCS);
-        if aof.fsync == Fsync::Never || is_early || no_fsync {
-            return;
+        if aof.fsync != Fsync::Never && !is_early && !no_fsync {
+            self.start_fsync();
         }
+    }
+
+    /// Lets another thread make the written bytes durable, unless they are.
+    pub(super) fn start_fsync(&mut self) {
+        let (aof, now) = (&mut self.control.aof, Instant::now());
+        let Some(target) = aof.target.as_ref().filter(|target| target.synced < target.len) else { return };
         let (file, len) = (Arc::clone(&target.file), target.len);
         (aof.syncing, aof.synced) = (Some(now), Some(now));
         aof.reached.syncing = aof.reached.written;

@@ -1,0 +1,192 @@
+//! The keys of an export, as requests that Redis 7.0 and Valkey can execute. So one form serves
+//! each target, its replicas and its append-only file.
+//!
+//! | value | requests |
+//! |---|---|
+//! | strings without an expiry | one MSET for many keys of a slot |
+//! | other strings | SET with PXAT |
+//! | collections | RESTORE |
+//! | large values | APPEND, RPUSH, SADD, HMSET, ZADD or XADD for each part |
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use slotproof_model::{Slot, SlotSet, key_slot};
+
+use crate::data::{EncodingLimits, Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef};
+use crate::engine::Server;
+use crate::persistence::Requests;
+use crate::rdb;
+use crate::resp::write_request;
+
+/// A piece has about this number of bytes, and so has an MSET at most.
+const PIECE: usize = 32 * 1024;
+/// If more bytes than this are kept of large values that clients have changed, these come first.
+const MOST_KEPT: usize = 4 * 1024 * 1024;
+
+/// A snapshot of some slots that is being sent.
+#[derive(Debug)]
+pub(super) struct SlotSnapshot {
+    id: u64,
+    encoder: Arc<Mutex<Encoder>>,
+}
+
+impl SlotSnapshot {
+    pub(super) fn start(server: &mut Server<'_>, slots: &SlotSet) -> Self {
+        let encoder = Arc::new(Mutex::new(Encoder {
+            bytes: Vec::new(),
+            batch: Batch::default(),
+            parts: Requests::default(),
+            limits: server.data.encoding_limits,
+            kept: 0,
+            most: server.control.most_for_replicas(),
+            is_cut: false,
+            aside: server.control.garbage.unevictable.set_aside(0),
+        }));
+        server.control.dumps += 1;
+        let id = server.control.dumps;
+        server.keyspace().start_snapshot_of(slots, id, encoder.clone());
+        Self { id, encoder }
+    }
+
+    /// Returns the next requests, and whether more follow.
+    pub(super) fn next(&self, server: &mut Server<'_>) -> (Vec<u8>, Progress) {
+        let progress = server.keyspace().go_on_with_snapshot(self.id);
+        (self.encoder().take(), progress)
+    }
+
+    /// Whether clients have changed more than may wait in memory.
+    pub(super) fn is_cut(&self) -> bool {
+        self.encoder().is_cut
+    }
+
+    pub(super) fn end(self, server: &mut Server<'_>) {
+        server.keyspace().end_snapshot(self.id);
+    }
+
+    /// Only one thread uses the encoder, so this lock never waits.
+    fn encoder(&self) -> MutexGuard<'_, Encoder> {
+        self.encoder.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The arguments of an MSET that is not complete.
+#[derive(Debug, Default)]
+struct Batch {
+    slot: Option<Slot>,
+    words: usize,
+    bytes: Vec<u8>,
+}
+
+impl Batch {
+    fn add(&mut self, word: &[u8]) {
+        self.words += 1;
+        self.bytes.push(b'$');
+        self.bytes.extend_from_slice(itoa::Buffer::new().format(word.len()).as_bytes());
+        self.bytes.extend_from_slice(b"\r\n");
+        self.bytes.extend_from_slice(word);
+        self.bytes.extend_from_slice(b"\r\n");
+    }
+
+    fn finish(&mut self, out: &mut Vec<u8>) {
+        if self.words > 0 {
+            out.extend_from_slice(format!("*{}\r\n$4\r\nMSET\r\n", self.words + 1).as_bytes());
+            out.append(&mut self.bytes);
+            self.words = 0;
+        }
+    }
+}
+
+/// Writes the requests. Those of different keys may stand in any order.
+#[derive(Debug)]
+struct Encoder {
+    bytes: Vec<u8>,
+    batch: Batch,
+    parts: Requests,
+    limits: EncodingLimits,
+    /// How many bytes the snapshot has copied of large values, and not handed over yet.
+    kept: usize,
+    most: usize,
+    is_cut: bool,
+    aside: SetAside,
+}
+
+impl Encoder {
+    fn ready(&self) -> usize {
+        self.bytes.len() + self.batch.bytes.len() + self.parts.ready()
+    }
+
+    fn weigh(&mut self) {
+        let held = self.ready() + self.kept;
+        self.is_cut |= held > self.most;
+        self.aside.resize(held);
+    }
+
+    fn take(&mut self) -> Vec<u8> {
+        self.batch.finish(&mut self.bytes);
+        let (mut piece, parts) = (std::mem::take(&mut self.bytes), self.parts.take());
+        match piece.is_empty() {
+            true => piece = parts,
+            false => piece.extend(parts),
+        }
+        self.weigh();
+        piece
+    }
+}
+
+impl SnapshotSink for Encoder {
+    fn add_key(&mut self, key: &[u8], value: ValueRef<'_>, expiry: Option<i64>, _: Option<UseNote>) {
+        let mut digits = itoa::Buffer::new();
+        // Both commands take only a positive time, and RESTORE takes 0 for none.
+        let time = digits.format(expiry.map_or(0, |when| when.max(1))).as_bytes();
+        match (value, expiry) {
+            (ValueRef::Str(text), None) => {
+                let slot = Some(key_slot(key));
+                if self.batch.slot != slot || self.batch.bytes.len() >= PIECE {
+                    self.batch.finish(&mut self.bytes);
+                    self.batch.slot = slot;
+                }
+                self.batch.add(key);
+                self.batch.add(&text.bytes());
+            }
+            (ValueRef::Str(text), Some(_)) => {
+                write_request(&mut self.bytes, [b"SET", key, &text.bytes(), b"PXAT", time].iter());
+            }
+            _ => {
+                let payload = rdb::dump(value, false, &self.limits);
+                write_request(&mut self.bytes, [b"RESTORE", key, time, &payload, b"ABSTTL"].iter());
+            }
+        }
+        if self.is_full() {
+            self.weigh();
+        }
+    }
+
+    fn start_value(&mut self, key: &[u8], outline: Outline, expiry: Option<i64>, _: Option<UseNote>) {
+        self.parts.start_value(0, key, outline, expiry);
+    }
+
+    fn add_part(&mut self, part: ValuePart<'_>) {
+        self.parts.add_part(part);
+    }
+
+    fn end_value(&mut self) {
+        self.parts.end_value();
+    }
+
+    fn note_kept(&mut self, more: isize) {
+        self.kept = self.kept.saturating_add_signed(more);
+        self.weigh();
+    }
+
+    fn wants_kept(&self) -> bool {
+        self.kept > MOST_KEPT
+    }
+
+    fn is_full(&self) -> bool {
+        self.ready() >= PIECE
+    }
+
+    fn is_cut(&self) -> bool {
+        self.is_cut
+    }
+}

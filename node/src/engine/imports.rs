@@ -1,0 +1,106 @@
+//! Executes the stream of an import. It arrives on the connection of a client, which gets no
+//! replies. Its writes are not routed, and reach replicas and files like those of any client.
+
+use slotproof_model::migration::{JobInput, JobName, Message};
+use slotproof_model::{SlotSet, key_slot};
+
+use super::dispatch::run;
+use super::moves::message_words;
+use super::{Blocked, Flag, Place, Server, Waiting};
+use crate::data::Overdue;
+use crate::resp::{Args, Reply};
+
+/// What the server knows of a client that is the source of an import.
+#[derive(Debug)]
+pub(crate) struct Inflow {
+    job: JobName,
+    slots: SlotSet,
+    /// Whether the stream is between its first message and its last write.
+    pub(crate) takes_data: bool,
+    /// Why a request of the stream was refused.
+    pub(crate) refusal: Option<String>,
+}
+
+impl Inflow {
+    pub(crate) fn new(job: JobName, slots: SlotSet) -> Self {
+        Self { job, slots, takes_data: false, refusal: None }
+    }
+}
+
+impl Server<'_> {
+    /// Runs a request of the source of an import. Returns false if it has to wait.
+    pub(super) fn import(&mut self, client: Place, reply: &mut Reply, request: Args<'_>) -> bool {
+        /// A stream that has to wait tries again after this time.
+        const RETRY_MS: i64 = 2;
+        let Some(job) = self.control.clients[client].inflow.as_ref().map(|inflow| inflow.job) else {
+            return true;
+        };
+        if self.writes_wait()
+            || self.control.loading.is_some()
+            || self.control.scripts.run.is_some()
+            || self.control.replica_falls_behind(self.data.now_ms)
+        {
+            let until_ms = Some(self.data.now_ms + RETRY_MS);
+            self.control.clients[client].blocked = Some(Blocked { why: Waiting::Imports, until_ms });
+            return false;
+        }
+        let refusal = match message_words(request).map(|words| Message::parse(&words)) {
+            Some(Ok(None)) => None,
+            Some(message) => {
+                let message = message.ok().flatten().unwrap_or(Message::Unknown);
+                self.tell_jobs(JobInput::Received { job, message });
+                None
+            }
+            None => self.import_data(client, reply, request).err(),
+        };
+        if let (Some(why), Some(inflow)) = (refusal, &mut self.control.clients[client].inflow) {
+            inflow.refusal = Some(why);
+            self.tell_jobs(JobInput::DataRefused(job));
+        }
+        self.control.clients[client].outbox.follow(reply);
+        true
+    }
+
+    /// Executes a write of the stream. The error says why the import has to fail.
+    fn import_data(&mut self, client: Place, reply: &mut Reply, request: Args<'_>) -> Result<(), String> {
+        let refused = |why: &str| {
+            let name = request[0][..request[0].len().min(32)].escape_ascii();
+            format!("The command '{name}' of the slot migration is refused: {why}")
+        };
+        if request.is(0, "select") {
+            let is_first = request.len() == 2 && request.is(1, "0");
+            return is_first.then_some(()).ok_or_else(|| refused("a cluster node has only database 0"));
+        }
+        let command = self.control.commands.lookup(request).ok_or_else(|| refused("it is unknown"))?;
+        let is_write =
+            command.has(Flag::Write) && command.has(Flag::IsRepeated) && !command.has(Flag::Asking);
+        if !is_write || !command.fits(request.len()) || command.keys(request).next().is_none() {
+            return Err(refused("it is not a write to a key"));
+        }
+        let inflow = self.control.clients[client].inflow.as_ref().filter(|inflow| inflow.takes_data);
+        let slots = &inflow.ok_or_else(|| refused("no data is expected now"))?.slots;
+        if let Some(slot) = command.keys(request).map(key_slot).find(|slot| !slots.contains(*slot)) {
+            return Err(refused(&format!("slot {slot} is not in the job")));
+        }
+        if self.control.limits.max_memory != usize::MAX && !self.make_room() && command.has(Flag::DenyOom) {
+            return Err("Ran out of memory (OOM) during slot import".to_owned());
+        }
+        if let Some(why) = self.control.refused_by_aof(client, command) {
+            return Err(refused(why.trim_start_matches('-')));
+        }
+        // The source says when a key expires. A client that repeats writes never blocks.
+        let (mark, overdue) = (reply.mark(), self.keyspace().set_overdue(Overdue::Kept));
+        self.control.clients[client].repeats = true;
+        run(self, client, reply, command, request);
+        self.control.clients[client].repeats = false;
+        self.keyspace().set_overdue(overdue);
+        let result = match reply.since(mark) {
+            [b'-', why @ ..] => {
+                Err(refused(&why[..why.len().min(256)].trim_ascii_end().escape_ascii().to_string()))
+            }
+            _ => Ok(()),
+        };
+        reply.truncate(mark);
+        result
+    }
+}

@@ -1,0 +1,271 @@
+//! What atomic migrations ask of the engine: writes for a target, pauses, notices, and the deletion
+//! of whole slots. The cluster drives the jobs, and `imports.rs` executes the stream of an import.
+//!
+//! Replicas and the append-only file get a notice or a deleted slot as a PING with a text. Redis
+//! and earlier releases execute such a request without an effect (docs/formats.md).
+
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use slotproof_model::migration::{JobInput, JobName, Notice};
+use slotproof_model::{NodeId, SLOTS, Slot, SlotSet, key_slot};
+use tokio::sync::Notify;
+
+use super::{Control, Server};
+use crate::data::SetAside;
+use crate::resp::{Args, OwnedArgs, parse_i64, write_request};
+
+/// How the text of a PING begins that carries a notice, and one that deletes the keys of a slot.
+const NOTICE: &[u8] = b"slotproof-job ";
+const SLOT_LEFT: &[u8] = b"slotproof-drop ";
+
+/// The part of the jobs that commands and files need.
+#[derive(Debug, Default)]
+pub(crate) struct Moves {
+    /// The output of each export.
+    pub(crate) outflows: BTreeMap<JobName, Outflow>,
+    /// The open imports, as a file names them. Until the node joins, these come from its files.
+    pub(crate) imports: Vec<Notice>,
+    /// Whether a job pauses all writes.
+    pub(super) pauses_writes: bool,
+    /// Whether full copies for replicas have to wait.
+    pub(crate) withholds_copies: bool,
+    /// Whether the running request has deleted all keys.
+    pub(crate) was_flushed: bool,
+    /// Wakes the task that attends to the jobs.
+    pub(crate) wake: Rc<Notify>,
+}
+
+/// The writes and messages that wait for the target of an export.
+#[derive(Debug)]
+pub(crate) struct Outflow {
+    /// The slots whose writes are forwarded now.
+    pub(crate) slots: Option<SlotSet>,
+    pieces: VecDeque<Vec<u8>>,
+    len: usize,
+    most: usize,
+    /// Whether more than `most` bytes have waited. The writes are lost then, and the job has to fail.
+    pub(crate) is_cut: bool,
+    aside: SetAside,
+    /// Wakes the task of the connection.
+    pub(crate) wake: Rc<Notify>,
+}
+
+impl Outflow {
+    pub(crate) fn new(control: &Control) -> Self {
+        let (most, aside) = (control.most_for_replicas(), control.garbage.unevictable.set_aside(0));
+        Self { slots: None, pieces: VecDeque::new(), len: 0, most, is_cut: false, aside, wake: Rc::default() }
+    }
+
+    /// Returns how many bytes wait.
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    /// Adds a request, unless earlier ones are lost.
+    pub(crate) fn push(&mut self, request: Args<'_>) {
+        const PIECE: usize = 60 * 1024;
+        if self.is_cut {
+            return;
+        }
+        if self.pieces.back().is_none_or(|last| last.len() >= PIECE) {
+            self.pieces.back_mut().into_iter().for_each(Vec::shrink_to_fit);
+            self.pieces.push_back(Vec::new());
+            self.wake.notify_one();
+        }
+        let Some(last) = self.pieces.back_mut() else { return };
+        let before = last.len();
+        write_request(last, request.iter());
+        self.len += last.len() - before;
+        if self.len > self.most {
+            (self.is_cut, self.pieces, self.len) = (true, VecDeque::new(), 0);
+            self.wake.notify_one();
+        }
+        self.aside.resize(self.len);
+    }
+
+    /// Takes the oldest bytes.
+    pub(crate) fn take(&mut self) -> Option<Vec<u8>> {
+        let piece = self.pieces.pop_front()?;
+        self.len -= piece.len();
+        self.aside.resize(self.len);
+        Some(piece)
+    }
+}
+
+impl Moves {
+    /// Gives a write to the export that has the slot of `key`. All keys of a write are in one slot.
+    pub(super) fn forward(&mut self, key: &[u8], request: Args<'_>) {
+        let slot = key_slot(key);
+        let has_slot = |outflow: &&mut Outflow| outflow.slots.as_ref().is_some_and(|it| it.contains(slot));
+        self.outflows.values_mut().filter(has_slot).for_each(|outflow| outflow.push(request));
+    }
+}
+
+/// Returns a notice as the words that follow CLUSTER SYNCSLOTS. No reader needs the source.
+pub(crate) fn notice_text(notice: &Notice) -> Vec<u8> {
+    notice.words(NodeId::from_seed(0)).unwrap_or_default().join(" ").into_bytes()
+}
+
+/// Reads what [`notice_text`] has written.
+pub(crate) fn parse_notice(text: &[u8]) -> Option<Notice> {
+    Notice::parse(&text.split(|&byte| byte == b' ').collect::<Vec<_>>()).ok().flatten()
+}
+
+/// Returns the request that carries a notice to replicas and files.
+pub(crate) fn notice_request(notice: &Notice) -> OwnedArgs {
+    OwnedArgs::new([&b"PING"[..], &[NOTICE, &notice_text(notice)].concat()])
+}
+
+/// Whether a request is a PING that counts as a write, because files keep it.
+pub(crate) fn is_write_of_job(request: Args<'_>) -> bool {
+    let notice = ping_text(request).and_then(|text| parse_notice(text.strip_prefix(NOTICE)?));
+    notice.is_some_and(|notice| is_for_files(&notice)) || slot_that_left(request).is_some()
+}
+
+/// Returns the slot whose keys this request of a master or of a file deletes.
+fn slot_that_left(request: Args<'_>) -> Option<Slot> {
+    let number = parse_i64(ping_text(request)?.strip_prefix(SLOT_LEFT)?)?;
+    u16::try_from(number).ok().filter(|&number| number < SLOTS).map(Slot::new)
+}
+
+fn ping_text(request: Args<'_>) -> Option<&[u8]> {
+    request.get(1).filter(|_| request.len() == 2 && request.is(0, "ping"))
+}
+
+/// Returns the words of a request after CLUSTER SYNCSLOTS, or `None` for any other request.
+pub(crate) fn message_words(request: Args<'_>) -> Option<Vec<&[u8]>> {
+    (request.is(0, "cluster") && request.is(1, "syncslots")).then(|| request.from(2).iter().collect())
+}
+
+/// Whether files keep this notice. The others are only for replicas.
+fn is_for_files(notice: &Notice) -> bool {
+    matches!(notice, Notice::Importing { .. } | Notice::Finished { .. })
+}
+
+impl Server<'_> {
+    /// Whether writes wait, because of CLIENT PAUSE, a failover or a job.
+    pub(crate) fn writes_wait(&mut self) -> bool {
+        self.paused().is_some() || self.control.moves.pauses_writes
+    }
+
+    /// Whether a job pauses all writes.
+    pub(crate) fn is_paused_for_job(&self) -> bool {
+        self.control.moves.pauses_writes
+    }
+
+    /// Pauses all writes for a job, or lets them go on.
+    pub(crate) fn pause_for_job(&mut self, pauses: bool) {
+        self.control.moves.pauses_writes = pauses;
+        self.refresh_overdue();
+        self.wake_postponed();
+    }
+
+    /// Lets the clients whose requests wait for a job try again.
+    pub(crate) fn wake_postponed(&mut self) {
+        let waiting = self.control.clients.iter().filter(|session| session.blocked.is_some());
+        waiting.for_each(|session| session.outbox.wake.notify_one());
+    }
+
+    /// Whether a transaction or a script is running.
+    pub(crate) fn is_within_request(&self) -> bool {
+        self.control.scripts.transaction.is_some() || self.control.scripts.run.is_some()
+    }
+
+    /// Gives an input to the jobs of the cluster node.
+    pub(crate) fn tell_jobs(&mut self, input: JobInput) {
+        self.with_cluster(|cluster, server| cluster.job_input(server, input));
+    }
+
+    /// Writes a notice behind all writes until now.
+    pub(crate) fn propagate_notice(&mut self, notice: &Notice) {
+        self.propagate_dropped();
+        match is_for_files(notice) {
+            true => self.control.propagation.add(0, notice_request(notice).args()),
+            false => self.control.propagation.add_for_replicas(notice_request(notice).args()),
+        }
+    }
+
+    /// Handles a request of a master or of a file that is about a job. Returns false for any other.
+    pub(super) fn repeat_for_job(&mut self, request: Args<'_>) -> bool {
+        let notice = if let Some(slot) = slot_that_left(request) {
+            match self.control.loading {
+                Some(_) => self.keyspace().drop_slot_silently(slot),
+                None => self.let_slot_leave(slot),
+            };
+            None
+        } else if let Some(text) = ping_text(request).and_then(|text| text.strip_prefix(NOTICE)) {
+            parse_notice(text)
+        } else if let Some(words) = message_words(request) {
+            // A master that is Valkey passes on all messages of an import.
+            Notice::parse(&words).ok().flatten()
+        } else {
+            return false;
+        };
+        match notice {
+            Some(notice) if self.control.loading.is_some() => self.note_loaded_notice(notice),
+            Some(notice) => {
+                if is_for_files(&notice) {
+                    self.propagate_notice(&notice);
+                }
+                self.tell_jobs(JobInput::FromMaster(notice));
+            }
+            None => {}
+        }
+        true
+    }
+
+    /// Notes what the files say about an import. After the start the jobs know better.
+    pub(crate) fn note_loaded_notice(&mut self, notice: Notice) {
+        if self.control.cluster.as_ref().is_none_or(|cluster| cluster.has_joined()) {
+            return;
+        }
+        let (Notice::Importing { job: name, .. } | Notice::Finished { job: name, .. }) = notice else {
+            return;
+        };
+        let imports = &mut self.control.moves.imports;
+        imports.retain(|open| !matches!(open, Notice::Importing { job, .. } if *job == name));
+        // No two imports share a slot, so only a damaged file can name more.
+        if matches!(notice, Notice::Importing { .. }) && imports.len() < usize::from(SLOTS) {
+            imports.push(notice);
+        }
+    }
+
+    /// Deletes all keys of a slot at once, and returns their number. One request tells Slotproof
+    /// nodes. Other readers get the names of the keys from [`Server::free_left_keys`].
+    pub(crate) fn let_slot_leave(&mut self, slot: Slot) -> usize {
+        self.propagate_dropped();
+        let keys = self.keyspace().let_slot_leave(slot);
+        if keys > 0 {
+            let text = [SLOT_LEFT, slot.to_string().as_bytes()].concat();
+            self.control.propagation.add(0, OwnedArgs::new([&b"PING"[..], &text]).args());
+            self.control.overdue.notify_one();
+        }
+        keys
+    }
+
+    /// Frees keys of slots that have left for a short time. Returns whether it should be called again.
+    pub(super) fn free_left_keys(&mut self) -> bool {
+        const TURN: Duration = Duration::from_micros(300);
+        let is_stopped = self.control.loading.is_some() || self.control.stopping || self.paused().is_some();
+        !is_stopped && self.free_left_keys_for(TURN)
+    }
+
+    /// Propagates all deletions that are owed, because the replication stream is about to end.
+    pub(crate) fn free_all_left_keys(&mut self) {
+        if self.control.propagation.is_read() {
+            self.free_left_keys_for(Duration::MAX);
+        }
+    }
+
+    fn free_left_keys_for(&mut self, time: Duration) -> bool {
+        let (begun, mut has_more) = (Instant::now(), false);
+        while !has_more && let Some(request) = self.keyspace().free_left_keys() {
+            self.control.propagation.add(0, request.args());
+            self.hand_over();
+            has_more = begun.elapsed() >= time;
+        }
+        has_more
+    }
+}
