@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Instant;
 
+use slotproof_model::Route;
+
 use super::dispatch::{finish_reply, note_end};
 use super::{Call, Close, Command, Flag, Place, Server, Session};
 use crate::data::{Keyspace, ValueRef};
@@ -418,7 +420,8 @@ impl Server<'_> {
                 session.readonly,
                 wait.keys.iter().map(|key| &key[..]),
             );
-            if let Some(text) = routes.error_text(route, false) {
+            // The client of a held slot goes on waiting until the hand-over is decided.
+            if let Some(text) = routes.error_text(route, false).filter(|_| route != Route::TryAgain) {
                 self.unblock(client, Unblocked::Refused(&format!("-{text}")));
             }
         }

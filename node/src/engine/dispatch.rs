@@ -274,6 +274,10 @@ fn accept(
         && let route = route(routes, server.data, session, command, args)
         && let Some(text) = routes.error_text(route, false)
     {
+        if route == Route::TryAgain && is_held(routes, session, command, args) {
+            session.blocked = Some(FOR_JOB);
+            return None;
+        }
         if command.has(Flag::IsExec) {
             session.multi = None;
             server.unwatch(client);
@@ -425,6 +429,17 @@ pub(super) fn route(
         _ if command.has(Flag::IsExec) => Route::Serve,
         _ => routes.route(kind, command.keys(args), slot_of, exists),
     }
+}
+
+/// Whether the slot of a request waits for the outcome of a hand-over.
+fn is_held(routes: &RouteTable, session: &Session, command: &Command, args: Args<'_>) -> bool {
+    let first = match &session.multi {
+        Some(multi) if command.has(Flag::IsExec) => {
+            multi.queue.iter().find_map(|(command, args)| command.keys(args.args()).next())
+        }
+        _ => command.keys(args).next(),
+    };
+    first.is_some_and(|key| routes.holds(key_slot(key)))
 }
 
 /// What Redis answers to an unknown command: its name and the first arguments, 128 bytes of each at

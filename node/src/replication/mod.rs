@@ -250,6 +250,12 @@ impl Server<'_> {
         }
     }
 
+    /// Asks the replicas for their offsets now.
+    pub(crate) fn ask_for_offsets(&mut self) {
+        self.control.replication.asks |= !self.control.replication.replicas.is_empty();
+        self.hand_over();
+    }
+
     /// Notes that this server accepts a replica. `with_stream` is false if that wants only a dump.
     fn note_served(&mut self, with_stream: bool) {
         if self.lineage_step(Event::Serves { with_stream, seed: seed() }) != Outcome::StreamBegins {

@@ -108,7 +108,6 @@ pub(crate) struct Heard {
 
 impl Cluster {
     /// Returns the peers that have greeted as Slotproof nodes on an open connection.
-    #[allow(dead_code, reason = "no command starts a job yet")]
     pub(crate) fn able_peers(&self) -> Vec<NodeId> {
         let ids = self.core.peers().iter().map(|peer| peer.id);
         ids.filter(|id| self.greeted_link(id).is_some()).collect()

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use slotproof_model::migration::{JobInput, JobName, JobTimer, Message, Role, Stage, Wait};
+use slotproof_model::migration::{JobInput, JobName, JobTimer, Message, Role, Wait};
 use tokio::sync::Notify;
 
 use crate::cluster::Cluster;
@@ -57,8 +57,27 @@ impl Cluster {
     fn may_proceed(&mut self, server: &mut Server<'_>, name: JobName) -> bool {
         let wait =
             self.core.job(&name).filter(|job| job.role == Role::Target).and_then(|job| job.waits_for());
-        let _ = server;
-        wait == Some(Wait::EndOfTurn)
+        let now = self.now();
+        let (Some(wait @ (Wait::CaughtUp | Wait::Durable)), Some(transfer)) =
+            (wait, self.transfers.open.get_mut(&name))
+        else {
+            return wait == Some(Wait::EndOfTurn);
+        };
+        let awaited = transfer.awaited.get_or_insert_with(|| {
+            let file = server.aof_barrier();
+            let offset = server.control.replication_offset();
+            if wait == Wait::CaughtUp {
+                server.ask_for_offsets();
+            }
+            Progress { file, offset, since: now }
+        });
+        let is_durable = server.reach_barrier(&mut awaited.file);
+        let replicas = server.control.replicas().filter(|(_, replica)| replica.is_online()).count();
+        let is_copied = server.control.acknowledgements(awaited.offset) >= replicas as i64;
+        match wait {
+            Wait::Durable => is_durable,
+            _ => is_durable && is_copied || now - awaited.since >= CATCH_UP_MS,
+        }
     }
 
     /// Notices a source that has gone or a side that is silent, and shows the other side that this one lives.

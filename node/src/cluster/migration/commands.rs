@@ -48,7 +48,8 @@ impl Entry {
     /// Returns the protocol, as soon as both sides have agreed on it.
     fn protocol(&self) -> Option<&'static str> {
         use Stage::{Connecting, Establishing, OnPrimary, WaitingForAck};
-        (!matches!(self.job.stage, Connecting | Establishing | WaitingForAck | OnPrimary)).then_some("valkey")
+        let is_agreed = !matches!(self.job.stage, Connecting | Establishing | WaitingForAck | OnPrimary);
+        if self.job.is_handover { Some("handover") } else { is_agreed.then_some("valkey") }
     }
 
     /// Returns the line of the log for a job that has ended.

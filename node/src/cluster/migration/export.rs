@@ -107,6 +107,7 @@ impl Stream {
                 line.strip_prefix(b"-").map(|text| printable(text.strip_prefix(b"ERR ").unwrap_or(text)));
             return match (stage, error) {
                 (Stage::Establishing, Some(text)) => Ok(Some(Message::Refused(text.into()))),
+                (Stage::Establishing, None) if line == b"+OK handover" => Ok(Some(Message::Offered)),
                 (Stage::Establishing, None) if line.starts_with(b"+") => Ok(Some(Message::Established)),
                 (_, Some(text)) => Err(Lost(Some(format!("The target has ended the job: {text}")))),
                 (_, None) => Err(malformed()),
@@ -161,6 +162,7 @@ impl Cluster {
             Some(Wait::SnapshotPossible | Wait::OutputDrained) => {
                 is_drained.then_some(JobInput::Proceed(job))
             }
+            Some(Wait::Voters) => Some(JobInput::Voters { job, able: self.able_peers() }),
             Some(Wait::SnapshotSent) => (!has_snapshot).then_some(JobInput::Proceed(job)),
             _ => None,
         };

@@ -19,8 +19,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
 
-use slotproof_model::migration::{End, Job, JobEffect, JobInput, JobName, JobTimer, Message, Role};
-use slotproof_model::{NodeId, Slot, SlotSet};
+use slotproof_model::migration::{End, Job, JobEffect, JobInput, JobName, JobTimer, Message, Role, Stage};
+use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 use tokio::task::{AbortHandle, spawn_local};
 
 use super::Cluster;
@@ -124,11 +124,11 @@ impl Cluster {
             transfer.entry.acknowledged_s = server.data.now_ms / 1000;
         }
         let stage = transfer.entry.job.stage;
-        let ends_data = matches!(message, Message::Paused);
+        let ends_data = matches!(message, Message::Paused | Message::Frozen { .. });
         self.job_input(server, JobInput::Received { job, message });
         let has_moved_on = self.core.job(&job).is_some_and(|job| job.stage != stage);
         if let Some(inflow) = self.inflow(server, &job).filter(|_| has_moved_on) {
-            inflow.takes_data |= stage == slotproof_model::migration::Stage::WaitingForAck;
+            inflow.takes_data |= stage == Stage::WaitingForAck;
             inflow.takes_data &= !ends_data;
         }
     }
@@ -174,7 +174,8 @@ impl Cluster {
     pub(super) fn run_job_effects(&mut self, server: &mut Server<'_>) {
         let Transfers { open, held, .. } = &self.transfers;
         let was_idle = open.is_empty() && held.is_none() && !server.control.moves.withholds_copies;
-        if was_idle && self.core.jobs().is_empty() && self.job_queue.effects.is_empty() {
+        let is_idle = self.core.jobs().is_empty() && self.core.gives_full_copies();
+        if was_idle && is_idle && self.job_queue.effects.is_empty() {
             return;
         }
         self.note_jobs(server);
@@ -183,6 +184,7 @@ impl Cluster {
             self.job_effect(server, effect);
         }
         self.publish_jobs(server);
+        self.publish_records(server);
         // A transaction or a script hands its writes over when it is complete.
         if has_effects && !server.is_within_request() {
             server.hand_over();
@@ -232,6 +234,24 @@ impl Cluster {
         }
         server.propagate_to_exports(jobs.iter().any(Job::forwards_writes));
         server.control.moves.wake.notify_one();
+    }
+
+    /// Tells the engine what the records of hand-overs forbid. Clients of released slots try again.
+    fn publish_records(&mut self, server: &mut Server<'_>) {
+        server.control.moves.withholds_copies = !self.core.gives_full_copies();
+        let mut held = SlotSet::new(SLOTS);
+        let open = self.core.handovers().iter().filter(|record| record.is_open());
+        for slot in open.flat_map(|record| record.terms().slots.iter()) {
+            if server.control.routes.as_ref().is_some_and(|routes| routes.holds(slot)) {
+                held.insert(slot);
+            }
+        }
+        let held = (!held.is_empty()).then_some(held);
+        if held != self.transfers.held {
+            server.keyspace().set_held(held.clone());
+            self.transfers.held = held;
+            server.wake_postponed();
+        }
     }
 
     fn job_effect(&mut self, server: &mut Server<'_>, effect: JobEffect) {
@@ -301,6 +321,7 @@ impl Cluster {
             let mut bytes = Vec::new();
             match request {
                 Some(request) => write_request(&mut bytes, request.args().iter()),
+                None if *message == Message::Offered => bytes.extend_from_slice(b"+OK handover\r\n"),
                 None => bytes.extend_from_slice(b"+OK\r\n"),
             }
             return server.send(client, &bytes);
@@ -323,7 +344,8 @@ impl Cluster {
         }
         if let Some(client) = client {
             let session = &mut server.control.clients[client];
-            if let Some(reason) = &transfer.reason {
+            // Valkey would take the reason for a command.
+            if let Some(reason) = transfer.reason.as_ref().filter(|_| transfer.entry.job.is_handover) {
                 session.outbox.send(format!("-ERR {reason}\r\n").as_bytes());
             }
             if session.close == Close::Open {
