@@ -17,13 +17,15 @@ pub(crate) struct Inflow {
     slots: SlotSet,
     /// Whether the stream is between its first message and its last write.
     pub(crate) takes_data: bool,
+    /// How many requests have run.
+    pub(crate) requests: usize,
     /// Why a request of the stream was refused.
     pub(crate) refusal: Option<String>,
 }
 
 impl Inflow {
     pub(crate) fn new(job: JobName, slots: SlotSet) -> Self {
-        Self { job, slots, takes_data: false, refusal: None }
+        Self { job, slots, takes_data: false, requests: 0, refusal: None }
     }
 }
 
@@ -53,9 +55,11 @@ impl Server<'_> {
             }
             None => self.import_data(client, reply, request).err(),
         };
-        if let (Some(why), Some(inflow)) = (refusal, &mut self.control.clients[client].inflow) {
-            inflow.refusal = Some(why);
-            self.tell_jobs(JobInput::DataRefused(job));
+        if let Some(inflow) = &mut self.control.clients[client].inflow {
+            (inflow.requests, inflow.refusal) = (inflow.requests.wrapping_add(1), refusal);
+            if inflow.refusal.is_some() {
+                self.tell_jobs(JobInput::DataRefused(job));
+            }
         }
         self.control.clients[client].outbox.follow(reply);
         true
@@ -72,8 +76,9 @@ impl Server<'_> {
             return is_first.then_some(()).ok_or_else(|| refused("a cluster node has only database 0"));
         }
         let command = self.control.commands.lookup(request).ok_or_else(|| refused("it is unknown"))?;
-        let is_write =
-            command.has(Flag::Write) && command.has(Flag::IsRepeated) && !command.has(Flag::Asking);
+        // PFCOUNT is a write too, because it stores its result.
+        let is_write = command.has(Flag::IsRepeated)
+            && ![Flag::Asking, Flag::IsScript, Flag::IsShardPubSub].into_iter().any(|flag| command.has(flag));
         if !is_write || !command.fits(request.len()) || command.keys(request).next().is_none() {
             return Err(refused("it is not a write to a key"));
         }

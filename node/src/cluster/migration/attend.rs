@@ -84,12 +84,13 @@ impl Cluster {
     fn watch_stream(&mut self, server: &mut Server<'_>, job: JobName) {
         let (now, client) = (self.now(), self.client_of(server, &job));
         let Some(transfer) = self.transfers.open.get_mut(&job) else { return };
-        if let Some((_, seen_ms)) = &mut transfer.client {
+        if let Some((_, seen)) = &mut transfer.client {
             let Some(client) = client else {
                 return self.fail(server, JobInput::ConnectionLost(job), job, None);
             };
-            let active_ms = server.control.clients[client].active_ms;
-            if std::mem::replace(seen_ms, active_ms) != active_ms {
+            let session = &server.control.clients[client];
+            let arrived = [session.inflow.as_ref().map_or(0, |inflow| inflow.requests), session.queued_input];
+            if std::mem::replace(seen, arrived) != arrived {
                 transfer.heard = now;
             }
         }

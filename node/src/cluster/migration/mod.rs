@@ -67,8 +67,9 @@ struct Transfer {
     /// At a source: the task of the connection, and the snapshot while it is sent.
     task: Option<AbortHandle>,
     snapshot: Option<SlotSnapshot>,
-    /// At a target: the id of the source's client, and when that was last active.
-    client: Option<(u64, i64)>,
+    /// At a target: the id of the source's client, and how many requests and further bytes had come
+    /// from it at the last look.
+    client: Option<(u64, [usize; 2])>,
     /// At a target: how far the data has to go in replicas and files for the current wait.
     awaited: Option<Progress>,
 }
@@ -264,7 +265,7 @@ impl Cluster {
                 {
                     let session = &mut server.control.clients[client];
                     session.inflow = Some(Box::new(Inflow::new(name, transfer.entry.job.slots.clone())));
-                    transfer.client = Some((session.id, session.active_ms));
+                    transfer.client = Some((session.id, [0; 2]));
                 }
             }
             JobEffect::Refuse(text) => {
