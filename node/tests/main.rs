@@ -42,6 +42,7 @@ mod reserved_bytes;
 mod scripts;
 mod server_commands;
 mod shared_files;
+mod slot_moves;
 mod streams;
 mod support;
 mod types_against_redis;

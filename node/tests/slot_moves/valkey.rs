@@ -1,0 +1,69 @@
+//! Valkey's protocol, with a real Valkey as source, as target, and as the master of a replica.
+
+use super::stage::{A, JOB, KEYS, Node, content, fill, pair, say};
+
+#[test]
+#[ignore = "needs Valkey 9.1 in SLOTPROOF_VALKEY"]
+fn a_slot_goes_to_valkey_and_comes_back_while_replicas_follow() {
+    let (ours, valkey) = pair(Node::start(""), Node::valkey(""));
+    let replicas = [Node::start(""), Node::start("")];
+    replicas[0].follow(&ours, &valkey);
+    replicas[1].follow(&valkey, &ours);
+    fill(&ours);
+    ours.run("SETRANGE {a}long 2000000 end");
+    let (before, keys) = (content(&ours), KEYS.len() + 1);
+    ours.migrate(&valkey);
+    ours.succeeds("valkey");
+    assert_eq!((content(&valkey), valkey.run("STRLEN {a}long")), (before.clone(), ":2000003".into()));
+    replicas[1].succeeds("");
+    assert_eq!(replicas[1].run("DBSIZE"), format!(":{keys}"));
+    ours.has_in_slot(0);
+    replicas[0].has_in_slot(0);
+
+    valkey.migrate(&ours);
+    valkey.succeeds("");
+    ours.succeeds("valkey");
+    assert_eq!((content(&ours), ours.run("STRLEN {a}long")), (before, ":2000003".into()));
+    replicas[0].shows("DBSIZE", &format!(":{}", keys + 1));
+    replicas[1].has_in_slot(0);
+    assert!(!replicas[1].run("INFO everything").contains("errorstat_ERR"));
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1 in SLOTPROOF_VALKEY"]
+fn no_increment_is_lost_on_the_way_to_valkey_and_back() {
+    let (ours, valkey) = pair(Node::start(""), Node::valkey(""));
+    let mut count = 0;
+    for (source, target) in [(&ours, &valkey), (&valkey, &ours)] {
+        let mut client = source.client();
+        source.migrate(target);
+        let redirection = loop {
+            match client.run("INCR {a}n") {
+                reply if reply == format!(":{}", count + 1) => count += 1,
+                other => break other,
+            }
+        };
+        assert_eq!(redirection, target.moved());
+        count += 1;
+        assert_eq!(target.run("INCR {a}n"), format!(":{count}"));
+    }
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1 in SLOTPROOF_VALKEY"]
+fn an_import_in_a_file_of_valkey_is_deleted() {
+    let (ours, valkey) = pair(Node::start(""), Node::valkey(""));
+    let mut stream = valkey.client();
+    let request = format!("CLUSTER SYNCSLOTS ESTABLISH SOURCE {} NAME {JOB} SLOTSRANGE 7 9 {A} {A}", ours.id);
+    assert_eq!(stream.run(&request), "+OK");
+    say(&mut stream, "CLUSTER SYNCSLOTS ACK");
+    say(&mut stream, "SET {a}s v");
+    valkey.has_in_slot(1);
+    valkey.ok("SAVE");
+    let mut node = Node::start("");
+    std::fs::copy(valkey.dir.path().join("dump.rdb"), node.dir.path().join("dump.rdb")).expect("copied");
+    node.restart();
+    node.fails("Process restarted");
+    assert!(node.run("CLUSTER GETSLOTMIGRATIONS").contains(&format!("7-9 {A}-{A}")));
+    node.has_in_slot(0);
+}
