@@ -80,7 +80,19 @@ fn writes_during_the_copy_arrive_and_those_of_other_slots_do_not() {
 
 #[test]
 fn clients_of_a_frozen_slot_wait_and_get_one_redirection() {
+    // On a busy machine the source may give up waiting for the stream first.
+    assert!((0..5).any(|_| redirects_frozen_clients()), "each hand-over was undone");
+}
+
+/// Drops the calls of hand-overs at a node, so that no ballot ends, or lets them pass again.
+fn drop_calls(node: &Node, drops: bool) {
+    node.ok(&format!("DEBUG DROP-CLUSTER-PACKET-FILTER {}", if drops { 9 } else { -1 }));
+}
+
+/// Returns false if the hand-over was undone.
+fn redirects_frozen_clients() -> bool {
     let (source, target, relay) = Relay::between("", "", "FROZEN");
+    drop_calls(&target, true);
     fill(&source);
     let mut clients: [_; 6] = std::array::from_fn(|_| source.client());
     let [popper, queued, reader, writer, script, subscriber] = &mut clients;
@@ -99,7 +111,11 @@ fn clients_of_a_frozen_slot_wait_and_get_one_redirection() {
     let reaches_out =
         source.client().run_args(&[b"EVAL", b"return redis.call('incr', '{a}n')", b"1", b"{b}"]);
     assert!(reaches_out.contains("non local key"), "{reaches_out}");
+    drop_calls(&target, false);
     relay.go_on();
+    if source.outcome()[0] != "success" {
+        return false;
+    }
     for client in [popper, queued, reader, writer] {
         let reply = client.reply();
         assert!(reply.starts_with(&format!("-MOVED {A} ")), "{reply}");
@@ -107,11 +123,13 @@ fn clients_of_a_frozen_slot_wait_and_get_one_redirection() {
     assert!(script.reply().contains("non local key"));
     assert_eq!(subscriber.reply(), "[\"sunsubscribe\", \"{a}news\", :0]");
     assert_eq!(target.run("MGET {a}s {a}n"), "[\"text\", \"7\"]");
+    true
 }
 
 #[test]
 fn a_cancelled_hand_over_serves_its_waiting_clients() {
     let (source, target, relay) = Relay::between("", "", "FROZEN");
+    drop_calls(&target, true);
     fill(&source);
     source.migrate(&target);
     relay.has_stopped();
@@ -119,6 +137,7 @@ fn a_cancelled_hand_over_serves_its_waiting_clients() {
     say(&mut writer, "INCR {a}n");
     blocked(&source, 1);
     source.ok("CLUSTER CANCELSLOTMIGRATIONS");
+    drop_calls(&target, false);
     assert_eq!(writer.reply(), ":8");
     assert_eq!(source.outcome()[0], "cancelled");
     relay.go_on();

@@ -103,14 +103,15 @@ impl Cluster {
             }
             return;
         }
+        let is_idle = self.core.jobs().is_empty() && self.core.handovers().is_empty();
         match input {
             JobInput::Received { job, message } => self.received(server, job, message),
             JobInput::DataRefused(job) => {
                 let reason = self.inflow(server, &job).and_then(|inflow| inflow.refusal.take());
                 self.fail(server, JobInput::DataRefused(job), job, reason);
             }
-            JobInput::Flushed if self.core.jobs().is_empty() => {}
-            JobInput::Loaded(imports) if imports.is_empty() && self.core.jobs().is_empty() => {}
+            JobInput::Flushed if is_idle => {}
+            JobInput::Loaded(imports) if imports.is_empty() && is_idle => {}
             input => drop(self.job_input(server, input)),
         }
     }
