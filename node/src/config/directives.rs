@@ -1,5 +1,5 @@
 //! All directives of redis.conf 7.0 (config.c `static_configs`): the older name, the type and the
-//! default of each, and whether it has an effect here. `cluster-rules`,
+//! default of each, and whether it has an effect here. `cluster-databases`, `cluster-rules`,
 //! `cluster-start-asks-peers` and `trace` are added, which Redis does not have.
 
 use std::marker::PhantomData;
@@ -153,6 +153,7 @@ directives! {
     CLUSTER_ANNOUNCE_PORT "cluster-announce-port" "" Int(0, 65535) "0" CHANGES USED;
     CLUSTER_ANNOUNCE_TLS_PORT "cluster-announce-tls-port" "" Int(0, 65535) "0" CHANGES IDLE;
     CLUSTER_CONFIG_FILE "cluster-config-file" "" Text "nodes.conf" FIXED USED;
+    CLUSTER_DATABASES "cluster-databases" "" Int(1, 1) "1" FIXED USED;
     CLUSTER_ENABLED "cluster-enabled" "" YesNo "no" FIXED USED;
     CLUSTER_LINK_SENDBUF_LIMIT "cluster-link-sendbuf-limit" "" Memory(0, i64::MAX) "0" CHANGES USED;
     CLUSTER_MIGRATION_BARRIER "cluster-migration-barrier" "" Int(0, i32::MAX as i64) "1" CHANGES USED;
