@@ -11,8 +11,9 @@ use slotproof_model::check::properties::{
     NodeStep, s4_epoch_monotone, s5_applies, s5_fail_quorum, s9_no_stale_owner_serve, voters_among,
 };
 use slotproof_model::{Effect, Effects, Epoch, Input, NodeId, Note, Slot, SlotSet};
-use slotproof_node::trace::{Entry, Event, Record, TraceReader};
+use slotproof_node::trace::{Entry, Event, JobEvent, Record, TraceReader};
 
+use super::jobs::Jobs;
 use super::{Coverage, Difference, Replay, Replayed, open};
 
 /// The result of replaying a run.
@@ -53,11 +54,17 @@ type Queue = BTreeSet<(u64, usize)>;
 
 const NEVER_SENT: &str = "a frame was received that its peer never sent";
 
+/// A record that waits for its turn.
+enum Next {
+    Bus(Record),
+    Job(u64, JobEvent),
+}
+
 /// A trace that is being merged.
 struct TraceCursor {
     replay: Replay,
     reader: TraceReader<BufReader<File>>,
-    next: Option<Record>,
+    next: Option<Next>,
     /// The time of the wall clock at which the stamps of the trace start, in microseconds.
     wall_us: u64,
     /// When each failure report was last refreshed, by subject and reporter.
@@ -102,7 +109,8 @@ impl TraceCursor {
     fn advance(&mut self) -> Result<(), Box<Difference>> {
         self.next = loop {
             match self.reader.next_entry() {
-                Some(Ok(Entry::Bus(record))) => break Some(record),
+                Some(Ok(Entry::Bus(record))) => break Some(Next::Bus(record)),
+                Some(Ok(Entry::Job(at_us, event))) => break Some(Next::Job(at_us, event)),
                 // No other trace depends on these, so they need not wait for their turn.
                 Some(Ok(Entry::Shard(_, event))) => self.replay.take_shard(event)?,
                 Some(Ok(_)) => return Err(self.replay.difference("a record of an unknown kind", None, None)),
@@ -120,7 +128,10 @@ impl TraceCursor {
     }
 
     fn time(&self) -> u64 {
-        self.next.as_ref().map_or(u64::MAX, |r| self.wall_us.saturating_add(r.at_us))
+        match self.next {
+            Some(Next::Bus(Record { at_us, .. }) | Next::Job(at_us, _)) => self.wall_us.saturating_add(at_us),
+            None => u64::MAX,
+        }
     }
 }
 
@@ -129,7 +140,7 @@ impl TraceCursor {
 pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
     let begun = Instant::now();
     let mut lanes = paths.iter().map(|p| TraceCursor::open(p)).collect::<Result<Vec<_>, _>>()?;
-    let mut sent = Sent::default();
+    let (mut sent, mut jobs) = (Sent::default(), Jobs::default());
     let mut report = Report {
         traces: lanes.len(),
         steps: 0,
@@ -149,7 +160,7 @@ pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
         if let Some(frame) = awaited(&lanes, at, &sent) {
             unmatched.insert(frame, lanes[at].replay.difference(NEVER_SENT, None, None));
         }
-        take(&mut lanes, at, &mut sent, &mut report)?;
+        take(&mut lanes, at, &mut sent, &mut jobs, &mut report)?;
         queue.extend(place(&lanes, at));
     }
     let is_missing =
@@ -186,7 +197,9 @@ fn next_lane(lanes: &[TraceCursor], queue: &Queue, sent: &Sent) -> Result<Option
 
 /// Returns the frame that a trace receives next, if its sender has yet to send it.
 fn awaited(lanes: &[TraceCursor], at: usize, sent: &Sent) -> Option<Frame> {
-    let Event::Received { from, frame, .. } = lanes[at].next.as_ref()?.what else { return None };
+    let Some(Next::Bus(Record { what: Event::Received { from, frame, .. }, .. })) = lanes[at].next else {
+        return None;
+    };
     let is_there = sent.get(&(from, frame)).is_some_and(|n| *n > 0);
     (!is_there && sender_goes_on(lanes, &from)).then_some((from, frame))
 }
@@ -202,12 +215,17 @@ fn take(
     lanes: &mut [TraceCursor],
     at: usize,
     sent: &mut Sent,
+    jobs: &mut Jobs,
     report: &mut Report,
 ) -> Result<(), Box<Difference>> {
     let lane = &mut lanes[at];
-    let Some(record) = lane.next.take() else { return Ok(()) };
-    let now = lane.wall_us.saturating_add(record.at_us);
+    let now = lane.time();
+    let Some(next) = lane.next.take() else { return Ok(()) };
     lane.last_us = now;
+    let record = match next {
+        Next::Bus(record) => record,
+        Next::Job(_, event) => return take_job(lane, &event, jobs, report),
+    };
     if let Event::NodeTimeout(ms) = &record.what {
         lane.timeout(*ms);
     }
@@ -227,7 +245,7 @@ fn take(
                 let me = lane.replay.state().myself();
                 lane.taken_over.push((me.config_epoch, me.slots.clone()));
             }
-            lane.replay.looked();
+            look_at_jobs(lane, jobs, report);
         }
         Replayed::Sent(frame) => *sent.entry((lane.replay.state().me(), frame)).or_default() += 1,
         Replayed::Received(from, frame) => match sent.get_mut(&(from, frame)) {
@@ -245,13 +263,46 @@ fn take(
             let step = lane.replay.steps();
             let name = lane.replay.name().to_string();
             let epoch = lane.replay.state().myself().config_epoch;
-            if keys > 0 && !handed_over(lanes, slot, keys, now) && !was_replaced(lanes, slot, epoch) {
+            let is_sent = jobs.take_sent(lanes[at].replay.state().me(), slot);
+            if keys > 0
+                && !is_sent
+                && !handed_over(lanes, slot, keys, now)
+                && !was_replaced(lanes, slot, epoch)
+            {
                 report.violations.push(format!("{name}, step {step}: S10: {keys} keys of slot {slot} are deleted, and its owner did not get them"));
             }
         }
         Replayed::Quiet | Replayed::Nothing => {}
     }
     lanes[at].advance()
+}
+
+/// Replays a record about jobs, and checks S4 for a step.
+fn take_job(
+    lane: &mut TraceCursor,
+    event: &JobEvent,
+    jobs: &mut Jobs,
+    report: &mut Report,
+) -> Result<(), Box<Difference>> {
+    let replay = &mut lane.replay;
+    if let Some(effects) = &replay.take_job(event)? {
+        let (name, config, before, after) = (replay.name(), replay.config(), replay.before(), replay.state());
+        let step = NodeStep { name, config, before, input: None, after, effects };
+        let violation =
+            s4_epoch_monotone(&step).map(|text| format!("{name}, step {}: S4: {text}", replay.steps()));
+        report.violations.extend(violation);
+        look_at_jobs(lane, jobs, report);
+    }
+    lane.advance()
+}
+
+/// Ends the examination of a step that has changed the state.
+fn look_at_jobs(lane: &mut TraceCursor, jobs: &mut Jobs, report: &mut Report) {
+    let replay = &mut lane.replay;
+    if let Some(text) = jobs.step(replay.before(), replay.state(), &mut report.coverage) {
+        report.violations.push(format!("{}, step {}: {text}", replay.name(), replay.steps()));
+    }
+    replay.looked();
 }
 
 /// Returns for each node the trace that shows its state at this time. A restarted node has several

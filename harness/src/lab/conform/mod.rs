@@ -8,6 +8,7 @@
 
 mod coverage;
 mod format_3;
+mod jobs;
 mod merge;
 mod replay;
 mod shard;

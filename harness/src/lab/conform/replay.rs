@@ -3,8 +3,9 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
+use slotproof_model::migration::{JobEffect, JobInput};
 use slotproof_model::{Body, Config, Effect, Effects, Input, Keyspace, NodeId, NodeState, Slot, wire};
-use slotproof_node::trace::{Answer, Beginning, Event, Record, ShardEvent, frame_hash, release_of};
+use slotproof_node::trace::{Answer, Beginning, Event, JobEvent, Record, ShardEvent, frame_hash, release_of};
 
 use super::coverage::Coverage;
 use super::shard::{self, Mismatch, Shard};
@@ -45,6 +46,23 @@ enum Duty {
     Sync,
     Send(Box<slotproof_model::Message>),
     Drop(Slot),
+    /// Take these effects of jobs.
+    Jobs(Vec<JobEffect>),
+}
+
+/// What a trace says about the result of a step.
+struct Told<'a> {
+    answers: &'a [Answer],
+    unsaved: Option<Box<str>>,
+    effects: &'a [u8],
+    digest: u64,
+}
+
+/// The input of a step of either kind.
+#[derive(Clone, Copy)]
+enum Cause<'a> {
+    Bus(&'a Input),
+    Job(&'a JobInput),
 }
 
 /// What one record of a trace contained.
@@ -176,7 +194,7 @@ impl Replay {
         }
         match record.what {
             Event::Step { input, answers, unsaved, effects, digest } => {
-                self.step(input, &answers, unsaved, &effects, digest)
+                self.bus_step(input, Told { answers: &answers, unsaved, effects: &effects, digest })
             }
             Event::Sent { frame, stamps, .. } => match self.duty()? {
                 Some(Duty::Send(message)) => self.sent(*message, frame, &stamps),
@@ -251,6 +269,41 @@ impl Replay {
         }
     }
 
+    /// Replays the next record, if it is one about the jobs. Returns the ordinary effects of a step that
+    /// has changed the state.
+    pub fn take_job(&mut self, event: &JobEvent) -> Result<Option<Effects>, Box<Difference>> {
+        self.record += 1;
+        match event {
+            _ if self.ended => {
+                Err(self.difference("a record behind the end", None, Some(format!("{event:?}"))))
+            }
+            JobEvent::Step { input, answers, unsaved, effects, digest } => {
+                self.nothing_left()?;
+                self.steps += 1;
+                if self.arrived.take().is_some() {
+                    let problem = "a frame arrived, and the step takes something else";
+                    return Err(self.difference(problem, None, Some(format!("{input:?}"))));
+                }
+                let told = Told { answers, unsaved: unsaved.clone(), effects, digest: *digest };
+                let (out, moved) = self.step(Cause::Job(input), told)?;
+                Ok(moved.then_some(out))
+            }
+            JobEvent::Effects(taken) => {
+                let Some(Duty::Jobs(asked)) = self.duties.pop_front() else {
+                    let problem = "the shell took effects of jobs, and that was not its turn";
+                    return Err(self.difference(problem, None, Some(format!("{taken:?}"))));
+                };
+                if asked != *taken {
+                    let (model, trace) = (format!("{asked:?}"), format!("{taken:?}"));
+                    return Err(self.difference("the effects of jobs differ", Some(model), Some(trace)));
+                }
+                self.coverage.job_effects(taken);
+                Ok(None)
+            }
+            _ => Err(self.difference("a record of an unknown kind", None, None)),
+        }
+    }
+
     fn duty(&mut self) -> Result<Option<Duty>, Box<Difference>> {
         Ok(self.duties.pop_front())
     }
@@ -265,20 +318,14 @@ impl Replay {
                     Duty::Sync => "make nodes.conf durable (fsync)".to_string(),
                     Duty::Send(m) => format!("send {:?}", m.body),
                     Duty::Drop(slot) => format!("delete the keys of slot {slot}"),
+                    Duty::Jobs(effects) => format!("take {effects:?}"),
                 };
                 Err(self.difference(format!("the shell was told to {text}, and did not"), None, None))
             }
         }
     }
 
-    fn step(
-        &mut self,
-        input: Input,
-        answers: &[Answer],
-        unsaved: Option<Box<str>>,
-        effects: &[u8],
-        digest: u64,
-    ) -> Result<Replayed, Box<Difference>> {
+    fn bus_step(&mut self, input: Input, told: Told<'_>) -> Result<Replayed, Box<Difference>> {
         self.nothing_left()?;
         self.steps += 1;
         if let Some(Err(it)) = self.shard.as_mut().map(|shard| shard.before_step(&input, &self.state)) {
@@ -304,15 +351,29 @@ impl Replay {
                 Some(format!("{input:?}")),
             ));
         }
+        let (out, moved) = self.step(Cause::Bus(&input), told)?;
+        self.coverage.step(&input, &out, &self.before, &self.state, moved);
+        Ok(if moved { Replayed::Step(Box::new(input), out) } else { Replayed::Quiet })
+    }
+
+    /// Takes a step, and compares its result. Returns its effects, and whether it has changed the state.
+    fn step(&mut self, cause: Cause<'_>, told: Told<'_>) -> Result<(Effects, bool), Box<Difference>> {
+        let Told { answers, unsaved, effects, digest } = told;
         let keys = Recorded { answers, next: RefCell::new(Asked { at: 0, other: None }) };
         let mut out = Effects::new();
         let mut tried = false;
-        self.state.step_and_save(&self.config, input.clone(), &keys, &mut out, |_, _| {
+        let save = |_: &NodeState, _| {
             tried = true;
             unsaved.clone().map_or(Ok(()), Err)
-        });
-        if self.version == format_3::VERSION {
-            format_3::as_recorded(&self.config, &input, &mut out);
+        };
+        match cause {
+            Cause::Bus(input) => {
+                self.state.step_and_save(&self.config, input.clone(), &keys, &mut out, save);
+                if self.version == format_3::VERSION {
+                    format_3::as_recorded(&self.config, input, &mut out);
+                }
+            }
+            Cause::Job(input) => self.state.job_step(&self.config, input.clone(), &keys, &mut out),
         }
         if unsaved.is_some() && !tried {
             return Err(self.difference(
@@ -344,14 +405,14 @@ impl Replay {
         self.encoded =
             postcard::to_extend(&out.0, mine).map_err(|e| self.difference(e.to_string(), None, None))?;
         if self.encoded != effects {
-            return Err(self.other_effects(&out, effects, &input));
+            return Err(self.other_effects(&out, effects, cause));
         }
         let now = self.state.digest_of_format(self.version);
         if now != digest {
             let (model, trace) =
                 (format!("digest {now:016x}, {:?}", self.state), format!("digest {digest:016x}"));
             return Err(self.difference(
-                format!("the state after {} differs", brief(&input)),
+                format!("the state after {} differs", brief(cause)),
                 Some(model),
                 Some(trace),
             ));
@@ -369,10 +430,13 @@ impl Replay {
                 _ => {}
             }
         }
+        let of_jobs = self.state.take_job_effects();
+        if !of_jobs.is_empty() {
+            self.duties.push_back(Duty::Jobs(of_jobs));
+        }
         let moved = now != self.digest;
         self.digest = now;
-        self.coverage.step(&input, &out, &self.before, &self.state, moved);
-        Ok(if moved { Replayed::Step(Box::new(input), out) } else { Replayed::Quiet })
+        Ok((out, moved))
     }
 
     /// Forgets the state before the last step. The caller calls this after it has examined a step
@@ -381,8 +445,8 @@ impl Replay {
         self.before.clone_from(&self.state);
     }
 
-    fn other_effects(&self, out: &Effects, effects: &[u8], input: &Input) -> Box<Difference> {
-        let after = brief(input);
+    fn other_effects(&self, out: &Effects, effects: &[u8], cause: Cause<'_>) -> Box<Difference> {
+        let after = brief(cause);
         match postcard::from_bytes::<Vec<Effect>>(effects) {
             Err(e) => self.difference(format!("the effects of {after} can't be read: {e}"), None, None),
             Ok(theirs) => {
@@ -442,16 +506,17 @@ fn hash_of(message: &slotproof_model::Message, frame: &mut Vec<u8>) -> u64 {
 }
 
 /// Describes an input in a few words.
-fn brief(input: &Input) -> String {
-    match input {
-        Input::Receive { message, .. } => {
+fn brief(cause: Cause<'_>) -> String {
+    match cause {
+        Cause::Bus(Input::Receive { message, .. }) => {
             let kind = match &message.body {
                 Body::Heartbeat { kind, .. } => format!("{kind:?}"),
                 other => format!("{other:?}"),
             };
             format!("a message ({kind}) of {}", message.header.sender.short())
         }
-        other => format!("{other:?}"),
+        Cause::Bus(other) => format!("{other:?}"),
+        Cause::Job(input) => format!("{input:?}"),
     }
 }
 
