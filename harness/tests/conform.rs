@@ -1,6 +1,7 @@
 //! Tests what the conformance check finds, and where: a changed effect, a missing input, other
 //! rules, a server that skips an fsync, and a damaged byte.
 
+mod jobs;
 mod shard;
 
 use std::path::{Path, PathBuf};

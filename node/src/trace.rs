@@ -6,6 +6,7 @@
 //! little-endian) and the data in postcard format. So a reader can name the record that is damaged.
 
 mod format_16;
+mod format_17;
 mod format_3;
 mod job;
 mod shard;
@@ -25,10 +26,10 @@ pub(crate) use tracer::Tracer;
 /// The version of the format. It rises when the layout of a record changes, and when a step of the
 /// protocol changes. So a reader knows whether the steps of a trace are those of its own model.
 /// A new switch changes neither, because a trace names its switches.
-pub const VERSION: u32 = 17;
+pub const VERSION: u32 = 18;
 
-/// The formats of releases, each with the release that writes it. Format 16 is read too. No release
-/// writes it, and it has the layout of format 15.
+/// The formats of releases, each with the release that writes it. The formats 16 and 17 are read
+/// too, although no release writes them. Format 16 has the layout of format 15.
 const EARLIER: [(u32, &str); 2] = [(3, "e9cefd9"), (15, "58f4022")];
 
 /// Returns the release that writes an earlier format, or `None` for any other number.
@@ -294,6 +295,7 @@ impl<R: Read> TraceReader<R> {
         let beginning: Beginning = match postcard::from_bytes(&bytes).map_err(unreadable)? {
             3 => format_3::beginning(&bytes).map_err(unreadable)?,
             15 | 16 => format_16::beginning(&bytes).map_err(unreadable)?,
+            17 => format_17::beginning(&bytes).map_err(unreadable)?,
             VERSION => postcard::from_bytes(&bytes).map_err(unreadable)?,
             other => {
                 return Err(reader.error(format!("format {other}; this program reads 3 and 15 to {VERSION}")));

@@ -18,6 +18,7 @@ mod exhaustion;
 mod full_disk;
 mod geo;
 mod grammar_against_redis;
+mod handover_votes;
 mod hostile_arguments;
 mod hyperloglog;
 mod in_process;

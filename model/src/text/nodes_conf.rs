@@ -16,6 +16,12 @@ use crate::types::slot::{SLOTS, Slot, SlotSet};
 
 /// The text of the file.
 pub fn render(saved: &Saved, stamps: &impl Stamps) -> String {
+    render_with(saved, stamps, None)
+}
+
+/// The text of the file, with the [records of hand-overs](crate::NodeState::saved_handovers) if there are
+/// any. They are the variable `handovers`, which other servers skip.
+pub fn render_with(saved: &Saved, stamps: &impl Stamps, handovers: Option<&str>) -> String {
     let mut out = String::new();
     for node in &saved.nodes {
         let is_me = node.id == saved.me;
@@ -35,8 +41,24 @@ pub fn render(saved: &Saved, stamps: &impl Stamps) -> String {
         out.push('\n');
     }
     let (current, vote) = (saved.current_epoch, saved.last_vote_epoch);
-    out.push_str(&format!("vars currentEpoch {current} lastVoteEpoch {vote}\n"));
+    let records = handovers.map_or(String::new(), |records| format!(" handovers {records}"));
+    out.push_str(&format!("vars currentEpoch {current} lastVoteEpoch {vote}{records}\n"));
     out
+}
+
+/// Returns each value of the variable `handovers` in a file that [`parse`] accepts, for
+/// [`NodeState::load_handovers`](crate::NodeState::load_handovers).
+pub fn handovers(text: &[u8]) -> Vec<String> {
+    let mut values = Vec::new();
+    for words in text.split(|&b| b == b'\n').filter_map(split_words) {
+        let Some((_, vars)) = words.split_first().filter(|(first, _)| first.eq_ignore_ascii_case(b"vars"))
+        else {
+            continue;
+        };
+        let named = vars.as_chunks().0.iter().filter(|[name, _]| name.eq_ignore_ascii_case(b"handovers"));
+        values.extend(named.map(|[_, value]| String::from_utf8_lossy(value).into_owned()));
+    }
+    values
 }
 
 /// Reads the text of a file. Returns `None` for an empty one, with which a new node begins.

@@ -8,6 +8,7 @@
 mod admission;
 mod bus;
 mod files;
+mod handover;
 mod hook;
 mod migration;
 mod recorded;
@@ -20,6 +21,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use slotproof_model::migration::Call;
 use slotproof_model::shard::conf;
 use slotproof_model::view::Statistics;
 use slotproof_model::{
@@ -45,6 +47,9 @@ use settings::{Adjust, announces_address, bus_port, core_config};
 use step::JobQueue;
 use timers::Timers;
 
+/// What nodes.conf holds: the state of the bus, and the records of hand-overs.
+type Written = (Saved, Option<String>);
+
 /// A cluster node: the protocol core, and what the shell keeps for it.
 pub(crate) struct Cluster {
     core: NodeState,
@@ -59,9 +64,10 @@ pub(crate) struct Cluster {
     armed_soon: Rc<Notify>,
     file: NodesConf,
     reports: Reports,
+    records: handover::Records,
     /// The state that this process last wrote to the file, without time stamps. Absent if that is
     /// not known.
-    written: Option<Saved>,
+    written: Option<Written>,
     trace: Tracer,
     statistics: Statistics,
     node_timeout: Millis,
@@ -133,9 +139,9 @@ impl Cluster {
             StartError(format!("Sorry, the cluster configuration file {path} can't be used: {e}"))
         };
         let (mut file, bytes) = NodesConf::open(&path).map_err(busy)?;
-        let loaded = nodes_conf::parse(&bytes).map_err(|e| {
-            StartError(format!("Unrecoverable error: corrupted cluster config file {path}: {e}"))
-        })?;
+        let corrupted =
+            |e: String| StartError(format!("Unrecoverable error: corrupted cluster config file {path}: {e}"));
+        let loaded = nodes_conf::parse(&bytes).map_err(|e| corrupted(e.to_string()))?;
         if let Some(loaded) = &loaded {
             if let Some(durable) = file.overruled.take() {
                 admission::copied::refuse_old_backup(&loaded.saved, &durable, &path).map_err(StartError)?;
@@ -149,10 +155,13 @@ impl Cluster {
             }
             file.keep(&bytes).map_err(busy)?;
         }
-        let (core, fresh) = match &loaded {
+        let (mut core, fresh) = match &loaded {
             Some(loaded) => (NodeState::from_saved(&loaded.saved, &config), false),
             None => (NodeState::new(NodeId::from_seed(roll()), &config), true),
         };
+        for records in nodes_conf::handovers(&bytes) {
+            core.load_handovers(&records).map_err(corrupted)?;
+        }
         let mut cluster = Self {
             core,
             config,
@@ -165,6 +174,7 @@ impl Cluster {
             armed_soon: Rc::default(),
             file,
             reports: Reports::load(&path).map_err(StartError)?,
+            records: handover::Records::default(),
             written: None,
             trace: Tracer::default(),
             statistics: Statistics::default(),
@@ -185,6 +195,9 @@ impl Cluster {
                 clock.pong_received = if beside.pong_received_ms != 0 { now } else { 0 };
             }
             cluster.log.notice(&format!("Node configuration loaded, I'm {}", cluster.core.me()));
+            for record in cluster.core.handovers().iter().filter(|record| record.is_open()) {
+                cluster.log.notice(&format!("I go on with the hand-over {}", record.terms().job));
+            }
         } else {
             cluster.log.notice(&format!("No cluster configuration found, I'm {}", cluster.core.me()));
         }
@@ -404,6 +417,11 @@ impl Cluster {
                 return true;
             }
         };
+        if let Some(call) = Call::from_body(&message.body) {
+            let Some((at, _)) = self.receipt(number, &message) else { return false };
+            self.receive_call(server, (number, at), (message.header.sender, bytes), call);
+            return self.links.get(number).is_some();
+        }
         wire::drop_foreign_flags(&mut message);
         self.prepare_manual_failover(server, &message);
         // A vote must not elect a replica that has dropped its data since the last cron.
@@ -585,18 +603,19 @@ impl Cluster {
 /// the text of the system.
 fn write_file(
     file: &mut NodesConf,
-    written: &mut Option<Saved>,
+    written: &mut Option<Written>,
     core: &NodeState,
     links: &Links,
     clocks: &Clocks,
     fsync: bool,
 ) -> Result<(), Box<str>> {
-    let saved = core.saved();
+    let saved = (core.saved(), core.saved_handovers());
     if !fsync && written.as_ref() == Some(&saved) {
         return Ok(());
     }
     let connected = |id: &NodeId| links.outbound(id).is_some();
-    let text = nodes_conf::render(&saved, &Shown { clocks, connected: &connected });
+    let text =
+        nodes_conf::render_with(&saved.0, &Shown { clocks, connected: &connected }, saved.1.as_deref());
     *written = None;
     file.save(&text, fsync, Instant::now()).map_err(|e| -> Box<str> {
         let text = e.to_string();

@@ -40,17 +40,7 @@ impl Step {
     ) {
         match self {
             Self::Bus(input) => core.step_and_save(config, input, keys, out, save),
-            Self::Job(input) => {
-                core.job_step(config, input, keys, out);
-                let asked = out.0.iter().find_map(|effect| match effect {
-                    Effect::Persist { fsync } => Some(*fsync),
-                    _ => None,
-                });
-                if let Some(Err(why)) = asked.map(|fsync| save(core, fsync)) {
-                    eprintln!("{}", super::cannot_save(&why));
-                    std::process::exit(1);
-                }
-            }
+            Self::Job(input) => core.job_step_and_save(config, input, keys, out, save),
         }
     }
 }
@@ -89,7 +79,12 @@ impl Cluster {
         }
         if !of_jobs.is_empty() {
             self.traced(|t| t.job(&JobEvent::Effects(of_jobs.clone())));
-            self.job_queue.effects.extend(of_jobs);
+            for effect in of_jobs {
+                match effect {
+                    JobEffect::Call { to, call } => self.send_call(to, &call),
+                    other => self.job_queue.effects.push_back(other),
+                }
+            }
             self.job_queue.changed.notify_one();
         }
         self.run_job_effects(server);

@@ -152,6 +152,10 @@ pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
         unavoidable: Vec::new(),
         took: Duration::ZERO,
     };
+    for state in lanes.iter().map(|lane| lane.replay.state()) {
+        // A node may begin with outcomes from its nodes.conf.
+        jobs.step(state, state, &mut report.coverage);
+    }
     let mut unmatched = BTreeMap::new();
     let place = |lanes: &[TraceCursor], at: usize| lanes[at].next.is_some().then(|| (lanes[at].time(), at));
     let mut queue: Queue = (0..lanes.len()).filter_map(|at| place(&lanes, at)).collect();
@@ -263,7 +267,7 @@ fn take(
             let step = lane.replay.steps();
             let name = lane.replay.name().to_string();
             let epoch = lane.replay.state().myself().config_epoch;
-            let is_sent = jobs.take_sent(lanes[at].replay.state().me(), slot);
+            let is_sent = jobs.allows_drop(lanes[at].replay.state(), slot);
             if keys > 0
                 && !is_sent
                 && !handed_over(lanes, slot, keys, now)

@@ -280,8 +280,12 @@ impl Replay {
             JobEvent::Step { input, answers, unsaved, effects, digest } => {
                 self.nothing_left()?;
                 self.steps += 1;
-                if self.arrived.take().is_some() {
-                    let problem = "a frame arrived, and the step takes something else";
+                let is_call = matches!(input, JobInput::Called { .. });
+                if self.arrived.take().is_some() != is_call {
+                    let problem = match is_call {
+                        true => "the step takes a call that did not arrive",
+                        false => "a frame arrived, and the step takes something else",
+                    };
                     return Err(self.difference(problem, None, Some(format!("{input:?}"))));
                 }
                 let told = Told { answers, unsaved: unsaved.clone(), effects, digest: *digest };
@@ -296,6 +300,13 @@ impl Replay {
                 if asked != *taken {
                     let (model, trace) = (format!("{asked:?}"), format!("{taken:?}"));
                     return Err(self.difference("the effects of jobs differ", Some(model), Some(trace)));
+                }
+                for effect in taken {
+                    if let JobEffect::Call { call, .. } = effect {
+                        let (header, body) = (self.state.header(&self.config), call.body());
+                        self.duties
+                            .push_back(Duty::Send(Box::new(slotproof_model::Message { header, body })));
+                    }
                 }
                 self.coverage.job_effects(taken);
                 Ok(None)
@@ -373,7 +384,9 @@ impl Replay {
                     format_3::as_recorded(&self.config, input, &mut out);
                 }
             }
-            Cause::Job(input) => self.state.job_step(&self.config, input.clone(), &keys, &mut out),
+            Cause::Job(input) => {
+                self.state.job_step_and_save(&self.config, input.clone(), &keys, &mut out, save)
+            }
         }
         if unsaved.is_some() && !tried {
             return Err(self.difference(

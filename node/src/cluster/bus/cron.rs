@@ -29,6 +29,7 @@ impl Cluster {
         // The master may have moved to another address.
         server.follow(self.master_address());
         self.fire_timers(server);
+        self.tend_records(server);
         let me = self.core.me();
         let pinged = |p: &&slotproof_model::Peer| p.id != me && !p.in_handshake() && !p.no_address();
         if self.crons.is_multiple_of(10) {

@@ -5,14 +5,16 @@
 //!
 //! **No message changes the data or the replication stream in the middle of a script.** Such a
 //! message waits on its connection, together with those behind it. To the protocol this is a slow
-//! connection.
+//! connection. A call of a hand-over is dropped instead, because its sender repeats it.
 
 use std::rc::Rc;
 
+use slotproof_model::migration::JobEffect;
 use slotproof_model::{Body, Effect, Effects, Input, wire};
 
 use super::channel::Channel;
 use super::tasks::{self as bus, Node};
+use crate::cluster::handover::is_call;
 use crate::cluster::{Cluster, Pacing};
 use crate::engine::{Server, Shared};
 use crate::net::{PortListener, accept_now};
@@ -100,6 +102,10 @@ fn read_frames(
     for _ in 0..MOST_STEPS {
         node.borrow().links.get(number)?;
         channel.next_length().ok()?;
+        if channel.peek(is_call) == Some(true) {
+            channel.take(|_| ());
+            continue;
+        }
         match channel.peek(|frame| node.borrow().disturbance(server, number, frame)) {
             Some(Disturbance::None) => {
                 bus::handle_frame(shared, node, server, number, channel).then_some(())?
@@ -128,7 +134,13 @@ impl Cluster {
         let Some((link, receipt)) = self.receipt(number, &message) else { return Disturbance::None };
         let input = Input::Receive { link, message: Box::new(message), receipt, dice: self.roll() };
         let mut out = Effects::new();
-        self.core.clone().step(&self.config, input, &server.data.dbs[0], &mut out);
-        out.0.iter().map(Disturbance::of).max().unwrap_or(Disturbance::None)
+        let mut core = self.core.clone();
+        core.step(&self.config, input, &server.data.dbs[0], &mut out);
+        let of_jobs = core.take_job_effects().into_iter().map(|effect| match effect {
+            JobEffect::Call { .. } => Disturbance::None,
+            // The keys of a job are those of other slots than the script's.
+            _ => Disturbance::Stream,
+        });
+        out.0.iter().map(Disturbance::of).chain(of_jobs).max().unwrap_or(Disturbance::None)
     }
 }

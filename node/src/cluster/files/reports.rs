@@ -121,14 +121,20 @@ impl Cluster {
         [self.links.outbound(peer), self.links.inbound(peer)].into_iter().flatten().find(has_greeted)
     }
 
+    /// Whether a rule needs to know which peers are Slotproof nodes.
+    fn greets(&self) -> bool {
+        self.config.rules.start_asks_peers || self.config.rules.hands_over
+    }
+
     /// Adds the greeting to the first heartbeat on a connection, and the report to every frame for a
     /// Slotproof node.
     pub(crate) fn add_report(&mut self, number: u64, frame: &mut Vec<u8>) {
-        let Some(link) = self.links.get_mut(number).filter(|_| self.config.rules.start_asks_peers) else {
+        let greets = self.greets();
+        let Some(link) = self.links.get_mut(number).filter(|_| greets) else {
             return;
         };
         link.greetings.is_sent = link.greetings.is_sent || wire::add_greeting(frame);
-        if link.greetings.peer.takes_reports() {
+        if link.greetings.peer.takes_reports() && self.config.rules.start_asks_peers {
             wire::put_file_report(frame, &self.reports.own);
         }
     }
@@ -136,7 +142,8 @@ impl Cluster {
     /// Reads the greeting and the report of a frame. This comes before the step, so that a PONG can
     /// have a report already.
     pub(crate) fn hear_report(&mut self, number: u64, frame: &[u8]) -> Heard {
-        let Some(link) = self.links.get_mut(number).filter(|_| self.config.rules.start_asks_peers) else {
+        let greets = self.greets();
+        let Some(link) = self.links.get_mut(number).filter(|_| greets) else {
             return Heard::default();
         };
         let (before, peer) = (link.greetings.peer, &mut link.greetings.peer);

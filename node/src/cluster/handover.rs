@@ -1,0 +1,146 @@
+//! The shell of the decision of a hand-over: it carries calls over the bus, and gives the records their
+//! time. The records themselves are saved with nodes.conf.
+
+use std::collections::BTreeMap;
+
+use slotproof_model::migration::{Call, Handover, JobInput, JobName, Outcome};
+use slotproof_model::{Link, Message, NodeId, To, wire};
+
+use super::bus::clocks::Millis;
+use super::{Cluster, roll};
+use crate::engine::Server;
+use crate::persistence::Barrier;
+use crate::trace::{Event, frame_hash};
+
+/// The shortest time between two lines in the log about calls that are dropped.
+const WARNING_GAP_MS: Millis = 10_000;
+
+/// What the shell keeps for the records of hand-overs.
+#[derive(Debug, Default)]
+pub(super) struct Records {
+    /// The records without an outcome.
+    undecided: BTreeMap<JobName, Undecided>,
+    /// The records as they were at the last cron, and the writes up to their last change.
+    last_change: Option<(String, Barrier)>,
+    warned: Option<Millis>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Undecided {
+    overdue_at: Millis,
+    /// How often the outcome has been overdue.
+    rounds: u32,
+}
+
+/// Whether this frame of the bus is a call, or claims to be one.
+pub(super) fn is_call(frame: &[u8]) -> bool {
+    let is_module =
+        wire::packet_type(frame).and_then(|it| wire::TYPE_NAMES.get(usize::from(it))) == Some(&"module");
+    is_module && wire::decode(frame).is_ok_and(|message| Call::from_body(&message.body).is_some())
+}
+
+impl Cluster {
+    /// Sends a call, unless the peer has not greeted. Its leader repeats a call that is lost.
+    pub(super) fn send_call(&mut self, to: NodeId, call: &Call) {
+        let message = Message { header: self.core.header(&self.config), body: call.body() };
+        self.send(To::SameLink, message, self.greeted_link(&to));
+    }
+
+    /// Handles a call that has arrived in `frame`. It counts only on a connection that belongs to its
+    /// sender, so neither a stranger nor a second node with a known name can vote.
+    pub(super) fn receive_call(
+        &mut self,
+        server: &mut Server<'_>,
+        (number, at): (u64, Link),
+        (from, frame): (NodeId, &[u8]),
+        call: Result<Call, &str>,
+    ) {
+        let is_tied = matches!(at, Link::Outbound(id) | Link::Inbound(Some(id)) if id == from);
+        let is_known = is_tied && self.core.speaker(at, &from, &self.config.rules) == Some(from);
+        match call
+            .and_then(|call| is_known.then_some(call).ok_or("a call of a hand-over from an unknown node"))
+        {
+            Err(why) => self.warn_of_call(number, why),
+            // A vote that can't be saved must not be given.
+            Ok(_) if self.unsaved.is_some() => {}
+            Ok(call) => {
+                self.traced(|t| t.write(Event::Received { link: number, from, frame: frame_hash(frame) }));
+                self.job_input(server, JobInput::Called { from, call });
+            }
+        }
+    }
+
+    fn warn_of_call(&mut self, number: u64, why: &str) {
+        let now = self.now();
+        if self.records.warned.is_none_or(|then| now - then >= WARNING_GAP_MS) {
+            self.records.warned = Some(now);
+            let ip = self.links.get(number).map_or("", |link| &link.from_ip);
+            self.log.warning(&format!("Dropped on the cluster bus, from {ip}: {why}"));
+        }
+    }
+
+    /// Runs in each cron: fires what is overdue, repeats calls, and asks whether records can go.
+    pub(super) fn tend_records(&mut self, server: &mut Server<'_>) {
+        self.watch_undecided(server);
+        let Some(saved) = self.core.saved_handovers() else {
+            self.records.last_change = None;
+            return;
+        };
+        if self.core.handovers().iter().any(|record| record.outcome().is_none()) {
+            self.job_input(server, JobInput::Repeat);
+        }
+        let unchanged = self.records.last_change.take().filter(|(last, _)| *last == saved);
+        let (_, barrier) =
+            self.records.last_change.insert(unchanged.unwrap_or_else(|| (saved, server.aof_barrier())));
+        if server.reach_barrier(barrier) && self.unsaved.is_none() {
+            self.job_input(server, JobInput::Tidy);
+        }
+    }
+
+    fn watch_undecided(&mut self, server: &mut Server<'_>) {
+        let (now, mut overdue) = (self.now(), Vec::new());
+        let mut before = std::mem::take(&mut self.records.undecided);
+        for record in self.core.handovers() {
+            let (job, patience) = (record.terms().job, record.patience_ms(self.node_timeout));
+            let overdue_at = now + patience + roll() as u64 % (patience / 2 + 1);
+            let mut watch = before.remove(&job).unwrap_or(Undecided { overdue_at, rounds: 0 });
+            if let Some(outcome) = record.outcome() {
+                if watch.rounds > 0 {
+                    let end = if outcome == Outcome::Stayed { "stay" } else { "move" };
+                    self.log.notice(&format!("Hand-over {job} is decided: the slots {end}."));
+                }
+                continue;
+            }
+            if watch.overdue_at <= now {
+                watch = Undecided { overdue_at, rounds: watch.rounds.saturating_add(1) };
+                overdue.push(job);
+                // The first time usually ends the wait. Later lines become rarer.
+                if watch.rounds > 1 && watch.rounds.is_power_of_two() && record.is_open() {
+                    self.log.warning(&self.doubt(record));
+                }
+            }
+            self.records.undecided.insert(job, watch);
+        }
+        for job in overdue {
+            self.job_input(server, JobInput::Overdue(job));
+        }
+    }
+
+    /// Returns the line that tells an operator why a hand-over is not decided.
+    fn doubt(&self, record: &Handover) -> String {
+        let terms = record.terms();
+        let answers =
+            |id: &NodeId| self.core.peer(id).is_some_and(|peer| !peer.is_pfail() && !peer.is_fail());
+        let silent: Vec<String> = terms.voters().filter(|id| !answers(id)).map(|id| id.to_string()).collect();
+        format!(
+            "Hand-over {} of {} slots is not decided, and their clients wait. It needs {} of its {} voters, with room \
+             on their disks. Out of reach: {}. If a majority is lost for good, CLUSTER CANCELSLOTMIGRATIONS FORCE \
+             decides without it, and may lose writes.",
+            terms.job,
+            terms.slots.len(),
+            terms.majority(),
+            terms.voters().count(),
+            if silent.is_empty() { "none".into() } else { silent.join(", ") },
+        )
+    }
+}
