@@ -2,6 +2,7 @@
 //! over.
 
 mod during_reshard;
+mod handovers;
 mod loading;
 mod slotless;
 mod strained;

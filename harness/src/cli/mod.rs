@@ -19,3 +19,4 @@ pub(crate) mod reshard;
 pub(crate) mod shell;
 mod table;
 pub(crate) mod torture;
+mod torture_handovers;

@@ -38,6 +38,12 @@ pub(crate) struct Torture {
     /// Keep the traces and logs of the nodes in this directory. After a violation they are kept in any case.
     #[arg(long)]
     keep: Option<PathBuf>,
+    /// Start hand-overs in every round, and let the fault begin at a random step of one of them.
+    #[arg(long, conflicts_with = "no_replay")]
+    handovers: bool,
+    /// With --handovers: the number of clusters that run at the same time.
+    #[arg(long, default_value_t = 1, requires = "handovers", value_parser = clap::value_parser!(u8).range(1..=64))]
+    clusters: u8,
 }
 
 pub(crate) fn run(args: &Torture) -> ExitCode {
@@ -60,6 +66,11 @@ fn all(args: &Torture) -> Result<bool, Box<dyn std::error::Error>> {
         node_timeout_ms: args.node_timeout,
         faults: Vec::new(),
     };
+    if args.handovers {
+        let good =
+            super::torture_handovers::run(&plan, &args.faults, args.clusters.into(), args.keep.as_deref())?;
+        return Ok(conclude(good, begun, args.seed));
+    }
     let Outcome { report, rounds, revived, cluster, .. } =
         run_among(&std::env::current_exe()?, &plan, &args.faults, |text| out::line(text))?;
     let mut good = report.violations.is_empty();
@@ -99,13 +110,18 @@ fn all(args: &Torture) -> Result<bool, Box<dyn std::error::Error>> {
         out::line(format_args!("The traces and logs are in {}.", directory.display()));
     }
     drop(cluster);
+    Ok(conclude(good, begun, args.seed))
+}
+
+/// Prints the last line, and returns `good`.
+fn conclude(good: bool, begun: Instant, seed: u64) -> bool {
     let verdict = if good { "Nothing was lost without an excuse" } else { "NOT everything is as expected" };
-    out::line(format_args!("{verdict}, after {:.0} s (seed {}).", begun.elapsed().as_secs_f64(), args.seed));
-    Ok(good)
+    out::line(format_args!("{verdict}, after {:.0} s (seed {seed}).", begun.elapsed().as_secs_f64()));
+    good
 }
 
 /// Copies the traces and logs of all nodes into a directory.
-fn keep(cluster: &Cluster, directory: &Path) -> io::Result<()> {
+pub(super) fn keep(cluster: &Cluster, directory: &Path) -> io::Result<()> {
     for node in &cluster.nodes {
         let of_node = directory.join(node.port.to_string());
         std::fs::create_dir_all(&of_node)?;

@@ -32,6 +32,9 @@ pub struct Client {
     connections: BTreeMap<usize, Connection>,
     /// The node that executed the last request.
     last: usize,
+    /// The addresses that the seeds announce, if these are others.
+    aliases: Vec<String>,
+    pause: Duration,
     /// How often its requests were redirected, or had to wait.
     pub detours: RedirectCounts,
 }
@@ -89,7 +92,15 @@ impl Client {
     /// # Errors
     /// When no node reports the owners of the slots.
     pub fn new(seeds: &[String]) -> io::Result<Self> {
+        Self::gentle(seeds, Duration::ZERO, &[])
+    }
+
+    /// Like [`Self::new`], for a client that waits this much longer before it repeats a request. In the
+    /// place of one of the `aliases` it dials the seed at that position.
+    pub(crate) fn gentle(seeds: &[String], pause: Duration, aliases: &[String]) -> io::Result<Self> {
         let mut client = Self {
+            aliases: aliases.to_vec(),
+            pause: PAUSE + pause,
             nodes: Vec::new(),
             owners: vec![None; usize::from(SLOTS)],
             connections: BTreeMap::new(),
@@ -168,7 +179,7 @@ impl Client {
                 Next::Elsewhere { node: there, asking: so } => (node, asking) = (there, so),
                 Next::Later => {
                     self.detours.waited += 1;
-                    std::thread::park_timeout(PAUSE);
+                    std::thread::park_timeout(self.pause);
                     // An error can be ignored: if no node answers, the next attempt fails too.
                     let _ = self.refresh();
                     (node, asking) = (self.owners[slot].unwrap_or(0), false);
@@ -250,7 +261,8 @@ impl Client {
     }
 
     fn number_of(&mut self, address: &str) -> io::Result<usize> {
-        if let Some(node) = self.nodes.iter().position(|n| n == address) {
+        let among = |list: &[String]| list.iter().position(|n| n == address);
+        if let Some(node) = among(&self.nodes).or_else(|| among(&self.aliases)) {
             return Ok(node);
         }
         if self.nodes.len() >= MAX_NODES || !address.contains(':') {

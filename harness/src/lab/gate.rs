@@ -38,6 +38,18 @@ pub struct Gate {
 struct Shared {
     state: Mutex<State>,
     changed: Condvar,
+    inspector: OnceLock<Inspector>,
+}
+
+/// Sees a frame before it passes. It holds the frame by waiting, and cuts the connection by an error.
+type Inspect = dyn Fn(&[u8]) -> io::Result<()> + Send + Sync;
+
+struct Inspector(Box<Inspect>);
+
+impl std::fmt::Debug for Inspector {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Inspector")
+    }
 }
 
 #[derive(Debug, Default)]
@@ -94,6 +106,11 @@ impl Gate {
         Ok(Self { port: proxy.port(), shared, _proxy: proxy })
     }
 
+    /// Shows all further frames to a function. Only the first call has an effect.
+    pub(crate) fn inspect(&self, inspect: impl Fn(&[u8]) -> io::Result<()> + Send + Sync + 'static) {
+        let _ = self.shared.inspector.set(Inspector(Box::new(inspect)));
+    }
+
     /// Sets the passage for all peers that have no passage of their own.
     pub fn set(&self, passage: Passage) {
         self.shared.change(|state| state.usual = passage);
@@ -136,6 +153,7 @@ fn pass(shared: &Shared, connection: &Connection, frame: Part<'_>) -> io::Result
     if frame.is_inward && connection.peer.get().is_none() {
         let _ = connection.peer.set(decode(frame.bytes).map_err(io::Error::other)?.header.sender);
     }
+    shared.inspector.get().map_or(Ok(()), |inspector| inspector.0(frame.bytes))?;
     // The lock is kept while the frame is written, so that no frame passes once the gate is held.
     let is_held = |state: &mut State| state.passage(connection) == Passage::Held;
     let state = shared.changed.wait_while(shared.state(), is_held);

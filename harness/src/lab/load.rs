@@ -76,6 +76,8 @@ impl Record {
 pub struct Load {
     plan: Plan,
     seeds: Vec<String>,
+    aliases: Vec<String>,
+    pause: Duration,
     epoch: Instant,
 }
 
@@ -83,7 +85,17 @@ impl Load {
     /// Creates a load on the cluster of these nodes (`host:port`). All nodes must be given, because
     /// [`Operation::node`] is a position in this list.
     pub fn new(plan: Plan, seeds: Vec<String>) -> Self {
-        Self { plan: Plan { clients: plan.clients.max(1), ..plan }, seeds, epoch: Instant::now() }
+        let plan = Plan { clients: plan.clients.max(1), ..plan };
+        Self { plan, seeds, aliases: Vec::new(), pause: Duration::ZERO, epoch: Instant::now() }
+    }
+
+    /// Lets each client pause before each request. `aliases` are the addresses that the nodes announce.
+    pub(crate) fn gentle(self, pause: Duration, aliases: Vec<String>) -> Self {
+        Self { aliases, pause, ..self }
+    }
+
+    fn client(&self) -> io::Result<Client> {
+        Client::gentle(&self.seeds, 5 * self.pause, &self.aliases)
     }
 
     /// Returns the start of the history, from which its times are counted.
@@ -125,7 +137,8 @@ impl Load {
                 keys.filter(|k| k % self.plan.clients == number).collect()
             };
             let worker = Worker {
-                client: Client::new(&self.seeds)?,
+                client: self.client()?,
+                pause: self.pause,
                 versions: vec![Some(1); self.plan.keys as usize],
                 own: mine(&mut (0..self.plan.keys)),
                 own_hot: mine(&mut self.plan.hot.iter().copied()),
@@ -146,7 +159,7 @@ impl Load {
         judge: impl Fn(u32, &Value) -> Option<What>,
     ) -> io::Result<Record> {
         let begun = Instant::now();
-        let mut client = Client::new(&self.seeds)?;
+        let mut client = self.client()?;
         let mut record = Record::default();
         let keys: Vec<u32> = (0..self.plan.keys).collect();
         for chunk in keys.chunks(CHUNK) {
@@ -214,6 +227,7 @@ impl Drop for Running {
 /// One client of the load.
 struct Worker {
     client: Client,
+    pause: Duration,
     /// The number of each key's last change, or `None` if the key must not be changed any more.
     versions: Vec<Option<u32>>,
     own: Vec<u32>,
@@ -227,6 +241,7 @@ struct Worker {
 impl Worker {
     fn run(mut self, stop: &AtomicBool, count: &AtomicU64) -> Record {
         while !stop.load(Ordering::Relaxed) && self.record.operations.len() < MAX_RECORD {
+            thread::sleep(self.pause);
             match self.random.below(100) {
                 0..50 => self.read(),
                 50..85 => self.change(true),

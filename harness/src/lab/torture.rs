@@ -8,6 +8,7 @@
 
 mod evidence;
 mod fault;
+pub mod handover;
 mod operator;
 mod repair;
 mod revived;
@@ -260,6 +261,7 @@ impl Round<'_> {
             random: self.random,
             node_timeout_ms: self.node_timeout_ms,
             moving: &moving,
+            trap: None,
         };
         let Struck { takeover, handed_over, emptied, has_stale_source, written, mut violations } =
             striker.strike(fault)?;

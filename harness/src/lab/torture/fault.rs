@@ -11,6 +11,7 @@ use clap::ValueEnum;
 use clap::builder::PossibleValue;
 use slotproof_model::NodeId;
 
+use super::handover::Trap;
 use super::{Strain, finished, with_role};
 use crate::lab::cluster::{Cluster, Node, wait_for};
 use crate::lab::gate::{Gate, Passage};
@@ -113,18 +114,29 @@ pub(super) struct Striker<'a> {
     pub(super) node_timeout_ms: u64,
     /// The positions of the source and of the target, if slots move.
     pub(super) moving: &'a [usize],
+    /// Holds the messages of a hand-over until the fault has been injected.
+    pub(super) trap: Option<&'a Trap>,
 }
 
 impl Striker<'_> {
     /// Injects a fault, and undoes it.
     pub(super) fn strike(&mut self, fault: AnyFault) -> io::Result<Struck> {
-        self.wait(300);
+        if self.trap.is_none() {
+            self.wait(300);
+        }
         let mut struck = Struck::default();
         let fault = match fault {
             AnyFault::Basic(fault) => fault,
             AnyFault::Strain(strain) => return self.strain(strain, &mut struck).map(|()| struck),
         };
         match fault {
+            // The master of a hand-over may also be back before a replica replaces it.
+            Fault::MasterKilled if self.trap.is_some() => {
+                let victim = self.one_of(with_role(self.cluster, true)?);
+                self.cluster.nodes[victim].kill();
+                self.wait(4 * self.node_timeout_ms);
+                self.cluster.nodes[victim].restart()?;
+            }
             Fault::MasterKilled => {
                 let victim = self.one_of(with_role(self.cluster, true)?);
                 struck.takeover = Some(kill_master(self.cluster, victim)?);
@@ -167,7 +179,8 @@ impl Striker<'_> {
 
     /// Waits for a random time.
     pub(super) fn wait(&mut self, most_ms: u64) {
-        thread::park_timeout(Duration::from_millis(100 + self.random.below(most_ms)));
+        self.trap.into_iter().for_each(Trap::release);
+        thread::sleep(Duration::from_millis(100 + self.random.below(most_ms)));
     }
 
     pub(super) fn one_of(&mut self, nodes: Vec<usize>) -> usize {

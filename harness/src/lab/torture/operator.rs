@@ -21,7 +21,7 @@ impl Striker<'_> {
         let ([given], [victim]) = (given.as_slice(), victim.as_slice()) else { return Ok(()) };
         let (given, taker, victim) = (*given, *taker, *victim);
         let master = self.cluster.nodes[taker].id()?;
-        self.cluster.nodes[given].ask(&format!("CLUSTER REPLICATE {master}"))?;
+        insist(&self.cluster.nodes[given], &format!("CLUSTER REPLICATE {master}"))?;
         self.cluster.wait("all nodes know that a master has two replicas", |c| {
             // On a busy machine this master may be replaced meanwhile. Then the new one has both.
             let has_two = |node: &Node| {
@@ -46,7 +46,7 @@ impl Striker<'_> {
     pub(super) fn raise_epochs(&mut self) -> io::Result<()> {
         for _ in 0..=self.random.below(5) {
             let master = self.one_of(with_role(self.cluster, true)?);
-            self.cluster.nodes[master].ask("CLUSTER BUMPEPOCH")?;
+            insist(&self.cluster.nodes[master], "CLUSTER BUMPEPOCH")?;
             thread::park_timeout(Duration::from_millis(self.random.below(50)));
         }
         Ok(())
@@ -58,7 +58,7 @@ impl Striker<'_> {
         let node = self.random.below(self.cluster.nodes.len() as u64) as usize;
         let first = self.random.below(u64::from(slotproof_model::SLOTS) - MAX_DROPPED);
         let last = first + self.random.below(MAX_DROPPED);
-        self.cluster.nodes[node].ask(&format!("CLUSTER DELSLOTSRANGE {first} {last}"))?;
+        insist(&self.cluster.nodes[node], &format!("CLUSTER DELSLOTSRANGE {first} {last}"))?;
         self.wait(self.node_timeout_ms);
         let entry = self.cluster.nodes[0].address();
         wait_for("the slots have owners again", || Ok(fix(self.tool, &entry).is_ok()))
@@ -72,8 +72,13 @@ impl Striker<'_> {
         let leaves = ["cluster".into(), "del-node".into(), entry.clone(), node.id()?];
         wait_for("a replica leaves", || Ok(finished(self.tool, &leaves).is_ok()))?;
         // The other nodes refuse its old name for a minute, so it gets a new one.
-        node.ask("CLUSTER RESET HARD")?;
+        insist(node, "CLUSTER RESET HARD")?;
         let joins = ["cluster".into(), "add-node".into(), node.address(), entry, "--slave".into()];
         wait_for("it joins again", || Ok(finished(self.tool, &joins).is_ok()))
     }
+}
+
+/// Repeats a command until it is accepted. A node refuses some while a hand-over is being decided.
+fn insist(node: &Node, line: &str) -> io::Result<()> {
+    wait_for(line, || node.ask(line).map(|_| true))
 }

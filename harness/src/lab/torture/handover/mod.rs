@@ -1,0 +1,156 @@
+//! Rounds in which every fault strikes a hand-over.
+//!
+//! An operator starts hand-overs while clients write. Proxies hold the messages of a job at a random
+//! step, and the fault begins there. No operator repairs a job afterwards. A move excuses nothing: a
+//! change may be lost only if no replica had confirmed it, and the master that executed it was replaced.
+//!
+//! A *series* is a number of rounds on one new cluster. Its traces are replayed at its end.
+
+mod leftovers;
+mod moves;
+mod round;
+mod trap;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+
+use clap::ValueEnum;
+
+pub use self::moves::Shape;
+use self::round::Round;
+pub use self::trap::Phase;
+pub(super) use self::trap::Trap;
+use super::evidence::with_views;
+use super::{AnyFault, Plan, start};
+use crate::lab::cluster::Cluster;
+use crate::lab::conform::{Coverage, conform};
+use crate::lab::history::Excused;
+use crate::lab::random::Random;
+
+/// The number of rounds of a series. It limits the size of the traces.
+const SERIES_ROUNDS: u64 = 25;
+
+/// What happened in some rounds with hand-overs.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Summary {
+    /// The number of finished rounds, by their fault and the phase in which it began.
+    pub rounds: BTreeMap<(AnyFault, Phase), u64>,
+    /// For each shape of a round, how many of its moves took place, and how many did not.
+    pub moves: BTreeMap<Shape, [u64; 2]>,
+    /// The number of acknowledged writes and deletions.
+    pub changes: usize,
+    /// The number of changes that a replica had confirmed.
+    pub confirmed: usize,
+    /// The number of masters that were replaced without their consent.
+    pub replaced: usize,
+    /// What these masters have lost, because replication is asynchronous.
+    pub excused: Excused,
+    /// The number of steps that were replayed through the model.
+    pub steps: u64,
+    /// The rules that these steps have exercised.
+    pub coverage: Coverage,
+    /// All violations, differences from the model, and reasons why a cluster did not recover.
+    pub violations: Vec<String>,
+}
+
+impl Summary {
+    fn add(&mut self, other: Self) {
+        other.rounds.into_iter().for_each(|(kind, n)| *self.rounds.entry(kind).or_default() += n);
+        for (shape, [moved, stayed]) in other.moves {
+            let sum = self.moves.entry(shape).or_default();
+            *sum = [sum[0] + moved, sum[1] + stayed];
+        }
+        self.changes += other.changes;
+        self.confirmed += other.confirmed;
+        self.replaced += other.replaced;
+        self.excused.add(other.excused);
+        self.steps += other.steps;
+        self.coverage.add(&other.coverage);
+        self.violations.extend(other.violations);
+    }
+}
+
+/// Runs the rounds of `plan` on up to `clusters` clusters at a time, with the faults of `among`, or
+/// with all if it is empty. The series have the seeds from [`Plan::seed`] on, and each one ends with its
+/// first violation. `told` receives a line for each round. `ended` receives the seed of each series, its
+/// result and its nodes, which have ended.
+///
+/// # Errors
+/// When a cluster cannot be started, or `ended` fails.
+pub fn run(
+    tool: &Path,
+    plan: &Plan,
+    among: &[AnyFault],
+    clusters: usize,
+    told: impl Fn(&str) + Sync,
+    ended: impl Fn(u64, &Summary, &Cluster) -> io::Result<()> + Sync,
+) -> io::Result<Summary> {
+    let among = if among.is_empty() { AnyFault::value_variants() } else { among };
+    let (begun, next, all) = (Instant::now(), AtomicU64::new(0), Mutex::new(Summary::default()));
+    let work = || loop {
+        let number = next.fetch_add(1, Ordering::Relaxed);
+        let rounds = plan.rounds.saturating_sub(number.saturating_mul(SERIES_ROUNDS)).min(SERIES_ROUNDS);
+        let time = plan.time.saturating_sub(begun.elapsed());
+        if rounds == 0 || time.is_zero() {
+            return Ok(());
+        }
+        let part = Plan { seed: plan.seed.wrapping_add(number), rounds, time, ..plan.clone() };
+        let (summary, cluster) = series(tool, &part, among, &told)?;
+        ended(part.seed, &summary, &cluster)?;
+        all.lock().unwrap_or_else(std::sync::PoisonError::into_inner).add(summary);
+    };
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..clusters.max(1)).map(|_| scope.spawn(work)).collect();
+        let failed = |_| Err(io::Error::other("a series has panicked"));
+        threads.into_iter().try_for_each(|thread| thread.join().unwrap_or_else(failed))
+    })?;
+    Ok(all.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner))
+}
+
+fn series(
+    tool: &Path,
+    plan: &Plan,
+    among: &[AnyFault],
+    told: &dyn Fn(&str),
+) -> io::Result<(Summary, Cluster)> {
+    let (begun, mut random) = (Instant::now(), Random::new(plan.seed));
+    let mut cluster = start(tool, plan)?;
+    let proxies = trap::Proxies::before(&mut cluster)?;
+    let mut summary = Summary::default();
+    for number in 1..=plan.rounds {
+        if begun.elapsed() >= plan.time || !summary.violations.is_empty() {
+            break;
+        }
+        let fault = among[random.below(among.len() as u64) as usize];
+        // What a round draws depends on its races, so each round has numbers of its own.
+        let random = Random::new(random.bits());
+        let round = Round { tool, proxies: &proxies, random, node_timeout_ms: plan.node_timeout_ms };
+        let (since, mut what) = (Instant::now(), format!("{fault:?}"));
+        let result = round.run(&mut cluster, fault, &mut summary, &mut what);
+        let name = format!("seed {}, round {number} ({what})", plan.seed);
+        summary.violations.extend(result.err().map(|e| with_views(&cluster, number, &e).to_string()));
+        summary.violations.iter_mut().for_each(|text| *text = format!("{name}: {text}"));
+        let (seconds, violations) = (since.elapsed().as_secs_f64(), summary.violations.len());
+        told(&format!("{name}: {seconds:.1} s, {violations} violations"));
+    }
+    for node in &mut cluster.nodes {
+        // After an error a node may be paused or dead.
+        if node.resume().and_then(|()| node.terminate()).is_err() {
+            node.kill();
+        }
+    }
+    let problems = match conform(&cluster.traces()?) {
+        Ok(replayed) => {
+            (summary.steps, summary.coverage) = (replayed.steps, replayed.coverage);
+            replayed.violations
+        }
+        Err(difference) => vec![format!("a trace differs from the model: {difference}")],
+    };
+    summary.violations.extend(problems.iter().map(|text| format!("seed {}: {text}", plan.seed)));
+    Ok((summary, cluster))
+}
