@@ -1,33 +1,14 @@
 //! Executes the stream of an import. It arrives on the connection of a client, which gets no
 //! replies. Its writes are not routed, and reach replicas and files like those of any client.
 
-use slotproof_model::migration::{JobInput, JobName, Message};
-use slotproof_model::{SlotSet, key_slot};
+use slotproof_model::key_slot;
+use slotproof_model::migration::{JobInput, Message};
 
 use super::dispatch::run;
 use super::moves::message_words;
 use super::{Blocked, Flag, Place, Server, Waiting};
 use crate::data::Overdue;
 use crate::resp::{Args, Reply};
-
-/// What the server knows of a client that is the source of an import.
-#[derive(Debug)]
-pub(crate) struct Inflow {
-    job: JobName,
-    slots: SlotSet,
-    /// Whether the stream is between its first message and its last write.
-    pub(crate) takes_data: bool,
-    /// How many requests have run.
-    pub(crate) requests: usize,
-    /// Why a request of the stream was refused.
-    pub(crate) refusal: Option<String>,
-}
-
-impl Inflow {
-    pub(crate) fn new(job: JobName, slots: SlotSet) -> Self {
-        Self { job, slots, takes_data: false, requests: 0, refusal: None }
-    }
-}
 
 impl Server<'_> {
     /// Runs a request of the source of an import. Returns false if it has to wait.

@@ -4,7 +4,10 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::{Blocked, Inflow, Outbox, Transaction};
+use slotproof_model::SlotSet;
+use slotproof_model::migration::JobName;
+
+use super::{Blocked, Outbox, Transaction};
 use crate::io_threads::Stream;
 use crate::replication::Replica;
 use crate::resp::Protocol;
@@ -90,6 +93,25 @@ impl Subscriptions {
     /// Whether there are no subscriptions.
     pub fn is_empty(&self) -> bool {
         self.channels.is_empty() && self.patterns.is_empty() && self.shard.is_empty()
+    }
+}
+
+/// What the server knows of a client that is the source of an import.
+#[derive(Debug)]
+pub(crate) struct Inflow {
+    pub(super) job: JobName,
+    pub(super) slots: SlotSet,
+    /// Whether the stream is between its first message and its last write.
+    pub(crate) takes_data: bool,
+    /// How many requests have run.
+    pub(crate) requests: usize,
+    /// Why a request of the stream was refused.
+    pub(crate) refusal: Option<String>,
+}
+
+impl Inflow {
+    pub(crate) fn new(job: JobName, slots: SlotSet) -> Self {
+        Self { job, slots, takes_data: false, requests: 0, refusal: None }
     }
 }
 

@@ -67,3 +67,22 @@ fn an_import_in_a_file_of_valkey_is_deleted() {
     assert!(node.run("CLUSTER GETSLOTMIGRATIONS").contains(&format!("7-9 {A}-{A}")));
     node.has_in_slot(0);
 }
+
+#[test]
+#[ignore = "needs Valkey 9.1 in SLOTPROOF_VALKEY"]
+fn valkey_cli_reshards_with_a_hand_over() {
+    let (source, target) = pair(Node::start(""), Node::start(""));
+    fill(&source);
+    let server = std::path::PathBuf::from(std::env::var_os("SLOTPROOF_VALKEY").expect("the path of Valkey"));
+    let words = format!(
+        "--cluster reshard 127.0.0.1:{} --cluster-from {} --cluster-to {} --cluster-slots 4000 --cluster-yes \
+         --cluster-use-atomic-slot-migration",
+        source.server.port, source.id, target.id
+    );
+    let output =
+        std::process::Command::new(server.with_file_name("valkey-cli")).args(words.split(' ')).output();
+    let said = String::from_utf8_lossy(&output.expect("valkey-cli runs").stdout).into_owned();
+    assert!(!said.contains("failed"), "{said}");
+    source.succeeds("handover");
+    assert_eq!(target.run("GET {b}stays"), "\"1\"");
+}

@@ -137,7 +137,10 @@ fn list(cluster: &Cluster, call: &mut Call<'_>) {
 }
 
 fn change(cluster: &mut Cluster, call: &mut Call<'_>, words: &[&[u8]]) -> Result<(), CommandError> {
-    let command = JobCommand::parse(words)?.ok_or(CommandError::Unknown)?;
+    // valkey-cli 9.1 sends this keyword with a zero byte, at which Valkey stops comparing.
+    let words: Vec<&[u8]> =
+        words.iter().map(|&it| if it == b"SLOTSRANGE\0" { b"SLOTSRANGE" } else { it }).collect();
+    let command = JobCommand::parse(&words)?.ok_or(CommandError::Unknown)?;
     if let JobCommand::MigrateSlots(exports) = &command
         && call.control.moves.outflows.len() + exports.len() > MOST_EXPORTS
     {
