@@ -69,7 +69,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "node",
         folder: "cluster",
-        order: "settings < recorded < files < admission < bus < timers < migration < show < hook",
+        order: "settings < recorded < files < admission < bus handover < timers < step < migration < show < hook",
         exceptions: &[],
     },
     Layers {
