@@ -9,10 +9,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use slotproof_model::check::limits::MAX_COUNTEREXAMPLE_BYTES;
 use slotproof_model::check::retrace::{Told, follow, read};
-use slotproof_model::check::world::World;
+use slotproof_model::check::world::{Deed, World};
 
 use super::{Servers, Setup, Verdict, live_on, lock, scenario};
 use crate::input::{files_below, read_text};
+
+/// How often a story is tried in which a node suspects another. The node has a short node timeout then, so a
+/// machine that stalls for that long makes it suspect all its peers.
+const ATTEMPTS: usize = 3;
 
 /// A counterexample, and the results of its replays.
 #[derive(Clone, Debug)]
@@ -113,12 +117,19 @@ fn replay_story(told: &Told, setups: &[Servers]) -> io::Result<Row> {
         verdicts: Vec::new(),
         logs: Vec::new(),
     };
+    let states = std::iter::once(&path.start).chain(path.steps.iter().map(|step| &step.state));
+    let mut deeds = states.zip(&path.steps).map(|(from, step)| world.deed(from, &step.action));
+    let attempts = if deeds.any(|deed| matches!(deed, Deed::Suspects { .. })) { ATTEMPTS } else { 1 };
     for setup in setups {
         let mut log = String::new();
-        row.verdicts.push(live_on(&world, told, &path, setup, &mut |line| {
-            log.push_str(line);
-            log.push('\n');
-        }));
+        for attempt in 1..=attempts {
+            let verdict = live_on(&world, told, &path, setup, &mut |line| log += &format!("{line}\n"));
+            if attempt == attempts || !matches!(verdict, Verdict::Differs { .. }) {
+                row.verdicts.push(verdict);
+                break;
+            }
+            log += &format!("\n{verdict}\nThe story needs real time, so it is tried again.\n\n");
+        }
         row.logs.push(log);
     }
     Ok(row)

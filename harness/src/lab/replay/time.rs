@@ -236,7 +236,7 @@ fn votes_later(deeds: &[Deed], node: usize) -> bool {
 /// nodes except the suspected one.
 pub(super) fn suspects(player: &Player<'_>, n: usize, node: usize, peer: usize) -> Result<(), Trouble> {
     let stage = &player.stage;
-    stage.bus.assure(node, unsuspected(player, n, node).into_iter().filter(|other| *other != peer).collect());
+    assure(player, node, unsuspected(player, n, node).into_iter().filter(|other| *other != peer).collect())?;
     // A failure report counts for two node timeouts, and those that the node has must outlast this step.
     let timeout = HASTY + player.reports_since[node].map_or(Duration::ZERO, |since| since.elapsed());
     keeps_election(player, n, node)?;
@@ -309,8 +309,16 @@ pub(super) fn after_promotion(player: &Player<'_>, n: usize) -> io::Result<()> {
 /// Gives a node a short node timeout, so that elections run out soon. Meanwhile it hears from all
 /// other nodes, so that it suspects none.
 fn hurry(player: &Player<'_>, n: usize, node: usize) -> io::Result<()> {
-    player.stage.bus.assure(node, unsuspected(player, n, node));
+    assure(player, node, unsuspected(player, n, node))?;
     player.stage.set(node, NODE_TIMEOUT, ELECTION)
+}
+
+/// Tells a node again and again that these peers run, and waits until it has read the first messages.
+/// These may come on new connections, which a server accepts in one turn of its event loop and reads in the
+/// next. With a short node timeout before that, it would suspect all these peers.
+fn assure(player: &Player<'_>, node: usize, peers: Vec<usize>) -> io::Result<()> {
+    player.stage.bus.assure(node, peers);
+    (0..2).try_for_each(|_| player.stage.text(node, &["CLUSTER", "MYID"]).map(drop))
 }
 
 /// Holds a candidate back that gets a short node timeout for one step. It would give its election up.
