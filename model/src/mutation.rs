@@ -149,7 +149,7 @@ pub enum Mutation {
     SuccessorTakesNoSlots,
     /// A promoted replica of the source does not delete the keys that have moved (L5).
     SuccessorKeepsOldCopy,
-    /// A node takes slots, and with them a new epoch, while it has frozen other slots (S6).
+    /// A node takes slots, and with them a new epoch, while it has frozen other slots (S9).
     TakesSlotsWhileFrozen,
     /// A voter forgets a hand-over as soon as it knows the outcome (S6).
     ForgetsRecordEarly,

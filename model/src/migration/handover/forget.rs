@@ -65,13 +65,7 @@ impl NodeState {
     /// - **Seeded faults**: `ForgetsRecordEarly` (S6)
     fn forget_if_unneeded(&mut self, job: JobName, cx: &StepContext<'_>) {
         let Some(record) = self.record(job).filter(|record| !record.is_open()) else { return };
-        let is_claimed = match record.outcome {
-            Some(Outcome::Moved(epoch)) if record.side.is_some() => {
-                let mut epochs = record.terms.target.iter().map(|id| self.peer(id).map(|it| it.config_epoch));
-                epochs.any(|known| known.is_none_or(|known| known >= epoch))
-            }
-            _ => true,
-        };
+        let is_claimed = record.side.is_none() || self.has_heard_claim(record);
         let is_early = record.outcome.is_some() && mutation!(cx.config, ForgetsRecordEarly);
         if is_early || is_claimed && self.keepers(record).iter().all(|id| record.heard.contains(id)) {
             self.forget_record(job);

@@ -33,10 +33,11 @@ impl NodeState {
         !self.handovers().iter().any(Handover::is_open)
     }
 
-    /// Whether my config epoch must not rise. I may have frozen slots, which I still claim, and the target
-    /// will claim them just above the epoch that I have told it.
+    /// Whether my config epoch must not rise. Other nodes may have the slots of my export as mine, and the
+    /// target claims them just above the epoch that I have told it.
     pub(crate) fn keeps_epoch(&self) -> bool {
-        self.handovers().iter().any(|record| record.is_in_doubt() && record.side == Some(Role::Source))
+        let is_open = |it: &Handover| it.is_in_doubt() || it.is_open() && self.is_master();
+        self.handovers().iter().any(|record| record.side == Some(Role::Source) && is_open(record))
     }
 
     /// Whether this replica has to learn an outcome before it may replace its master. It asks the voters

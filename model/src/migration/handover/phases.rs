@@ -228,17 +228,41 @@ impl NodeState {
                 self.enter(&job, Stage::WaitingToFreeze);
             }
             Stage::Confirming if awaited.is_empty() || mutation!(cx.config, SkipsTargetReplicas) => {
-                let shard = self.record(name).map(|record| record.terms.target.clone()).unwrap_or_default();
-                let epoch = self.max_epoch().next().ok_or_else(|| "There is no greater epoch".to_owned());
-                match self.require_same_shard(&shard).and(epoch) {
-                    Ok(epoch) => {
-                        self.enter(&job, Stage::Deciding);
-                        self.propose(name, Outcome::Moved(epoch), cx);
-                    }
-                    Err(why) => self.fail_job(&job, &why, cx),
+                if let Err(why) = self.propose_move(&job, cx) {
+                    self.fail_job(&job, &why, cx);
                 }
             }
             _ => {}
+        }
+    }
+
+    /// Proposes the move at an epoch above all that the source and I know. A node that is handing over slots
+    /// itself proposes nothing, because it would claim those at its new epoch too. It waits if its name is
+    /// less than that of the source, and else gives up. So a ring of jobs cannot wait for itself.
+    ///
+    /// - **Source**: none, no server has such a rule
+    /// - **Switches**: `hands_over`
+    /// - **Worlds**: `handover-crossing`, `handover-ring`
+    /// - **Seeded faults**: `TakesSlotsWhileFrozen` (S9)
+    fn propose_move(&mut self, job: &Job, cx: &mut StepContext<'_>) -> Result<(), String> {
+        if self.keeps_epoch() && !mutation!(cx.config, TakesSlotsWhileFrozen) {
+            let waits = Some(self.me) < job.peer;
+            return waits
+                .then_some(())
+                .ok_or_else(|| "This node is handing over slots itself. Try again".into());
+        }
+        self.require_same_shard(&self.record(job.name).ok_or(NO_ROOM)?.terms.target)?;
+        let epoch = self.max_epoch().next().ok_or("There is no greater epoch")?;
+        self.enter(job, Stage::Deciding);
+        self.propose(job.name, Outcome::Moved(epoch), cx);
+        Ok(())
+    }
+
+    /// Proposes the moves that have waited for an export of mine.
+    pub(super) fn propose_waiting_moves(&mut self, cx: &mut StepContext<'_>) {
+        let waiting = self.jobs().iter().filter(|job| job.stage == Stage::Confirming);
+        for name in waiting.map(|job| job.name).collect::<Vec<_>>() {
+            self.go_on_if_confirmed(name, cx);
         }
     }
 

@@ -124,6 +124,11 @@ impl Handover {
         self.outcome
     }
 
+    /// The outcome for which this node has voted last, while the hand-over is undecided.
+    pub fn accepted(&self) -> Option<Outcome> {
+        self.accepted.map(|(_, outcome)| outcome)
+    }
+
     /// The shard for which this node acts, or `None` if it only votes.
     pub fn side(&self) -> Option<Role> {
         self.side

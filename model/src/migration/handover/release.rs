@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::record::{Handover, Outcome, Terms};
+use crate::config::NoKeys;
 use crate::effect::{Effect, Stamp};
 use crate::input::{Arrival, Dice, Receipt};
 use crate::migration::{End, JobEffect, JobName, Message, Notice, Refusal, Role, Stage};
@@ -19,7 +20,8 @@ const STAYED: &str =
     "The hand-over was undone. Check CLUSTER GETSLOTMIGRATIONS on the other node for more information.";
 
 impl NodeState {
-    /// Handles the outcome of a hand-over. My job ends with it, but a target takes the slots first.
+    /// Handles the outcome of a hand-over. A job that is undone ends here, and one that moves ends in
+    /// [`Self::apply_handovers`].
     pub(super) fn learn(&mut self, name: JobName, outcome: Outcome, cx: &mut StepContext<'_>) {
         if self.record(name).is_some_and(|record| record.outcome.is_none()) {
             self.note_outcome(name, outcome, cx);
@@ -33,10 +35,6 @@ impl NodeState {
             }
             (Some(Outcome::Stayed), Role::Tracking) if !self.is_master() => {}
             (Some(Outcome::Stayed), _) => self.fail_job(&job, STAYED, cx),
-            (_, Role::Source) if self.record(name).is_some() => {
-                self.emit(JobEffect::Close(name));
-                self.remove_job(&job, End::Success, "");
-            }
             _ => {}
         }
     }
@@ -97,21 +95,30 @@ impl NodeState {
             // The source has given the slot up, so the epochs do not matter.
             self.set_not_claiming(slot, true);
         }
+        // My keys stay until the target has claimed the slots.
+        let cx = &mut StepContext { config: cx.config, keys: &NoKeys, out: cx.out };
         self.claim(heir, epoch, &claimed, Arrival { receipt: &Receipt::default(), dice: Dice::Least }, cx);
     }
 
     /// Lets a master act on the moves that it knows of. In the target's shard it takes the slots, and in the
-    /// source's shard it deletes their keys. A replica does so when it is promoted.
-    ///
-    /// A master takes no slots while it has frozen others: it would claim those at its new epoch too.
+    /// source's shard it deletes their keys, once it has heard the new claim. A replica does so when it is
+    /// promoted.
     ///
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
-    /// - **Worlds**: `handover-target-dies`, `handover-source-dies`, `handover-crossing`
-    /// - **Seeded faults**: `SuccessorTakesNoSlots` (S6m), `SuccessorKeepsOldCopy` (L5),
-    ///   `TakesSlotsWhileFrozen` (S6)
+    /// - **Worlds**: `handover-target-dies`, `handover-source-dies`
+    /// - **Seeded faults**: `SuccessorTakesNoSlots` (S6m), `SuccessorKeepsOldCopy` (L5)
     pub(crate) fn apply_handovers(&mut self, cx: &mut StepContext<'_>) {
-        if self.handovers().is_empty() || !self.is_master() || self.successor().is_some() {
+        if self.handovers().is_empty() {
+            return;
+        }
+        self.end_moved_exports();
+        self.act_on_moves(cx);
+        self.propose_waiting_moves(cx);
+    }
+
+    fn act_on_moves(&mut self, cx: &mut StepContext<'_>) {
+        if !self.is_master() || self.successor().is_some() {
             return;
         }
         for record in self.handovers().iter().filter(|it| it.is_open()).cloned().collect::<Vec<_>>() {
@@ -120,9 +127,11 @@ impl NodeState {
             };
             let (job, is_successor) = (record.terms.job, record.terms.shard(side).first() != Some(&self.me));
             match side {
+                Role::Source if !self.has_heard_claim(&record) => continue,
+                // The target's shard was forgotten, so this may be the only copy.
+                Role::Source if record.terms.target.iter().all(|id| self.peer(id).is_none()) => {}
                 Role::Source if is_successor && mutation!(cx.config, SuccessorKeepsOldCopy) => {}
                 Role::Source => self.drop_moved_keys(&record.terms.slots, cx),
-                _ if self.keeps_epoch() && !mutation!(cx.config, TakesSlotsWhileFrozen) => continue,
                 _ if is_successor && mutation!(cx.config, SuccessorTakesNoSlots) => {
                     record.terms.slots.iter().for_each(|slot| self.del_slot(slot, cx));
                 }
@@ -137,6 +146,25 @@ impl NodeState {
             }
             self.emit(JobEffect::TellReplicas(Notice::Settled { job, outcome }));
         }
+    }
+
+    /// Ends my exports whose slots have moved: when the target has claimed them, or when I am a replica.
+    fn end_moved_exports(&mut self) {
+        let has_moved = |it: &Handover| {
+            matches!(it.outcome, Some(Outcome::Moved(_))) && (!self.is_master() || self.has_heard_claim(it))
+        };
+        let moved = self.exports().filter(|job| self.record(job.name).is_some_and(has_moved));
+        for job in moved.cloned().collect::<Vec<_>>() {
+            self.emit(JobEffect::Close(job.name));
+            self.remove_job(&job, End::Success, "");
+        }
+    }
+
+    /// Whether the target's shard has announced the epoch of the move, or no such claim will come.
+    pub(super) fn has_heard_claim(&self, record: &Handover) -> bool {
+        let Some(Outcome::Moved(epoch)) = record.outcome else { return true };
+        let mut known = record.terms.target.iter().filter_map(|id| self.peer(id)).peekable();
+        known.peek().is_none() || known.any(|peer| peer.config_epoch >= epoch)
     }
 
     /// Takes the slots of a hand-over at its epoch, except those that have moved on since.
@@ -186,7 +214,8 @@ impl NodeState {
     pub(in crate::migration) fn reapply_handovers(&mut self, cx: &mut StepContext<'_>) {
         for record in self.handovers().iter().filter(|it| !it.is_open()).cloned().collect::<Vec<_>>() {
             let (Some(side), Some(outcome)) = (record.side, record.outcome) else { continue };
-            if side == Role::Source && outcome != Outcome::Stayed {
+            let has_target = record.terms.target.iter().any(|id| self.peer(id).is_some());
+            if side == Role::Source && outcome != Outcome::Stayed && has_target {
                 self.drop_moved_keys(&record.terms.slots, cx);
             }
             self.emit(JobEffect::TellReplicas(Notice::Settled { job: record.terms.job, outcome }));
