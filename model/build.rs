@@ -4,7 +4,7 @@ use std::path::Path;
 use std::{env, fs, io};
 
 /// The folders, in the order in which their worlds are listed.
-const FOLDERS: [&str; 6] = ["gossip", "failure", "migration", "atomic", "failover", "shard"];
+const FOLDERS: [&str; 7] = ["gossip", "failure", "migration", "atomic", "handover", "failover", "shard"];
 
 fn main() -> io::Result<()> {
     let mut list = String::from("&[\n");

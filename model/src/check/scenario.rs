@@ -379,6 +379,14 @@ pub struct Options {
     /// How many writes and deletions the clients may do in one run, all together, if a script starts an
     /// atomic migration. Each is an entry of the streams, so their number needs a bound. The default is 1.
     pub migration_writes: u8,
+    /// Whether nodes may forget the records of hand-overs at any moment that the protocol allows. Otherwise
+    /// they do so one after the other, when no message is under way and no heartbeat has news.
+    pub early_tidy: bool,
+    /// Whether the calls of a hand-over arrive in one fixed order of the nodes that can be reached, and so do
+    /// routine heartbeats, which also wait for the jobs. Faults still strike at each step, and streams,
+    /// votes and broadcasts keep all their orders. This leaves races out, and makes a world with five nodes
+    /// small. Only with an atomic migration.
+    pub one_order: bool,
 }
 
 impl Default for Options {
@@ -416,6 +424,8 @@ impl Default for Options {
             require_full_coverage: true,
             replica_validity_factor: 10,
             migration_writes: 1,
+            early_tidy: false,
+            one_order: false,
         }
     }
 }

@@ -35,6 +35,13 @@ impl Scenario {
         self.has_jobs() && (0..self.nodes.len()).any(|node| self.imports_slots(node))
     }
 
+    /// Returns whether some node has the hand-over, and the world uses it.
+    pub(super) fn has_handovers(&self) -> bool {
+        let hands_over =
+            |node: &super::NodeSpec| self.rules_of(node.rules.as_deref()).is_ok_and(|it| it.hands_over);
+        self.has_jobs() && self.nodes.iter().any(hands_over)
+    }
+
     fn imports_slots(&self, node: usize) -> bool {
         self.rules_of(self.nodes[node].rules.as_deref()).is_ok_and(|rules| rules.imports_slots)
     }
@@ -159,6 +166,11 @@ impl Scenario {
             all.push(format!(
                 "more writes of clients than {now}; add `--sweep migration_writes={now}..{next}` to try another one"
             ));
+        }
+        if self.has_jobs() && self.options.one_order {
+            all.push(
+                "other orders of calls and routine heartbeats; add `--sweep one_order=true,false`".into(),
+            );
         }
         if self.has_redis_jobs() && self.nodes.iter().any(|node| node.replica_of.is_some()) {
             all.push(

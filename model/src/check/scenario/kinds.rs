@@ -210,6 +210,7 @@ kinds! {
 
     /// Pauses of an atomic migration whose time ends although the hand-over goes on. The fault strikes the
     /// source. Without it, the time ends only when no message is under way and no heartbeat has news.
+    /// In the hand-over of the hardened rules it strikes any node that waits for the outcome.
     expired_pauses: ExpiredPause = of_nodes("pause out of time", "pauses out of time")
         .wants(Scenario::has_jobs, "an atomic migration")
         .not_tried(Scenario::has_jobs, "a pause of the source that ends before a late message arrives");
@@ -219,6 +220,12 @@ kinds! {
     stalled_handoffs: StalledHandoff = of_nodes("hand-over stalled", "hand-overs stalled")
         .wants(Scenario::has_jobs, "an atomic migration")
         .not_tried(Scenario::has_redis_jobs, "a source that stalls at the beginning of its pause");
+
+    /// Calls of a hand-over that are held up, one at a time. Such a call arrives at any later moment or
+    /// never, whatever has become of its sender. The fault strikes the sender.
+    late_calls: LateCall = of_nodes("late call", "late calls")
+        .wants(Scenario::has_jobs, "an atomic migration")
+        .not_tried(Scenario::has_handovers, "a call of a hand-over that arrives after its sender has gone on");
 }
 
 /// Returns whether a replica reads a stream that can break.

@@ -364,6 +364,7 @@ impl Contents {
         let mut step = Stepping {
             node: &mut after,
             config,
+            configs: &self.configs,
             keys: &keys,
             effects: &mut effects,
             job_effects: &mut job_effects,

@@ -55,7 +55,10 @@ impl World {
                 self.contents.facts(s.nodes[it].state).replica_of.is_none()
                     || self.traffic(s).feeds[it].is_some()
             };
-            let is_ready = |&it: &u8| has_data(it.into()) && self.open_both(s, node, it.into());
+            let gives_copies = |it: usize| self.contents.facts(s.nodes[it].state).state.gives_full_copies();
+            let is_ready = |&it: &u8| {
+                has_data(it.into()) && gives_copies(it.into()) && self.open_both(s, node, it.into())
+            };
             let Some(master) = self.source_of_data(s, node).filter(is_ready) else {
                 return self.catches_up_without_feed(s, node, steps);
             };

@@ -7,6 +7,7 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::FaultKind;
+use crate::check::world::events::calls::Given;
 use crate::check::world::events::feeds::FeedStep;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::{In, Outcome, position_of};
@@ -47,11 +48,16 @@ pub(crate) enum JobStep {
         replica: u8,
         step: FeedStep,
     },
+    /// A node gets a call of a hand-over, or another input about its records.
+    Gets(Given),
+    IsHeldUp(Given),
+    ArrivesLate(Given),
 }
 
 impl World {
     /// Finds the steps of all connections and of the timers of jobs.
     pub(crate) fn job_moves(&self, s: &Rest, steps: &mut Events<'_>) {
+        self.call_moves(s, steps);
         for (n, connection) in (0..).zip(&self.traffic(s).connections) {
             for end in 0..2 {
                 if self.can_read(s, connection, end) {
@@ -125,6 +131,7 @@ impl World {
             }
         }
         self.feed_faults(s, steps);
+        self.call_faults(s, steps);
     }
 
     /// Returns whether a node can read from a connection of a job, or notice its end.
@@ -253,7 +260,10 @@ impl World {
                 (here.state == EndState::Open)
                     .then_some((here.node, ForJobs::Input(JobInput::ConnectionLost(job))))?
             }
-            JobStep::Breaks { .. } => return None,
+            JobStep::Breaks { .. } | JobStep::IsHeldUp(_) => return None,
+            JobStep::Gets(given) | JobStep::ArrivesLate(given) => {
+                return Some((given.node.into(), In::Job(given.input())));
+            }
             JobStep::PauseEnds { node, job } => timer(node, job, JobTimer::Pause),
             JobStep::Retries { node, job } => timer(node, job, JobTimer::Retry),
             JobStep::Feed { replica, step } => {

@@ -104,7 +104,7 @@ impl World {
         steps.link = HeartbeatLink::new(l);
         if self.scenario.options.queues.is_some() {
             self.send_header(s, l, steps);
-        } else if s.runs(target(l)) {
+        } else if s.runs(target(l)) && self.is_next_heartbeat(s, l) {
             self.heartbeat(s, l, steps);
         }
         steps.link = HeartbeatLink::NONE;

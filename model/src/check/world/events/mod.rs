@@ -3,6 +3,7 @@
 
 pub(super) mod absence;
 pub(super) mod addresses;
+pub(super) mod calls;
 pub(super) mod clients;
 pub(super) mod faults;
 pub(super) mod feeds;

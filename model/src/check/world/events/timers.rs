@@ -80,7 +80,7 @@ impl World {
     }
 
     /// Returns whether a PING or a PONG (`reply`) of one node can reach another, and would change it.
-    fn has_news_for(&self, s: &Rest, from: usize, to: usize, reply: bool) -> bool {
+    pub(crate) fn has_news_for(&self, s: &Rest, from: usize, to: usize, reply: bool) -> bool {
         let changes = || {
             let header = self.contents.facts(s.nodes[from].state).header;
             let beats = self.contents.beats(s.actor(to), header, reply, from);

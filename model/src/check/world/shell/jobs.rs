@@ -1,9 +1,10 @@
 //! The part of a node's shell that gives inputs to its jobs. The node never has to wait for itself:
 //! a snapshot, a drained buffer and the end of a turn are part of the step that causes them.
 
+use crate::check::world::node_id;
 use crate::config::{Config, Keyspace};
 use crate::effect::Effects;
-use crate::migration::{JobEffect, JobInput, JobName, JobTimer, Message, Notice};
+use crate::migration::{JobEffect, JobInput, JobName, JobTimer, Message, Notice, Wait};
 use crate::state::NodeState;
 
 /// What the jobs of a node handle in one step of a world.
@@ -18,6 +19,8 @@ pub(crate) enum ForJobs {
 pub(super) struct Stepping<'a> {
     pub(super) node: &'a mut NodeState,
     pub(super) config: &'a Config,
+    /// The configurations of all nodes of the world.
+    pub(super) configs: &'a [Config],
     pub(super) keys: &'a dyn Keyspace,
     pub(super) effects: &'a mut Effects,
     pub(super) job_effects: &'a mut Vec<JobEffect>,
@@ -47,6 +50,10 @@ impl Stepping<'_> {
     /// Lets all jobs go on that wait for the node itself, and collects the effects of the last step.
     pub(super) fn finish(&mut self) {
         self.job_effects.append(&mut self.node.take_job_effects());
+        if let Some(job) = self.node.jobs().iter().find(|job| job.waits_for() == Some(Wait::Voters)) {
+            let able = (0..self.configs.len()).filter(|&node| self.configs[node].rules.hands_over);
+            self.give(JobInput::Voters { job: job.name, able: able.map(node_id).collect() });
+        }
         if self.node.jobs().iter().any(|job| job.waits_for().is_some()) {
             self.node.proceed_promptly(self.config, self.keys, self.effects);
             self.job_effects.append(&mut self.node.take_job_effects());

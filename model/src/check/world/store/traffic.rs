@@ -4,6 +4,7 @@
 use crate::check::explore::Interner;
 use crate::check::scenario::MAX_NODES;
 use crate::check::world::World;
+use crate::check::world::events::calls::Given;
 use crate::check::world::state::{Label, Rest};
 use crate::migration::{JobName, Message, Notice};
 use crate::types::slot::SlotSet;
@@ -23,6 +24,8 @@ pub(crate) struct Traffic {
     pub(crate) writes_left: u8,
     /// The nodes that have crashed because an assertion about a job has failed, as bits.
     pub(crate) aborted: u8,
+    /// The call of a hand-over that is held up. It may arrive at any moment, or never.
+    pub(crate) late_call: Option<Given>,
 }
 
 /// A connection that a job has opened.

@@ -5,11 +5,12 @@ use crate::check::properties::Copy;
 use crate::check::scenario::ScriptStep;
 use crate::check::world::events::feeds::FeedStep;
 use crate::check::world::events::jobs::JobStep;
+use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::store::traffic::{EndState, Entry, Item};
 use crate::check::world::verdict::judge::copy;
 use crate::check::world::{Deed, Move, Step, World, node_id};
-use crate::migration::{Job, JobCommand, JobEffect, JobName, Message, Notice};
+use crate::migration::{Job, JobCommand, JobEffect, JobInput, JobName, Message, Notice};
 use crate::types::slot::SlotSet;
 
 /// What happens in a step of an atomic migration, or of a replication stream in a world with one.
@@ -37,6 +38,10 @@ pub enum JobDeed {
     Syncs { replica: usize, master: usize },
     /// The connection of a replica to its master breaks, and the unread entries are lost.
     LinkLost { replica: usize, master: usize },
+    /// A node gets a call of a hand-over, or a time limit of a record ends. A late call was held up before.
+    Gets { node: usize, input: JobInput, is_late: bool },
+    /// A call of a hand-over is held up on its way to a node.
+    IsHeldUp { node: usize, input: JobInput },
 }
 
 /// What travels on the connection of a job.
@@ -159,6 +164,15 @@ impl World {
                 let connection = &traffic.connections[n(connection)];
                 let (source, target) = self.source_and_target(connection);
                 JobDeed::Breaks { source, target, job: connection.job }
+            }
+            JobStep::Gets(given) | JobStep::ArrivesLate(given) | JobStep::IsHeldUp(given) => {
+                let ForJobs::Input(input) = self.contents.job_inputs.get(given.input()).clone() else {
+                    return None;
+                };
+                match step {
+                    JobStep::IsHeldUp(_) => JobDeed::IsHeldUp { node: n(given.node), input },
+                    _ => JobDeed::Gets { node: n(given.node), input, is_late: step != JobStep::Gets(given) },
+                }
             }
             JobStep::PauseEnds { node, job } => JobDeed::PauseEnds { node: n(node), job: named(node, job) },
             JobStep::Retries { node, job } => JobDeed::Retries { node: n(node), job: named(node, job) },

@@ -47,6 +47,8 @@ impl World {
             JobDeed::LinkLost { replica, master } => {
                 format!("the replication connection of {} to {} breaks", n(replica), n(master))
             }
+            JobDeed::Gets { node, input, is_late } => self.tell_given(node, &input, is_late),
+            JobDeed::IsHeldUp { node, input } => self.tell_held_up(node, &input),
             JobDeed::Command { text, .. } => text,
         }
     }
@@ -171,6 +173,7 @@ impl World {
         if self.shape.jobs && is_cut_off && s.nodes[node].life == Life::Up {
             add(String::new(), "without a replication stream".into());
         }
+        all.extend(self.record_facts(s, node));
         all
     }
 

@@ -5,6 +5,7 @@ mod data;
 pub(super) mod data_deeds;
 pub(super) mod deeds;
 pub(super) mod facts;
+mod handover;
 pub(super) mod job_deeds;
 mod jobs;
 pub(super) mod print;

@@ -34,7 +34,7 @@ impl World {
 
     /// The part of L5 that is about jobs. If exactly one running node claims a slot, no running node
     /// has a job for it. No replica keeps a key that its master lacks, and no master keeps a key of a
-    /// slot that it neither owns nor imports. No job has crashed its node.
+    /// slot that it neither owns nor imports. No job has crashed its node, and no record of a hand-over is left.
     pub(crate) fn left_by_jobs(&self, s: &Rest) -> Violation {
         if let Some(node) = (0..self.shape.nodes as u8).find(|node| self.traffic(s).aborted >> node & 1 == 1)
         {
@@ -58,6 +58,14 @@ impl World {
             let open = jobs.find_map(|job| Some((job.slots.iter().find(is_settled)?, job.stage.name())));
             if let Some((slot, stage)) = open {
                 return Some(format!("{name} still has a job for slot {slot}, in the state `{stage}`"));
+            }
+            // A record that is not open stays for a dead node, until that node is forgotten.
+            let is_left =
+                |it: &&crate::migration::Handover| it.is_open() || running().count() == self.shape.nodes;
+            if let Some(slot) =
+                state.handovers().iter().filter(is_left).find_map(|it| it.terms().slots.iter().next())
+            {
+                return Some(format!("{name} still has the record of a hand-over of slot {slot}"));
             }
             self.scenario.keys.iter().zip(&s.keys).find_map(|(spec, key)| {
                 let slot = Slot::new(spec.slot);

@@ -1,0 +1,228 @@
+//! The steps of hand-overs that need no connection of a job: calls, time limits, and the end of records.
+//!
+//! Calls are not queued. A node derives its requests from its state and repeats them, so one step
+//! delivers a *current* request, and another one the answer to a request that has arrived. A lost call
+//! needs no step. A call can outlive the state that it came from only with the budget `late_calls`.
+
+use crate::check::explore::StepKind;
+use crate::check::scenario::FaultKind;
+use crate::check::world::events::jobs::JobStep;
+use crate::check::world::events::links::{is_reply, source, target};
+use crate::check::world::shell::jobs::ForJobs;
+use crate::check::world::shell::{In, Outcome, position_of};
+use crate::check::world::state::Rest;
+use crate::check::world::store::edit::{Next, Only};
+use crate::check::world::store::successors::Events;
+use crate::check::world::{Move, World, node_id};
+use crate::migration::{Call, Handover, JobEffect, JobInput};
+
+/// An input for a node: its position, and the number of the input in three bytes, which keep a step small.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Given {
+    pub(crate) node: u8,
+    input: [u8; 3],
+}
+
+impl Given {
+    pub(crate) fn input(self) -> u32 {
+        let [a, b, c] = self.input;
+        u32::from_le_bytes([a, b, c, 0])
+    }
+}
+
+/// The inputs that would change a node now.
+#[derive(Default)]
+struct Due {
+    /// Calls that are repeated until they arrive.
+    repeated: Vec<Given>,
+    /// Outcomes that are sent once, so nothing may rely on them.
+    once: Vec<Given>,
+    /// Steps that only lead to the end of a record.
+    tidying: Vec<Given>,
+}
+
+impl World {
+    /// Finds the steps of calls, and the time limits that end without a fault.
+    pub(crate) fn call_moves(&self, s: &Rest, steps: &mut Events<'_>) {
+        if let Some(late) = self.traffic(s).late_call.filter(|late| s.runs(late.node.into())) {
+            let mut next = s.next();
+            self.change_traffic(&mut next, |traffic| traffic.late_call = None);
+            self.take_job_step(next, JobStep::ArrivesLate(late), StepKind::Neither, steps);
+        }
+        if (0..self.shape.nodes).all(|node| self.records(s, node).is_empty()) {
+            return;
+        }
+        let mut due = self.due_calls(s);
+        if self.scenario.options.one_order {
+            due.repeated.truncate(1);
+            due.once.truncate(usize::from(due.repeated.is_empty()));
+        }
+        let mut give =
+            |next: Next, given: Given, kind| self.take_job_step(next, JobStep::Gets(given), kind, steps);
+        due.repeated.iter().for_each(|given| give(s.next(), *given, StepKind::Fair));
+        due.once.iter().for_each(|given| give(s.next(), *given, StepKind::Neither));
+        let is_early = self.scenario.options.early_tidy;
+        due.tidying.iter().filter(|_| is_early).for_each(|given| give(s.next(), *given, StepKind::Fair));
+        if !due.repeated.is_empty() || self.jobs_are_busy(s) || self.feeds_are_busy(s) {
+            return;
+        }
+        // A ballot without a majority cannot end, and two leaders would outbid each other for ever.
+        for given in self
+            .overdue(s, |node, record| self.is_in_job(s, node, record) || self.has_majority(s, node, record))
+        {
+            give(s.next(), given, StepKind::Fair);
+        }
+        if let Some(first) = due.tidying.first().filter(|_| !is_early && !self.heartbeats_have_news(s)) {
+            let mut next = s.next();
+            next.only(Only::Silence);
+            give(next, *first, StepKind::Fair);
+        }
+    }
+
+    /// Finds the time limits that end early, and the calls that are held up.
+    pub(crate) fn call_faults(&self, s: &Rest, steps: &mut Events<'_>) {
+        for given in self.overdue(s, |_, _| true) {
+            for next in self.spend_on_node(s, FaultKind::ExpiredPause, given.node.into()) {
+                self.take_job_step(next, JobStep::Gets(given), StepKind::Fault, steps);
+            }
+        }
+        let is_free = self.traffic(s).late_call.is_none();
+        for from in (0..self.shape.nodes).filter(|&node| is_free && s.runs(node)) {
+            if self.spend_on_node(s, FaultKind::LateCall, from).next().is_none() {
+                continue;
+            }
+            for given in self.calls_of(s, from) {
+                for mut next in self.spend_on_node(s, FaultKind::LateCall, from) {
+                    self.change_traffic(&mut next, |traffic| traffic.late_call = Some(given));
+                    steps.add(Move::Job(JobStep::IsHeldUp(given)), StepKind::Fault, &mut next);
+                }
+            }
+        }
+    }
+
+    /// Returns whether a routine heartbeat may arrive on a link: see the option `one_order`.
+    pub(crate) fn is_next_heartbeat(&self, s: &Rest, link: u8) -> bool {
+        let has_news = |&l: &u8| self.has_news_for(s, source(l), target(l), is_reply(l));
+        !(self.scenario.options.one_order && self.shape.jobs)
+            || s.nodes[target(link)].suspectable_after_pause != 0
+            || has_news(&link)
+                && self.links_in_use(s).find(has_news) == Some(link)
+                && !self.jobs_are_busy(s)
+                && !self.feeds_are_busy(s)
+                && self.due_calls(s).repeated.is_empty()
+    }
+
+    pub(crate) fn records(&self, s: &Rest, node: usize) -> &[Handover] {
+        self.contents.facts(s.nodes[node].state).state.handovers()
+    }
+
+    /// Returns the calls that a node may send now: its requests, and its answers to those of other nodes.
+    fn calls_of(&self, s: &Rest, from: usize) -> Vec<Given> {
+        let mut all: Vec<Given> = self.requests(s, from).map(|(given, _)| given).collect();
+        for asker in (0..self.shape.nodes).filter(|&node| s.runs(node)) {
+            let asked = self.requests(s, asker).filter(|(given, _)| usize::from(given.node) == from);
+            for (request, _) in asked.filter(|(request, _)| !self.is_news(s, *request)) {
+                all.extend(self.sent_after(s, request).map(|(answer, _)| answer));
+            }
+        }
+        all
+    }
+
+    fn due_calls(&self, s: &Rest) -> Due {
+        let mut due = Due::default();
+        for from in (0..self.shape.nodes).filter(|&node| s.runs(node) && !self.records(s, node).is_empty()) {
+            due.tidying
+                .extend(Some(self.given(from, JobInput::Tidy)).filter(|given| self.is_news(s, *given)));
+            for (request, _) in self.requests(s, from) {
+                if self.is_news(s, request) {
+                    due.repeated.push(request);
+                    continue;
+                }
+                for (answer, call) in
+                    self.sent_after(s, request).filter(|(answer, _)| self.is_news(s, *answer))
+                {
+                    let list =
+                        if matches!(call, Call::Settled(_)) { &mut due.tidying } else { &mut due.repeated };
+                    list.push(answer);
+                }
+            }
+            // Only a leader tells all voters. Here any node that knows the outcome may.
+            for record in self.records(s, from) {
+                let Some(outcome) = record.outcome() else { continue };
+                let call = Call::Decided { job: record.terms().job, outcome };
+                let voters = record.terms().voters().filter_map(|id| self.call_to(s, from, &id, &call));
+                due.once.extend(voters.filter(|given| self.is_news(s, *given)));
+            }
+        }
+        due
+    }
+
+    /// Returns the requests of a node that can arrive now.
+    fn requests<'a>(&'a self, s: &'a Rest, from: usize) -> impl Iterator<Item = (Given, &'a Call)> {
+        let inputs = [JobInput::Repeat, JobInput::Tidy].into_iter();
+        inputs.flat_map(move |input| self.sent_after(s, self.given(from, input)))
+    }
+
+    /// Returns the calls that a node sends when it gets an input, as far as they can arrive now.
+    fn sent_after<'a>(&'a self, s: &'a Rest, given: Given) -> impl Iterator<Item = (Given, &'a Call)> {
+        self.outcome_of(s, given).jobs.iter().filter_map(move |effect| match effect {
+            JobEffect::Call { to, call } => Some((self.call_to(s, given.node.into(), to, call)?, call)),
+            _ => None,
+        })
+    }
+
+    fn call_to(&self, s: &Rest, from: usize, to: &crate::NodeId, call: &Call) -> Option<Given> {
+        let to = position_of(to).map(usize::from).filter(|&to| to != from && self.reaches(s, from, to))?;
+        Some(self.given(to, JobInput::Called { from: node_id(from), call: call.clone() }))
+    }
+
+    /// Returns the time limits of the chosen records whose end would change their nodes.
+    fn overdue(&self, s: &Rest, is_chosen: impl Fn(usize, &Handover) -> bool) -> Vec<Given> {
+        let mut all = Vec::new();
+        for node in (0..self.shape.nodes).filter(|&node| s.runs(node)) {
+            let open =
+                self.records(s, node).iter().filter(|it| it.outcome().is_none() && is_chosen(node, it));
+            all.extend(open.map(|record| self.given(node, JobInput::Overdue(record.terms().job))));
+        }
+        all.retain(|given| self.is_news(s, *given));
+        all
+    }
+
+    /// Returns whether the time limit of a record ends a job, and begins no ballot.
+    fn is_in_job(&self, s: &Rest, node: usize, record: &Handover) -> bool {
+        let effects = &self.outcome_of(s, self.given(node, JobInput::Overdue(record.terms().job))).jobs;
+        effects.iter().any(|effect| matches!(effect, JobEffect::Ended { .. }))
+    }
+
+    fn has_majority(&self, s: &Rest, node: usize, record: &Handover) -> bool {
+        let voters = record.terms().voters().filter_map(|id| position_of(&id));
+        voters.filter(|&voter| self.reaches(s, node, voter.into())).count() >= record.terms().majority()
+    }
+
+    fn reaches(&self, s: &Rest, from: usize, to: usize) -> bool {
+        to == from || to < self.shape.nodes && s.runs(to) && self.open_both(s, from, to)
+    }
+
+    /// Returns whether a running replica can execute an entry of its stream.
+    fn feeds_are_busy(&self, s: &Rest) -> bool {
+        self.traffic(s).feeds.iter().enumerate().any(|(node, feed)| {
+            feed.as_ref().is_some_and(|it| {
+                !it.unread.is_empty() && s.runs(node) && self.open_both(s, node, it.master.into())
+            })
+        })
+    }
+
+    fn is_news(&self, s: &Rest, given: Given) -> bool {
+        self.outcome_of(s, given).to != s.nodes[usize::from(given.node)].state
+    }
+
+    fn outcome_of(&self, s: &Rest, given: Given) -> &Outcome {
+        self.contents.step(s.actor(given.node.into()), In::Job(given.input()))
+    }
+
+    fn given(&self, node: usize, input: JobInput) -> Given {
+        let [a, b, c, rest] = self.contents.job_inputs.id(ForJobs::Input(input)).to_le_bytes();
+        assert_eq!(rest, 0, "a world has fewer than 16 million different inputs of jobs");
+        Given { node: node as u8, input: [a, b, c] }
+    }
+}

@@ -1,0 +1,74 @@
+//! Describes the calls and the records of hand-overs in words.
+
+use super::facts::{Fact, Topic};
+use super::jobs::{slots, tell_outcome};
+use crate::check::world::World;
+use crate::check::world::state::Rest;
+use crate::migration::{Call, JobInput, MAX_VOTERS};
+
+impl World {
+    /// Describes that a node gets an input of a hand-over.
+    pub(super) fn tell_given(&self, node: usize, input: &JobInput, is_late: bool) -> String {
+        let name = self.name(node as u8);
+        match input {
+            JobInput::Called { from, call } => {
+                let late = if is_late { "the late call " } else { "" };
+                format!("{name} hears {late}{} from {}", tell_call(call), self.named(from))
+            }
+            JobInput::Overdue(job) => format!("at {name}, the outcome of the hand-over {job:?} is overdue"),
+            _ => format!("{name} forgets the records that no node needs"),
+        }
+    }
+
+    /// Describes that a call is held up on its way to a node.
+    pub(super) fn tell_held_up(&self, node: usize, input: &JobInput) -> String {
+        let JobInput::Called { from, call } = input else { return "?".into() };
+        format!("{} from {} to {} is held up", tell_call(call), self.named(from), self.name(node as u8))
+    }
+
+    /// Returns a fact for each record of a node.
+    pub(super) fn record_facts(&self, s: &Rest, node: usize) -> impl Iterator<Item = Fact> {
+        self.records(s, node).iter().map(|record| {
+            let value = match (record.outcome(), record.accepted()) {
+                (Some(outcome), _) if record.is_open() => {
+                    format!("decided ({}), not applied", tell_outcome(outcome))
+                }
+                (Some(outcome), _) => format!("decided ({})", tell_outcome(outcome)),
+                (None, Some(outcome)) => format!("undecided, has voted ({})", tell_outcome(outcome)),
+                (None, None) => "undecided".into(),
+            };
+            Fact {
+                topic: Topic::Condition,
+                name: format!("record of {}", slots(&record.terms().slots)),
+                value,
+            }
+        })
+    }
+}
+
+fn tell_call(call: &Call) -> String {
+    // A ballot is shown as its round and the position of its leader among the voters.
+    let number = |ballot: &u64| match (ballot / MAX_VOTERS as u64, ballot % MAX_VOTERS as u64) {
+        (0, _) => "ballot 0".to_owned(),
+        (round, leader) => format!("ballot {round}.{leader}"),
+    };
+    let words = match call {
+        Call::Confirm(_) => "CONFIRM".into(),
+        Call::Confirmed(_) => "CONFIRMED".into(),
+        Call::Prepare { ballot, .. } => format!("PREPARE ({})", number(ballot)),
+        Call::Promise { ballot, accepted: None, .. } => format!("PROMISE ({})", number(ballot)),
+        Call::Promise { ballot, accepted: Some((_, outcome)), .. } => {
+            format!("PROMISE ({}, has voted: {})", number(ballot), tell_outcome(*outcome))
+        }
+        Call::Accept { ballot, outcome, .. } => {
+            format!("ACCEPT ({}: {})", number(ballot), tell_outcome(*outcome))
+        }
+        Call::Accepted { ballot, .. } => format!("ACCEPTED ({})", number(ballot)),
+        Call::Refused { ballot, .. } => format!("REFUSED ({})", number(ballot)),
+        Call::Decided { outcome, .. } => format!("DECIDED ({})", tell_outcome(*outcome)),
+        Call::Inquire { outcome: None, .. } => "INQUIRE".into(),
+        Call::Inquire { outcome: Some(outcome), .. } => format!("INQUIRE ({})", tell_outcome(*outcome)),
+        Call::Settled(_) => "SETTLED".into(),
+    };
+    format!("{words} of {:?}", call.job())
+}
