@@ -13,7 +13,7 @@ use slotproof::lab::client::Client;
 use slotproof::lab::cluster::{Cluster, Node, Process, Program, signal};
 use slotproof::lab::tools::{Output, run};
 
-use crate::support::{LIMIT, done, redis_8, refused, says, slotproof, tool, valkey};
+use crate::support::{LIMIT, done, redis_8, refused, says, tool, valkey, with_rules_of_redis};
 
 /// The risks that each cluster of a test has.
 const RISKS: &str =
@@ -326,7 +326,7 @@ fn the_move_goes_on_with_the_replica_of_a_master_that_ends() -> io::Result<()> {
 
 #[test]
 fn an_atomic_migration_is_refused_where_it_is_not_possible() -> io::Result<()> {
-    let cluster = Cluster::start(3, &slotproof(), &[], false)?;
+    let cluster = Cluster::start(3, &with_rules_of_redis(), &[], false)?;
     cluster.form(3)?;
     let (from, to) = (cluster.nodes[0].address(), cluster.nodes[1].address());
     let it = Move { cluster, is_valkey: false, keys: 0, from, to };

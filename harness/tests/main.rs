@@ -10,6 +10,7 @@ mod cluster;
 mod conform;
 mod failover;
 mod foreign_input;
+mod handover;
 mod hardened;
 mod installed;
 mod limits;

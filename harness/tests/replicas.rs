@@ -76,7 +76,8 @@ fn wait_for_announced_replicas(cluster: &Cluster) -> io::Result<()> {
 fn move_slots(cluster: &Cluster, slots: u16) -> io::Result<()> {
     let [from, to] = [cluster.nodes[0].id()?, cluster.nodes[1].id()?];
     let (any, slots) = (cluster.nodes[2].address(), slots.to_string());
-    done(&["reshard", &any, "--from", &from, "--to", &to, "--slots", &slots, "--yes", "--accept-crashes"])?;
+    let words = ["reshard", &any, "--from", &from, "--to", &to, "--slots", &slots];
+    done(&[&words[..], &["--yes", "--accept-crashes", "--migration", "key-by-key"]].concat())?;
     Ok(())
 }
 

@@ -159,7 +159,10 @@ fn a_key_with_two_values_does_not_hold_up_the_other_slots_of_its_group() -> io::
     let (entry, from, to) = (other.address(), source.id()?, target.id()?);
     // A plan would refuse the move, because the target has the key before.
     let words = ["reshard", &entry, "--from", &from, "--to", &to, "--slots", "3", "--yes", "--no-plan"];
-    let out = refused(&words, "moving slot 1: 1 of 1 keys are at both nodes with different values");
+    let out = refused(
+        &[&words[..], &["--migration", "key-by-key"]].concat(),
+        "moving slot 1: 1 of 1 keys are at both nodes with different values",
+    );
     assert!(out.stderr.contains("2 of 3 slots are moved"), "{}", out.text());
     assert_eq!(values(source, &keys[1..2])?[&keys[1]].as_deref(), Some("v"), "nothing was replaced");
     for key in [&keys[0], &keys[2]] {
@@ -275,7 +278,7 @@ fn ctrl_c_ends_a_wait_for_a_replica() -> io::Result<()> {
     })?;
     let words = ["cluster", "reshard", &entry, "--from", &from, "--to", &to, "--slots", "5000"];
     let mut command = Command::new(tool());
-    command.args(words).args(["--yes", "--no-plan"]).stdin(Stdio::null());
+    command.args(words).args(["--yes", "--no-plan", "--migration", "key-by-key"]).stdin(Stdio::null());
     let mut child = Process(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?);
     let mut lines = BufReader::new(child.0.stdout.take().expect("piped")).lines().map_while(Result::ok);
     assert!(lines.any(|line| line.starts_with("Moving slot")), "a slot is done");

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use slotproof::lab::bench::{Contestant, Plan, Report, chart, compare, number};
+use slotproof::lab::bench::{Contestant, Plan, Report, atomic, chart, compare, number};
 
 use super::out;
 
@@ -16,6 +16,10 @@ pub(crate) struct Bench {
     /// `redis-server,valkey-server`.
     #[arg(long, value_delimiter = ',', value_name = "PROGRAMS")]
     against: Vec<String>,
+    /// Measure only the atomic migration: the hand-over of this server, and the migrations of Valkey 9 and
+    /// Redis 8.4 or later. One job moves --keys keys in --slots slots (at most 5000), while two clients write.
+    #[arg(long, conflicts_with_all = ["requests", "svg"])]
+    atomic: bool,
     /// Number of rounds; the table shows medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
     rounds: u32,
@@ -52,6 +56,16 @@ fn all(args: &Bench) -> io::Result<()> {
     for program in &args.against {
         contestants.push(Contestant::compatible(program)?);
     }
+    if args.atomic {
+        let plan = atomic::Plan::new(args.rounds, args.keys, args.slots);
+        let report = atomic::compare(contestants, &plan, |text| out::passing(text))?;
+        out::passed();
+        match args.json {
+            true => out::line(serde_json::to_string_pretty(&report)?),
+            false => table_of_jobs(&report),
+        }
+        return Ok(());
+    }
     let plan = Plan {
         rounds: args.rounds,
         requests: args.requests,
@@ -71,6 +85,22 @@ fn all(args: &Bench) -> io::Result<()> {
             .map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", path.display()))),
         None => Ok(()),
     }
+}
+
+/// Prints the medians of the atomic migrations.
+fn table_of_jobs(report: &atomic::Report) {
+    let row = |name: &str, cell: &dyn Fn(&atomic::Measured) -> String| {
+        let cells: String = report.contestants.iter().map(|it| format!(" {:>14}", cell(it))).collect();
+        out::line(format_args!("{name:<50}{cells}"));
+    };
+    row(&format!("{} keys in {} slots", report.keys, report.slots), &|it| it.contestant.name.clone());
+    row("version", &|it| it.contestant.version.clone());
+    row("protocol", &|it| it.protocol.into());
+    row("keys a second", &|it| format!("{:.0}", it.median.keys_per_second));
+    row("longest extra wait, other slots (ms)", &|it| format!("{:.1}", it.median.other_slots_wait_ms));
+    row("longest extra wait, moving slots (ms)", &|it| format!("{:.1}", it.median.moving_slots_wait_ms));
+    row("growth of the source (% of what moves)", &|it| format!("{:.1}", it.median.source_memory_percent));
+    row("growth of the target beyond the keys (%)", &|it| format!("{:.1}", it.median.target_memory_percent));
 }
 
 /// Prints the medians. Each other server also gets a factor, which says how many times as good this

@@ -60,9 +60,9 @@ impl From<&Moves> for MoveOptions {
 // How slots move, and what is explored before. (A doc comment would replace the text of the commands.)
 #[derive(Args, Debug)]
 struct Planning {
-    /// How slots move: atomic (the migration of Valkey 9 or Redis 8.4), key-by-key, or auto. With auto
-    /// they move atomically if all their nodes can, unless the plan prefers key by key. --timeout,
-    /// --pipeline and --replace choose key-by-key.
+    /// How slots move: atomic, key-by-key, or auto. Atomic is the hand-over of Slotproof, or the migration
+    /// of Valkey 9 or Redis 8.4. With auto, slots move by hand-over if all their nodes have it, and
+    /// otherwise in the way that the plan prefers. --timeout, --pipeline and --replace choose key-by-key.
     #[arg(long, value_name = "WAY", default_value_t = Strategy::Auto)]
     migration: Strategy,
     /// Cancel a job of an atomic migration that makes no progress for this time.
@@ -156,6 +156,10 @@ enum Command {
         /// Number of slots to move.
         #[arg(long, alias = "cluster-slots", value_name = "N")]
         slots: Option<usize>,
+        /// The slots to move, in place of --from and --slots: 0-99,200. Those that the target owns already
+        /// are left out, so the same command finishes an interrupted run.
+        #[arg(long, value_name = "RANGES", requires = "to", conflicts_with_all = ["from", "slots"], value_parser = slot_ranges)]
+        ranges: Option<SlotList>,
         #[command(flatten)]
         plan: Planning,
         #[command(flatten)]
@@ -264,7 +268,10 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
             [entry @ .., node] => manager::del_node(console, &entry.join(":"), node, &access),
             [] => Ok(()),
         },
-        Command::Reshard { at, from, to, slots, plan, moves } => {
+        Command::Reshard { at, to: Some(to), ranges: Some(SlotList(slots)), plan, moves, .. } => {
+            operate::move_slots(console, &at.address(), &access, (slots, to), &plan.options(moves))
+        }
+        Command::Reshard { at, from, to, slots, plan, moves, .. } => {
             let wanted = Reshard { from: from.clone(), to: to.clone(), slots: *slots };
             let how = plan.options(moves);
             operate::reshard_with(console, &at.address(), &access, &wanted, &how)
@@ -343,6 +350,15 @@ impl Shares {
             simulate: false,
         }
     }
+}
+
+/// The slots of `--ranges`.
+#[derive(Clone, Debug)]
+struct SlotList(Vec<u16>);
+
+fn slot_ranges(text: &str) -> Result<SlotList, String> {
+    let slots = slotproof::admin::reshard::ranges(text);
+    slots.map(SlotList).ok_or_else(|| "ranges of slots from 0 to 16383 are wanted, such as 0-99,200".into())
 }
 
 /// Reads `ID=WEIGHT`.

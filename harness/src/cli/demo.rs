@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::Args;
-use slotproof::lab::demo::{DemoReport, Plan, run as run_cluster};
+use slotproof::admin::planner::Strategy;
+use slotproof::lab::demo::{DemoReport, Plan, run_with};
 use slotproof::report::check::limits::Limits;
 use slotproof::report::check::{News, check};
 use slotproof_model::check::scenario::Scenario;
@@ -37,6 +38,9 @@ pub(crate) struct Demo {
     /// Number of clients that send requests while the slots move.
     #[arg(long, default_value_t = 4)]
     clients: u32,
+    /// How the slots move: atomic (by hand-over), or key-by-key.
+    #[arg(long, value_name = "WAY", default_value_t = Strategy::Atomic)]
+    migration: Strategy,
     /// Seed of the random requests.
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -75,7 +79,7 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
     let plan =
         Plan { keys: args.keys, slots: args.slots.max(3), clients: args.clients.max(1), seed: args.seed };
     let tool = std::env::current_exe()?;
-    let report = run_cluster(&tool, plan, |text| out::line(format_args!("   {text}")))?;
+    let report = run_with(&tool, plan, args.migration, |text| out::line(format_args!("   {text}")))?;
     out::line(format_args!(
         "   {} slots with {} keys moved in {:.1} s, while clients sent {:.0} requests/s",
         report.slots_at_target, report.keys_moved, report.reshard_seconds, report.load_rate

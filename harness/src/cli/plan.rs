@@ -61,8 +61,8 @@ pub(crate) struct Plan {
     /// commands.
     #[arg(long, value_name = "TOOL", default_value = "slotproof", global = true)]
     by: Tool,
-    /// The way in which slots move: atomic, key-by-key, or auto. With auto both ways are compared, and the
-    /// verdict is about the one that the tool would take.
+    /// The way in which slots move: atomic, key-by-key, or auto. With auto the verdict is about the way
+    /// that the tool would take: the hand-over between Slotproof nodes, and otherwise the safer of both.
     #[arg(long, value_name = "WAY", default_value = "auto", global = true)]
     migration: Strategy,
     /// Time limit for all searches together, for example 45s.

@@ -1,6 +1,8 @@
 //! Runs a real cluster with replicas, and moves slots under load. Meanwhile the operator and a
 //! master are killed, and later all nodes at once. At the end every key is read.
 
+mod handover;
+
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -8,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::key_slot;
 
+use crate::admin::planner::Strategy;
 use crate::admin::reshard::ranges;
 use crate::lab::client::RedirectCounts;
 use crate::lab::cluster::{Cluster, Node, Process, Program, wait_for};
@@ -21,6 +24,8 @@ const VALUE_BYTES: usize = 64;
 /// The number of masters that share the slots. One more master is empty. The replicas follow in the
 /// order of their masters.
 const MASTERS: usize = 3;
+/// The position of the master that is killed.
+const VICTIM: usize = MASTERS / 2;
 /// This is long enough that nodes on a busy machine do not count as failed.
 const NODE_TIMEOUT_MS: &str = "3000";
 /// On average, a client waits for a replica after one of this number of changes.
@@ -46,8 +51,8 @@ pub struct DemoReport {
     pub cluster: Cluster,
     /// The seconds in which the slots moved. The time without a master is not included.
     pub reshard_seconds: f64,
-    /// The number of keys that moved. Keys of open slots that had moved when the operator was killed
-    /// are not counted.
+    /// The number of keys that moved. Key by key, those of open slots that had moved when the operator
+    /// was killed are not counted.
     pub keys_moved: usize,
     /// Operations per second while the slots moved.
     pub load_rate: f64,
@@ -69,12 +74,25 @@ impl DemoReport {
     }
 }
 
-/// Runs the demo. `tool` is the program `slotproof`, which runs the nodes and the operator. `told`
+/// Runs the demo with slots that move key by key. `tool` is the program `slotproof`, which runs the nodes and the operator. `told`
 /// receives a line for each event.
 ///
 /// # Errors
 /// When a node does not start, the cluster does not heal, or a client is refused.
-pub fn run(tool: &Path, plan: Plan, mut told: impl FnMut(&str)) -> io::Result<DemoReport> {
+pub fn run(tool: &Path, plan: Plan, told: impl FnMut(&str)) -> io::Result<DemoReport> {
+    run_with(tool, plan, Strategy::KeyByKey, told)
+}
+
+/// Like [`run`]. The slots move by hand-over, unless `way` is [`Strategy::KeyByKey`].
+///
+/// # Errors
+/// As [`run`].
+pub fn run_with(
+    tool: &Path,
+    plan: Plan,
+    way: Strategy,
+    mut told: impl FnMut(&str),
+) -> io::Result<DemoReport> {
     let mut cluster = start(tool)?;
     told("started 8 nodes: 3 masters share the slots, the fourth is empty, and each has a replica");
     let nodes: Vec<String> = cluster.nodes.iter().map(Node::address).collect();
@@ -90,21 +108,12 @@ pub fn run(tool: &Path, plan: Plan, mut told: impl FnMut(&str)) -> io::Result<De
 
     let (begun, before) = (Instant::now(), running.operations());
     let operator = Operator { tool, entry: &nodes[0], to: &target, slots: &slots };
-    // Then slots of the second master are moving, the one that is killed.
-    let (done, mut keys_moved) = operator.run_until_killed(usize::from(plan.slots) / MASTERS)?;
-    told(&format!("killed the operator after {done} slots, and the master whose slots were moving"));
-    let gap = kill_master(&mut cluster, MASTERS / 2)?.took;
-    told(&format!(
-        "its replica took over: writes to its slots waited {:.1} s, with a node timeout of 3 s",
-        gap.as_secs_f64()
-    ));
-    wait_busy(&running)?;
-    let resumed = operator.run_to_the_end()?;
-    keys_moved += resumed.keys;
+    let (keys_moved, gap) = match way {
+        Strategy::KeyByKey => key_by_key(&mut cluster, &operator, &running, plan.slots, &mut told)?,
+        _ => handover::reshard(&mut cluster, &operator, &mut told)?,
+    };
     let reshard_seconds = (begun.elapsed() - gap).as_secs_f64();
     let load_rate = (running.operations() - before) as f64 / begun.elapsed().as_secs_f64();
-    let Finished { finished, moved, .. } = resumed;
-    told(&format!("started the operator again: it finished {finished} open slot(s) and moved {moved} more"));
     wait_busy(&running)?;
 
     let mut record = running.finish()?;
@@ -130,6 +139,33 @@ pub fn run(tool: &Path, plan: Plan, mut told: impl FnMut(&str)) -> io::Result<De
         verdict,
         slots_at_target,
     })
+}
+
+/// Moves this number of slots key by key. Returns the keys that moved, and the time without a master.
+fn key_by_key(
+    cluster: &mut Cluster,
+    operator: &Operator<'_>,
+    running: &Running,
+    slots: u16,
+    told: &mut dyn FnMut(&str),
+) -> io::Result<(usize, Duration)> {
+    // Then slots of the second master are moving, the one that is killed.
+    let (done, keys_before) = operator.run_until_killed(usize::from(slots) / MASTERS)?;
+    told(&format!("killed the operator after {done} slots, and the master whose slots were moving"));
+    let gap = kill_master(cluster, VICTIM)?.took;
+    told(&replaced(gap));
+    wait_busy(running)?;
+    let Finished { finished, moved, keys } = operator.run_to_the_end()?;
+    told(&format!("started the operator again: it finished {finished} open slot(s) and moved {moved} more"));
+    Ok((keys_before + keys, gap))
+}
+
+/// Describes a failover that took this time.
+fn replaced(gap: Duration) -> String {
+    format!(
+        "its replica took over: writes to its slots waited {:.1} s, with a node timeout of 3 s",
+        gap.as_secs_f64()
+    )
 }
 
 /// Starts the nodes, and waits until all replicas have the data of their masters.
@@ -188,7 +224,7 @@ fn share(n: u16) -> String {
     format!("0-{},5461-{},10923-{}", third - 1, 5461 + third - 1, 10923 + rest - 1)
 }
 
-/// An operator: the process `slotproof reshard`, with its arguments.
+/// An operator: the process that moves the slots, with its arguments.
 struct Operator<'a> {
     tool: &'a Path,
     entry: &'a str,

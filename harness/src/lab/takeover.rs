@@ -25,6 +25,15 @@ pub struct Takeover {
 /// # Errors
 /// When the node or all others have no slots, or no replica takes over.
 pub fn kill_master(cluster: &mut Cluster, victim: usize) -> io::Result<Takeover> {
+    kill_master_when(cluster, victim, |_| Ok(()))
+}
+
+/// Like [`kill_master`]. The master is killed as soon as `cue` returns.
+pub(crate) fn kill_master_when(
+    cluster: &mut Cluster,
+    victim: usize,
+    cue: impl FnOnce(&Cluster) -> io::Result<()>,
+) -> io::Result<Takeover> {
     let others = || cluster.nodes.iter().enumerate().filter(|(n, _)| *n != victim).map(|(_, node)| node);
     let seeds: Vec<String> = others().map(Node::address).collect();
     let key = probe(&cluster.nodes[victim])?;
@@ -32,6 +41,7 @@ pub fn kill_master(cluster: &mut Cluster, victim: usize) -> io::Result<Takeover>
     let elsewhere = elsewhere.ok_or_else(|| io::Error::other("no other master owns slots"))?;
     let (mut client, bystander) = (Client::new(&seeds)?, Client::new(&seeds)?);
     let is_over = AtomicBool::new(false);
+    cue(cluster)?;
     std::thread::scope(|scope| {
         let gap = scope.spawn(|| longest_gap(bystander, &elsewhere, &is_over));
         cluster.nodes[victim].kill();

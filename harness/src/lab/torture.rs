@@ -338,6 +338,7 @@ impl Way {
         command.args(["cluster", "reshard", &self.entry, "--from", &self.source, "--to", &self.target]);
         // A plan would take the time in which the fault is to strike.
         command.args(["--slots", &SLOTS_MOVED.to_string(), "--yes", "--no-plan"]);
+        command.args(["--migration", "key-by-key"]);
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         Ok(Process(child))
     }

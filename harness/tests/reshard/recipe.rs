@@ -120,7 +120,7 @@ fn a_reshard_follows_its_plan(program: &Program) -> io::Result<()> {
     let (from, to, worlds) = (source.id()?, target.id()?, tempfile::tempdir()?);
     // One slot moves alone, and three move as a group.
     for slots in ["1", "3"] {
-        let change = ["--from", &from, "--to", &to, "--slots", slots];
+        let change = ["--from", &from, "--to", &to, "--slots", slots, "--migration", "key-by-key"];
         let dir = worlds.path().to_string_lossy();
         let options = ["--crashes", "0", "--max-time", PLAN_LIMIT, "--worlds", &dir];
         let words = [&["plan", &recorded.entry, "reshard"], &change[..], &options].concat();

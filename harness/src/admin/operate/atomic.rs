@@ -2,15 +2,16 @@
 //! the other.
 //!
 //! A job has succeeded when all nodes that answer name the target as the owner (`owners.rs`). A failed
-//! job is started again only if a master has ended or was replaced meanwhile.
+//! job is started again if a master has ended or was replaced meanwhile. A hand-over is also repeated
+//! after other failures, because its nodes undo it whenever one of them is slow.
 
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use slotproof_model::recipe::{Atomic, Epochs};
 use slotproof_model::{NodeId, SlotSet};
 
-use super::owners::{Place, Transfer};
+use super::owners::{Place, Transfer, node_timeout};
 use super::watch::{Cause, Watch};
 use crate::admin::manager::info::Info;
 use crate::admin::manager::jobs::{self, Job, MAX_ATTEMPTS, Phase, called, shown};
@@ -19,8 +20,10 @@ use crate::admin::manager::{AGREEMENT, Console, Progress, Survey, counted, faile
 use crate::admin::reshard::Move;
 use crate::admin::resp::Value;
 
-/// The greatest number of jobs for the same slots, if a master is replaced during each of them.
+/// The greatest number of jobs for the same slots.
 const MAX_JOBS: usize = 5;
+/// The pause before a hand-over is repeated for the first time. It doubles each time.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
 /// How long the target may take to learn the epoch of the source.
 const EPOCH_LIMIT: Duration = Duration::from_secs(15);
 
@@ -74,6 +77,11 @@ impl<'a> Migration<'a> {
         let _ = self.count(&mut watch);
         match self.until_settled(&mut watch, &transfer)? {
             Place::Target(owner) => self.succeeded(&watch, owner),
+            Place::Source { .. } if watch.atomic == Atomic::HandOver && !self.console.stopped() => {
+                let (job, said) = (watch.named(self.survey), watch.said(self.survey));
+                self.console.say(format_args!("[WARNING] The nodes have undone {job}. {said}"));
+                Ok(())
+            }
             Place::Source { from, .. } => Err(self.failure(&watch, from)),
         }
     }
@@ -98,6 +106,19 @@ impl<'a> Migration<'a> {
             let is_disturbed = watch.was_silent || place != Place::Source { from, to };
             match (place, started) {
                 (Place::Target(owner), _) => return self.succeeded(&watch, owner),
+                (_, started) if is_repeated(&watch) && jobs < MAX_JOBS && !self.console.stopped() => {
+                    let job = watch.named(self.survey);
+                    let why = match started {
+                        Err(e) if watch.id.is_none() => format!("It was not possible to start {job}: {e}"),
+                        _ => format!("The nodes have undone {job}. {}", watch.said(self.survey)),
+                    };
+                    self.console.say(format_args!("[WARNING] {why}\nThe slots have not moved, so a new job follows."));
+                    place = self.until_ready(transfer, FIRST_PAUSE * (1 << (jobs - 1)))?;
+                    // A master that has started again may have learned the decision only now.
+                    if let Place::Target(owner) = place {
+                        return self.succeeded(&watch, owner);
+                    }
+                }
                 _ if is_disturbed && jobs < MAX_JOBS && !self.console.stopped() => self.console.say(format_args!(
                     "[WARNING] A master has ended or was replaced during {}. The slots have not moved, so a new job follows.",
                     watch.named(self.survey)
@@ -113,6 +134,30 @@ impl<'a> Migration<'a> {
         Ok(())
     }
 
+    /// Waits for `pause`, and then until all replicas of both shards answer, so that a hand-over can be
+    /// repeated. Returns where the slots are then.
+    ///
+    /// # Errors
+    /// When a replica does not answer within the node timeout.
+    fn until_ready(&mut self, transfer: &Transfer, pause: Duration) -> io::Result<Place> {
+        let until = Instant::now() + node_timeout(self.survey);
+        let mut pause = pause;
+        loop {
+            std::thread::park_timeout(std::mem::replace(&mut pause, FIRST_PAUSE));
+            let place = transfer.settle(self.console, self.survey, false)?;
+            let Place::Source { from, to } = place else { return Ok(place) };
+            match jobs::missing_replica(self.survey, [from, to]) {
+                None => return Ok(place),
+                Some(_) if self.console.stopped() => return Ok(place),
+                Some(why) if Instant::now() >= until => {
+                    let (owner, slots) = (self.survey.called(&from), shown(&transfer.slots));
+                    return Err(failed(format!("{owner} still owns the {slots}, because {why}")));
+                }
+                Some(_) => {}
+            }
+        }
+    }
+
     fn start(&mut self, watch: &mut Watch, target_was_empty: bool) -> io::Result<()> {
         let (atomic, asked) = (watch.atomic, watch.atomic.asks(watch.from, watch.to));
         for at in [watch.from, watch.to] {
@@ -125,7 +170,7 @@ impl<'a> Migration<'a> {
             }
             watch.older.extend(records.into_iter().map(|r| r.id));
         }
-        if atomic == Atomic::Valkey || !target_was_empty {
+        if atomic != Atomic::Redis || !target_was_empty {
             self.target_is_empty(watch)?;
         }
         self.count(watch)?;
@@ -151,7 +196,7 @@ impl<'a> Migration<'a> {
     }
 
     /// Checks that the target has no old keys of the slots. A Valkey target or its replica would end
-    /// with a failed assertion, and a Redis target would delete the keys.
+    /// with a failed assertion, a Redis target would delete the keys, and a Slotproof target would refuse.
     fn target_is_empty(&mut self, watch: &Watch) -> io::Result<()> {
         let mut holder = String::new();
         // The deletions of an earlier job may still be under way.
@@ -173,6 +218,7 @@ impl<'a> Migration<'a> {
             Atomic::Redis => {
                 "hides keys of slots that it does not own, and the job would delete those of its slots"
             }
+            Atomic::HandOver => "holds old keys of these slots",
             _ => "holds old keys of these slots, and would crash when the job begins",
         };
         Err(failed(format!(
@@ -248,14 +294,16 @@ impl<'a> Migration<'a> {
         }
         let slots = shown(&watch.slots);
         let ended = watch.export.as_ref().map(|export| export.phase);
-        if matches!(ended, Some(Phase::Failed | Phase::Cancelled)) {
+        // The voters of a hand-over have decided, whatever has become of its two jobs.
+        let may_lose = watch.atomic != Atomic::HandOver;
+        if may_lose && matches!(ended, Some(Phase::Failed | Phase::Cancelled)) {
             return Err(failed(format!(
                 "{to} owns the {slots}, but {from} has ended the job before it heard of that. Writes that it has accepted \
                  in between are lost (slotproof explain H03). {}",
                 watch.said(self.survey)
             )));
         }
-        if owner != watch.to || watch.was_silent && ended != Some(Phase::Done) {
+        if may_lose && (owner != watch.to || watch.was_silent && ended != Some(Phase::Done)) {
             self.console.say(format_args!(
                 "[WARNING] A master has ended or was replaced while it handed over or took the slots. This can lose keys \
                  (slotproof explain H01 H02 H03). The slots had {} before, and have {} at {to}.",
@@ -297,6 +345,15 @@ impl<'a> Migration<'a> {
             watch.said(self.survey)
         ))
     }
+}
+
+/// Whether a job that has not moved its slots is a hand-over that may succeed next time. That does not hold
+/// if the tool or an operator has cancelled it, or if the target has no room.
+fn is_repeated(watch: &Watch) -> bool {
+    let is_final = |r: &jobs::Record| r.phase == Phase::Cancelled || r.reason.contains("memory");
+    watch.atomic == Atomic::HandOver
+        && watch.cause.is_none()
+        && !watch.export.iter().chain(&watch.import).any(is_final)
 }
 
 /// Whether the target has said that it has taken the slots.

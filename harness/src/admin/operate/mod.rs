@@ -15,5 +15,5 @@ mod strategy;
 mod watch;
 
 pub use fix::{Fix, FixOptions, fix, fix_with};
-pub use moves::{rebalance, rebalance_with, reshard, reshard_with};
+pub use moves::{move_slots, rebalance, rebalance_with, reshard, reshard_with};
 pub use strategy::MigrationOptions;

@@ -12,6 +12,7 @@ use super::atomic::Migration;
 use super::{MigrationOptions, found_jobs};
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
 use crate::admin::manager::health::report;
+use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
     Console, Health, Member, MoveOptions, OpenSlot, Progress, Rebalance, Reshard, Survey, accepted, counted,
     failed, jobs, ranges_text, set_of, wait_for_agreement,
@@ -73,7 +74,49 @@ pub fn reshard_with(
     if plan.len() < slots {
         console.say(format_args!("[WARNING] The source nodes have {} slots only.", plan.len()));
     }
-    let choice = chosen(console, &mut survey, &plan, options)?;
+    propose(console, &mut survey, options, &plan)
+}
+
+/// `reshard --ranges`: moves these slots to the master `to`, from whichever masters own them. Slots that
+/// it owns already are left out, so the same call finishes the work of an interrupted one.
+///
+/// # Errors
+/// As [`reshard_with`].
+pub fn move_slots(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    (slots, to): (&[u16], &str),
+    options: &MigrationOptions,
+) -> io::Result<()> {
+    if let Some(slot) = slots.iter().find(|slot| **slot >= SLOTS) {
+        return Err(failed(format!("there is no slot {slot}: the last one is {}", SLOTS - 1)));
+    }
+    let mut survey = in_order(console, entry, access, options, "resharding")?;
+    let (to, slots) = (target(console, &survey, Some(to))?, set_of(slots.iter().copied()));
+    let mut plan = Vec::new();
+    for source in survey.masters().filter(|m| m.id != to) {
+        let given = source.slots.iter().filter(|slot| slots.contains(*slot));
+        plan.extend(given.map(|slot| Move { slot: slot.into(), from: source.id, to }));
+    }
+    plan.sort_by_key(|it| it.slot);
+    let (name, count) = (survey.called(&to), counted(plan.len(), "slot"));
+    if plan.is_empty() {
+        console.say(format_args!("[OK] {name} owns the {} already.", jobs::shown(&slots)));
+        return Ok(());
+    }
+    console.say(format_args!("\nReady to move {count} to {name}."));
+    propose(console, &mut survey, options, &plan)
+}
+
+/// Plans the moves of a reshard, asks the operator, and makes them. All have one target.
+fn propose(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    options: &MigrationOptions,
+    plan: &[Move],
+) -> io::Result<()> {
+    let choice = chosen(console, survey, plan, options)?;
     if !accepted(
         console,
         options.moves.yes,
@@ -81,7 +124,15 @@ pub fn reshard_with(
     )? {
         return Err(failed("the plan was not accepted: nothing was done"));
     }
-    make(console, &mut survey, options, &plan, choice)
+    if let (Some(_), [first, ..]) = (choice.atomic, plan) {
+        let ranges = ranges_text(&set_of(plan.iter().map(|it| it.slot))).replace(['[', ']'], "");
+        console.say(format_args!(
+            "If this run is interrupted, finish it with: slotproof cluster reshard {} --to {} --ranges {ranges}",
+            quote(&survey.entry),
+            first.to
+        ));
+    }
+    make(console, survey, options, plan, choice)
 }
 
 /// `rebalance`: moves slots so that each master has its share.

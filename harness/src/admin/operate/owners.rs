@@ -153,7 +153,8 @@ fn survey_again(survey: &Survey) -> io::Result<Survey> {
     })
 }
 
-fn node_timeout(survey: &mut Survey) -> Duration {
+/// Returns the node timeout of the cluster.
+pub(super) fn node_timeout(survey: &mut Survey) -> Duration {
     let told = survey.members.first_mut().and_then(|m| m.peer.directive("cluster-node-timeout").ok()?);
     told.and_then(|ms| ms.parse::<u32>().ok())
         .map_or(USUAL_NODE_TIMEOUT, |ms| Duration::from_millis(ms.into()))

@@ -34,6 +34,7 @@ pub(super) enum Cause {
 
 /// One job, and what was seen of it.
 pub(super) struct Watch {
+    /// It becomes the hand-over when a node says that the job is one.
     pub(super) atomic: Atomic,
     pub(super) from: NodeId,
     pub(super) to: NodeId,
@@ -100,6 +101,9 @@ impl Watch {
             None => !self.older.contains(&r.id) && r.slots() == self.slots,
         })?;
         self.id = Some(record.id.clone());
+        if record.atomic == Atomic::HandOver {
+            self.atomic = Atomic::HandOver;
+        }
         let kept = if record.is_import { &mut self.import } else { &mut self.export };
         let is_own_cancel = self.cause.is_some() && record.phase == Phase::Cancelled;
         if !(is_own_cancel && kept.as_ref().is_some_and(|kept| !kept.reason.is_empty())) {

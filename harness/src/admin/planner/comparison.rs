@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 
 use serde::Serialize;
+use slotproof_model::recipe::Atomic;
 
 use super::answer::if_fault;
 use super::report::Report;
@@ -18,6 +19,8 @@ const MAX_NAMED: usize = 4;
 pub struct Comparison {
     /// The way that the rest of the report is about. It is never [`Strategy::Auto`].
     pub planned: Strategy,
+    /// The atomic migration of the planned way: `handover`, `valkey` or `redis`. `None` for key by key.
+    pub protocol: Option<&'static str>,
     /// Which way is safer.
     pub safer: Safer,
     /// Why that is so, as a sentence without its full stop.
@@ -159,7 +162,11 @@ impl Comparison {
             Safer::Unknown => "It is not known which way is safer on this cluster",
             Safer::NotCompared => "The other way was not explored",
         };
-        let way = if self.planned == Strategy::Atomic { "by atomic migration" } else { "key by key" };
+        let way = match self.protocol {
+            None => "key by key",
+            Some(name) if name == Atomic::HandOver.name() => "by hand-over",
+            Some(_) => "by atomic migration",
+        };
         lines.push(format!("In this plan the slots move {way}. {result}: {}.", self.reason));
         for other in self.ways.iter().filter(|it| it.way != self.planned && !it.losses.is_empty()) {
             lines.push(format!("What the other way can do (--migration {} shows the steps):", other.way));

@@ -62,6 +62,8 @@ pub(super) struct Draft<'a> {
     pub(super) unbinds_slots: bool,
     /// The rules for all nodes. `None` leaves each node its own rules.
     pub(super) rules: Option<&'static str>,
+    /// Whether it has a hand-over. Its calls and the routine heartbeats then arrive in one order.
+    pub(super) is_handover: bool,
 }
 
 /// The name of the question whether a key is lost. A property only says that clients do not find
@@ -115,6 +117,7 @@ impl<'a> Draft<'a> {
             goal: None,
             unbinds_slots: false,
             rules: None,
+            is_handover: false,
         }
     }
 
@@ -253,6 +256,9 @@ impl<'a> Draft<'a> {
         }
         let _ = writeln!(text, "[options]\nepoch_capacity = {}", self.cast.epoch_capacity());
         self.options.iter().for_each(|line| text += &format!("{line}\n"));
+        if self.is_handover && !self.script.is_empty() {
+            text += "one_order = true\n";
+        }
         text += "[expect]\n";
         self.properties.iter().for_each(|name| text += &format!("{name} = \"holds\"\n"));
         text

@@ -19,6 +19,7 @@ mod guard;
 mod members;
 mod moves;
 mod preflight;
+mod promise;
 mod remedy;
 mod repair;
 mod report;

@@ -12,7 +12,7 @@ use super::preflight::ByWay;
 use super::report::{Notes, Report};
 use super::snapshot::Facts;
 use super::strategy::{Strategy, Tool};
-use super::{Limits, Part, Way, doubts, preflight, slots, study, unforwarded};
+use super::{Limits, Part, Way, doubts, preflight, promise, slots, study, unforwarded};
 use crate::admin::manager::{Survey, jobs};
 use crate::admin::reshard::{Checked, Move};
 
@@ -69,7 +69,7 @@ impl<'a> Moves<'a> {
     pub(super) fn without_plan(self, survey: &mut Survey) -> io::Result<Option<Atomic>> {
         let Ok(atomic) = self.atomic else { return Ok(None) };
         let is_used = self.wanted == Strategy::Atomic
-            || unforwarded::check(survey, self.moves, atomic)?.losses.is_empty();
+            || unforwarded::check(survey, &self.cluster, self.moves, atomic)?.losses.is_empty();
         Ok(is_used.then_some(atomic))
     }
 
@@ -86,7 +86,8 @@ impl<'a> Moves<'a> {
         self.notes.obstacles.extend(preflight::keys_at_targets(survey, self.moves)?);
         let mut by_way = ByWay::default();
         if let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (&self.atomic, self.wanted) {
-            by_way.atomic = unforwarded::check(survey, self.moves, *atomic)?;
+            by_way.atomic = unforwarded::check(survey, &self.cluster, self.moves, *atomic)?;
+            promise::check(survey, &self.cluster, self.moves, limits.faults, &mut by_way.atomic)?;
         }
         let checked =
             preflight::check(survey, &self.cluster, facts, self.moves, &mut self.notes, &mut by_way)?;
@@ -108,6 +109,10 @@ impl<'a> Moves<'a> {
             (Ok(_), Some(way), _) => {
                 Some((atomic.filter(|_| way == Strategy::Atomic), format!("--migration {way} was given")))
             }
+            (Ok(Atomic::HandOver), None, _) if fixed.is_none() => Some((
+                atomic,
+                "these nodes have the hand-over, and --migration key-by-key plans the other way".into(),
+            )),
             (Ok(_), None, Some(why)) => {
                 Some((atomic, format!("key by key it would be refused, because {why}")))
             }
@@ -159,6 +164,7 @@ impl<'a> Moves<'a> {
         let planned = strategy(atomic);
         report.migration = Some(Comparison {
             planned,
+            protocol: atomic.map(Atomic::name),
             safer,
             reason,
             program: self.tool.assumption(planned, self.atomic.is_ok()),

@@ -93,6 +93,16 @@ impl Server {
         Self { name: format!("{name} {a}.{b}.{c}"), rules: set, switches }
     }
 
+    /// Returns this server as a hardened Slotproof node of a release that has no atomic migration.
+    pub(super) fn without_jobs(self) -> Self {
+        Self { switches: vec![("exports_slots", false), ("hands_over", false)], ..self }
+    }
+
+    /// Whether it is a Slotproof node that has the hand-over.
+    pub(super) fn hands_over(&self) -> bool {
+        self.is_slotproof() && self.rules == "hardened" && self.switches.is_empty()
+    }
+
     /// Returns its product and version, if it is Redis or Valkey.
     fn release(&self) -> Option<(Product, Version)> {
         let (product, version) = match self.name.split_once(' ')? {
@@ -103,9 +113,14 @@ impl Server {
         Some((product, parse_version(version)?))
     }
 
-    /// Returns the name under which a world has its rules.
+    /// Returns the name under which a world has its rules. A Slotproof node without the hand-over gets the
+    /// hardened rules, because no world gives it a job.
     pub(super) fn rules_name(&self) -> String {
-        if self.switches.is_empty() { self.rules.into() } else { self.name.replace([' ', '.'], "_") }
+        if self.switches.is_empty() || self.is_slotproof() {
+            self.rules.into()
+        } else {
+            self.name.replace([' ', '.'], "_")
+        }
     }
 
     /// Returns its rules, with the switches of its version.
@@ -115,7 +130,8 @@ impl Server {
 
     /// Returns its atomic migration, if it has one.
     pub(super) fn atomic(&self) -> Option<Atomic> {
-        self.release().and_then(|(product, version)| Atomic::of(product, version))
+        let of_release = || self.release().and_then(|(product, version)| Atomic::of(product, version));
+        self.hands_over().then_some(Atomic::HandOver).or_else(of_release)
     }
 
     /// Whether it could follow the hardened rules, but does not.

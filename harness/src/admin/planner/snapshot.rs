@@ -89,7 +89,10 @@ impl Node {
         let is_replica = member.flags.any(Flags::REPLICA);
         let lacks_a_write = field(UNAPPLIED).is_some_and(|write| !write.is_empty());
         let no_failover = is_replica && (member.flags.any(Flags::NOFAILOVER) || lacks_a_write);
-        let server = Server::new(field, rules.as_deref());
+        let mut server = Server::new(field, rules.as_deref());
+        if server.hands_over() && !peer.hands_over()? {
+            server = server.without_jobs();
+        }
         let node = Self {
             id: member.id,
             address: member.address(),

@@ -17,8 +17,8 @@ use crate::admin::reshard::Move;
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Strategy {
-    /// The way that the program chooses by itself. `slotproof cluster` takes the atomic migration if all
-    /// nodes of the move have it, unless the plan shows that key by key is safer.
+    /// The way that the program chooses by itself. `slotproof cluster` takes the hand-over if all nodes of
+    /// the move have it. It takes another atomic migration that they all have, unless the plan shows that key by key is safer.
     #[default]
     Auto,
     /// The atomic migration of the server.
@@ -100,19 +100,25 @@ impl Tool {
         let runs = |n: &Node| format!("{} runs {}", n.address, n.server.name);
         let lacks = |n: &Node| format!("{}, which has no atomic migration", runs(n));
         let first = nodes.next().ok_or("no slot moves")?;
-        let atomic = first.server.atomic().ok_or_else(|| lacks(first))?;
-        match nodes.find(|n| n.server.atomic() != Some(atomic)) {
-            Some(other) if other.server.atomic().is_none() => return Err(lacks(other)),
-            Some(other) => {
-                let (first, other) = (runs(first), runs(other));
-                return Err(format!("{first} and {other}, whose atomic migrations do not work together"));
+        let mut atomic = first.server.atomic().ok_or_else(|| lacks(first))?;
+        for other in nodes {
+            atomic = atomic.with(other.server.atomic().ok_or_else(|| lacks(other))?).ok_or_else(|| {
+                format!("{} and {}, whose atomic migrations do not work together", runs(first), runs(other))
+            })?;
+        }
+        // Two Slotproof masters agree on the hand-over, whatever their replicas run.
+        let hands_over = |id: &NodeId| snapshot.node(id).is_some_and(|n| n.server.hands_over());
+        let pairs: BTreeSet<[NodeId; 2]> = moves.iter().map(|it| [it.from, it.to]).collect();
+        for pair in pairs.iter().filter(|pair| pair.iter().all(hands_over)) {
+            let mut replicas = pair.iter().flat_map(|master| snapshot.replicas_of(master));
+            if let Some(other) = replicas.find(|n| !n.server.hands_over()) {
+                return Err(format!("the replica {}, which cannot confirm a hand-over", runs(other)));
             }
-            None => {}
         }
         match (self, atomic) {
-            (Self::Slotproof, _) | (Self::RedisCli, Atomic::Redis) | (Self::ValkeyCli, Atomic::Valkey) => {
-                Ok(atomic)
-            }
+            (Self::Slotproof, _)
+            | (Self::RedisCli, Atomic::Redis)
+            | (Self::ValkeyCli, Atomic::Valkey | Atomic::HandOver) => Ok(atomic),
             _ => Err(format!("{}, whose atomic migration {} cannot start", runs(first), self.command())),
         }
     }

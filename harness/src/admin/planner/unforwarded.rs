@@ -9,6 +9,7 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::report::Notes;
+use super::snapshot::Snapshot;
 use super::trial::{Cause, Finding, Harm, Round, Tried};
 use crate::admin::manager::Survey;
 use crate::admin::reshard::Move;
@@ -40,14 +41,22 @@ const UNFORWARDED: [Unforwarded; 2] = [
     },
 ];
 
-/// Returns what the counters of the sources show about these faults.
+/// Returns what the counters of the sources show about these faults. A Slotproof source has none of them.
 ///
 /// # Errors
 /// When a source does not answer.
-pub(super) fn check(survey: &mut Survey, moves: &[Move], atomic: Atomic) -> io::Result<Notes> {
+pub(super) fn check(
+    survey: &mut Survey,
+    snapshot: &Snapshot,
+    moves: &[Move],
+    atomic: Atomic,
+) -> io::Result<Notes> {
     let mut counters = Vec::new();
     let mut notes = Notes::default();
     for source in moves.iter().map(|it| it.from).collect::<BTreeSet<NodeId>>() {
+        if snapshot.node(&source).is_some_and(|n| n.server.is_slotproof()) {
+            continue;
+        }
         let name = survey.called(&source);
         match Info::ask(survey.peer(&source)?, &["INFO", "commandstats"])? {
             Ok(info) => counters.push((name, info)),
@@ -55,6 +64,9 @@ pub(super) fn check(survey: &mut Survey, moves: &[Move], atomic: Atomic) -> io::
                 "whether clients of {name} send writes that an atomic migration loses ({why})"
             )),
         }
+    }
+    if counters.is_empty() && notes.unchecked.is_empty() {
+        return Ok(notes);
     }
     for fault in UNFORWARDED.iter().filter(|fault| fault.ways.contains(&atomic)) {
         match counters.iter().find(|(_, info)| fault.may_be_sent(info)) {

@@ -4,6 +4,7 @@
 //! Rates depend on what else the machine does, but the processor time of a request hardly does. So
 //! processor time is measured as well, for the servers and for the client separately.
 
+pub mod atomic;
 mod chart;
 mod moves;
 mod requests;

@@ -67,7 +67,7 @@ pub(super) fn measure(pair: &Cluster, plan: &Plan, figures: &mut Vec<Figure>) ->
 }
 
 /// Returns a hash tag for each slot below `slots`.
-fn tags(slots: u16) -> BTreeMap<u16, String> {
+pub(super) fn tags(slots: u16) -> BTreeMap<u16, String> {
     let mut tags = BTreeMap::new();
     for n in 0u32.. {
         let tag = n.to_string();
@@ -82,7 +82,8 @@ fn tags(slots: u16) -> BTreeMap<u16, String> {
     tags
 }
 
-fn fill(connection: &mut Connection, tag: &str, keys: u64) -> io::Result<()> {
+/// Writes this number of keys with one hash tag.
+pub(super) fn fill(connection: &mut Connection, tag: &str, keys: u64) -> io::Result<()> {
     let value = "v".repeat(LENGTH);
     connection.set_patience(Duration::from_secs(60))?;
     let numbers: Vec<u64> = (0..keys).collect();

@@ -207,7 +207,7 @@ pub fn live_on(
     if world.has_jobs()
         && !(0..world.scenario().nodes.len()).all(|n| servers.of_node(world.scenario(), n).is_some())
     {
-        return Trouble::Impossible("a Slotproof node has no atomic migration".into()).at(0);
+        return Trouble::Impossible("a replay cannot hold back the jobs of a Slotproof node".into()).at(0);
     }
     if servers.lack_shard_ids_of(world.scenario()) {
         return Trouble::Impossible("a Slotproof node has no shard ids".into()).at(0);

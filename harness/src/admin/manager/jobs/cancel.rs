@@ -6,6 +6,7 @@
 //!
 //! - Valkey has no cancel at the target. The source cancels before it has granted the slots.
 //! - Redis cancels at the target first. The source follows when the target has confirmed it.
+//! - A hand-over may be cancelled at any moment, because its voters decide where the slots are.
 //!
 //! Where a cancel depends on the state of the source, a script checks that state and cancels in one
 //! step. With two requests, the state could change in between.
@@ -15,7 +16,7 @@ use std::io;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
-use super::record::{Phase, VALKEY_STATES};
+use super::record::{Phase, Record, VALKEY_STATES};
 use crate::admin::manager::info::{Info, refusal};
 use crate::admin::manager::{Survey, failed};
 use crate::admin::resp::Value;
@@ -49,7 +50,7 @@ const CANCEL_FAILED: &str = "\
 /// The result of [`cancel`]. In both cases the job ends within seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cancel {
-    /// The target will not take the slots.
+    /// The target will not take the slots, unless the voters of a hand-over have decided that it does.
     Done,
     /// The target has taken the slots, or may still take them.
     TooLate,
@@ -70,6 +71,9 @@ pub(crate) fn cancel(
     if atomic == Atomic::Redis {
         return cancel_import(survey, (from, to), id);
     }
+    if atomic == Atomic::HandOver {
+        return cancel_handover(survey, from, &[&[id], others].concat());
+    }
     // A target that deletes the keys of an import while its writes are paused ends with a failed assertion.
     let info = survey.peer(&to).and_then(|target| Info::ask(target, &["INFO", "clients"]));
     if matches!(&info, Ok(Ok(info)) if info.field("paused_actions").is_some_and(|paused| paused != "none")) {
@@ -86,6 +90,24 @@ pub(crate) fn cancel(
         Value::Int(1) => Ok(Cancel::TooLate),
         Value::Int(2) => Err(failed(format!("{} would cancel its other jobs too", source.address()))),
         other => Err(failed(format!("{}: EVAL_RO: {}", source.address(), refusal(&other)))),
+    }
+}
+
+/// Cancels all exports of a Slotproof node, if each of them is a hand-over with one of these names.
+fn cancel_handover(survey: &mut Survey, from: NodeId, ids: &[&str]) -> io::Result<Cancel> {
+    let source = survey.peer(&from)?;
+    let records = source.jobs_of(from, Atomic::HandOver)?.map_err(failed)?;
+    let exports: Vec<_> = records.iter().filter(|r| !r.is_import && r.is_live()).collect();
+    let may_end = |r: &&Record| r.atomic == Atomic::HandOver || r.phase < Phase::HandingOver;
+    if !exports.iter().all(|r| ids.contains(&&*r.id) && may_end(r)) {
+        return Err(failed(format!("{} would cancel its other jobs too", source.address())));
+    }
+    let words = ["CLUSTER", "CANCELSLOTMIGRATIONS"];
+    match source.call(&words)? {
+        Value::Status(_) => Ok(Cancel::Done),
+        // The job has ended meanwhile.
+        Value::Error(e) if e.starts_with("ERR ") => Ok(Cancel::TooLate),
+        other => Err(source.unexpected(&words, &other)),
     }
 }
 

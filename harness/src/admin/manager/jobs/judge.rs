@@ -116,6 +116,9 @@ impl Job {
     /// Returns why a job that is under way does not advance. `read` are the nodes whose jobs are known.
     fn obstacle(&self, survey: &Survey, read: &BTreeSet<NodeId>) -> Option<String> {
         let phase = self.live_sides().map(|r| r.phase).min()?;
+        if self.atomic == Atomic::HandOver {
+            return self.undecided(phase);
+        }
         let sides = [(self.from?, self.export()), (self.to, self.import())];
         if let Some((silent, _)) = sides.iter().find(|(id, _)| survey.member(id).is_none()) {
             return Some(format!("{} does not answer", called(survey, silent)));
@@ -147,6 +150,22 @@ impl Job {
         (unchanged > limit).then(|| format!("it has been {} for {} s", phase.doing(), unchanged.as_secs()))
     }
 
+    /// Returns why a hand-over is stuck. Its nodes end it by themselves if one of them fails, so only
+    /// the time shows that they cannot.
+    fn undecided(&self, phase: Phase) -> Option<String> {
+        let unchanged = self.live_sides().map(|r| r.unchanged).min().flatten()?;
+        let waits = format!("it has been {} for {} s", phase.doing(), unchanged.as_secs());
+        match phase {
+            _ if unchanged <= WAIT_LIMIT => None,
+            Phase::Starting | Phase::CatchingUp => Some(waits),
+            Phase::HandingOver => Some(format!(
+                "{waits}. A majority of its voters must decide: start those that are down. If they are lost for good, \
+                 send CLUSTER CANCELSLOTMIGRATIONS FORCE to its masters"
+            )),
+            _ => None,
+        }
+    }
+
     /// Returns what has become of the job, or `None` if there is nothing to report.
     fn judged(&self, survey: &Survey, read: &BTreeSet<NodeId>, all: &Grouped<'_>) -> Option<Status> {
         if self.is_under_way() {
@@ -167,7 +186,9 @@ impl Job {
         let is_recent = self.records.iter().any(|r| r.unchanged.is_none_or(|time| time < RECENT));
         let (export, import) = (self.export().map(|r| r.phase), self.import());
         if self.records.iter().any(|r| r.is_import && r.phase == Phase::Done) {
-            return export.filter(|phase| is_recent && *phase != Phase::Done).map(|_| Status::Unconfirmed);
+            // The source of a hand-over accepts no write before it knows the decision.
+            let may_lose = is_recent && self.atomic != Atomic::HandOver;
+            return export.filter(|phase| may_lose && *phase != Phase::Done).map(|_| Status::Unconfirmed);
         }
         if self.is_left_over() {
             return Some(Status::Failed);
@@ -232,7 +253,7 @@ pub(crate) fn judge<'a>(
             let named = records.iter().rev().find(|r| r.sides.is_some()).or(records.first())?;
             let mut job = Job {
                 id: named.id.clone(),
-                atomic: named.atomic,
+                atomic: records.iter().map(|r| r.atomic).max().unwrap_or(named.atomic),
                 slots: named.slots(),
                 from: named.sides.map(|(from, _)| from),
                 to: named.sides.map_or_else(|| master_of(survey, named.at), |(_, to)| to),

@@ -1,5 +1,5 @@
-//! The jobs of atomic slot migration in a cluster of Valkey 9 or Redis 8.4 and later. Redis calls them
-//! tasks.
+//! The jobs of atomic slot migration in a cluster of Slotproof, or of Valkey 9 or Redis 8.4 and later.
+//! Redis calls them tasks.
 //!
 //! A job leaves no mark in CLUSTER NODES, so each node is asked for its own jobs.
 
@@ -15,7 +15,7 @@ use slotproof_model::NodeId;
 
 pub(crate) use cancel::{Cancel, cancel, remove_left_over};
 pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, judge, shown};
-pub(crate) use obstacle::obstacle;
+pub(crate) use obstacle::{missing_replica, obstacle};
 pub(crate) use record::{Phase, Record};
 
 use super::shell::quote;

@@ -1,14 +1,13 @@
-//! Finds out whether logins and rights allow an atomic migration between servers that have it.
+//! Finds out whether logins, rights and replicas allow an atomic migration between servers that have it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
+use slotproof_model::{Flags, NodeId};
 
-use super::record::offered;
 use crate::admin::manager::Survey;
-use crate::admin::manager::info::Info;
+use crate::admin::manager::shell::quote;
 use crate::admin::reshard::{Access, Move, Peer, short};
 use crate::admin::resp::Value;
 
@@ -21,28 +20,59 @@ pub(crate) fn obstacle(survey: &mut Survey, moves: &[Move]) -> io::Result<Option
     let pairs: BTreeSet<(NodeId, NodeId)> = moves.iter().map(|it| (it.from, it.to)).collect();
     let mut masters = BTreeMap::new();
     for id in pairs.iter().flat_map(|(from, to)| [*from, *to]).collect::<BTreeSet<_>>() {
-        masters.insert(id, Info::ask(survey.peer(&id)?, &["INFO"])?.ok().as_ref().and_then(offered));
+        let Some(atomic) = survey.peer(&id)?.atomic()? else { return Ok(None) };
+        masters.insert(id, atomic);
     }
-    let first = masters.values().next().copied().flatten();
-    let Some(atomic) = first.filter(|_| masters.values().all(|other| *other == first)) else {
+    if masters.values().any(|a| masters.values().any(|b| a.with(*b).is_none())) {
         return Ok(None);
-    };
-    for id in masters.keys() {
+    }
+    for (id, atomic) in &masters {
         // Redis has one right for all requests about jobs.
-        if let Err(why) = survey.peer(id)?.jobs_of(*id, atomic)? {
+        if let Err(why) = survey.peer(id)?.jobs_of(*id, *atomic)? {
             return Ok(Some(format!("{} does not list its jobs ({why})", survey.called(id))));
         }
     }
-    for (from, to) in pairs.iter().filter(|_| atomic == Atomic::Valkey) {
-        if let Some(why) = refused_by_valkey(survey, from, to)? {
+    for (from, to) in pairs.iter().filter(|(from, _)| masters[from] != Atomic::Redis) {
+        let is_handover = masters[from].with(masters[to]) == Some(Atomic::HandOver);
+        if let Some(why) = missing_replica(survey, [*from, *to]).filter(|_| is_handover) {
+            return Ok(Some(why));
+        }
+        if let Some(why) = refused_login(survey, from, to, masters[from])? {
             return Ok(Some(why));
         }
     }
     Ok(None)
 }
 
-/// The source of a Valkey job logs in at the target like a replica, and sends the keys as commands.
-fn refused_by_valkey(survey: &mut Survey, from: &NodeId, to: &NodeId) -> io::Result<Option<String>> {
+/// Returns why a hand-over between these masters would fail for want of a replica, as a part of a
+/// sentence. Each replica that one of them lists has to confirm, also one that is marked as failed.
+pub(crate) fn missing_replica(survey: &Survey, masters: [NodeId; 2]) -> Option<String> {
+    let views = masters.iter().filter_map(|id| survey.member(id)).flat_map(|master| &master.view);
+    let replicas = views.filter(|seen| seen.flags.any(Flags::REPLICA));
+    let (replica, master) = replicas
+        .filter_map(|seen| Some((seen.id, seen.master.filter(|id| masters.contains(id))?)))
+        .find(|(replica, _)| survey.member(replica).is_none())?;
+    Some(format!(
+        "the replica {} of {} does not answer, and a hand-over needs all replicas of both masters. Start it again, or \
+         remove it: slotproof cluster del-node {} {replica}",
+        super::called(survey, &replica),
+        survey.called(&master),
+        quote(&survey.entry)
+    ))
+}
+
+/// The source of a job logs in at the target like a replica, and sends the keys as commands. `atomic` is
+/// the migration that the source has.
+fn refused_login(
+    survey: &mut Survey,
+    from: &NodeId,
+    to: &NodeId,
+    atomic: Atomic,
+) -> io::Result<Option<String>> {
+    let [auth, user] = match atomic {
+        Atomic::HandOver => ["masterauth", "masteruser"],
+        _ => ["primaryauth", "primaryuser"],
+    };
     let (name, other, patience) = (survey.called(from), survey.called(to), survey.access.patience);
     let source = survey.peer(from)?;
     // The node checks the right first, and then finds that this request names no slots.
@@ -51,13 +81,13 @@ fn refused_by_valkey(survey: &mut Survey, from: &NodeId, to: &NodeId) -> io::Res
     {
         return Ok(Some(format!("{name} refuses CLUSTER MIGRATESLOTS ({})", short(&e))));
     }
-    let Some(password) = source.directive("primaryauth")? else { return Ok(None) };
-    let user = source.directive("primaryuser")?.filter(|user| !user.is_empty() && !password.is_empty());
+    let Some(password) = source.directive(auth)? else { return Ok(None) };
+    let user = source.directive(user)?.filter(|user| !user.is_empty() && !password.is_empty());
     let target = survey.peer(to)?;
     if password.is_empty() {
         let mut unnamed = Peer::open(&target.host, target.port, &Access { patience, ..Access::default() })?;
         if matches!(unnamed.call(&["PING"])?, Value::Error(e) if e.starts_with("NOAUTH")) {
-            return Ok(Some(format!("{other} wants a login, and {name} has no primaryauth")));
+            return Ok(Some(format!("{other} wants a login, and {name} has no {auth}")));
         }
     }
     let user = user.as_deref().unwrap_or("default");

@@ -1,5 +1,5 @@
-//! Reads what one node says about its jobs: CLUSTER GETSLOTMIGRATIONS of Valkey, and CLUSTER
-//! MIGRATION STATUS of Redis. Both replies become the same records.
+//! Reads what one node says about its jobs: CLUSTER GETSLOTMIGRATIONS of Slotproof and Valkey, and
+//! CLUSTER MIGRATION STATUS of Redis. Both replies become the same records.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -40,7 +40,7 @@ pub(crate) enum Phase {
     Cancelled,
 }
 
-/// The states of Valkey's jobs, by phase.
+/// The states of Valkey's jobs and of hand-overs, by phase.
 pub(super) const VALKEY_STATES: [(Phase, &str); 9] = [
     (
         Phase::Starting,
@@ -48,8 +48,12 @@ pub(super) const VALKEY_STATES: [(Phase, &str); 9] = [
          reading-establish-response waiting-to-snapshot waiting-for-ack",
     ),
     (Phase::Copying, "snapshotting receiving-snapshot"),
-    (Phase::CatchingUp, "replicating waiting-to-pause waiting-for-paused"),
-    (Phase::HandingOver, "failover-paused failover-requested failover-granted"),
+    (Phase::CatchingUp, "replicating waiting-to-pause waiting-for-paused catching-up"),
+    (
+        Phase::HandingOver,
+        "failover-paused failover-requested failover-granted waiting-for-voters waiting-for-replicas \
+         waiting-to-freeze frozen waiting-for-files deciding cancelling",
+    ),
     (Phase::CleaningUp, "cleaning-up"),
     (Phase::Tracking, "occurring-on-primary"),
     (Phase::Done, "success"),
@@ -94,6 +98,7 @@ impl Phase {
 pub(crate) struct Record {
     /// The node that says it.
     pub(crate) at: NodeId,
+    /// A job of a Slotproof node has Valkey's protocol until both sides have agreed on the hand-over.
     pub(crate) atomic: Atomic,
     /// The name of the job, which is equal at both sides.
     pub(crate) id: String,
@@ -177,7 +182,11 @@ impl Record {
         let printable = |c: char| if c.is_control() { '?' } else { c };
         Some(Self {
             at,
-            atomic,
+            atomic: match text("protocol") {
+                _ if is_redis => Atomic::Redis,
+                Some(name) if name == Atomic::HandOver.name() => Atomic::HandOver,
+                _ => Atomic::Valkey,
+            },
             id: short(&id?),
             is_import: text("operation")?.eq_ignore_ascii_case("import"),
             sides: node(source).zip(node(target)),
@@ -233,12 +242,42 @@ fn parse(at: NodeId, atomic: Atomic, reply: &Value, now_ms: Option<u64>) -> Told
     Ok(all)
 }
 
-/// Returns the atomic migration of a server with these fields of INFO, if it has one.
-pub(super) fn offered(info: &Info) -> Option<Atomic> {
-    info.version().and_then(|(product, version)| Atomic::of(product, version))
+/// Whether a reply says that the node does not have the request.
+fn is_unknown(reply: &Value) -> bool {
+    matches!(reply, Value::Error(e) if e.starts_with("ERR "))
+}
+
+/// Returns the atomic migration that a server with these fields of INFO has. A Slotproof node may still
+/// lack it: its release or its rules decide.
+fn expected(info: &Info) -> Option<Atomic> {
+    let of_release = || info.version().and_then(|(product, version)| Atomic::of(product, version));
+    info.field("slotproof_version").map(|_| Atomic::HandOver).or_else(of_release)
 }
 
 impl Peer {
+    /// Returns the atomic migration of the node, if it is known to have one.
+    ///
+    /// # Errors
+    /// When the connection fails.
+    pub(crate) fn atomic(&mut self) -> io::Result<Option<Atomic>> {
+        match Info::ask(self, &["INFO"])?.ok().as_ref().and_then(expected) {
+            Some(Atomic::HandOver) if !self.hands_over()? => Ok(None),
+            other => Ok(other),
+        }
+    }
+
+    /// Whether a Slotproof node has the hand-over. Only such a node knows the request for its jobs. If
+    /// the user may not send that request, the node knows it too.
+    ///
+    /// # Errors
+    /// When the connection fails.
+    pub(crate) fn hands_over(&mut self) -> io::Result<bool> {
+        Ok(match self.call(listing(Atomic::HandOver))? {
+            Value::Error(e) => e.starts_with("NOPERM"),
+            reply => matches!(reply, Value::Array(_)),
+        })
+    }
+
     /// Returns the jobs of the node `at`, which has this atomic migration. The records have no times.
     ///
     /// # Errors
@@ -260,14 +299,16 @@ impl Peer {
     /// requests of both servers.
     pub(crate) fn jobs_given(&mut self, at: NodeId, info: Option<&Info>) -> io::Result<Told<Vec<Record>>> {
         if let Some(info) = info {
-            let Some(atomic) = offered(info) else { return Ok(Ok(Vec::new())) };
+            let Some(atomic) = expected(info) else { return Ok(Ok(Vec::new())) };
             let now_us = info.field("server_time_usec").and_then(|text| text.parse::<u64>().ok());
-            return Ok(parse(at, atomic, &self.call(listing(atomic))?, now_us.map(|us| us / 1000)));
+            return Ok(match self.call(listing(atomic))? {
+                reply if atomic == Atomic::HandOver && is_unknown(&reply) => Ok(Vec::new()),
+                reply => parse(at, atomic, &reply, now_us.map(|us| us / 1000)),
+            });
         }
         for atomic in [Atomic::Valkey, Atomic::Redis] {
             match self.call(listing(atomic))? {
-                // The server does not know this request.
-                Value::Error(e) if e.starts_with("ERR ") => {}
+                reply if is_unknown(&reply) => {}
                 reply => return Ok(parse(at, atomic, &reply, None)),
             }
         }
@@ -278,6 +319,25 @@ impl Peer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_stage_of_a_hand_over_has_a_phase() {
+        use slotproof_model::migration::Stage::*;
+        for stage in [
+            Enlisting,
+            Announcing,
+            WaitingToFreeze,
+            Frozen,
+            Withdrawing,
+            CatchingUp,
+            Securing,
+            Confirming,
+            Deciding,
+        ] {
+            let has = |(_, names): &(Phase, &str)| names.split(' ').any(|name| name == stage.name());
+            assert!(VALKEY_STATES.iter().any(has), "{stage:?}");
+        }
+    }
 
     #[test]
     fn ranges_are_checked() {

@@ -83,6 +83,10 @@ impl<'a> Worlds<'a> {
         trials
     }
 
+    fn is_handover(&self) -> bool {
+        self.pair.hands_over(self.snapshot, self.way)
+    }
+
     fn has_slots(&self, master: &NodeId) -> bool {
         self.snapshot.voters().any(|n| n.id == *master)
     }
@@ -124,11 +128,14 @@ impl<'a> Worlds<'a> {
         let ids = |nodes: &[&Node]| nodes.iter().map(|n| n.id).collect::<Vec<_>>();
         let masters = [&[pair.from, pair.to][..], &ids(self.observers)].concat();
         let text = match self.way.atomic {
+            _ if self.is_handover() => "a master ends and starts again at once",
             None => "a master ends and starts again at once",
             Some(_) => "a master ends and starts again, perhaps after the pause of the writes has run out",
         };
         let restart = Crash::new(("master", End::Restart), masters, text);
         let mut all = vec![Crash::of_operator(), restart];
+        // After its one command the operator has no part in a hand-over.
+        all.retain(|crash| !self.is_handover() || crash.kind.1 != End::Operator);
         let mut add = |kind, nodes: &[NodeId], text: String| {
             all.extend((!nodes.is_empty()).then(|| Crash::new(kind, nodes.to_vec(), text)));
         };
@@ -179,12 +186,16 @@ impl<'a> Worlds<'a> {
     fn nodes(&self, crashes: &Combination<'_>, voters: Voters, kept: &[NodeId]) -> Vec<NodeId> {
         let (away, masters_away) = (crashes.away(), self.masters_away(crashes));
         let mut ids = vec![self.pair.from, self.pair.to];
+        let is_of_pair = |id: &NodeId| [self.pair.from, self.pair.to].contains(id);
         ids.extend(masters_away.iter().filter(|id| ![self.pair.from, self.pair.to].contains(id)));
         for master in ids.clone() {
             let is_replaced = away.contains(&master) && self.is_replaced(&master, crashes);
             let replicas = self.snapshot.replicas_of(&master);
             let ending = replicas.iter().filter(|n| away.contains(&n.id)).count();
             let needed = if kept.contains(&master) { 0 } else { ending + usize::from(is_replaced) };
+            // The replicas of both shards take part in a hand-over. Another master's end needs many nodes already.
+            let takes_part = self.is_handover() && masters_away.iter().chain([&master]).all(is_of_pair);
+            let needed = needed.max(usize::from(takes_part));
             ids.extend(replicas.iter().take(needed).map(|n| n.id));
         }
         let votes =
@@ -192,6 +203,8 @@ impl<'a> Worlds<'a> {
         let needed = if voters == Voters::Five { MANY_VOTERS } else { 3 };
         let missing = match (masters_away.is_empty(), away.is_empty()) {
             (false, _) => needed.saturating_sub(ids.iter().filter(votes).count()),
+            // Such a master is only a further voter of a hand-over. Worlds without faults have it.
+            (true, _) if self.is_handover() && ids.len() > 2 => 0,
             (true, true) => self.present,
             (true, false) => usize::from(crashes.has(End::Restart)),
         };
@@ -223,7 +236,10 @@ impl<'a> Worlds<'a> {
         if masters_away.is_empty() {
             // No master acts on the suspicion of a replica.
             let mut trials = Trial::of_crashes(crashes, &quiet.with_unnoticed(crashes), &holders);
-            if self.way.atomic.is_some() && crashes.kinds() == [("master", End::Restart)] {
+            if self.way.atomic.is_some()
+                && !self.is_handover()
+                && crashes.kinds() == [("master", End::Restart)]
+            {
                 trials.iter_mut().for_each(|trial| trial.hazard = Some("H03"));
             }
             return trials;
@@ -286,6 +302,7 @@ impl<'a> Worlds<'a> {
     ) -> Vec<Trial> {
         let draft = quiet.with_noticed(crashes, kept);
         let trials = match *replaced {
+            _ if self.is_handover() => Trial::of_crashes(crashes, &draft, &[self.pair.from, self.pair.to]),
             [master] if crashes.count() == 1 && crashes.has(End::Death) => {
                 self.at_stage(crashes, &draft, "while the job runs", self.pair.hazard_of_failover(master))
             }

@@ -2,13 +2,14 @@
 //! write and nodes fail.
 
 mod crashes;
+mod handover;
 mod jobs;
 mod script;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use slotproof_model::recipe::{SlotMove, Step, Wait};
+use slotproof_model::recipe::{Atomic, SlotMove, Step, Wait};
 use slotproof_model::{NodeId, Slot, SlotSet};
 
 use super::cast::{Cast, LEFT_OUT, shown};
@@ -80,6 +81,9 @@ pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way, fault
     let pairs: Vec<&Move> =
         moves.chunk_by(|a, b| (a.from, a.to) == (b.from, b.to)).map(|it| &it[0]).collect();
     let may_be_replaced = pairs.iter().any(|it| followed.contains(&it.from) || followed.contains(&it.to));
+    if way.atomic == Some(Atomic::HandOver) {
+        return handover::not_in_worlds(way.tool, may_be_replaced);
+    }
     if let Some(atomic) = way.atomic {
         return jobs::not_in_worlds(atomic, way.tool, faults, may_be_replaced);
     }
@@ -219,6 +223,9 @@ impl Pair {
         observers: &[&Node],
         present: usize,
     ) -> Vec<Trial> {
+        if self.hands_over(snapshot, way) {
+            return self.handover_worlds(snapshot, faults, way, observers, present);
+        }
         let mut ids = vec![self.from, self.to];
         ids.extend(observers.iter().map(|n| n.id).take(present));
         let cast = self.cast(snapshot, &ids);
@@ -299,6 +306,7 @@ impl Pair {
             properties: ["S6"].into_iter().chain(PROPERTIES).collect(),
             goal: way.atomic.map(|_| commands.has_moved()),
             rules: way.rules,
+            is_handover: self.hands_over_in(cast, way),
             ..Draft::new(cast, "A slot moves, as slotproof plan was asked.")
         }
     }

@@ -1,0 +1,179 @@
+//! Measures the hand-over of a slot between two real nodes, in keys per second. The slot has 100 or 10,000
+//! keys with values of 64 bytes.
+//!
+//! The model runs the same job, from the states that the nodes show. After each run the nodes must agree
+//! with it about the owner of the slot, its config epoch, and the node that has deleted its keys.
+#![allow(missing_docs)]
+
+use std::collections::VecDeque;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, PATIENCE, Program, wait_for};
+use slotproof_model::migration::{JobCommand, JobEffect, JobInput, Message};
+use slotproof_model::{
+    Config, Dice, Effect, Effects, Input, Keyspace, NodeState, Rules, Slot, Timer, key_slot, nodes_conf,
+};
+
+/// Counts the memory of the nodes, which are processes of this program.
+#[global_allocator]
+static ALLOCATOR: slotproof_node::memory::Counting = slotproof_node::memory::Counting;
+
+/// All keys have this hash tag, so they are in one slot.
+const TAG: &str = "{bench}";
+
+fn slot() -> Slot {
+    key_slot(TAG.as_bytes())
+}
+
+/// The number of keys that a node of the model has in the slot.
+struct Keys(u64);
+
+impl Keyspace for Keys {
+    fn keys_in_slot(&self, other: Slot) -> u64 {
+        if other == slot() { self.0 } else { 0 }
+    }
+
+    fn total_keys(&self) -> u64 {
+        self.0
+    }
+}
+
+/// What a node has at the end: the owner of the slot, the config epoch of the owner, and its own keys.
+type View = (String, String, u64);
+
+fn view(state: &NodeState, keys: u64) -> View {
+    let owner = state.owner(slot()).expect("an owner");
+    (owner.id.to_string(), owner.config_epoch.to_string(), keys)
+}
+
+/// Returns the state of a node, as CLUSTER NODES and CLUSTER INFO show it.
+fn state(node: &Node, config: &Config) -> NodeState {
+    let text = node.ask("CLUSTER NODES").expect("nodes").text().unwrap_or_default();
+    let epoch = node.info("cluster_current_epoch").expect("an epoch");
+    let loaded = nodes_conf::parse(format!("{text}vars currentEpoch {epoch} lastVoteEpoch 0\n").as_bytes());
+    NodeState::from_saved(&loaded.expect("well formed").expect("not empty").saved, config)
+}
+
+/// Runs the job in the model, and returns the views of the source and of the target after it.
+fn predict(nodes: [&Node; 2], config: &Config, words: &[&str], keys: u64) -> [View; 2] {
+    let (mut states, mut held) = (nodes.map(|node| state(node, config)), [Keys(keys), Keys(0)]);
+    for (state, keys) in states.iter_mut().zip(&held) {
+        for input in [Input::Start, Input::Timer(Timer::StartupDelay)] {
+            state.step(config, input, keys, &mut Effects::new());
+        }
+    }
+    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+    let command = JobCommand::parse(&words).expect("well formed").expect("a command");
+    let mut inputs = VecDeque::from([(0, JobInput::Command { command, dice: Dice::Least })]);
+    while let Some((at, input)) = inputs.pop_front() {
+        let mut out = Effects::new();
+        states[at].job_step_promptly(config, input, &held[at], &mut out);
+        if out.0.contains(&Effect::DropKeys(slot())) {
+            held[at].0 = 0;
+        }
+        for effect in states[at].take_job_effects() {
+            let input = match effect {
+                JobEffect::Send { message, .. } if message.opens() => JobInput::Opened(message),
+                JobEffect::Send { job, message } => JobInput::Received { job, message },
+                JobEffect::Call { call, .. } => JobInput::Called { from: states[at].me(), call },
+                JobEffect::SendSnapshot { job, .. } => {
+                    // The target has accepted the job, so the keys may arrive at once.
+                    held[1].0 = keys;
+                    JobInput::Received { job, message: Message::SnapshotEof }
+                }
+                _ => continue,
+            };
+            inputs.push_back((1 - at, input));
+        }
+    }
+    [0, 1].map(|at| view(&states[at], held[at].0))
+}
+
+/// Moves the slot with this number of keys from the first node to the second. Returns the time until
+/// the target serves it.
+fn round(nodes: [&Node; 2], keys: u64) -> Duration {
+    let config = Config { rules: Rules::hardened(), ..Config::default() };
+    let (number, to) = (slot().to_string(), nodes[1].id().expect("a name"));
+    let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &number, &number, "NODE", &to];
+    let predicted = predict(nodes, &config, &words[1..], keys);
+    assert_eq!(
+        predicted.each_ref().map(|(owner, _, keys)| (owner, *keys)),
+        [(&to, 0), (&to, keys)],
+        "the model"
+    );
+
+    let [mut source, mut target] = nodes.map(|node| node.connect().expect("a connection"));
+    let begun = Instant::now();
+    source.ask(&words).expect("a job");
+    while matches!(target.call(&["EXISTS", TAG]).expect("a reply"), Value::Error(_)) {
+        assert!(begun.elapsed() < PATIENCE, "{:?}", nodes[0].ask("CLUSTER GETSLOTMIGRATIONS"));
+        std::thread::sleep(Duration::from_micros(100));
+    }
+    let took = begun.elapsed();
+
+    let count = |node: &Node| match node.ask(&format!("CLUSTER COUNTKEYSINSLOT {number}")) {
+        Ok(Value::Int(keys)) => keys.unsigned_abs(),
+        other => panic!("no count: {other:?}"),
+    };
+    wait_for("the source has deleted its keys", || Ok(count(nodes[0]) == 0)).expect("a release");
+    assert_eq!(nodes.map(|node| view(&state(node, &config), count(node))), predicted);
+    // The slot can move back when both nodes have forgotten this job.
+    let Ok(Value::Array(jobs)) = source.ask(&["CLUSTER", "GETSLOTMIGRATIONS"]) else { panic!("no jobs") };
+    let Some(Value::Array(fields)) = jobs.first() else { panic!("no job") };
+    let name = fields[1].text().expect("the name is the first field");
+    let has_record = |node: &&Node| {
+        std::fs::read_to_string(node.dir.join("nodes.conf")).is_ok_and(|text| text.contains(&name))
+    };
+    wait_for("the records are gone", || Ok(!nodes.iter().any(has_record))).expect("no records");
+    took
+}
+
+fn benches(c: &mut Criterion) {
+    let program =
+        Program::Slotproof(std::env::current_exe().expect("a bench has a path"), vec!["node".into()]);
+    let mut group = c.benchmark_group("handover");
+    // A round waits much longer for the nodes to forget it than it measures.
+    group
+        .sample_size(10)
+        .warm_up_time(Duration::from_millis(500))
+        .sampling_mode(criterion::SamplingMode::Flat);
+    for keys in [100, 10_000] {
+        let cluster = Cluster::start(2, &program, &[], false).expect("two nodes");
+        cluster.form(2).expect("a cluster");
+        let mut nodes = [&cluster.nodes[0], &cluster.nodes[1]];
+        if u16::from(slot()) >= 8192 {
+            nodes.reverse();
+        }
+        let mut request = vec!["MSET".to_string()];
+        request.extend((0..keys).flat_map(|n| [format!("{TAG}{n}"), "v".repeat(64)]));
+        nodes[0].connect().and_then(|mut source| source.ask(&request)).expect("the keys");
+        group.throughput(Throughput::Elements(keys));
+        group.bench_function(BenchmarkId::new("keys_of_64_bytes", keys), |b| {
+            b.iter_custom(|rounds| {
+                let there_or_back = |_| {
+                    let took = round(nodes, keys);
+                    nodes.reverse();
+                    took
+                };
+                (0..rounds).map(there_or_back).sum()
+            });
+        });
+    }
+    group.finish();
+}
+
+criterion_group!(handover, benches);
+/// Runs the benchmark, or a server if the first argument is `node`. The benchmark starts its nodes
+/// that way.
+fn main() -> ExitCode {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    if args.first().is_some_and(|a| a == "node") {
+        return slotproof_node::run(&args[1..]);
+    }
+    handover();
+    Criterion::default().configure_from_args().final_summary();
+    ExitCode::SUCCESS
+}

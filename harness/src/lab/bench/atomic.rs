@@ -1,0 +1,263 @@
+//! Measures the atomic migration of each server: its speed, what clients notice, and the memory that
+//! it needs. One job moves all slots between two of three masters without replicas.
+
+mod probe;
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use slotproof_model::NodeId;
+use slotproof_model::recipe::Atomic;
+
+use super::moves::{fill, tags};
+use super::{Contestant, median};
+use crate::admin::manager::info::Info;
+use crate::admin::manager::jobs::Phase;
+use crate::admin::reshard::{Access, Peer};
+use crate::admin::resp::Value;
+use crate::lab::cluster::{Cluster, Node, Program};
+use probe::Probe;
+
+/// The greatest number of slots that move. The source owns some more.
+pub const MAX_SLOTS: u16 = 5000;
+/// The pause between two looks at the owner and at the memory, and between two looks at the job.
+const LOOK_PAUSE: Duration = Duration::from_millis(2);
+const JOB_PAUSE: Duration = Duration::from_millis(500);
+/// How long the clients run before the job, and after the source has deleted its keys.
+const IDLE: Duration = Duration::from_millis(300);
+/// The time limit for one job, and for one reply.
+const LIMIT: Duration = Duration::from_secs(600);
+
+/// What moves, and how often.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Plan {
+    /// The number of rounds. Each server is measured once in each round.
+    pub rounds: u32,
+    /// The number of keys that move. Each has a value of 64 bytes.
+    pub keys: u64,
+    /// The number of slots that move, up to [`MAX_SLOTS`].
+    pub slots: u16,
+}
+
+impl Plan {
+    /// Creates a plan.
+    pub fn new(rounds: u32, keys: u64, slots: u16) -> Self {
+        Self { rounds, keys, slots }
+    }
+}
+
+/// The figures of one job, or their medians.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Figures {
+    /// The keys that move in a second, from the command until the target serves them.
+    pub keys_per_second: f64,
+    /// By how much the longest write to another slot of the source exceeds its usual time.
+    pub other_slots_wait_ms: f64,
+    /// By how much the longest write to a moving slot exceeds its usual time.
+    pub moving_slots_wait_ms: f64,
+    /// The greatest growth of the source's resident memory, in percent of the memory of the keys. A child
+    /// process that writes the snapshot is not counted.
+    pub source_memory_percent: f64,
+    /// The greatest growth of the target's resident memory beyond the memory of the keys, in percent of it.
+    pub target_memory_percent: f64,
+}
+
+/// The result of one server.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Measured {
+    /// The server.
+    #[serde(flatten)]
+    pub contestant: Contestant,
+    /// Its migration, as its job has named it: `handover`, `valkey` or `redis`.
+    pub protocol: &'static str,
+    /// The median of each figure.
+    pub median: Figures,
+    /// The figures, round by round.
+    pub rounds: Vec<Figures>,
+}
+
+/// The result of a comparison.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// The number of keys that each job has moved.
+    pub keys: u64,
+    /// The number of their slots.
+    pub slots: u16,
+    /// The servers, in the order in which they were given.
+    pub contestants: Vec<Measured>,
+}
+
+/// Measures all contestants in turn. `told` receives a line before each measurement.
+///
+/// # Errors
+/// When a server does not start, has no atomic migration, or loses a key.
+pub fn compare(contestants: Vec<Contestant>, plan: &Plan, mut told: impl FnMut(&str)) -> io::Result<Report> {
+    if !(1..=MAX_SLOTS).contains(&plan.slots) || plan.keys == 0 || plan.rounds == 0 {
+        return Err(io::Error::other(format!(
+            "1 to {MAX_SLOTS} slots can move, with at least one key and one round"
+        )));
+    }
+    let mut results = vec![(Atomic::HandOver, Vec::new()); contestants.len()];
+    for round in 1..=plan.rounds {
+        for (contestant, (atomic, rounds)) in contestants.iter().zip(&mut results) {
+            told(&format!("round {round} of {}: {}", plan.rounds, contestant.name));
+            let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", contestant.name));
+            let (used, figures) = measure(&contestant.program, plan).map_err(named)?;
+            *atomic = used;
+            rounds.push(figures);
+        }
+    }
+    let measured = |(contestant, (atomic, rounds)): (Contestant, (Atomic, Vec<Figures>))| {
+        let of = |figure: fn(&Figures) -> f64| median(&rounds.iter().map(figure).collect::<Vec<_>>());
+        let median = Figures {
+            keys_per_second: of(|it| it.keys_per_second),
+            other_slots_wait_ms: of(|it| it.other_slots_wait_ms),
+            moving_slots_wait_ms: of(|it| it.moving_slots_wait_ms),
+            source_memory_percent: of(|it| it.source_memory_percent),
+            target_memory_percent: of(|it| it.target_memory_percent),
+        };
+        Measured { contestant, protocol: atomic.name(), median, rounds }
+    };
+    let contestants = contestants.into_iter().zip(results).map(measured).collect();
+    Ok(Report { keys: plan.keys, slots: plan.slots, contestants })
+}
+
+/// Starts a cluster, and measures one job. Also returns the migration that the job has used.
+fn measure(program: &Program, plan: &Plan) -> io::Result<(Atomic, Figures)> {
+    let cluster = Cluster::start(3, program, &[], false)?;
+    cluster.form(3)?;
+    let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let mut job = Job::new(source, target)?;
+    let (tags, empty) = (tags(plan.slots + 1), source.resident_bytes()?);
+    let (mut connection, slots) = (source.connect()?, u64::from(plan.slots));
+    for slot in 0..plan.slots {
+        fill(
+            &mut connection,
+            &tags[&slot],
+            plan.keys / slots + u64::from(u64::from(slot) < plan.keys % slots),
+        )?;
+    }
+    let key = |slot: u16| format!("{{{}}}:probe", tags[&slot]);
+    let probes = [Probe::new(source, target, key(plan.slots))?, Probe::new(source, target, key(0))?];
+    let before = [source.resident_bytes()?, target.resident_bytes()?];
+    let is_over = AtomicBool::new(false);
+    let (run, [other, moving]) = std::thread::scope(|scope| {
+        let probes = probes.map(|probe| scope.spawn(|| probe.run(&is_over)));
+        let run = job.run(plan.slots, &key(0));
+        is_over.store(true, Ordering::Relaxed);
+        (
+            run,
+            probes.map(|probe| probe.join().unwrap_or_else(|_| Err(io::Error::other("a client has failed")))),
+        )
+    });
+    let run = run?;
+    let arrived = Info::read(&mut job.peers[1])?.keys() as u64;
+    if arrived != plan.keys + 1 {
+        return Err(io::Error::other(format!("{arrived} of {} keys have arrived", plan.keys + 1)));
+    }
+    // Few keys may fit into memory that the source had already.
+    let moved = before[0].saturating_sub(empty).max(plan.keys * 64);
+    let percent = |bytes: u64| bytes as f64 * 100.0 / moved as f64;
+    let figures = Figures {
+        keys_per_second: plan.keys as f64 / run.took.as_secs_f64(),
+        other_slots_wait_ms: other?.extra_wait_ms(run.begun),
+        moving_slots_wait_ms: moving?.extra_wait_ms(run.begun),
+        source_memory_percent: percent(run.peaks[0].saturating_sub(before[0])),
+        target_memory_percent: percent(run.peaks[1].saturating_sub(before[1] + moved)),
+    };
+    Ok((job.protocol()?, figures))
+}
+
+/// A job between two masters. Each pair begins with the source.
+struct Job<'a> {
+    nodes: [&'a Node; 2],
+    peers: [Peer; 2],
+    ids: [NodeId; 2],
+    atomic: Atomic,
+}
+
+/// What was seen of a job.
+struct Run {
+    begun: Instant,
+    /// The time until the target served the slots.
+    took: Duration,
+    /// The greatest resident memory of the source and of the target.
+    peaks: [u64; 2],
+}
+
+impl<'a> Job<'a> {
+    fn new(source: &'a Node, target: &'a Node) -> io::Result<Self> {
+        let open = |node: &Node| {
+            Peer::open("127.0.0.1", node.port, &Access { patience: LIMIT, ..Access::default() })
+        };
+        let id =
+            |node: &Node| node.id()?.parse::<NodeId>().map_err(|_| io::Error::other("a node has no name"));
+        let mut peers = [open(source)?, open(target)?];
+        let atomic = peers[0].atomic()?.ok_or_else(|| io::Error::other("it has no atomic migration"))?;
+        Ok(Self { nodes: [source, target], peers, ids: [id(source)?, id(target)?], atomic })
+    }
+
+    /// Returns the position of the master that starts and lists the job.
+    fn asked(&self) -> usize {
+        usize::from(self.atomic.asks(self.ids[0], self.ids[1]) == self.ids[1])
+    }
+
+    /// Moves the first `slots` slots, of which `key` is in one, and waits until the source has only the
+    /// key of a client left.
+    fn run(&mut self, slots: u16, key: &str) -> io::Result<Run> {
+        let start =
+            format!("CLUSTER {}", self.atomic.start(&format!("0 {}", slots - 1), self.ids[1].as_str()));
+        std::thread::sleep(IDLE);
+        let begun = Instant::now();
+        self.peers[self.asked()].call(&start.split(' ').collect::<Vec<_>>())?.ok()?;
+        let (mut took, mut peaks, mut checked) = (None, [0; 2], begun);
+        loop {
+            for (peak, node) in peaks.iter_mut().zip(self.nodes) {
+                *peak = node.resident_bytes()?.max(*peak);
+            }
+            match took {
+                None if !matches!(self.peers[1].call(&["EXISTS", key])?, Value::Error(_)) => {
+                    took = Some(begun.elapsed())
+                }
+                Some(took) if self.keys_at_source()? <= 1 => {
+                    std::thread::sleep(IDLE);
+                    return Ok(Run { begun, took, peaks });
+                }
+                _ if checked.elapsed() >= JOB_PAUSE => {
+                    self.protocol()?;
+                    checked = Instant::now();
+                }
+                _ => {}
+            }
+            if begun.elapsed() > LIMIT {
+                return Err(io::Error::other(format!("the job has not ended within {LIMIT:?}")));
+            }
+            std::thread::sleep(LOOK_PAUSE);
+        }
+    }
+
+    /// Counts the keys of the source, also those that it hides.
+    fn keys_at_source(&mut self) -> io::Result<usize> {
+        Ok(Info::ask(&mut self.peers[0], &["INFO", "keyspace"])?.map_err(io::Error::other)?.keys())
+    }
+
+    /// Returns the migration that the job uses.
+    ///
+    /// # Errors
+    /// When the job has failed.
+    fn protocol(&mut self) -> io::Result<Atomic> {
+        let at = self.asked();
+        let records = self.peers[at].jobs_of(self.ids[at], self.atomic)?.map_err(io::Error::other)?;
+        match records.first() {
+            Some(job) if job.phase <= Phase::Done => Ok(job.atomic),
+            Some(job) => Err(io::Error::other(format!("the job has ended: {}", job.said()))),
+            None => Err(io::Error::other("the job is not listed")),
+        }
+    }
+}

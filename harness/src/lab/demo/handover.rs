@@ -1,0 +1,91 @@
+//! The reshard of the demo by hand-over. The operator is killed during the first job, and a master
+//! during the second one.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use slotproof_model::NodeId;
+use slotproof_model::recipe::Atomic;
+
+use super::{MASTERS, Operator, VICTIM, replaced};
+use crate::admin::manager::jobs::{Phase, Record};
+use crate::admin::reshard::{Access, Peer};
+use crate::admin::resp::Value;
+use crate::lab::cluster::{Cluster, Node, PATIENCE, Process};
+use crate::lab::takeover::kill_master_when;
+
+/// The pause between two looks at a source. A small job takes only milliseconds.
+const LOOK_PAUSE: Duration = Duration::from_micros(200);
+
+/// Moves the slots. Returns the keys that the target has then, and the time without a master.
+pub(super) fn reshard(
+    cluster: &mut Cluster,
+    operator: &Operator<'_>,
+    told: &mut dyn FnMut(&str),
+) -> io::Result<(usize, Duration)> {
+    let log = cluster.dir().join("operator.log");
+    let with_log = |e: io::Error| {
+        io::Error::new(e.kind(), format!("{e}\n{}", std::fs::read_to_string(&log).unwrap_or_default()))
+    };
+    let mut first = start(operator, &log)?;
+    let job = await_job(&cluster.nodes[0], &mut first, Phase::Starting).map_err(with_log)?;
+    drop(first);
+    told(&format!(
+        "killed the operator, whose first hand-over was {}, and gave the same command again",
+        job.phase.doing()
+    ));
+
+    let (mut second, mut phase) = (None, Phase::Starting);
+    let cue = |cluster: &Cluster| {
+        let process = second.insert(start(operator, &log)?);
+        phase = await_job(&cluster.nodes[VICTIM], process, Phase::CatchingUp)?.phase;
+        Ok(())
+    };
+    let gap = kill_master_when(cluster, VICTIM, cue).map_err(with_log)?.took;
+    told(&format!("killed the source of the second hand-over, which was {}", phase.doing()));
+    told(&replaced(gap));
+    let status = second.as_mut().map(|process| process.wait()).transpose()?;
+    if !status.is_some_and(|status| status.success()) {
+        return Err(with_log(io::Error::other("the operator has failed")));
+    }
+    told(match std::fs::read_to_string(&log)?.contains("a new job follows") {
+        true => {
+            "the nodes undid that hand-over by themselves: the operator repeated it, and made the third one"
+        }
+        false => "the nodes finished that hand-over by themselves, and the operator made the third one",
+    });
+    match cluster.nodes[MASTERS].ask("DBSIZE")? {
+        Value::Int(keys) => Ok((usize::try_from(keys).unwrap_or(0), gap)),
+        other => Err(io::Error::other(format!("DBSIZE is answered with {other:?}"))),
+    }
+}
+
+/// Starts `slotproof cluster reshard`, which writes to `log`.
+fn start(operator: &Operator<'_>, log: &Path) -> io::Result<Process> {
+    let (mut command, log) = (Command::new(operator.tool), File::create(log)?);
+    command.args(["cluster", "reshard", operator.entry, "--to", operator.to, "--ranges", operator.slots]);
+    command.args(["--migration", "atomic", "--yes", "--no-plan"]);
+    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    Process::spawn(command)
+}
+
+/// Returns the first job of a source that is seen in this phase, or in a later one.
+fn await_job(source: &Node, operator: &mut Process, phase: Phase) -> io::Result<Record> {
+    let id: NodeId = source.id()?.parse().map_err(|_| io::Error::other("a node has no name"))?;
+    let (mut peer, begun) = (Peer::open("127.0.0.1", source.port, &Access::default())?, Instant::now());
+    while begun.elapsed() < PATIENCE {
+        let has_ended = operator.try_wait()?.is_some();
+        let jobs = peer.jobs_of(id, Atomic::HandOver)?.map_err(io::Error::other)?;
+        if let Some(job) = jobs.into_iter().find(|job| (phase..=Phase::Done).contains(&job.phase)) {
+            return Ok(job);
+        }
+        if has_ended {
+            break;
+        }
+        std::thread::park_timeout(LOOK_PAUSE);
+    }
+    Err(io::Error::other(format!("the operator has started no job at {}", source.address())))
+}
