@@ -127,11 +127,11 @@ pub enum Mutation {
     TakesSlotsWithoutEpoch,
     /// The source of a hand-over goes on serving the slots that it has called frozen (S6).
     FreezesNothing,
-    /// The source of a hand-over freezes the slots before its replicas have the record (S6m).
+    /// The source of a hand-over freezes the slots before its replicas have the record (S7).
     SkipsSourceReplicas,
-    /// The target of a hand-over proposes the move before its replicas have the data (S6m).
+    /// The target of a hand-over proposes the move before its replicas have the data (S10).
     SkipsTargetReplicas,
-    /// The source of a hand-over does not save its record (S6).
+    /// The source of a hand-over does not save its record (S10).
     RecordIsNotDurable,
     /// The source of a hand-over serves the slots again when its time limit is over (S6).
     ThawsAtTimeLimit,
@@ -139,11 +139,11 @@ pub enum Mutation {
     TargetDecidesAlone,
     /// A voter of a hand-over votes in a ballot below one that it has promised (S6).
     BreaksPromise,
-    /// A voter of a hand-over answers before its promise or vote is durable (S6).
+    /// A voter of a hand-over answers before its promise or vote is durable (S10).
     BallotIsNotDurable,
     /// The leader of a ballot proposes that the slots stay, although a voter has accepted the move (S6).
     IgnoresAcceptedMove,
-    /// A replica asks for votes although it does not know the outcome of a hand-over (S6m).
+    /// A replica asks for votes although it does not know the outcome of a hand-over (S10).
     StandsInDoubt,
     /// A promoted replica of the target does not take the slots that have moved to its shard (S6m).
     SuccessorTakesNoSlots,
@@ -151,7 +151,7 @@ pub enum Mutation {
     SuccessorKeepsOldCopy,
     /// A node takes slots, and with them a new epoch, while it has frozen other slots (S9).
     TakesSlotsWhileFrozen,
-    /// A voter forgets a hand-over as soon as it knows the outcome (S6).
+    /// A voter forgets a hand-over as soon as it knows the outcome (S10).
     ForgetsRecordEarly,
 }
 

@@ -17,7 +17,7 @@ impl NodeState {
     ///
     /// - **Source**: none, Valkey and Redis 8 end the pause at its time limit (H03)
     /// - **Switches**: `hands_over`
-    /// - **Worlds**: `handover-time-limit`
+    /// - **Worlds**: `handover-time-limit`, `atomic-valkey-pause-expires`
     /// - **Seeded faults**: `ThawsAtTimeLimit` (S6)
     pub(in crate::migration) fn overdue(&mut self, name: JobName, cx: &mut StepContext<'_>) {
         let Some(side) = self.record(name).filter(|it| it.outcome.is_none()).and_then(|it| it.side) else {
@@ -61,7 +61,7 @@ impl NodeState {
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
     /// - **Worlds**: `handover-time-limit`, `handover-power-loss`
-    /// - **Seeded faults**: `BreaksPromise` (S6), `BallotIsNotDurable` (S6)
+    /// - **Seeded faults**: `BreaksPromise` (S6), `BallotIsNotDurable` (S10)
     pub(super) fn vote(
         &mut self,
         terms: &Terms,

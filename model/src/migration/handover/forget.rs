@@ -62,7 +62,7 @@ impl NodeState {
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
     /// - **Worlds**: `handover-early-tidy`
-    /// - **Seeded faults**: `ForgetsRecordEarly` (S6)
+    /// - **Seeded faults**: `ForgetsRecordEarly` (S10)
     fn forget_if_unneeded(&mut self, job: JobName, cx: &StepContext<'_>) {
         let Some(record) = self.record(job).filter(|record| !record.is_open()) else { return };
         let is_claimed = record.side.is_none() || self.has_heard_claim(record);

@@ -11,15 +11,14 @@ use crate::types::slot::{Slot, SlotSet};
 
 impl NodeState {
     /// Returns the slots for which this master holds all commands. The source holds them from the freeze or
-    /// from a restart until it knows the outcome, and the target until it has taken them.
+    /// from a restart until it has given them up or knows that they stay, and the target until it has taken them.
     pub(crate) fn held_slots(&self, config: &Config) -> Vec<Slot> {
         let mut held = Vec::new();
         for record in self.handovers().iter().filter(|record| record.is_open() && self.is_master()) {
             let is_early = self.job(&record.terms.job).is_some_and(|job| self.may_give_up(job));
             let slots = record.terms.slots.iter();
             match record.side {
-                Some(Role::Source)
-                    if is_early || !record.is_in_doubt() || mutation!(config, FreezesNothing) => {}
+                Some(Role::Source) if is_early || mutation!(config, FreezesNothing) => {}
                 Some(Role::Source) => held.extend(slots.filter(|slot| self.myself().slots.contains(*slot))),
                 _ => held.extend(slots),
             }
@@ -46,7 +45,7 @@ impl NodeState {
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
     /// - **Worlds**: `handover-source-dies`, `handover-target-dies`, `handover-source-failover`
-    /// - **Seeded faults**: `StandsInDoubt` (S6m)
+    /// - **Seeded faults**: `StandsInDoubt` (S10)
     pub(crate) fn awaits_outcome(&mut self, cx: &mut StepContext<'_>) -> bool {
         if mutation!(cx.config, StandsInDoubt) {
             return false;

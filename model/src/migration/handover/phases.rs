@@ -102,7 +102,7 @@ impl NodeState {
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
     /// - **Worlds**: `handover`, `handover-source-dies`
-    /// - **Seeded faults**: `SkipsSourceReplicas` (S6m), `RecordIsNotDurable` (S6)
+    /// - **Seeded faults**: `SkipsSourceReplicas` (S7), `RecordIsNotDurable` (S10)
     fn announce(&mut self, job: &Job, able: &[NodeId], cx: &mut StepContext<'_>) -> Result<(), String> {
         let is_master = |id: &NodeId| self.peer(id).is_some_and(|peer| peer.is_master());
         let target = job.peer.filter(is_master).ok_or("The target is no master any more")?;
@@ -155,7 +155,7 @@ impl NodeState {
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
     /// - **Worlds**: `handover-target-dies`, `handover-slow-replica`
-    /// - **Seeded faults**: `SkipsTargetReplicas` (S6m)
+    /// - **Seeded faults**: `SkipsTargetReplicas` (S10)
     fn secure(&mut self, job: &Job, terms: &Terms, epoch: Epoch) -> Result<(), String> {
         let has_slots = terms.slots.iter().eq(job.slots.iter());
         if terms.job != job.name || !has_slots || terms.source.first() != job.peer.as_ref() {

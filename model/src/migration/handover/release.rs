@@ -58,7 +58,7 @@ impl NodeState {
                 {
                     self.end_election(cx);
                 }
-                self.rebind(&terms, cx);
+                self.rebind(&terms, epoch, cx);
             }
             // A master that has stopped its writes adds nothing to its stream. Its replica asks.
             Outcome::Stayed if self.reports_slots(&cx.config.rules) => {
@@ -70,7 +70,7 @@ impl NodeState {
 
     /// Gives the slots to the master of the target's shard in my table, as its claim would. If all nodes of
     /// that shard were forgotten, the source has the only copy, and keeps the slots.
-    fn rebind(&mut self, terms: &Terms, cx: &mut StepContext<'_>) {
+    fn rebind(&mut self, terms: &Terms, epoch: Epoch, cx: &mut StepContext<'_>) {
         let is_left = |slot: &Slot| self.owner(*slot).is_none_or(|owner| terms.source.contains(&owner.id));
         let slots: Vec<Slot> = terms.slots.iter().filter(is_left).collect();
         let known = || terms.target.iter().filter_map(|id| self.peer(id));
@@ -83,7 +83,7 @@ impl NodeState {
             }
             return;
         };
-        let (heir, epoch, mut claimed) = (heir.id, heir.config_epoch, heir.slots.clone());
+        let (heir, mut claimed) = (heir.id, heir.slots.clone());
         if heir == self.me || slots.is_empty() {
             return;
         }
@@ -92,7 +92,7 @@ impl NodeState {
         }
         for slot in slots {
             claimed.insert(slot);
-            // The source has given the slot up, so the epochs do not matter.
+            // The source has given the slot up, so its own epoch does not matter.
             self.set_not_claiming(slot, true);
         }
         // My keys stay until the target has claimed the slots.
@@ -230,19 +230,31 @@ impl NodeState {
         cx: &mut StepContext<'_>,
     ) {
         self.learn(job, outcome, cx);
-        if let Some(record) = self.record_mut(job).filter(|record| !record.is_applied) {
-            record.is_applied = true;
-            self.save_fsync();
-        }
+        self.follow_outcome(job);
     }
 
     /// Notes that my data is a full copy of a master. That master had acted on all its records
     /// ([`Self::gives_full_copies`]).
     pub(in crate::migration) fn data_is_settled(&mut self) {
-        if self.handovers().iter().any(|record| record.side.is_some() && !record.is_applied) {
-            self.jobs.handovers.iter_mut().for_each(|record| record.is_applied |= record.side.is_some());
-            self.save_fsync();
+        for job in self.handovers().iter().map(|record| record.terms.job).collect::<Vec<_>>() {
+            self.follow_outcome(job);
         }
+    }
+
+    /// Leaves a record to my master, which has acted on it. Its last report of its slots can be from before
+    /// it took the new ones, and must not keep me from taking them over.
+    fn follow_outcome(&mut self, job: JobName) {
+        let Some(record) = self.record_mut(job).filter(|it| it.side.is_some() && !it.is_applied) else {
+            return;
+        };
+        record.is_applied = true;
+        let taken = record.side == Some(Role::Target) && matches!(record.outcome, Some(Outcome::Moved(_)));
+        for slot in record.terms.slots.clone().iter().filter(|_| taken) {
+            if self.owner(slot).is_some_and(|owner| Some(owner.id) == self.myself().master) {
+                self.set_not_claiming(slot, false);
+            }
+        }
+        self.save_fsync();
     }
 
     /// CANCELSLOTMIGRATIONS FORCE: decides all hand-overs without the voters, in favour of the copy that

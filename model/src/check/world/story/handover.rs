@@ -39,7 +39,11 @@ impl World {
             };
             Fact {
                 topic: Topic::Condition,
-                name: format!("record of {}", slots(&record.terms().slots)),
+                name: format!(
+                    "record of {} from {}",
+                    slots(&record.terms().slots),
+                    self.named(&record.terms().source[0])
+                ),
                 value,
             }
         })
