@@ -32,13 +32,14 @@ pub(crate) struct Before {
     was_paused: bool,
 }
 
-/// The inputs that end jobs although no effect shows it.
+/// The inputs that concern jobs although no effect shows it.
 #[derive(PartialEq)]
 enum Cause {
     Start,
     Reset,
     /// ADDSLOTS or DELSLOTS of a slot of my job of Redis.
     SlotsOfTask,
+    ReplicaJoined,
     Other,
 }
 
@@ -51,6 +52,7 @@ impl NodeState {
         let is_of_task = |slot: &Slot| self.task().is_some_and(|job| job.slots.contains(*slot));
         let cause = match input {
             Input::Start => Cause::Start,
+            Input::ReplicaJoined => Cause::ReplicaJoined,
             Input::Command { command: Command::Reset { .. }, .. } => Cause::Reset,
             Input::Command { command: Command::AddSlots(list) | Command::DelSlots(list), .. }
                 if list.slots.iter().any(is_of_task) =>
@@ -112,7 +114,8 @@ impl NodeState {
             }
             Cause::Reset => self.jobs.of_master = None,
             Cause::SlotsOfTask => self.cancel_task("slots configuration updated"),
-            Cause::Start | Cause::Other => {}
+            Cause::ReplicaJoined if self.reports_slots(&cx.config.rules) => self.repeat_settled(),
+            Cause::Start | Cause::ReplicaJoined | Cause::Other => {}
         }
         if before.was_master && !self.is_master() {
             self.cancel_task("switching to replica");

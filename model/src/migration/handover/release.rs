@@ -218,7 +218,17 @@ impl NodeState {
             if side == Role::Source && outcome != Outcome::Stayed && has_target {
                 self.drop_moved_keys(&record.terms.slots, cx);
             }
-            self.emit(JobEffect::TellReplicas(Notice::Settled { job: record.terms.job, outcome }));
+        }
+        self.repeat_settled();
+    }
+
+    /// Tells my replicas again what I have settled. A replica may join behind the first notice: a former
+    /// master that has copied my data before its start continues from that copy.
+    pub(in crate::migration) fn repeat_settled(&mut self) {
+        let settled = self.handovers().iter().filter(|it| it.side.is_some() && !it.is_open());
+        let notice = |it: &Handover| Some(Notice::Settled { job: it.terms.job, outcome: it.outcome? });
+        for notice in settled.filter_map(notice).collect::<Vec<_>>() {
+            self.emit(JobEffect::TellReplicas(notice));
         }
     }
 
