@@ -227,6 +227,16 @@ pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Acc
         return Ok(());
     }
     console.say(format_args!(">>> Sending CLUSTER RESET SOFT to the deleted node."));
+    // A node refuses this while a hand-over is being decided. The others have forgotten it by now, so
+    // the whole command could not be repeated.
+    for _ in 0..100 {
+        match survey.peer(&id)?.command(&["CLUSTER", "RESET", "SOFT"]) {
+            Err(e) if e.to_string().contains("is being decided") => {
+                std::thread::sleep(std::time::Duration::from_millis(100));
+            }
+            done => return done,
+        }
+    }
     survey.peer(&id)?.command(&["CLUSTER", "RESET", "SOFT"])
 }
 
