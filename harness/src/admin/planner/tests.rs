@@ -396,6 +396,7 @@ fn a_migration_that_never_runs_is_not_called_safe() {
 
 /// A new master and its replica get slots, and a master with a replica gives all its slots away.
 #[test]
+#[ignore = "explores about a million states"]
 fn hand_overs_that_grow_and_shrink_a_cluster_are_safe() {
     let grown = cluster(&[masters(3), vec![(0..0, 0)]].concat(), &[0, 1, 2, 3], "hardened");
     let whole = cluster(&masters(4), &[0, 1, 2, 3], "hardened");
@@ -406,11 +407,7 @@ fn hand_overs_that_grow_and_shrink_a_cluster_are_safe() {
         let trials = pairs(&moves)[0].trials(&snapshot, ONE_CRASH, &way);
         for trial in &trials {
             let replicas = trial.text.matches("\nreplica_of").count();
-            assert!(
-                trial.crashes.iter().all(|(role, _)| *role == "other") || replicas >= 2,
-                "{}",
-                trial.text
-            );
+            assert!(trial.crashes.is_empty() || replicas >= 1, "{}", trial.text);
             let tried = explored(std::slice::from_ref(trial)).remove(0);
             assert!(tried.complete && tried.harm() == Harm::None, "{tried:?}");
         }

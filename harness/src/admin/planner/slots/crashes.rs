@@ -186,15 +186,15 @@ impl<'a> Worlds<'a> {
     fn nodes(&self, crashes: &Combination<'_>, voters: Voters, kept: &[NodeId]) -> Vec<NodeId> {
         let (away, masters_away) = (crashes.away(), self.masters_away(crashes));
         let mut ids = vec![self.pair.from, self.pair.to];
-        let is_of_pair = |id: &NodeId| [self.pair.from, self.pair.to].contains(id);
         ids.extend(masters_away.iter().filter(|id| ![self.pair.from, self.pair.to].contains(id)));
         for master in ids.clone() {
             let is_replaced = away.contains(&master) && self.is_replaced(&master, crashes);
             let replicas = self.snapshot.replicas_of(&master);
             let ending = replicas.iter().filter(|n| away.contains(&n.id)).count();
             let needed = if kept.contains(&master) { 0 } else { ending + usize::from(is_replaced) };
-            // The replicas of both shards take part in a hand-over. Another master's end needs many nodes already.
-            let takes_part = self.is_handover() && masters_away.iter().chain([&master]).all(is_of_pair);
+            // The replicas of both shards take part in a hand-over. A world with an election would be too
+            // large with a replica that only confirms and votes.
+            let takes_part = self.is_handover() && masters_away.is_empty();
             let needed = needed.max(usize::from(takes_part));
             ids.extend(replicas.iter().take(needed).map(|n| n.id));
         }
@@ -300,7 +300,10 @@ impl<'a> Worlds<'a> {
         kept: &[NodeId],
         replaced: &[NodeId],
     ) -> Vec<Trial> {
-        let draft = quiet.with_noticed(crashes, kept);
+        let mut draft = quiet.with_noticed(crashes, kept);
+        if self.is_handover() && crashes.count() == 1 && draft.cast.nodes.iter().any(|n| !n.is_master()) {
+            draft.options.push(ONE_AT_A_TIME);
+        }
         let trials = match *replaced {
             _ if self.is_handover() => Trial::of_crashes(crashes, &draft, &[self.pair.from, self.pair.to]),
             [master] if crashes.count() == 1 && crashes.has(End::Death) => {

@@ -1,7 +1,7 @@
 //! Builds the worlds of a hand-over, and names what they leave out.
 //!
-//! The replicas of both shards confirm and vote, so a world in which one of their nodes fails has one
-//! replica of each shard that has any. `crashes.rs` adds the masters that an election needs.
+//! The replicas of both shards confirm and vote, so most worlds have one replica of each shard that has any.
+//! Those in which a master is away have only its own replica, and the masters that an election needs.
 
 use slotproof_model::NodeId;
 
@@ -72,7 +72,11 @@ pub(super) fn not_in_worlds(tool: Tool, has_replicas: bool) -> Vec<String> {
         ),
         (
             has_replicas,
-            "the replicas of both shards together with a late heartbeat, or with the end of another master",
+            "the replicas of both shards together with a late heartbeat, or the replica of the other shard while a master is away",
+        ),
+        (
+            has_replicas,
+            "a master that ends for long while a message of the bus is under way, and an election that is repeated before a hand-over is decided",
         ),
         (has_replicas, "a running replica that loses its connection to its master"),
         (has_replicas, "a master that an operator replaces while slots move (CLUSTER FAILOVER)"),

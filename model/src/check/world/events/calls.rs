@@ -100,6 +100,16 @@ impl World {
         }
     }
 
+    /// Returns whether a replica that has lost an election waits until some node has learned the outcome
+    /// of a hand-over. A target votes only when it knows that it has slots, so every election could be lost
+    /// before that. Only a world with `one_at_a_time` waits.
+    pub(crate) fn awaits_outcome(&self, s: &Rest) -> bool {
+        let can_learn = |node, record: &Handover| self.has_majority(s, node, record);
+        self.scenario.options.one_at_a_time
+            && self.shape.jobs
+            && !(self.overdue(s, can_learn).is_empty() && self.due_calls(s).repeated.is_empty())
+    }
+
     /// Returns whether a routine heartbeat may arrive on a link: see the option `one_order`.
     pub(crate) fn is_next_heartbeat(&self, s: &Rest, link: u8) -> bool {
         let has_news = |&l: &u8| self.has_news_for(s, source(l), target(l), is_reply(l));

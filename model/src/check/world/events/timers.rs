@@ -254,7 +254,8 @@ impl World {
             // Votes expire earlier, and so does a manual failover. A master that has come back has
             // been heard by then.
             Timer::ElectionRetry => {
-                if self.is_back(s, node) || self.scenario.options.late_retries && !self.news_has_spread(s) {
+                let is_early = || !self.news_has_spread(s) || self.awaits_outcome(s);
+                if self.is_back(s, node) || self.scenario.options.late_retries && is_early() {
                     return Vec::new();
                 }
                 let is_wanted = self.contents.facts(s.nodes[node].state).manual != ManualFailover::None;
