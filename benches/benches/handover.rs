@@ -14,7 +14,8 @@ use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, PATIENCE, Program, wait_for};
 use slotproof_model::migration::{JobCommand, JobEffect, JobInput, Message};
 use slotproof_model::{
-    Config, Dice, Effect, Effects, Input, Keyspace, NodeState, Rules, Slot, Timer, key_slot, nodes_conf,
+    Body, Config, Dice, Effect, Effects, Heartbeat, Input, Keyspace, Link, NodeState, Receipt, Rules, Slot,
+    Timer, key_slot, nodes_conf,
 };
 
 /// Counts the memory of the nodes, which are processes of this program.
@@ -69,11 +70,7 @@ fn predict(nodes: [&Node; 2], config: &Config, words: &[&str], keys: u64) -> [Vi
     let command = JobCommand::parse(&words).expect("well formed").expect("a command");
     let mut inputs = VecDeque::from([(0, JobInput::Command { command, dice: Dice::Least })]);
     while let Some((at, input)) = inputs.pop_front() {
-        let mut out = Effects::new();
-        states[at].job_step_promptly(config, input, &held[at], &mut out);
-        if out.0.contains(&Effect::DropKeys(slot())) {
-            held[at].0 = 0;
-        }
+        states[at].job_step_promptly(config, input, &held[at], &mut Effects::new());
         for effect in states[at].take_job_effects() {
             let input = match effect {
                 JobEffect::Send { message, .. } if message.opens() => JobInput::Opened(message),
@@ -88,6 +85,15 @@ fn predict(nodes: [&Node; 2], config: &Config, words: &[&str], keys: u64) -> [Vi
             };
             inputs.push_back((1 - at, input));
         }
+    }
+    // The source deletes its keys when it hears the claim of the target.
+    let body = Body::Heartbeat { kind: Heartbeat::Ping, gossip: Vec::new(), hostname: None };
+    let message = Box::new(slotproof_model::Message { header: states[1].header(config), body });
+    let (link, mut out) = (Link::Inbound(Some(states[1].me())), Effects::new());
+    let claim = Input::Receive { link, message, receipt: Receipt::default(), dice: Dice::Least };
+    states[0].step(config, claim, &held[0], &mut out);
+    if out.0.contains(&Effect::DropKeys(slot())) {
+        held[0].0 = 0;
     }
     [0, 1].map(|at| view(&states[at], held[at].0))
 }
