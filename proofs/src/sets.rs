@@ -13,6 +13,9 @@ use crate::{built_in, pages};
 
 /// A search under another set of rules ends at this number of states.
 pub const MOST_STATES: usize = 300_000;
+/// The same for a world with an atomic migration under the hardened rules, and for a world of the hand-over.
+/// Their steps take ten times as long.
+pub const MOST_STATES_OF_HANDOVERS: usize = 10_000;
 
 /// The command that writes the file again.
 pub const COMMAND: &str =
@@ -49,8 +52,10 @@ pub fn others(scenario: &Scenario) -> impl Iterator<Item = &'static str> {
 pub fn explore(name: &str, set: &str) -> Found {
     let mut scenario = built_in(name);
     scenario.rules = set.into();
+    let is_handover = name.starts_with("handover") || set == "hardened" && scenario.has_jobs();
+    let most = if is_handover { MOST_STATES_OF_HANDOVERS } else { MOST_STATES };
     let world = World::new(scenario).unwrap_or_else(|e| panic!("{name} under {set}: {e}"));
-    let search = Explorer::new(&world).properties(world.all_properties()).max_states(MOST_STATES);
+    let search = Explorer::new(&world).properties(world.all_properties()).max_states(most);
     let report = World::explored(search, 1);
     let properties = world.expectations(&report).into_iter().map(|(name, _)| name);
     let denied = world.questions().iter().filter(|question| question.expected == Some(false));

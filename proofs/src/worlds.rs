@@ -8,11 +8,12 @@ use crate::pages::{grouped, table};
 use crate::{Row, built_in, sets};
 
 /// The folders of `model/scenarios`, and what their worlds are about.
-const FAMILIES: [(&str, &str); 6] = [
+const FAMILIES: [(&str, &str); 7] = [
     ("gossip", "gossip: members, epochs, owners of slots"),
     ("failure", "failure detection by majority"),
     ("migration", "slot migration: SETSLOT, MIGRATE, redirections"),
     ("atomic", "atomic slot migration of Valkey and of Redis"),
+    ("handover", "the hand-over of the hardened rules"),
     ("failover", "failover: elections of replicas"),
     ("shard", "shard: replication streams, data files, restarts"),
 ];

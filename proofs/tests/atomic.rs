@@ -40,7 +40,7 @@ fn one_line_moves_slots_under_both_sets_of_rules() {
 
 #[test]
 fn rules_without_an_atomic_migration_do_not_look_safe() {
-    for rules in ["redis_7_0", "hardened"] {
+    for rules in ["redis_7_0", "valkey_8_1_0"] {
         let found = explored("atomic-valkey-clients", &format!("rules = \"{rules}\""));
         let untried = found.world.untried();
         assert_eq!(untried["atomic migration"], "no atomic migration moves a slot in any run");

@@ -143,6 +143,15 @@ seeded_faults! {
         l4_when_a_timer_is_not_armed: "forgets-to-arm", "L4";
     }
     only_broken {
+        // The ledger has the worlds of the hand-over without their faults.
+        s6_when_a_handover_has_the_fault_freezes_nothing: "freezes-nothing", "S6";
+        s7_when_a_handover_has_the_fault_skips_source_replicas: "skips-source-replicas", "S7";
+        s6_when_a_handover_has_the_fault_thaws_at_time_limit: "thaws-at-time-limit", "S6";
+        s6_when_a_handover_has_the_fault_target_decides_alone: "target-decides-alone", "S6";
+        s6_when_a_handover_has_the_fault_breaks_promise: "breaks-promise", "S6";
+        s6_when_a_handover_has_the_fault_ignores_accepted_move: "ignores-accepted-move", "S6";
+        s6m_when_a_handover_has_the_fault_successor_takes_no_slots: "successor-takes-no-slots", "S6m";
+        l5_when_a_handover_has_the_fault_successor_keeps_old_copy: "successor-keeps-old-copy", "L5";
         // The ledger has this world without the fault.
         s6m_when_setslot_runs_at_its_time_limit: "confirms-at-time-limit-setslot", "S6m";
         s1_when_collisions_are_not_resolved: "no-collision-resolution-contend", "S1";
@@ -150,6 +159,12 @@ seeded_faults! {
         s6_when_an_importing_node_serves_without_asking: "importing-serves-without-asking", "S6";
     }
     large {
+        s10_when_a_handover_has_the_fault_skips_target_replicas: "skips-target-replicas", "S10";
+        s10_when_a_handover_has_the_fault_record_is_not_durable: "record-is-not-durable", "S10";
+        s10_when_a_handover_has_the_fault_ballot_is_not_durable: "ballot-is-not-durable", "S10";
+        s10_when_a_handover_has_the_fault_stands_in_doubt: "stands-in-doubt", "S10";
+        s9_when_a_handover_has_the_fault_takes_slots_while_frozen: "takes-slots-while-frozen", "S9";
+        s10_when_a_handover_has_the_fault_forgets_record_early: "forgets-record-early", "S10";
         s2_when_a_master_votes_twice: "votes-twice", "S2";
         s2_when_a_vote_is_not_durable: "vote-is-not-durable", "S2";
         s13_when_gossip_introduces_whoever_lives_there: "gossip-meets-unknown", "S13";

@@ -258,7 +258,7 @@ impl Cluster {
 
 #[test]
 fn other_rules_have_no_migration() {
-    for rules in [Rules::redis_7_0(), Rules::hardened()] {
+    for rules in [Rules::redis_7_0(), Rules { exports_slots: false, ..Rules::hardened() }] {
         let mut cluster = Cluster::new(rules);
         let before = cluster.nodes.clone();
         assert!(cluster.refusal(A, "MIGRATESLOTS SLOTSRANGE 1 1 NODE B").starts_with("unknown subcommand"));
