@@ -409,7 +409,7 @@ ledger! {
         handover: ("handover", 0, 647, 38, ""),
     }
     large {
-        handover_and_back: ("handover-and-back", 1, 25_902, 36, ""),
+        handover_and_back: ("handover-and-back", 1, 25_570, 36, ""),
         handover_crash: ("handover-crash", 0, 21_011, 42, ""),
         handover_early_tidy: ("handover-early-tidy", 0, 51_690, 26, ""),
         handover_empty_target: ("handover-empty-target", 0, 19_922, 46, ""),

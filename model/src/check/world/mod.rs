@@ -460,7 +460,9 @@ impl World {
         // With streams, a replica joins in a step of its synchronisation.
         if !self.shape.streams && (0..self.shape.nodes).any(follows) {
             let outcome = self.contents.step(s.actor(master), In::ReplicaJoined);
-            if outcome.changes(s.nodes[master].state) {
+            // Notices that the master repeats are for a replica that continues a stream. In a world with jobs,
+            // a replica that joins takes a full copy.
+            if outcome.to != s.nodes[master].state || !outcome.sent.is_empty() {
                 let doing = (Move::ReplicaJoins { master: master as u8 }, StepKind::Neither);
                 self.apply(s.next(), master, outcome, doing, steps);
             }
