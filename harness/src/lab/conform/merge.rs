@@ -330,7 +330,13 @@ fn voters(lanes: &[TraceCursor], at: usize, now: u64) -> BTreeSet<NodeId> {
     let traced: BTreeSet<NodeId> = lives.iter().map(|l| l.replay.state().me()).collect();
     let others = lanes[at].replay.state().peers().iter().filter(|p| !traced.contains(&p.id));
     let others = others.filter(|p| p.is_voting()).map(|p| p.id);
-    voters_among(lives.iter().map(|l| l.replay.state())).into_iter().chain(others).collect()
+    // During a hand-over no running node may claim a slot. A dead former owner must not count for that.
+    let is_gone = |lane: &TraceCursor| {
+        let me = lane.replay.state().myself();
+        lane.done && me.slots.iter().all(|slot| was_replaced(lanes, slot, me.config_epoch))
+    };
+    let states: Vec<_> = lives.iter().filter(|lane| !is_gone(lane)).map(|lane| lane.replay.state()).collect();
+    voters_among(states.iter().copied()).into_iter().chain(others).collect()
 }
 
 /// Returns the voters, with the former master in the place of each replica that has taken over
