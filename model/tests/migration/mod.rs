@@ -1,5 +1,6 @@
 //! The jobs of both atomic migrations, driven by a small shell as `migration`'s contract says.
 
+mod handover;
 mod redis;
 mod valkey;
 mod words;
