@@ -125,7 +125,7 @@ fn planned(replicas: &[usize], info: &'static str, options: &[&str]) -> io::Resu
 #[test]
 fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
     says(
-        &planned(&[0], OWN, &[])?.success()?,
+        &planned(&[0], OWN, &["--migration", "key-by-key"])?.success()?,
         &["ends for good while keys move, and its replica", "replaces it, and that replica is slow: "],
     );
     for info in [REDIS, VALKEY] {
@@ -152,7 +152,7 @@ fn a_reshard_is_tried_with_a_late_heartbeat_and_slow_replicas() -> io::Result<()
         out.stdout.lines().filter(is_it).count()
     };
     for (info, slow_replicas) in [(OWN, 2), (REDIS, 0)] {
-        let out = planned(&[0, 1], info, &["--crashes", "0"])?.success()?;
+        let out = planned(&[0, 1], info, &["--crashes", "0", "--migration", "key-by-key"])?.success()?;
         assert_eq!(is_complete(&out, "a heartbeat arrives after a newer one: "), 1, "{}", out.text());
         assert_eq!(is_complete(&out, " is slow: "), slow_replicas, "{}", out.text());
     }
@@ -172,7 +172,7 @@ fn a_search_that_is_not_complete_is_not_called_safe() -> io::Result<()> {
 /// A key that has just moved can die with its new owner, unless a replica has to confirm it.
 #[test]
 fn a_reshard_survives_the_end_of_its_target_only_with_hardened_rules() -> io::Result<()> {
-    let out = planned(&[1, 2], OWN, &[])?.success()?;
+    let out = planned(&[1, 2], OWN, &["--migration", "key-by-key"])?.success()?;
     says(
         &out,
         &[
