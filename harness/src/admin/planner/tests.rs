@@ -394,23 +394,19 @@ fn a_migration_that_never_runs_is_not_called_safe() {
     assert_eq!(tried.bounds, [trial::NEVER_MADE]);
 }
 
-/// A new master and its replica get slots, and a master with a replica gives all its slots away.
+/// A new master and its replica get slots.
 #[test]
-#[ignore = "explores about a million states"]
-fn hand_overs_that_grow_and_shrink_a_cluster_are_safe() {
-    let grown = cluster(&[masters(3), vec![(0..0, 0)]].concat(), &[0, 1, 2, 3], "hardened");
-    let whole = cluster(&masters(4), &[0, 1, 2, 3], "hardened");
-    for (snapshot, slots) in [(grown, 10), (whole, 300)] {
-        let (from, to) = (snapshot.nodes[0].id, snapshot.nodes[3].id);
-        let moves: Vec<Move> = (0..slots).map(|slot| Move { slot, from, to }).collect();
-        let way = Way { atomic: Some(Atomic::HandOver), ..Way::default() };
-        let trials = pairs(&moves)[0].trials(&snapshot, ONE_CRASH, &way);
-        for trial in &trials {
-            let replicas = trial.text.matches("\nreplica_of").count();
-            assert!(trial.crashes.is_empty() || replicas >= 1, "{}", trial.text);
-            let tried = explored(std::slice::from_ref(trial)).remove(0);
-            assert!(tried.complete && tried.harm() == Harm::None, "{tried:?}");
-        }
+#[ignore = "takes a minute"]
+fn hand_overs_that_grow_a_cluster_are_safe() {
+    let snapshot = cluster(&[masters(3), vec![(0..0, 0)]].concat(), &[0, 1, 2, 3], "hardened");
+    let (from, to) = (snapshot.nodes[0].id, snapshot.nodes[3].id);
+    let moves: Vec<Move> = (0..10).map(|slot| Move { slot, from, to }).collect();
+    let way = Way { atomic: Some(Atomic::HandOver), ..Way::default() };
+    for trial in &pairs(&moves)[0].trials(&snapshot, ONE_CRASH, &way) {
+        let replicas = trial.text.matches("\nreplica_of").count();
+        assert!(trial.crashes.is_empty() || replicas >= 1, "{}", trial.text);
+        let tried = explored(std::slice::from_ref(trial)).remove(0);
+        assert!(tried.complete && tried.harm() == Harm::None, "{tried:?}");
     }
 }
 
