@@ -13,6 +13,7 @@ mod build_time;
 mod cluster_replies;
 mod cluster_shell;
 mod command_docs;
+mod current_data;
 mod dialling;
 mod exhaustion;
 mod full_disk;

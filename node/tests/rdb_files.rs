@@ -218,8 +218,8 @@ fn a_file_that_cannot_be_loaded_ends_the_start() {
         (b"no such file", "Wrong signature trying to load DB from file"),
         (b"REDIS0099", "Can't handle RDB format version"),
         (
-            &entry(b"\x15\x01k"),
-            "The file has a stream of a later version (type 21), which this server does not know at offset 11",
+            &entry(b"\x1c\x01k\x01"),
+            "The file has an array (type 28) in the key 'k', which this server does not know at offset 11",
         ),
         (&entry(b"\xf5\x00"), "Failed creating the library: Missing library metadata"),
         (b"REDIS0010\xfe\x10\x00\x01k\x01v", "database 16"),

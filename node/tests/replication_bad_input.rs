@@ -108,14 +108,14 @@ fn old_data_stays_until_the_new_is_known_to_be_good() {
     let good = dump(&["new"]);
     let mut damaged = good.clone();
     damaged[14] ^= 1;
-    // The value is a stream of Redis 7.2, which this server does not read.
-    let unknown = b"REDIS0010\xfe\x00\x15\x01k\x00\xff".to_vec();
+    // The value is an array of Redis 8.8, which this server does not read.
+    let unknown = b"REDIS0014\xfe\x00\x1c\x01k\x00\xff".to_vec();
     for way in ["disabled", "on-empty-db", "swapdb"] {
         let mut server = start(&["--repl-diskless-load", way]);
         let (mut replica, master) = (server.client(), FakeMaster::new());
         assert_eq!(replica.run("SET old data"), "+OK");
         master.lead(&mut replica);
-        for (dump, why) in [(&damaged, "RDB CRC error"), (&unknown, "a stream")] {
+        for (dump, why) in [(&damaged, "RDB CRC error"), (&unknown, "an array")] {
             let (mut connection, _) = master.accept();
             connection.send_dump(100, dump);
             let line = server.wait_for("Failed trying to load the MASTER synchronization DB");

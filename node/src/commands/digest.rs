@@ -22,7 +22,7 @@ impl Digest {
         self.0 = sha1(&self.0);
     }
 
-    /// Adds a value, and the fact whether its key expires.
+    /// Adds a value, and the fact whether its key and each of its fields expire.
     fn value(&mut self, value: ValueRef<'_>, expires: bool) {
         let of = |parts: &[&[u8]]| {
             let mut digest = Self::default();
@@ -51,7 +51,13 @@ impl Digest {
             }
             ValueRef::Hash(hash) => {
                 self.mix(&kind(4));
-                hash.iter().for_each(|(field, value)| self.add(&of(&[field, value])));
+                for (field, value, expiry) in hash.iter_with_expiry() {
+                    let mut one = Self(of(&[field, value]));
+                    if expiry.is_some() {
+                        one.add(b"!!hexpire!!");
+                    }
+                    self.add(&one.0);
+                }
             }
             ValueRef::Stream(stream) => {
                 self.mix(&kind(6));

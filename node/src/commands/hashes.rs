@@ -1,9 +1,11 @@
-//! Hashes (t_hash.c).
+//! Hashes (t_hash.c). A command first deletes the expired fields that it uses. Where this server may
+//! not delete them, they count as missing.
 
 use super::collections::{Outcome, Picks, int, pair_head, pairs_head, scan_members};
+use super::field_expiry::propagate_expiry;
 use super::{Spec, text};
-use crate::data::{EventKind, Hash, random_below};
-use crate::engine::Call;
+use crate::data::{EventKind, Hash, WrongType, random_below};
+use crate::engine::{Call, Data};
 use crate::resp::{LongDouble, Reply, parse_i64};
 
 /// The commands of this family.
@@ -66,6 +68,56 @@ pub(super) const SPECS: &[Spec] =
             .about("hash", "2.8.0", "Goes through the fields of a hash step by step."),
     ];
 
+/// Finds a hash of which a command reads some fields. Also returns the time before which an expiry
+/// hides its field.
+#[inline]
+pub(super) fn read<'d, 'f>(
+    data: &'d mut Data,
+    key: &[u8],
+    fields: impl IntoIterator<Item = &'f [u8]>,
+) -> Result<(Option<&'d Hash>, i64), WrongType> {
+    let now = data.now_ms;
+    data.db().expire_fields(key, fields.into_iter(), false, now);
+    let clock = data.db().field_clock(now);
+    Ok((data.find(key)?, clock))
+}
+
+/// Like [`read`], for a command that reads all fields.
+fn read_all<'d>(data: &'d mut Data, key: &[u8]) -> Result<(Option<&'d Hash>, i64), WrongType> {
+    let now = data.now_ms;
+    data.db().expire_all_fields(key, now);
+    read(data, key, [])
+}
+
+/// Returns the number of fields that have not expired, and these fields with their values.
+fn unexpired(hash: Option<&Hash>, clock: i64) -> (usize, impl Iterator<Item = (&[u8], &[u8])>) {
+    let due = hash.map_or(0, |hash| hash.due(clock).count());
+    let all = hash.into_iter().flat_map(Hash::iter);
+    let fields =
+        all.filter(move |(field, _)| due == 0 || hash.is_some_and(|hash| !hash.is_due(field, clock)));
+    (hash.map_or(0, Hash::len) - due, fields)
+}
+
+/// Deletes those of the fields of a write that have expired.
+#[inline]
+pub(super) fn prepare_write<'f>(call: &mut Call<'_>, fields: impl IntoIterator<Item = &'f [u8]>) {
+    let (args, now) = (call.args, call.data.now_ms);
+    call.data.db().expire_fields(&args[1], fields.into_iter(), true, now);
+}
+
+/// Lets `f` change the hash of the request's key. A missing key gets an empty hash.
+#[inline]
+pub(super) fn change<T>(call: &mut Call<'_>, f: impl FnOnce(&mut Hash) -> T) -> Result<T, WrongType> {
+    let args = call.args;
+    let hash: &mut Hash = call.data.change_or_new(&args[1])?;
+    let before = hash.next_expiry();
+    let result = f(hash);
+    if hash.next_expiry() != before {
+        call.data.db().reschedule(&args[1]);
+    }
+    Ok(result)
+}
+
 /// Sets the fields of HSET and HMSET. Returns the number of new fields.
 fn set_all(call: &mut Call<'_>, name: &str) -> Result<usize, super::collections::Refusal> {
     let args = call.args;
@@ -73,12 +125,11 @@ fn set_all(call: &mut Call<'_>, name: &str) -> Result<usize, super::collections:
         return Err(format!("wrong number of arguments for '{name}' command").into());
     }
     let limits = call.data.encoding_limits;
-    let hash: &mut Hash = call.data.change_or_new(&args[1])?;
-    hash.make_room(args.from(2).iter(), &limits);
-    let mut added = 0;
-    for i in (2..args.len()).step_by(2) {
-        added += usize::from(hash.set(&args[i], &args[i + 1], &limits));
-    }
+    prepare_write(call, args.from(2).iter().step_by(2));
+    let added = change(call, |hash| {
+        hash.make_room(args.from(2).iter(), &limits);
+        (2..args.len()).step_by(2).filter(|&i| hash.set(&args[i], &args[i + 1], &limits)).count()
+    })?;
     call.data.note(EventKind::Hash, "hset", &args[1]);
     Ok(added)
 }
@@ -98,6 +149,7 @@ fn hmset(call: &mut Call<'_>) -> Outcome {
 fn hsetnx(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let limits = call.data.encoding_limits;
+    prepare_write(call, [&args[2]]);
     let old = call.data.find_to_change::<Hash>(&args[1])?;
     let there = old.is_some_and(|h| h.get(&args[2]).is_some());
     if !there {
@@ -108,7 +160,7 @@ fn hsetnx(call: &mut Call<'_>) -> Outcome {
     Ok(())
 }
 
-fn reply_value(reply: &mut Reply, value: Option<&[u8]>) {
+pub(super) fn reply_value(reply: &mut Reply, value: Option<&[u8]>) {
     match value {
         Some(value) => reply.bulk(value),
         None => reply.null(),
@@ -117,26 +169,27 @@ fn reply_value(reply: &mut Reply, value: Option<&[u8]>) {
 
 fn hget(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
-    let hash = call.data.find::<Hash>(&args[1])?;
-    reply_value(call.reply, hash.and_then(|h| h.get(&args[2])));
+    let (hash, clock) = read(call.data, &args[1], [&args[2]])?;
+    reply_value(call.reply, hash.and_then(|h| h.get_unexpired(&args[2], clock)));
     Ok(())
 }
 
 fn hmget(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
-    let hash = call.data.find::<Hash>(&args[1])?;
+    let (hash, clock) = read(call.data, &args[1], args.from(2).iter())?;
     call.reply.array(args.len() - 2);
     for field in args.from(2).iter() {
-        reply_value(call.reply, hash.and_then(|h| h.get(field)));
+        reply_value(call.reply, hash.and_then(|h| h.get_unexpired(field, clock)));
     }
     Ok(())
 }
 
 fn hgetall(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
-    let hash = call.data.find::<Hash>(&args[1])?;
-    call.reply.map(hash.map_or(0, Hash::len));
-    for (field, value) in hash.iter().flat_map(|h| h.iter()) {
+    let (hash, clock) = read_all(call.data, &args[1])?;
+    let (len, fields) = unexpired(hash, clock);
+    call.reply.map(len);
+    for (field, value) in fields {
         call.reply.bulk(field);
         call.reply.bulk(value);
     }
@@ -145,30 +198,33 @@ fn hgetall(call: &mut Call<'_>) -> Outcome {
 
 fn hkeys(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
-    let hash = call.data.find::<Hash>(&args[1])?;
-    call.reply.array(hash.map_or(0, Hash::len));
-    hash.iter().flat_map(|h| h.iter()).for_each(|(field, _)| call.reply.bulk(field));
+    let (hash, clock) = read_all(call.data, &args[1])?;
+    let (len, fields) = unexpired(hash, clock);
+    call.reply.array(len);
+    fields.for_each(|(field, _)| call.reply.bulk(field));
     Ok(())
 }
 
 fn hvals(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
-    let hash = call.data.find::<Hash>(&args[1])?;
-    call.reply.array(hash.map_or(0, Hash::len));
-    hash.iter().flat_map(|h| h.iter()).for_each(|(_, value)| call.reply.bulk(value));
+    let (hash, clock) = read_all(call.data, &args[1])?;
+    let (len, fields) = unexpired(hash, clock);
+    call.reply.array(len);
+    fields.for_each(|(_, value)| call.reply.bulk(value));
     Ok(())
 }
 
 fn hdel(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let fields = args.from(2);
+    prepare_write(call, fields.iter());
     let any = call
         .data
         .find_to_change::<Hash>(&args[1])?
         .is_some_and(|h| fields.iter().any(|f| h.get(f).is_some()));
     let mut gone = 0;
-    if any && let Some(hash) = call.data.change::<Hash>(&args[1])? {
-        gone = fields.iter().filter(|field| hash.remove(field)).count();
+    if any {
+        gone = change(call, |hash| fields.iter().filter(|field| hash.remove(field)).count())?;
         call.data.note(EventKind::Hash, "hdel", &args[1]);
         call.data.drop_if_empty(&args[1]);
     }
@@ -176,6 +232,7 @@ fn hdel(call: &mut Call<'_>) -> Outcome {
     Ok(())
 }
 
+/// As in Redis and Valkey, expired fields count until they are deleted.
 fn hlen(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let len = call.data.find::<Hash>(&args[1])?.map_or(0, Hash::len);
@@ -185,21 +242,23 @@ fn hlen(call: &mut Call<'_>) -> Outcome {
 
 fn hexists(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
-    let there = call.data.find::<Hash>(&args[1])?.is_some_and(|h| h.get(&args[2]).is_some());
+    let (hash, clock) = read(call.data, &args[1], [&args[2]])?;
+    let there = hash.is_some_and(|h| h.get_unexpired(&args[2], clock).is_some());
     call.reply.int(i64::from(there));
     Ok(())
 }
 
 fn hstrlen(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
-    let hash = call.data.find::<Hash>(&args[1])?;
-    call.reply.len(hash.and_then(|h| h.get(&args[2])).map_or(0, <[u8]>::len));
+    let (hash, clock) = read(call.data, &args[1], [&args[2]])?;
+    call.reply.len(hash.and_then(|h| h.get_unexpired(&args[2], clock)).map_or(0, <[u8]>::len));
     Ok(())
 }
 
 fn hincrby(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let by = int(&args[3])?;
+    prepare_write(call, [&args[2]]);
     let old = match call.data.find_to_change::<Hash>(&args[1])?.and_then(|h| h.get(&args[2])) {
         Some(value) => parse_i64(value).ok_or("hash value is not an integer")?,
         None => 0,
@@ -207,7 +266,7 @@ fn hincrby(call: &mut Call<'_>) -> Outcome {
     let sum = old.checked_add(by).ok_or("increment or decrement would overflow")?;
     let limits = call.data.encoding_limits;
     let text = itoa::Buffer::new().format(sum).to_owned();
-    call.data.change_or_new::<Hash>(&args[1])?.set(&args[2], text.as_bytes(), &limits);
+    call.data.change_or_new::<Hash>(&args[1])?.set_keeping_expiry(&args[2], text.as_bytes(), &limits);
     call.data.note(EventKind::Hash, "hincrby", &args[1]);
     call.reply.int(sum);
     Ok(())
@@ -219,6 +278,7 @@ fn hincrbyfloat(call: &mut Call<'_>) -> Outcome {
     if !by.is_finite() {
         return Err("value is NaN or Infinity".into());
     }
+    prepare_write(call, [&args[2]]);
     let old = match call.data.find_to_change::<Hash>(&args[1])?.and_then(|h| h.get(&args[2])) {
         Some(value) => LongDouble::parse(value).ok_or("hash value is not a float")?,
         None => LongDouble::ZERO,
@@ -229,18 +289,35 @@ fn hincrbyfloat(call: &mut Call<'_>) -> Outcome {
     }
     let limits = call.data.encoding_limits;
     let text = sum.to_text();
-    call.data.change_or_new::<Hash>(&args[1])?.set(&args[2], text.as_bytes(), &limits);
+    let expiry = change(call, |hash| hash.set_keeping_expiry(&args[2], text.as_bytes(), &limits))?;
     call.data.note(EventKind::Hash, "hincrbyfloat", &args[1]);
     call.propagate_instead([b"HSET", &args[1], &args[2], text.as_bytes()]);
+    if expiry.is_some() {
+        propagate_expiry(call, &args[1], &[&args[2]], expiry);
+    }
     call.reply.bulk(text);
     Ok(())
+}
+
+/// Returns the fields at these places among those that have not expired.
+fn pick<'h>(hash: Option<&'h Hash>, clock: i64, places: &[usize]) -> Vec<(&'h [u8], &'h [u8])> {
+    match (hash, unexpired(hash, clock)) {
+        (Some(hash), (len, _)) if len == hash.len() => hash.pick(places),
+        (_, (_, fields)) => {
+            let all: Vec<_> = fields.collect();
+            places.iter().filter_map(|&place| all.get(place).copied()).collect()
+        }
+    }
 }
 
 fn hrandfield(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let Some(count) = args.get(2) else {
-        let hash = call.data.find::<Hash>(&args[1])?;
-        let picked = hash.and_then(|h| h.at(random_below(h.len())));
+        let (hash, clock) = read_all(call.data, &args[1])?;
+        let picked = match (hash, unexpired(hash, clock)) {
+            (Some(hash), (len, _)) if len == hash.len() => hash.at(random_below(len)),
+            (_, (len, mut fields)) => fields.nth(random_below(len.max(1))),
+        };
         reply_value(call.reply, picked.map(|(field, _)| field));
         return Ok(());
     };
@@ -249,14 +326,14 @@ fn hrandfield(call: &mut Call<'_>) -> Outcome {
     if args.len() > 4 || values && !args.is(3, "withvalues") {
         return Err(text::SYNTAX.into());
     }
-    let hash = call.data.find::<Hash>(&args[1])?;
-    let places = picks.places(hash.map_or(0, Hash::len))?;
+    let (hash, clock) = read_all(call.data, &args[1])?;
+    let places = picks.places(unexpired(hash, clock).0)?;
     let reply = &mut *call.reply;
     match values {
         true => pairs_head(reply, places.len()),
         false => reply.array(places.len()),
     }
-    for (field, value) in hash.map_or_else(Vec::new, |h| h.pick(&places)) {
+    for (field, value) in pick(hash, clock, &places) {
         if values {
             pair_head(reply);
         }
@@ -269,9 +346,11 @@ fn hrandfield(call: &mut Call<'_>) -> Outcome {
 }
 
 fn hscan(call: &mut Call<'_>) -> Outcome {
+    let now = call.data.now_ms;
+    let clock = call.data.db().field_clock(now);
     scan_members::<Hash>(call, |hash, cursor, options, words| {
         hash.scan(cursor, options.count, |field, value| {
-            if options.matches(field) {
+            if options.matches(field) && !hash.is_due(field, clock) {
                 words.extend([field.to_vec(), value.to_vec()]);
             }
         })

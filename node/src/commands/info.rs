@@ -279,6 +279,7 @@ fn stats_section(call: &Call<'_>, out: &mut String) {
         "sync_partial_ok": stats.continued,
         "sync_partial_err": stats.not_continued,
         "expired_keys": call.data.dbs.iter().map(Keyspace::expired).sum::<u64>(),
+        "expired_subkeys": call.data.dbs.iter().map(Keyspace::expired_fields).sum::<u64>(),
         "expired_time_cap_reached_count": stats.expire_cut,
         "expire_cycle_cpu_milliseconds": stats.expiring.as_millis(),
         "evicted_keys": stats.evicted,
@@ -373,7 +374,12 @@ fn cluster_section(call: &Call<'_>, out: &mut String) {
 fn keyspace_section(call: &Call<'_>, out: &mut String) {
     for (i, db) in call.data.dbs.iter().enumerate().filter(|(_, db)| db.visible_len() > 0) {
         let (keys, expires, ttl) = (db.visible_len(), db.expires(), db.mean_ttl(call.data.now_ms));
-        let _ = write!(out, "db{i}:keys={keys},expires={expires},avg_ttl={ttl}\r\n");
+        let _ = write!(out, "db{i}:keys={keys},expires={expires},avg_ttl={ttl}");
+        // Without such hashes the line is that of Redis 7.0.
+        let _ = match db.expiring_hashes() {
+            0 => write!(out, "\r\n"),
+            hashes => write!(out, ",subexpiry={hashes}\r\n"),
+        };
     }
 }
 

@@ -15,6 +15,7 @@ mod connection;
 mod debug;
 mod digest;
 mod expire;
+mod field_expiry;
 mod functions;
 mod geo;
 mod hashes;
@@ -69,6 +70,7 @@ fn by_name() -> &'static Table {
             connection::SPECS,
             debug::SPECS,
             expire::SPECS,
+            field_expiry::SPECS,
             functions::SPECS,
             geo::SPECS,
             hashes::SPECS,

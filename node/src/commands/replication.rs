@@ -172,6 +172,8 @@ fn replconf(call: &mut Call<'_>) {
                 handshake.eof |= value.eq_ignore_ascii_case(b"eof");
                 handshake.psync2 |= value.eq_ignore_ascii_case(b"psync2");
             }
+            // Only Valkey and Slotproof send their version.
+            () if args.is(i, "version") => call.session_mut().dialect = crate::rdb::Dialect::Valkey,
             () if args.is(i, "listening-port") => match parse_i64(value) {
                 Some(port) => call.session_mut().handshake.port = u16::try_from(port).unwrap_or(0),
                 None => return call.reply.error(text::NOT_INT),

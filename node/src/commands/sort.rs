@@ -216,7 +216,7 @@ fn lookup(db: &Keyspace, now: i64, pattern: &[u8], element: &[u8]) -> Option<Vec
     };
     let value = db.get_unexpired(&[before, element, after].concat(), now)?;
     match field {
-        Some(field) => Hash::of(value)?.get(field).map(<[u8]>::to_vec),
+        Some(field) => Hash::of(value)?.get_unexpired(field, db.field_clock(now)).map(<[u8]>::to_vec),
         None => as_string(Some(value)).ok()?.map(|s| s.bytes().into_owned()),
     }
 }

@@ -2,12 +2,15 @@
 
 use slotproof_model::key_slot;
 
+use super::field_expiry::propagate_expiry;
 use super::{Spec, text};
 use crate::config::key;
-use crate::data::{EventKind, Expiry};
+use crate::data::{EventKind, Expiry, Hash, Value};
 use crate::engine::{Call, Flag};
 use crate::observe::Level;
-use crate::rdb::{dump as payload_of, restore_within, with_right_checksum};
+use crate::rdb::{
+    dump as payload_of, dump_without_expiry, lacking_type, restore_within, with_right_checksum,
+};
 use crate::resp::parse_i64;
 
 /// The commands of this family.
@@ -94,7 +97,10 @@ fn restore(call: &mut Call<'_>) {
         Ok(value) => value,
         Err(e) => {
             call.control.log.line(Level::Verbose, &format!("RESTORE: integrity check failed: {e}"));
-            return call.reply.error(e.to_string());
+            return call.reply.error(match lacking_type(&args[3]) {
+                Some(name) => format!("{e}: the payload has {name}, which this server does not know"),
+                None => e.to_string(),
+            });
         }
     };
     let expiry = match ttl {
@@ -110,12 +116,18 @@ fn restore(call: &mut Call<'_>) {
             }
         }
         _ => {
+            let is_rewritten = match &value {
+                Value::Hash(hash) if hash.next_expiry().is_some() => propagate_hash(call, hash, expiry),
+                _ => false,
+            };
+            let db = call.data.db();
             let is_new = !db.delete_replaced(&args[1], now);
             db.set(&args[1], value, expiry, now);
             db.set_used(&args[1], idle, freq, now);
             db.note(EventKind::Generic, "restore", &args[1]);
             if let Expiry::At(when) = expiry
                 && !absolute
+                && !is_rewritten
             {
                 let mut when_text = itoa::Buffer::new();
                 let when = when_text.format(when).as_bytes();
@@ -130,4 +142,20 @@ fn restore(call: &mut Call<'_>) {
         }
     }
     call.reply.ok();
+}
+
+/// Propagates a restored hash with expiring fields. A replica may be Redis or Valkey, and each reads only
+/// its own payload of such a hash. So the expiry gets requests of its own. Returns false if nothing is
+/// propagated.
+fn propagate_hash(call: &mut Call<'_>, hash: &Hash, expiry: Expiry) -> bool {
+    if !call.control.propagation.is_read() {
+        return false;
+    }
+    let (args, compress) = (call.args, call.control.config.yes(key::RDBCOMPRESSION));
+    let payload = dump_without_expiry(hash, compress, &call.data.encoding_limits);
+    let when = if let Expiry::At(when) = expiry { when } else { 0 }.to_string();
+    let head = [&args[0], &args[1], when.as_bytes(), &payload];
+    call.propagate_instead(head.into_iter().chain(args.from(4).iter()).chain([&b"ABSTTL"[..]]));
+    hash.expiring().for_each(|(field, when)| propagate_expiry(call, &args[1], &[field], Some(when)));
+    true
 }

@@ -11,6 +11,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::containers::slot_map::SlotMap;
+use super::field_expiry::SlotSchedule;
 use super::set_aside::{SetAside, Unevictable};
 use super::snapshot::rest::leave_to_snapshots;
 use super::types::value::Value;
@@ -32,6 +33,7 @@ pub struct Lazy {
 enum Trash {
     Value(Value),
     Slots(Vec<SlotMap>),
+    Schedules(Vec<SlotSchedule>),
 }
 
 /// What the thread frees, the number of its objects, and its memory if a snapshot has kept it.
@@ -117,6 +119,13 @@ impl Garbage {
         }
     }
 
+    /// Lets the thread free the schedules of deleted slots.
+    pub(super) fn throw_schedules(&self, schedules: Vec<SlotSchedule>) {
+        if !schedules.is_empty() {
+            self.hand_over(Trash::Schedules(schedules), 1, None);
+        }
+    }
+
     fn hand_over(&self, trash: Trash, objects: usize, aside: Option<SetAside>) {
         let mut thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner);
         if thread.is_none() {
@@ -153,6 +162,7 @@ fn free(receiver: &Receiver<Order>, done: &Done) {
     for (trash, objects, aside) in receiver {
         match trash {
             Trash::Value(value) => drop(value),
+            Trash::Schedules(schedules) => drop(schedules),
             // Reports the memory after each slot, so that it can be used early.
             Trash::Slots(slots) => slots.into_iter().for_each(|slot| {
                 drop(slot);

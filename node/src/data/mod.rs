@@ -18,6 +18,7 @@ mod census;
 pub(crate) mod containers;
 mod events;
 mod eviction;
+mod field_expiry;
 mod garbage;
 mod glob;
 mod hashed_key;
@@ -56,12 +57,13 @@ pub use types::zset::Zset;
 pub use usage::{Usage, UseNote};
 
 use crate::memory;
-use crate::resp::parse_i64;
+use crate::resp::{OwnedArgs, parse_i64};
 use awaited::Awaited;
 use census::Census;
 use containers::record::{Content, NEVER, Record};
 use containers::slot_map::SlotMap;
 use events::Events;
+use field_expiry::Schedule;
 use moving::Moving;
 use snapshot::{DeletedSlots, Snapshot};
 use watch::Watched;
@@ -104,6 +106,12 @@ pub struct Keyspace {
     next_expiry: Vec<i64>,
     /// The number of keys that have expired.
     expired: u64,
+    /// The hashes that have fields with an expiry.
+    schedule: Schedule,
+    /// The number of fields that have expired.
+    expired_fields: u64,
+    /// The requests that delete those fields, if deleted keys are recorded.
+    dropped_fields: Vec<OwnedArgs>,
     hasher: RandomState,
     /// The slot where the next call of [`Keyspace::expire_cycle`] continues.
     cycle_slot: usize,
@@ -151,6 +159,9 @@ impl Keyspace {
             volatile: Census::default(),
             next_expiry: Vec::new(),
             expired: 0,
+            schedule: Schedule::default(),
+            expired_fields: 0,
+            dropped_fields: Vec::new(),
             hasher: hashed_key::hasher(),
             cycle_slot: 0,
             usage: Usage::default(),
@@ -199,9 +210,9 @@ impl Keyspace {
         self.expired
     }
 
-    /// Resets the number of expired keys to 0.
+    /// Resets the number of expired keys and fields to 0.
     pub fn reset_stats(&mut self) {
-        self.expired = 0;
+        (self.expired, self.expired_fields) = (0, 0);
     }
 
     /// Returns the number of keys in a slot.
@@ -439,6 +450,11 @@ impl Keyspace {
         }
         self.changed(key);
         self.preserve_value(slot, found);
+        let next = match &content {
+            Content::Value(Value::Hash(hash)) => hash.next_expiry(),
+            _ => None,
+        };
+        self.schedule.set(slot, key, next);
         let map = &mut self.slots[slot.index()];
         let before = found.and_then(|at| map.record_mut(at));
         let expiry = match expiry {
@@ -525,6 +541,7 @@ impl Keyspace {
     /// expired keys, and the keys of a deleted slot.
     pub fn record_dropped(&mut self, on: bool) {
         self.dropped = on.then(Vec::new);
+        self.dropped_fields.clear();
     }
 
     /// Returns the keys recorded by [`Keyspace::record_dropped`] since the last call, in order.
@@ -552,6 +569,7 @@ impl Keyspace {
         let Some(map) = self.slots.get_mut(slot.index()) else { return SlotMap::default() };
         let mut taken = std::mem::take(map);
         self.leave_large_values(slot, &mut taken);
+        self.garbage.throw_schedules(self.schedule.take(Some(slot)));
         self.changes += taken.len() as u64;
         self.count(slot, NEVER);
         taken
@@ -574,6 +592,7 @@ impl Keyspace {
         slots.append(&mut self.take_slots());
         if lazy {
             self.garbage.throw_slots(slots, None);
+            self.garbage.throw_schedules(self.schedule.take(None));
         } else {
             drop(slots);
         }
@@ -585,6 +604,8 @@ impl Keyspace {
         let (awaited, dropped) = (std::mem::take(&mut self.awaited), self.dropped.take());
         let (overdue, expires_actively) = (self.overdue, self.expires_actively);
         *self = Self {
+            expired_fields: self.expired_fields,
+            dropped_fields: std::mem::take(&mut self.dropped_fields),
             deleted_slots,
             moving,
             overdue,
@@ -716,6 +737,7 @@ impl Keyspace {
         self.preserve_value(slot, Some(at));
         let map = &mut self.slots[slot.index()];
         let record = map.remove(hash, at, &self.hasher);
+        self.schedule.set(slot, record.key(), None);
         self.count(slot, NEVER);
         if self.awaited.has_keys() && matches!(record.value(), ValueRef::Stream(_)) {
             self.awaited.note_ready(record.key());

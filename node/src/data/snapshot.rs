@@ -44,6 +44,27 @@ pub trait SnapshotSink: std::fmt::Debug + Send {
     /// Takes the next part of the large value.
     fn add_part(&mut self, part: ValuePart<'_>);
 
+    /// Takes a key like [`SnapshotSink::start_value`]. Its value is a large hash of `len` fields, of
+    /// which some expire, none before `earliest`.
+    fn start_expiring_hash(
+        &mut self,
+        key: &[u8],
+        len: usize,
+        earliest: i64,
+        expiry: Option<i64>,
+        used: Option<UseNote>,
+    ) {
+        let _ = earliest;
+        self.start_value(key, Outline::Hash(len), expiry, used);
+    }
+
+    /// Takes a field of such a hash that expires at a Unix time in milliseconds. A receiver that does
+    /// not implement this gets the field without its expiry.
+    fn add_expiring_field(&mut self, field: &[u8], value: &[u8], when: i64) {
+        let _ = when;
+        self.add_part(ValuePart::Field(field, value));
+    }
+
     /// Notes that the large value is complete.
     fn end_value(&mut self);
 

@@ -73,6 +73,7 @@ impl Keyspace {
         std::mem::swap(&mut self.events, &mut other.events);
         std::mem::swap(&mut self.watched, &mut other.watched);
         std::mem::swap(&mut self.dropped, &mut other.dropped);
+        std::mem::swap(&mut self.dropped_fields, &mut other.dropped_fields);
         std::mem::swap(&mut self.expires_actively, &mut other.expires_actively);
         self.swap_awaited(other);
         let all = self.watched.keys.keys().chain(other.watched.keys.keys());
@@ -87,6 +88,7 @@ impl Keyspace {
     /// Replaces all keys by those of `new`, which gets the old ones. The counters continue.
     pub fn replace(&mut self, new: &mut Self, now: i64) {
         let (expired, changes) = (self.expired, self.changes + self.len() as u64);
+        new.expired_fields = self.expired_fields;
         self.swap(new, now);
         (self.expired, self.changes) = (expired, changes + self.len() as u64);
     }

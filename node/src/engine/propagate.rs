@@ -10,7 +10,7 @@
 //!   recorded as SREM, and BLPOP as LPOP. A command that changed nothing is not recorded.
 //! - **The reader does not let keys expire.** This server deletes some keys without a command that
 //!   names them: because they have expired, because memory is short, or because their slot has
-//!   moved to another node. It records a DEL for each of them.
+//!   moved to another node. It records a DEL for each of them, and an HDEL for expired fields.
 //!
 //! If a command or a transaction is recorded as several writes, MULTI and EXEC enclose them.
 
@@ -334,6 +334,9 @@ impl Server<'_> {
             return;
         }
         for number in 0..self.data.dbs.len() {
+            for request in self.data.dbs[number].take_dropped_fields() {
+                self.propagate_deletion(number, request.args());
+            }
             for key in self.data.dbs[number].take_dropped() {
                 self.propagate_dropped_key(number, &key);
             }
@@ -343,11 +346,15 @@ impl Server<'_> {
     /// Propagates a DEL for a key that was evicted, or that had expired before it was loaded.
     pub(crate) fn propagate_dropped_key(&mut self, db: usize, key: &[u8]) {
         if self.control.propagation.is_read() {
-            let request = OwnedArgs::new([b"DEL", key]);
-            self.control.propagation.add(db, request.args());
-            if self.control.propagation.for_exports {
-                self.control.moves.forward(key, request.args());
-            }
+            self.propagate_deletion(db, OwnedArgs::new([b"DEL", key]).args());
+        }
+    }
+
+    /// Propagates a request whose first argument is its only key.
+    fn propagate_deletion(&mut self, db: usize, request: Args<'_>) {
+        self.control.propagation.add(db, request);
+        if self.control.propagation.for_exports {
+            self.control.moves.forward(&request[1], request);
         }
     }
 

@@ -157,6 +157,8 @@ pub struct Session {
     pub monitor: bool,
     /// What it has reported with REPLCONF.
     pub handshake: Handshake,
+    /// The form in which it reads hashes with expiring fields in a dump.
+    pub(crate) dialect: crate::rdb::Dialect,
     /// Present if it is a replica, or takes a dump.
     pub replica: Option<Box<Replica>>,
     /// Present if it is the source of an import.
@@ -224,6 +226,7 @@ impl Session {
             names: 0,
             monitor: false,
             handshake: Handshake::default(),
+            dialect: crate::rdb::Dialect::default(),
             replica: None,
             inflow: None,
             last_write: Some(0),

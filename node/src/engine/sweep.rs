@@ -38,7 +38,7 @@ pub(crate) async fn sweep(shared: Shared) {
 }
 
 impl Server<'_> {
-    /// Drops expired keys for a share of the time that has passed `since` the last call. Returns
+    /// Drops expired keys and fields for a share of the time that has passed `since` the last call. Returns
     /// whether some are left.
     fn expire_some(&mut self, since: Duration) -> bool {
         /// The clock is read once for this number of keys.
@@ -64,6 +64,13 @@ impl Server<'_> {
         for db in ahead.iter_mut().chain(last) {
             while !is_cut && db.expire_cycle(now, BETWEEN_LOOKS) == BETWEEN_LOOKS {
                 is_cut = begun.elapsed() > most;
+            }
+            // Fields get one step even if the keys have used up the time.
+            while db.expire_fields_cycle(now, BETWEEN_LOOKS) >= BETWEEN_LOOKS {
+                is_cut = begun.elapsed() > most;
+                if is_cut {
+                    break;
+                }
             }
         }
         self.control.stats.expiring += begun.elapsed();

@@ -15,7 +15,7 @@ use crate::data::{Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart,
 use crate::engine::{REDIS_VERSION, Server, notice_request, notice_text};
 use crate::observe::unix_micros;
 use crate::persistence::version;
-use crate::rdb::{IMPORT_FIELD, RdbFile};
+use crate::rdb::{Dialect, IMPORT_FIELD, RdbFile};
 
 /// A piece has about this number of bytes at most.
 pub(crate) const PIECE: usize = 64 * 1024;
@@ -317,6 +317,29 @@ impl SnapshotSink for Database {
         lock(&self.output).write(|file| file.add_part(part));
     }
 
+    fn start_expiring_hash(
+        &mut self,
+        key: &[u8],
+        len: usize,
+        earliest: i64,
+        expiry: Option<i64>,
+        used: Option<UseNote>,
+    ) {
+        let mut output = lock(&self.output);
+        output.keys += 1;
+        output.write(|file| match file {
+            Form::Rdb(file) => file.start_expiring_hash(self.number, key, (len, earliest), expiry, used),
+            Form::Requests(file) => file.start_value(self.number, key, Outline::Hash(len), expiry),
+        });
+    }
+
+    fn add_expiring_field(&mut self, field: &[u8], value: &[u8], when: i64) {
+        lock(&self.output).write(|file| match file {
+            Form::Rdb(file) => file.add_field(field, value, Some(when)),
+            Form::Requests(file) => file.add_field(field, value, Some(when)),
+        });
+    }
+
     fn end_value(&mut self) {
         lock(&self.output).write(Form::end_value);
     }
@@ -348,11 +371,31 @@ impl Server<'_> {
     /// Begins a dump of the current data. `fields` are added to the usual fields of an RDB file.
     /// `wake` is notified if the dump is cut.
     pub fn start_dump(&mut self, fields: &[(&str, &[u8])], wake: Arc<Notify>) -> Dump {
+        self.start_dump_in(Dialect::default(), fields, wake)
+    }
+
+    /// Returns whether a hash has a field with an expiry. A dump then needs a [`Dialect`].
+    pub(crate) fn has_expiring_fields(&self) -> bool {
+        self.data.dbs.iter().any(|db| db.expiring_hashes() > 0)
+    }
+
+    /// Like [`Server::start_dump`], with the form that hashes with expiring fields get.
+    pub(crate) fn start_dump_in(
+        &mut self,
+        dialect: Dialect,
+        fields: &[(&str, &[u8])],
+        wake: Arc<Notify>,
+    ) -> Dump {
         let position = self.stream_fields();
+        let dialect = self.has_expiring_fields().then_some(dialect);
         let control = &*self.control;
         let yes = |key| control.config.yes(key);
-        let mut file =
-            RdbFile::new(yes(key::RDBCOMPRESSION), yes(key::RDBCHECKSUM), self.data.encoding_limits);
+        let mut file = RdbFile::in_dialect(
+            dialect,
+            yes(key::RDBCOMPRESSION),
+            yes(key::RDBCHECKSUM),
+            self.data.encoding_limits,
+        );
         file.field("redis-ver", REDIS_VERSION.as_bytes());
         file.field("redis-bits", usize::BITS.to_string().as_bytes());
         file.field("ctime", (unix_micros() / 1_000_000).to_string().as_bytes());

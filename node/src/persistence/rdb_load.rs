@@ -132,7 +132,16 @@ impl RdbLoad {
                     version::check(&value).map_err(|later| BadFile { offset, why: later.to_string() })?;
                 }
                 Item::Field { name, value } => self.field(server, &name, &value),
-                Item::End => break LoadStep::Done,
+                Item::End => {
+                    let streams = self.reader.idempotent_streams();
+                    if streams > 0 && !self.rules.only_checks {
+                        server.control.log.warning(&format!(
+                            "Streams with idempotent producers (XADD with IDMP) in the file: {streams}. Their \
+                             entries are loaded, but this server refuses such requests of clients"
+                        ));
+                    }
+                    break LoadStep::Done;
+                }
                 Item::Empty { key } => self.skip(server, &key),
                 Item::Slice => {}
                 item => {

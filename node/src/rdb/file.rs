@@ -1,12 +1,15 @@
 //! Writes an RDB file of version 10, which redis-server 7.0 can read (rdb.c `rdbSaveRio`): a
 //! header, fields about the file, each database with its keys, an end mark and a checksum.
 //!
+//! A file that has hashes with expiring fields needs the later version of a [`Dialect`].
+//!
 //! The file is written in parts: [`RdbFile::take`] returns what is ready, and only its checksum is
 //! kept. Keys of several databases may come in any order. Each time the database changes, the file
 //! says so.
 
 use super::opcode::{AUX, END, EXPIRY_MS, FREQUENCY, IDLE, RESIZE_DB, SELECT_DB};
-use super::{RDB_VERSION, crc64, write::Output};
+use super::support::header;
+use super::{Dialect, crc64, write::Output};
 use crate::data::{EncodingLimits, Outline, UseNote, ValuePart, ValueRef};
 
 /// An RDB file that is being written.
@@ -24,19 +27,38 @@ pub struct RdbFile {
     crc: Option<u64>,
     /// The database that the file has selected.
     db: Option<usize>,
+    dialect: Dialect,
+    /// The earliest expiry of a field, while a large hash with such fields is being written.
+    earliest: Option<i64>,
 }
 
 impl RdbFile {
     /// Starts a file. `compress` is `rdbcompression`, `checksum` is `rdbchecksum`.
     pub fn new(compress: bool, checksum: bool, limits: EncodingLimits) -> Self {
-        let bytes = format!("REDIS{RDB_VERSION:04}").into_bytes();
-        Self { bytes, taken: 0, behind: None, compress, limits, crc: checksum.then_some(0), db: None }
+        Self::in_dialect(None, compress, checksum, limits)
+    }
+
+    /// Like [`RdbFile::new`]. `dialect` is present if the file will have hashes with expiring fields.
+    pub(crate) fn in_dialect(
+        dialect: Option<Dialect>,
+        compress: bool,
+        checksum: bool,
+        limits: EncodingLimits,
+    ) -> Self {
+        let (bytes, crc, dialect) = (header(dialect), checksum.then_some(0), dialect.unwrap_or_default());
+        Self { bytes, taken: 0, behind: None, compress, limits, crc, db: None, dialect, earliest: None }
     }
 
     fn write(&mut self, key: Option<&[u8]>, f: impl FnOnce(&mut Output<'_>)) {
         let bytes = std::mem::take(&mut self.bytes);
-        let mut output =
-            Output { bytes, compress: self.compress, limits: &self.limits, key, folded: usize::MAX };
+        let mut output = Output {
+            bytes,
+            compress: self.compress,
+            limits: &self.limits,
+            key,
+            folded: usize::MAX,
+            dialect: self.dialect,
+        };
         f(&mut output);
         self.bytes = output.bytes;
     }
@@ -113,11 +135,37 @@ impl RdbFile {
 
     /// Adds the next part of the value.
     pub fn add_part(&mut self, part: ValuePart<'_>) {
-        self.write(None, |out| out.part(part));
+        match part {
+            ValuePart::Field(field, value) => self.add_field(field, value, None),
+            _ => self.write(None, |out| out.part(part)),
+        }
+    }
+
+    /// Like [`RdbFile::start_value`], for a hash of `len` fields of which some expire.
+    pub(crate) fn start_expiring_hash(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        (len, earliest): (usize, i64),
+        expiry: Option<i64>,
+        used: Option<UseNote>,
+    ) {
+        self.entry(db, key, expiry, used, |out| out.start_expiring_hash(len, earliest));
+        (self.behind, self.earliest) = (Some(Vec::new()), Some(earliest));
+    }
+
+    /// Adds the next field of the hash that is being written.
+    pub(crate) fn add_field(&mut self, field: &[u8], value: &[u8], expiry: Option<i64>) {
+        let earliest = self.earliest;
+        self.write(None, |out| match earliest {
+            Some(earliest) => out.expiring_field(field, value, expiry, earliest),
+            None => out.part(ValuePart::Field(field, value)),
+        });
     }
 
     /// Notes that the value is complete.
     pub fn end_value(&mut self) {
+        self.earliest = None;
         self.bytes.append(&mut self.behind.take().unwrap_or_default());
     }
 

@@ -8,7 +8,8 @@
 use std::fmt;
 
 use super::stream::StreamReader;
-use super::{IMPORT_FIELD, crc64, is_readable, kind, lzf, opcode, read, unfolded};
+use super::support::{VALKEY_9, describe, is_readable, lacking};
+use super::{IMPORT_FIELD, crc64, kind, lzf, opcode, read, unfolded};
 use crate::data::{EncodingLimits, Str, Typed, UseNote, Value, ValueRef};
 
 /// An item of a file.
@@ -198,21 +199,20 @@ impl Extent {
 }
 
 /// Returns the parts of a value of this type. If the boolean is true, the value begins with a
-/// number that says how often the parts repeat. Otherwise they occur once. The error is the name of
-/// an unsupported type.
-fn parts_of(form: u8) -> Result<(bool, &'static [Part]), &'static str> {
-    Ok(match form {
+/// number that says how often the parts repeat. Otherwise they occur once.
+fn parts_of(form: u8) -> (bool, &'static [Part]) {
+    match form {
         kind::LIST | kind::SET | kind::LIST_QUICKLIST => (true, &[Part::Text]),
         kind::HASH => (true, &[Part::Text, Part::Text]),
         kind::ZSET => (true, &[Part::Text, Part::OldScore]),
         kind::ZSET_2 => (true, &[Part::Text, Part::Bytes(8)]),
         kind::LIST_QUICKLIST_2 => (true, &[Part::Length, Part::Text]),
-        6 | 7 => return Err("a value of a module"),
-        kind::STREAM_LISTPACKS | kind::STREAM_LISTPACKS_2 => (true, &[Part::Text, Part::Text]),
-        21 => return Err("a stream of a later version"),
-        0..=17 | kind::SET_LISTPACK => (false, &[Part::Text]),
-        _ => return Err("a value of an unknown type"),
-    })
+        kind::HASH_OF_VALKEY => (true, &[Part::Text, Part::Text, Part::Bytes(8)]),
+        kind::HASH_METADATA => (true, &[Part::Length, Part::Text, Part::Text]),
+        kind::HASH_LISTPACK_EX => (false, &[Part::Bytes(8), Part::Text]),
+        _ if kind::is_stream(form) => (true, &[Part::Text, Part::Text]),
+        _ => (false, &[Part::Text]),
+    }
 }
 
 /// The position in the structure of the file.
@@ -254,6 +254,9 @@ pub struct RdbReader {
     db: usize,
     expiry: Option<i64>,
     used: Option<UseNote>,
+    /// The time from which the current hash counts the expiry of its fields.
+    earliest: i64,
+    idempotent_streams: u64,
 }
 
 /// Once this number of bytes has been read, the others are moved to the front of the buffer.
@@ -274,6 +277,8 @@ impl RdbReader {
             db: 0,
             expiry: None,
             used: None,
+            earliest: 0,
+            idempotent_streams: 0,
         }
     }
 
@@ -294,6 +299,11 @@ impl RdbReader {
     /// Returns the bytes that arrived after the end of the file.
     pub fn rest(&self) -> &[u8] {
         &self.input[self.start..]
+    }
+
+    /// Returns how many streams had messages of idempotent producers, which are not loaded.
+    pub(crate) fn idempotent_streams(&self) -> u64 {
+        self.idempotent_streams
     }
 
     /// Returns whether the file has ended.
@@ -368,23 +378,22 @@ impl RdbReader {
             opcode::EXPIRY_SECONDS => &[Part::Bytes(4)],
             opcode::END => &[],
             opcode::LIBRARY => &[Part::Text],
-            opcode::SLOT_IMPORT if self.version == 80 => return self.slot_import(),
+            opcode::SLOT_INFO => &[Part::Length; 3],
+            opcode::SLOT_IMPORT if self.version == VALKEY_9 => return self.slot_import(),
             opcode::OLD_FUNCTION => {
                 return Err("The file has functions of a release candidate of Redis 7.0".to_owned());
             }
-            opcode::MODULE => {
-                return Err("The file has data of a module, which this server does not know".to_owned());
-            }
+            opcode::MODULE => return refusal("data of a module", code, None, &pending[1..]),
             form => {
-                parts_of(form).map_err(|name| {
-                    format!("The file has {name} (type {form}), which this server does not know")
-                })?;
+                if let Some(name) = lacking(form, self.version) {
+                    return self.refuse_key(name, form);
+                }
                 self.consume(1);
                 self.stage = Stage::Key(form);
                 return Ok(Progress::Read);
             }
         };
-        let (mut at, mut starts) = (1, [0; 2]);
+        let (mut at, mut starts) = (1, [0; 3]);
         for (start, kind) in starts.iter_mut().zip(parts) {
             let Some(len) = part(&pending[at..], *kind).map_err(|Malformed| malformed())? else {
                 return Ok(Progress::Cut);
@@ -392,7 +401,7 @@ impl RdbReader {
             *start = at;
             at += len;
         }
-        let [first, second] = starts;
+        let [first, second, _] = starts;
         let number = |at: usize| match length(&pending[at..]) {
             Ok(Some((_, number))) => Ok(number),
             _ => Err(malformed()),
@@ -415,10 +424,25 @@ impl RdbReader {
             opcode::FREQUENCY => self.used = Some(UseNote::Frequency(bytes(1) as u8)),
             opcode::EXPIRY_MS => self.expiry = Some(bytes(8) as i64),
             opcode::EXPIRY_SECONDS => self.expiry = Some(i64::from(bytes(4) as u32 as i32) * 1000),
+            opcode::SLOT_INFO => {}
             _ => self.stage = Stage::Checksum,
         }
         self.consume(at);
         Ok(item.map_or(Progress::Read, Progress::Item))
+    }
+
+    /// Refuses the entry of a type that this server lacks. The error names the key if the type has one.
+    fn refuse_key(&self, name: &str, form: u8) -> Result<Progress, String> {
+        let entry = &self.pending()[1..];
+        let has_key = matches!(form, kind::MODULE_OLD | kind::MODULE | kind::ARRAY);
+        match part(entry, Part::Text) {
+            Ok(None) if has_key && entry.len() < SLICE => Ok(Progress::Cut),
+            Ok(Some(len)) if has_key => {
+                let key = read::Reader::new(&entry[..len], &self.limits, SLICE).bytes();
+                refusal(name, form, key.as_deref(), &entry[len..])
+            }
+            _ => refusal(name, form, None, &[0]),
+        }
     }
 
     /// Reads an open import of Valkey: its name, the number of its ranges, and the ends of each. It
@@ -458,8 +482,13 @@ impl RdbReader {
         };
         let mut reader = read::Reader::new(&pending[..len], &self.limits, unfolded(len));
         let key = reader.bytes().ok_or_else(malformed)?.into_owned();
-        let (counted, parts) = parts_of(form).map_err(str::to_owned)?;
-        let value = &pending[len..];
+        let (counted, parts) = parts_of(form);
+        let (mut value, mut earliest) = (&pending[len..], 0);
+        if form == kind::HASH_METADATA {
+            let Some((time, rest)) = value.split_first_chunk() else { return Ok(Progress::Cut) };
+            (value, earliest) = (rest, i64::from_le_bytes(*time));
+        }
+        let len = pending.len() - value.len();
         if form == kind::STRING {
             let Some(head) = text_head(value).map_err(|Malformed| malformed())? else {
                 return Ok(Progress::Cut);
@@ -479,8 +508,9 @@ impl RdbReader {
             },
         };
         let extent = Extent::new(left, parts);
+        self.earliest = earliest;
         self.stage = match form {
-            kind::STREAM_LISTPACKS | kind::STREAM_LISTPACKS_2 => {
+            _ if kind::is_stream(form) => {
                 Stage::Stream { key, stream: Box::new(StreamReader::new(form)), extent, read: 0 }
             }
             _ => Stage::Value { key, form, value: None, extent },
@@ -499,8 +529,9 @@ impl RdbReader {
         let (len, left) = (std::mem::take(&mut extent.known), extent.left);
         let entries = std::mem::take(&mut extent.entries);
         let mut reader = read::Reader::new(&pending[..len], &self.limits, unfolded(len));
+        reader.earliest = self.earliest;
         let read = match parts_of(*form) {
-            Ok((true, _)) => reader.entries(*form, value.take(), entries, left),
+            (true, _) => reader.entries(*form, value.take(), entries, left),
             _ => reader.value_of(*form),
         };
         if read.is_none() && !reader.found_nothing() {
@@ -563,6 +594,7 @@ impl RdbReader {
         if extent.left == 0 {
             let Some((left, parts)) = stream.next_run() else {
                 let value = stream.finish().ok_or_else(malformed)?.into_value();
+                self.idempotent_streams += u64::from(stream.has_producers);
                 self.consume(len);
                 return Ok(self.end_key(Some(value)));
             };
@@ -611,6 +643,17 @@ enum Progress {
     Read,
     /// More bytes must arrive first.
     Cut,
+}
+
+/// Returns the error for a value that this server lacks, once the number at its start has arrived.
+/// That number names the type of a module.
+fn refusal(name: &str, form: u8, key: Option<&[u8]>, value: &[u8]) -> Result<Progress, String> {
+    if matches!(length(value), Ok(None)) {
+        return Ok(Progress::Cut);
+    }
+    let place = key.map(|key| format!(" in the key '{}'", key[..key.len().min(128)].escape_ascii()));
+    let (what, place) = (describe(name, form, value), place.unwrap_or_default());
+    Err(format!("The file has {what}{place}, which this server does not know"))
 }
 
 fn malformed() -> String {
@@ -748,14 +791,14 @@ mod tests {
     fn errors_name_unsupported_entries() {
         let with = |entry: &[u8]| read(&[b"REDIS0010\xfe\x00", entry].concat(), 3).expect_err("refused");
         assert_eq!(
-            with(b"\x15\x01k").to_string(),
-            "The file has a stream of a later version (type 21), which this server does not know at offset 11"
+            with(b"\x1c\x01k\x01").to_string(),
+            "The file has an array (type 28) in the key 'k', which this server does not know at offset 11"
         );
         assert!(with(b"\xf6\x00").why.contains("release candidate"));
         assert!(with(b"\xf7\x00").why.contains("module"));
         assert!(with(b"\xf0\x00").why.contains("unknown type"));
-        let later = read(b"REDIS0012", 9).expect_err("refused");
-        assert_eq!((later.offset, later.why.as_str()), (0, "Can't handle RDB format version 0012"));
+        let later = read(b"REDIS0015", 9).expect_err("refused");
+        assert_eq!((later.offset, later.why.as_str()), (0, "Can't handle RDB format version 0015"));
         let later = read(b"VALKEY081", 9).expect_err("refused");
         assert_eq!((later.offset, later.why.as_str()), (0, "Can't handle RDB format version 081"));
         assert!(read(b"PK", 2).is_err(), "no RDB file at all");
@@ -775,7 +818,7 @@ mod tests {
 
     crate::seeded::quickcheck! {
         fn any_bytes_are_read_or_refused(entries: Vec<u8>, kind: u8, piece: u8) -> bool {
-            let file = [b"REDIS0010", &[kind % 21, 1, b'k'][..], &entries].concat();
+            let file = [b"REDIS0010", &[kind % 29, 1, b'k'][..], &entries].concat();
             let _ = read(&file, usize::from(piece) + 1);
             let _ = read(&[b"REDIS0010", &entries[..]].concat(), usize::from(piece) + 1);
             true

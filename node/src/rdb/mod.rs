@@ -2,8 +2,8 @@
 //! checksum (cluster.c `createDumpPayload`, `verifyDumpPayload`; rdb.c `rdbSaveStringObject`).
 //!
 //! Format: type byte, value, RDB version (2 bytes, little-endian), CRC64 of everything before it (8
-//! bytes, little-endian). Values are written like Redis 7.0 writes them. Values of earlier versions
-//! can be read too.
+//! bytes, little-endian). Values are written like Redis 7.0 writes them, and only a hash with
+//! expiring fields needs a later version. `support.rs` says which versions and types are read.
 
 mod crc64;
 mod cursor;
@@ -12,26 +12,22 @@ mod load;
 mod lzf;
 mod read;
 mod stream;
+mod support;
 mod write;
 mod ziplist;
 
 use std::fmt;
 
-use crate::data::{EncodingLimits, Value, ValueRef};
+use crate::data::{EncodingLimits, Hash, Typed, Value, ValueRef};
+use support::is_readable;
 
 pub use crc64::crc64;
 pub use file::RdbFile;
 pub use load::{BadFile, Item, RdbReader};
+pub(crate) use support::Dialect;
 
-/// The RDB version of Redis 7.0, which is written.
+/// The RDB version of Redis 7.0, which is written unless a field of a hash expires.
 pub const RDB_VERSION: u16 = 10;
-
-/// Whether data of this RDB version can be read. Version 11 is that of Redis 7.2 and Valkey 8, and
-/// version 80 that of Valkey 9. Those between belong to later versions of Redis, in which some types
-/// have another meaning.
-const fn is_readable(version: u16) -> bool {
-    matches!(version, 1..=11 | 80)
-}
 
 /// The field of a file that names an open import of slots, with the words of its ESTABLISH.
 pub(crate) const IMPORT_FIELD: &str = "slotproof-import";
@@ -46,6 +42,8 @@ mod kind {
     pub(super) const ZSET: u8 = 3;
     pub(super) const HASH: u8 = 4;
     pub(super) const ZSET_2: u8 = 5;
+    pub(super) const MODULE_OLD: u8 = 6;
+    pub(super) const MODULE: u8 = 7;
     pub(super) const HASH_ZIPMAP: u8 = 9;
     pub(super) const LIST_ZIPLIST: u8 = 10;
     pub(super) const SET_INTSET: u8 = 11;
@@ -58,6 +56,27 @@ mod kind {
     pub(super) const LIST_QUICKLIST_2: u8 = 18;
     pub(super) const STREAM_LISTPACKS_2: u8 = 19;
     pub(super) const SET_LISTPACK: u8 = 20;
+    pub(super) const STREAM_LISTPACKS_3: u8 = 21;
+    /// Only Valkey has this type.
+    pub(super) const HASH_OF_VALKEY: u8 = 22;
+    /// Only Redis has this type and the following ones.
+    pub(super) const HASH_METADATA: u8 = 24;
+    pub(super) const HASH_LISTPACK_EX: u8 = 25;
+    pub(super) const STREAM_LISTPACKS_4: u8 = 26;
+    pub(super) const STREAM_LISTPACKS_5: u8 = 27;
+    pub(super) const ARRAY: u8 = 28;
+
+    /// Whether this is a type of streams. A later format has a higher number.
+    pub(super) fn is_stream(form: u8) -> bool {
+        matches!(
+            form,
+            STREAM_LISTPACKS
+                | STREAM_LISTPACKS_2
+                | STREAM_LISTPACKS_3
+                | STREAM_LISTPACKS_4
+                | STREAM_LISTPACKS_5
+        )
+    }
 
     /// The type of a list node that is a single element.
     pub(super) const NODE_PLAIN: u64 = 1;
@@ -74,6 +93,10 @@ mod kind {
 mod opcode {
     /// Only files of Valkey 9 and later have it.
     pub(super) const SLOT_IMPORT: u8 = 243;
+    /// What the same code means in Redis.
+    pub(super) const KEY_METADATA: u8 = 243;
+    /// The number of keys in a slot. It is only a hint.
+    pub(super) const SLOT_INFO: u8 = 244;
     pub(super) const LIBRARY: u8 = 245;
     pub(super) const OLD_FUNCTION: u8 = 246;
     pub(super) const MODULE: u8 = 247;
@@ -110,19 +133,53 @@ impl std::error::Error for BadPayload {}
 /// Returns the payload of a value. `compress` is `rdbcompression`. The value is compressed only as
 /// far as [`restore`] accepts it, so that every value can be moved.
 pub fn dump<'a>(value: impl Into<ValueRef<'a>>, compress: bool, limits: &EncodingLimits) -> Vec<u8> {
-    dump_folded(value.into(), compress, limits, UNFOLDED_LEAST)
+    dump_in(Dialect::default(), value.into(), compress, limits)
 }
 
-/// Like [`dump`], with another size up to which values are compressed without restriction.
-fn dump_folded(value: ValueRef<'_>, compress: bool, limits: &EncodingLimits, folded: usize) -> Vec<u8> {
-    let mut output = write::Output { bytes: Vec::new(), compress, limits, key: None, folded };
-    output.value(value);
+/// Like [`dump`], with the form that a hash with expiring fields gets.
+pub(crate) fn dump_in(
+    dialect: Dialect,
+    value: ValueRef<'_>,
+    compress: bool,
+    limits: &EncodingLimits,
+) -> Vec<u8> {
+    dump_folded(value, compress, limits, UNFOLDED_LEAST, dialect)
+}
+
+/// Returns the payload of a hash without the expiry of its fields, which every server reads.
+pub(crate) fn dump_without_expiry(hash: &Hash, compress: bool, limits: &EncodingLimits) -> Vec<u8> {
+    let dialect = Dialect::default();
+    let mut output =
+        write::Output { bytes: Vec::new(), compress, limits, key: None, folded: UNFOLDED_LEAST, dialect };
+    output.plain_hash(hash);
     sealed(output.bytes)
 }
 
+/// Returns whether a value is a hash with expiring fields.
+pub(crate) fn has_expiring_fields(value: ValueRef<'_>) -> bool {
+    Hash::of(value).is_some_and(|hash| hash.next_expiry().is_some())
+}
+
+/// Like [`dump`], with another size up to which values are compressed without restriction.
+fn dump_folded(
+    value: ValueRef<'_>,
+    compress: bool,
+    limits: &EncodingLimits,
+    folded: usize,
+    dialect: Dialect,
+) -> Vec<u8> {
+    let mut output = write::Output { bytes: Vec::new(), compress, limits, key: None, folded, dialect };
+    output.value(value);
+    sealed_as(if has_expiring_fields(value) { dialect.version() } else { RDB_VERSION }, output.bytes)
+}
+
 /// Adds the version and the checksum to a payload.
-fn sealed(mut payload: Vec<u8>) -> Vec<u8> {
-    payload.extend_from_slice(&RDB_VERSION.to_le_bytes());
+fn sealed(payload: Vec<u8>) -> Vec<u8> {
+    sealed_as(RDB_VERSION, payload)
+}
+
+fn sealed_as(version: u16, mut payload: Vec<u8>) -> Vec<u8> {
+    payload.extend_from_slice(&version.to_le_bytes());
     let crc = crc64(0, &payload);
     payload.extend_from_slice(&crc.to_le_bytes());
     payload
@@ -137,8 +194,14 @@ pub fn with_right_checksum(payload: &[u8]) -> Vec<u8> {
 /// Returns the payload of FUNCTION DUMP for these libraries.
 pub fn dump_libraries<'a>(texts: impl Iterator<Item = &'a [u8]>, compress: bool) -> Vec<u8> {
     let limits = EncodingLimits::default();
-    let mut output =
-        write::Output { bytes: Vec::new(), compress, limits: &limits, key: None, folded: usize::MAX };
+    let mut output = write::Output {
+        bytes: Vec::new(),
+        compress,
+        limits: &limits,
+        key: None,
+        folded: usize::MAX,
+        dialect: Dialect::default(),
+    };
     texts.for_each(|text| output.library(text));
     sealed(output.bytes)
 }
@@ -151,6 +214,11 @@ pub fn restore_libraries(payload: &[u8]) -> Result<Vec<Vec<u8>>, BadPayload> {
 
 /// Checks the checksum and the version of a payload. Returns the value in it, still encoded.
 pub fn verify(payload: &[u8]) -> Result<&[u8], BadPayload> {
+    open(payload).map(|(value, _)| value)
+}
+
+/// Like [`verify`], and also returns the version.
+fn open(payload: &[u8]) -> Result<(&[u8], u16), BadPayload> {
     let Some((body, crc)) = payload.split_last_chunk::<8>() else {
         return Err(BadPayload::VersionOrChecksum);
     };
@@ -158,11 +226,20 @@ pub fn verify(payload: &[u8]) -> Result<&[u8], BadPayload> {
         return Err(BadPayload::VersionOrChecksum);
     };
     debug_assert_eq!(payload.len() - value.len(), FOOTER);
-    let crc = u64::from_le_bytes(*crc);
-    if !is_readable(u16::from_le_bytes(*version)) || crc64(0, body) != crc {
+    let (version, crc) = (u16::from_le_bytes(*version), u64::from_le_bytes(*crc));
+    // The atomic migration of Redis writes no checksums, and its target passes these payloads on.
+    let is_unchecked = crc == 0 && (12..support::VALKEY_9).contains(&version);
+    if !is_readable(version) || !is_unchecked && crc64(0, body) != crc {
         return Err(BadPayload::VersionOrChecksum);
     }
-    Ok(value)
+    Ok((value, version))
+}
+
+/// Names the type of a payload if this server lacks it, for example `an array (type 28)`.
+pub fn lacking_type(payload: &[u8]) -> Option<String> {
+    let (value, version) = open(payload).ok()?;
+    let (&form, rest) = value.split_first()?;
+    support::lacking(form, version).map(|name| support::describe(name, form, rest))
 }
 
 /// Returns the value of a payload. `limits` decides its encoding.
@@ -174,7 +251,10 @@ pub fn restore(payload: &[u8], limits: &EncodingLimits) -> Result<Value, BadPayl
 /// elements can grow to about 3,000 times their size. So a value never takes more than [`unfolded`]
 /// allows for its payload, whatever `most` is.
 pub fn restore_within(payload: &[u8], limits: &EncodingLimits, most: usize) -> Result<Value, BadPayload> {
-    let value = verify(payload)?;
+    let (value, version) = open(payload)?;
+    if value.first().is_some_and(|&form| support::lacking(form, version).is_some()) {
+        return Err(BadPayload::Format);
+    }
     let budget = unfolded(payload.len()).min(most);
     read::Reader::new(value, limits, budget).value().ok_or(BadPayload::Format)
 }
@@ -351,12 +431,12 @@ mod tests {
 
     #[test]
     fn payloads_of_known_versions_are_read() {
-        for version in [0, 1, 2, 9, 10, 11, 12, 79, 80, 81, u16::MAX] {
+        for version in [0, 1, 2, 9, 10, 11, 12, 14, 15, 79, 80, 81, u16::MAX] {
             let mut payload = vec![kind::STRING, 1, b'a'];
             payload.extend_from_slice(&version.to_le_bytes());
             let crc = crc64(0, &payload);
             payload.extend_from_slice(&crc.to_le_bytes());
-            let is_known = (1..=11).contains(&version) || version == 80;
+            let is_known = (1..=14).contains(&version) || version == 80;
             assert_eq!(restore(&payload).is_ok(), is_known, "{version}");
         }
     }
@@ -434,7 +514,7 @@ mod tests {
         (1..100).for_each(|seq| add_entry(&mut stream, 0, seq, &[b"f", &b"x".repeat(3000)]));
         let (hash, list, set) = (hash.into_value(), list.into_value(), set.into_value());
         for value in [hash, list, set, zset.into_value(), stream.into_value()] {
-            let large = dump_folded((&value).into(), true, &limits, 0);
+            let large = dump_folded((&value).into(), true, &limits, 0, Dialect::default());
             let budget = UNFOLDED * large.len();
             assert_eq!(restore_within(&large, &limits, budget).as_ref(), Ok(&value), "{}", value.type_name());
             let small = super::dump(&value, true, &limits);
@@ -523,7 +603,7 @@ mod tests {
             // A value inside a string with the correct length passes the first check.
             let len = [body.len() as u8 & 0x3f];
             let body = if wrap { [&len[..], &body].concat() } else { body };
-            let payload = sealed(&[&[kind % 20][..], &body].concat());
+            let payload = sealed(&[&[kind % 29][..], &body].concat());
             restore(&payload).map_or_else(|e| e == BadPayload::Format, |value| !value.encoding().is_empty())
         }
     }

@@ -13,7 +13,7 @@ use super::stream::StreamReader;
 use super::{kind, lzf, opcode, ziplist};
 use crate::data::containers::listpack;
 use crate::data::{EncodingLimits, End, Hash, List, Set, Stream, Typed, Value, ValueRef, Zset};
-use crate::resp::parse_f64;
+use crate::resp::{parse_f64, parse_i64};
 
 /// The longest string in bytes. A greater length is an error.
 pub(super) const MAX_STRING: u64 = 512 * 1024 * 1024;
@@ -36,13 +36,15 @@ pub(super) struct Reader<'a> {
     budget: usize,
     /// Whether the only error is that the value is a collection without elements.
     is_empty: Cell<bool>,
+    /// The time from which the expiry of fields is counted in a hash of Redis.
+    pub(super) earliest: i64,
 }
 
 type Elements = Vec<Box<[u8]>>;
 
 impl<'a> Reader<'a> {
     pub(super) fn new(bytes: &'a [u8], limits: &'a EncodingLimits, budget: usize) -> Self {
-        Self { cursor: Cursor::new(bytes), limits, budget, is_empty: Cell::new(false) }
+        Self { cursor: Cursor::new(bytes), limits, budget, is_empty: Cell::new(false), earliest: 0 }
     }
 
     /// Returns whether a value could not be read only because it is a collection without elements.
@@ -84,8 +86,12 @@ impl<'a> Reader<'a> {
             kind::HASH_LISTPACK => self.packed_hash(listpack::read)?.into_value(),
             kind::ZSET_ZIPLIST => self.packed_zset(ziplist::read_ziplist)?.into_value(),
             kind::ZSET_LISTPACK => self.packed_zset(listpack::read)?.into_value(),
-            kind::STREAM_LISTPACKS | kind::STREAM_LISTPACKS_2 => self.stream(form)?.into_value(),
+            kind::HASH_LISTPACK_EX => self.packed_expiring_hash()?.into_value(),
+            _ if kind::is_stream(form) => self.stream(form)?.into_value(),
             _ => {
+                if form == kind::HASH_METADATA {
+                    self.earliest = self.time()?;
+                }
                 let count = self.plain_length()?;
                 let value = self.entries(form, None, count, 0)?;
                 let is_empty = ValueRef::from(&value).has_no_elements();
@@ -136,7 +142,7 @@ impl<'a> Reader<'a> {
                 }
                 set.into_value()
             }
-            kind::HASH => {
+            kind::HASH | kind::HASH_METADATA | kind::HASH_OF_VALKEY => {
                 let mut hash = Hash::default();
                 if count > self.limits.hash_entries as u64 {
                     hash.reserve(self.announced(count, 2));
@@ -164,8 +170,14 @@ impl<'a> Reader<'a> {
             }
             Value::Set(set) => set.add(&self.string()?, limits),
             Value::Hash(hash) => {
+                let later = if form == kind::HASH_METADATA { self.plain_length()? } else { 0 };
                 let (field, value) = (self.string()?, self.string()?);
-                hash.set(&field, &value, limits)
+                let expiry = match form {
+                    kind::HASH_OF_VALKEY => Some(self.time()?).filter(|when| *when != -1),
+                    _ if later > 0 => Some(self.earliest.checked_add_unsigned(later - 1)?),
+                    _ => None,
+                };
+                self.add_field(hash, &field, &value, expiry)?
             }
             Value::Zset(zset) => {
                 let member = self.string()?;
@@ -238,6 +250,36 @@ impl<'a> Reader<'a> {
         let fits = pairs.iter().all(|[field, value]| hash.set(field, value, self.limits));
         if !fits || !rest.is_empty() {
             return None;
+        }
+        let is_empty = hash.is_empty();
+        self.filled(hash, is_empty)
+    }
+
+    /// Adds a field to a hash. Returns false if it is there already, or if its expiry is negative.
+    fn add_field(
+        &mut self,
+        hash: &mut Hash,
+        field: &[u8],
+        value: &[u8],
+        expiry: Option<i64>,
+    ) -> Option<bool> {
+        let is_new = hash.set(field, value, self.limits);
+        if expiry.is_some() {
+            self.charge(field.len() + ELEMENT)?;
+            hash.set_expiry(field, expiry);
+        }
+        Some(is_new && expiry.is_none_or(|when| when >= 0))
+    }
+
+    /// Reads the earliest expiry, and a listpack with a name, a value and an expiry for each field.
+    fn packed_expiring_hash(&mut self) -> Option<Hash> {
+        self.time()?;
+        let elements = self.packed(listpack::read, ELEMENT)?;
+        let (fields, []) = elements.as_chunks::<3>() else { return None };
+        let mut hash = Hash::default();
+        for [field, value, expiry] in fields {
+            let expiry = Some(parse_i64(expiry)?).filter(|when| *when != 0);
+            self.add_field(&mut hash, field, value, expiry)?.then_some(())?;
         }
         let is_empty = hash.is_empty();
         self.filled(hash, is_empty)

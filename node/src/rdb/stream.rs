@@ -1,7 +1,10 @@
-//! Reads streams (rdb.c `rdbLoadObject`), in the formats of Redis 7.0 and of earlier versions.
+//! Reads streams (rdb.c `rdbLoadObject`), in all formats up to that of Redis 8.8.
 //!
 //! A stream consists of runs. A run has entries of equal structure, and their number is known before
 //! it. So a file can be read in slices, like other values.
+//!
+//! Two parts of the later formats are skipped: when a consumer last got an entry, and what Redis
+//! remembers of idempotent producers. Released entries go to the consumer with the empty name.
 
 use super::kind;
 use super::load::Part;
@@ -21,6 +24,17 @@ enum Run {
     Consumer,
     /// The ids of a consumer's pending entries.
     Owned,
+    /// The number of a group's pending entries that have no consumer (XNACK).
+    ReleasedCount,
+    /// The ids of these entries.
+    Released,
+    /// The settings for idempotent producers, and their number.
+    Producers,
+    Producer,
+    /// The messages that are remembered of a producer.
+    Messages,
+    /// The counters of idempotent messages.
+    Totals,
 }
 
 /// A stream that is being read.
@@ -28,13 +42,19 @@ enum Run {
 pub(super) struct StreamReader {
     builder: StreamBuilder,
     run: Run,
-    /// Whether this is the format of Redis 7.0, which has more counters.
+    /// The type of the value. Each format has all parts of the earlier ones.
+    form: u8,
+    /// Whether this is at least the format of Redis 7.0, which has more counters.
     is_new: bool,
-    /// How many pending entries follow.
+    /// How many pending entries, or messages of a producer, follow.
     pending: u64,
     /// How many consumers of this group, and how many other groups, are not read yet.
     consumers: u64,
     groups: u64,
+    /// How many producers are not read yet.
+    producers: u64,
+    /// Whether the stream remembers messages of idempotent producers.
+    pub(super) has_producers: bool,
 }
 
 impl StreamReader {
@@ -43,10 +63,13 @@ impl StreamReader {
         Self {
             builder: StreamBuilder::default(),
             run: Run::Blocks,
-            is_new: form == kind::STREAM_LISTPACKS_2,
+            form,
+            is_new: form >= kind::STREAM_LISTPACKS_2,
             pending: 0,
             consumers: 0,
             groups: 0,
+            producers: 0,
+            has_producers: false,
         }
     }
 
@@ -60,15 +83,33 @@ impl StreamReader {
             Run::Group => (Run::Pending, self.pending, &[Part::Bytes(24), Part::Length]),
             Run::Pending => (Run::Consumers, 1, &[Part::Length]),
             Run::Consumer => (Run::Owned, self.pending, &[Part::Bytes(16)]),
-            Run::Head | Run::Consumers | Run::Owned if self.consumers > 0 => {
+            Run::Consumers | Run::Owned if self.consumers > 0 => {
                 self.consumers -= 1;
-                (Run::Consumer, 1, &[Part::Text, Part::Bytes(8), Part::Length])
+                match self.form >= kind::STREAM_LISTPACKS_3 {
+                    true => (Run::Consumer, 1, &[Part::Text, Part::Bytes(16), Part::Length]),
+                    false => (Run::Consumer, 1, &[Part::Text, Part::Bytes(8), Part::Length]),
+                }
             }
-            Run::Head | Run::Consumers | Run::Owned if self.groups > 0 => {
+            Run::Consumers | Run::Owned if self.form >= kind::STREAM_LISTPACKS_5 => {
+                (Run::ReleasedCount, 1, &NUMBERS[..1])
+            }
+            Run::ReleasedCount => (Run::Released, self.pending, &[Part::Bytes(16)]),
+            Run::Head | Run::Consumers | Run::Owned | Run::Released if self.groups > 0 => {
                 self.groups -= 1;
                 (Run::Group, 1, if self.is_new { &GROUP } else { &GROUP[..4] })
             }
-            Run::Head | Run::Consumers | Run::Owned => return None,
+            Run::Head | Run::Consumers | Run::Owned | Run::Released
+                if self.form >= kind::STREAM_LISTPACKS_4 =>
+            {
+                (Run::Producers, 1, &NUMBERS[..3])
+            }
+            Run::Producers | Run::Messages if self.producers > 0 => {
+                self.producers -= 1;
+                (Run::Producer, 1, &GROUP[..2])
+            }
+            Run::Producer => (Run::Messages, self.pending, &GROUP[..3]),
+            Run::Producers | Run::Messages => (Run::Totals, 1, &NUMBERS[..2]),
+            Run::Head | Run::Consumers | Run::Owned | Run::Released | Run::Totals => return None,
         };
         self.run = run;
         Some((entries, parts))
@@ -90,6 +131,9 @@ impl StreamReader {
                 Run::Consumers => self.consumers = reader.plain_length()?,
                 Run::Consumer => {
                     let (name, seen_ms) = (reader.string()?, reader.time()?);
+                    if self.form >= kind::STREAM_LISTPACKS_3 {
+                        reader.time()?;
+                    }
                     self.pending = reader.plain_length()?;
                     self.builder.add(StreamPart::Consumer { name: &name, seen_ms, pending: 0 })?;
                 }
@@ -97,6 +141,25 @@ impl StreamReader {
                     reader.charge(ELEMENT)?;
                     self.builder.add(StreamPart::Owned(reader.id()?))?;
                 }
+                Run::ReleasedCount => self.pending = reader.plain_length()?,
+                Run::Released => {
+                    reader.charge(ELEMENT)?;
+                    self.builder.release(reader.id()?)?;
+                }
+                Run::Producers => {
+                    reader.skip_numbers(2)?;
+                    self.producers = reader.plain_length()?;
+                }
+                Run::Producer => {
+                    reader.string()?;
+                    self.pending = reader.plain_length()?;
+                }
+                Run::Messages => {
+                    self.has_producers = true;
+                    reader.string()?;
+                    reader.skip_numbers(2)?;
+                }
+                Run::Totals => reader.skip_numbers(2)?,
             }
         }
         Some(())
@@ -147,8 +210,12 @@ impl Reader<'_> {
     }
 
     /// Reads a time in milliseconds.
-    fn time(&mut self) -> Option<i64> {
+    pub(super) fn time(&mut self) -> Option<i64> {
         self.cursor.array().map(i64::from_le_bytes)
+    }
+
+    fn skip_numbers(&mut self, count: usize) -> Option<()> {
+        (0..count).try_for_each(|_| self.plain_length().map(drop))
     }
 
     /// Reads a number that is not negative.

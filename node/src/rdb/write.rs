@@ -1,7 +1,7 @@
 //! Writes values like Redis 7.0 does (rdb.c `rdbSaveObjectType`, `rdbSaveObject`).
 
 use super::read::{ELEMENT, LIST_ELEMENT};
-use super::{UNFOLDED, kind, lzf, opcode, ziplist};
+use super::{Dialect, UNFOLDED, kind, lzf, opcode, ziplist};
 use crate::data::containers::listpack::Writer;
 use crate::data::{
     EncodingLimits, Hash, List, Outline, Set, StrRef, Stream, StreamId, StreamPart, ValuePart, ValueRef, Zset,
@@ -32,6 +32,7 @@ pub(super) struct Output<'a> {
     /// A value that takes at most this memory may be compressed without restriction. A larger one
     /// is compressed only as far as [`super::unfolded`] allows reading it again.
     pub(super) folded: usize,
+    pub(super) dialect: Dialect,
 }
 
 /// Returns the memory that the reader counts for these elements.
@@ -69,6 +70,38 @@ impl Output<'_> {
     }
 
     fn hash(&mut self, hash: &Hash) {
+        let Some(earliest) = hash.next_expiry() else { return self.plain_hash(hash) };
+        self.start_expiring_hash(hash.len(), earliest);
+        for (field, value, expiry) in hash.iter_with_expiry() {
+            self.expiring_field(field, value, expiry, earliest);
+        }
+    }
+
+    /// Begins a hash of which some fields expire, none before `earliest`.
+    pub(super) fn start_expiring_hash(&mut self, len: usize, earliest: i64) {
+        match self.dialect {
+            Dialect::Redis => {
+                self.kind(kind::HASH_METADATA);
+                self.bytes.extend_from_slice(&earliest.to_le_bytes());
+            }
+            Dialect::Valkey => self.kind(kind::HASH_OF_VALKEY),
+        }
+        self.len(len);
+    }
+
+    /// Writes a field of such a hash.
+    pub(super) fn expiring_field(&mut self, field: &[u8], value: &[u8], expiry: Option<i64>, earliest: i64) {
+        if self.dialect == Dialect::Redis {
+            self.number(expiry.map_or(0, |when| when.abs_diff(earliest) + 1));
+        }
+        self.part(ValuePart::Field(field, value));
+        if self.dialect == Dialect::Valkey {
+            self.bytes.extend_from_slice(&expiry.unwrap_or(-1).to_le_bytes());
+        }
+    }
+
+    /// Writes a hash without the expiry of its fields.
+    pub(super) fn plain_hash(&mut self, hash: &Hash) {
         if hash.is_packed() && fits_listpack(hash.iter().map(|(f, v)| f.len() + v.len())) {
             self.kind(kind::HASH_LISTPACK);
             let elements = || hash.iter().flat_map(|(f, v)| [f, v]);

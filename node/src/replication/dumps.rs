@@ -242,8 +242,11 @@ impl Server<'_> {
         let waiting = self.replicas_at(Stage::Waiting);
         let handshake = |place: Place| &self.control.clients[place].handshake;
         let Some(contents) = waiting.first().map(|&place| handshake(place).wants) else { return };
+        // Replicas of Redis and of Valkey cannot share a dump that has hashes with expiring fields.
+        let (dialect, is_common) = (self.control.clients[waiting[0]].dialect, !self.has_expiring_fields());
+        let reads = |place: Place| is_common || self.control.clients[place].dialect == dialect;
         let takers: Vec<Place> =
-            waiting.into_iter().filter(|&place| handshake(place).wants == contents).collect();
+            waiting.into_iter().filter(|&place| handshake(place).wants == contents && reads(place)).collect();
         let Some(shared) = self.control.this.upgrade() else { return };
         let has_eof = takers.iter().all(|&place| handshake(place).eof);
         let has_keys = contents == DumpContents::All;
@@ -290,7 +293,7 @@ impl Server<'_> {
             let start = self.control.replication.lineage().start().map(Start::text);
             let mut fields = vec![("aof-base", &b"0"[..])];
             fields.extend(start.as_deref().map(|text| (Start::FIELD, text)));
-            dump.source = Some(self.start_dump(&fields, Arc::clone(&wake)));
+            dump.source = Some(self.start_dump_in(dialect, &fields, Arc::clone(&wake)));
         }
         self.control.replication.dump = Some(dump);
         self.control.replication.joined = true;

@@ -63,6 +63,14 @@ enum End {
     Mark(Vec<u8>),
 }
 
+/// Why a dump has not replaced the data.
+enum Failure {
+    /// The connection has failed, so the next dump may well arrive.
+    Transfer(String),
+    /// This server cannot read or store the dump. That will probably happen again.
+    Load(String),
+}
+
 /// Databases and functions that are being loaded, and that no client sees. Keys that are left in
 /// the databases at the end are freed by another thread.
 #[derive(Default)]
@@ -187,9 +195,13 @@ pub(super) async fn receive_dump(
     position: u64,
 ) -> Result<usize, Ended> {
     let log = Rc::clone(&shared.borrow().control.log);
-    let failed = |why: String| {
+    let failed = |failure: Failure| {
+        let (why, ended) = match failure {
+            Failure::Transfer(why) => (why, Ended::AtOnce),
+            Failure::Load(why) => (why, Ended::Unloadable),
+        };
         log.warning(&format!("Failed trying to load the MASTER synchronization DB: {why}"));
-        Ended::AtOnce
+        ended
     };
     let end = announced(wire, &log).await?;
     let (is_empty, way, is_same_history, is_delayed) = {
@@ -218,7 +230,7 @@ pub(super) async fn receive_dump(
     let mut collected = None;
     if !at_once {
         let (file, reader, checked) = collect(shared, &mut source).await.map_err(failed)?;
-        keep_lost_writes(shared, &mut source, &checked).await.map_err(failed)?;
+        keep_lost_writes(shared, &mut source, &checked).await.map_err(Failure::Load).map_err(failed)?;
         (collected, source.file) = (Some(file), Some(reader));
     }
     // Redis loads a small dump before it serves any client. Here clients are served from the old
@@ -248,7 +260,7 @@ pub(super) async fn receive_dump(
     let mut hidden = Hidden::new(&mut shared.borrow_mut().server());
     let load = load(shared, &mut source, &mut hidden, None).await.map_err(failed)?;
     if beside {
-        keep_lost_writes(shared, &mut source, &load).await.map_err(failed)?;
+        keep_lost_writes(shared, &mut source, &load).await.map_err(Failure::Load).map_err(failed)?;
     }
     outlast_shutdown(shared).await;
     let db = load.position().map_or(0, |position| position.db);
@@ -350,7 +362,7 @@ impl Drop for Temporary {
 async fn collect(
     shared: &Shared,
     source: &mut Source<'_>,
-) -> Result<(Temporary, FileReader, RdbLoad), String> {
+) -> Result<(Temporary, FileReader, RdbLoad), Failure> {
     let (garbage, path, replacement) = {
         let control = &shared.borrow().control;
         let path = PathBuf::from(format!("temp-{}.{}.rdb", unix_micros(), std::process::id()));
@@ -361,13 +373,13 @@ async fn collect(
         (Arc::clone(&control.garbage), path, replacement)
     };
     let text = |e: &dyn std::fmt::Display| {
-        format!("Opening the temp file needed for MASTER <-> REPLICA synchronization: {e}")
+        Failure::Load(format!("Opening the temp file needed for MASTER <-> REPLICA synchronization: {e}"))
     };
     let writer = FileWriter::start(replacement, &garbage).map_err(|e| text(&e))?;
     let mut hidden = Hidden::default();
     let checked = load(shared, source, &mut hidden, Some(&writer)).await?;
     writer.finish().await.map_err(|e| {
-        format!("Write error or short write writing to the DB dump file needed for MASTER <-> REPLICA synchronization {e}")
+        Failure::Load(format!("Write error or short write writing to the DB dump file needed for MASTER <-> REPLICA synchronization {e}"))
     })?;
     let file = Temporary(path);
     let reader = FileReader::open(&file.0, &garbage).map_err(|e| text(&e))?;
@@ -381,7 +393,7 @@ async fn load(
     source: &mut Source<'_>,
     hidden: &mut Hidden,
     writer: Option<&FileWriter>,
-) -> Result<RdbLoad, String> {
+) -> Result<RdbLoad, Failure> {
     let rules = LoadRules { keeps_overdue: true, only_checks: writer.is_some(), ..LoadRules::default() };
     let mut load = RdbLoad::new(&shared.borrow_mut().server(), rules);
     // Bytes that have been read, but may not belong to the file.
@@ -395,7 +407,7 @@ async fn load(
                 Some(_) => load.go_on(&mut server),
                 None => hidden.with(&mut server, |server| load.go_on(server)),
             };
-            step.map_err(|bad| bad.to_string())?
+            step.map_err(|bad| Failure::Load(bad.to_string()))?
         };
         if let Some(writer) = writer
             && load.offset() > written
@@ -413,7 +425,7 @@ async fn load(
             LoadStep::Delayed(time) => sleep(time).await,
             LoadStep::Done => break,
             LoadStep::NeedsInput => {
-                let piece = source.next(shared).await?;
+                let piece = source.next(shared).await.map_err(Failure::Transfer)?;
                 load.feed(&piece);
                 if writer.is_some() {
                     unwritten.extend(piece);
@@ -421,7 +433,7 @@ async fn load(
             }
         }
     }
-    source.finish(shared, load.offset(), load.rest()).await?;
+    source.finish(shared, load.offset(), load.rest()).await.map_err(Failure::Transfer)?;
     Ok(load)
 }
 

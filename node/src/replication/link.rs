@@ -26,6 +26,8 @@ use crate::trace::ShardEvent;
 
 /// How long the next attempt waits after a failure.
 const PAUSE: Duration = Duration::from_secs(1);
+/// The longest wait after dumps that could not be loaded. Each of them costs the master a snapshot.
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// How often the task checks whether the data is loaded.
 const LOOK: Duration = Duration::from_millis(20);
 /// This number of attempts may follow each other without a pause.
@@ -42,6 +44,8 @@ pub(super) enum Ended {
     Later,
     /// The next attempt follows at once. The reason is in the log.
     AtOnce,
+    /// A dump has arrived that this server cannot load. The next attempt waits longer each time.
+    Unloadable,
 }
 
 /// What the master answers to PSYNC.
@@ -55,7 +59,7 @@ pub(super) enum Answer {
 
 /// Connects to a master, and connects again whenever the connection has ended.
 pub(super) async fn keep_link(shared: Shared, host: String, port: u16) {
-    let mut hasty = 0;
+    let (mut hasty, mut pause) = (0, PAUSE);
     loop {
         while shared.borrow().control.loading.is_some() || shared.borrow().control.is_ending() {
             // At the start the saved data is loaded first.
@@ -64,6 +68,9 @@ pub(super) async fn keep_link(shared: Shared, host: String, port: u16) {
         let Err(ended) = connect(&shared, &host, port).await;
         with_server(&shared, |server| {
             let before = server.control.link();
+            if before == Some(Link::Connected) {
+                pause = PAUSE;
+            }
             server.link_down();
             if before == Some(Link::Transfer) {
                 server.control.end_loading();
@@ -76,6 +83,14 @@ pub(super) async fn keep_link(shared: Shared, host: String, port: u16) {
             Ended::AtOnce if hasty < AT_ONCE => {
                 hasty += 1;
                 "Reconnecting to MASTER"
+            }
+            Ended::Unloadable => {
+                let seconds = pause.as_secs();
+                log(&shared)
+                    .warning(&format!("I can't load the dump of my master, and ask again in {seconds} s"));
+                sleep(pause).await;
+                pause = LONGEST_PAUSE.min(2 * pause);
+                "Connecting to MASTER"
             }
             Ended::AtOnce | Ended::Later => {
                 hasty = 0;
@@ -282,13 +297,16 @@ async fn shake_hands(
     let port = [&b"REPLCONF"[..], b"listening-port", port.as_bytes()];
     let ip = [&b"REPLCONF"[..], b"ip-address", &ip];
     let abilities = [&b"REPLCONF"[..], b"capa", b"eof", b"capa", b"psync2"];
-    for request in [&port[..], &ip, &abilities] {
+    // Valkey sends hashes with expiring fields only to a replica of version 9 or later.
+    let version = [&b"REPLCONF"[..], b"version", b"9.0.0"];
+    for request in [&port[..], &ip, &abilities, &version] {
         if request[2].is_empty() {
             continue;
         }
         wire.send(request).await.map_err(unsent)?;
         let reply = wire.line().await.map_err(silent)?;
-        if reply.starts_with('-') {
+        // Redis does not have the option for the version.
+        if reply.starts_with('-') && request[1] != b"version" {
             let name = String::from_utf8_lossy(request[1]);
             log.notice(&format!("(Non critical) Master does not understand REPLCONF {name}: {reply}"));
         }

@@ -7,6 +7,7 @@
 //! | other strings | SET with PXAT |
 //! | collections | RESTORE |
 //! | large values | APPEND, RPUSH, SADD, HMSET, ZADD or XADD for each part |
+//! | hashes with expiring fields | HMSET, and HPEXPIREAT, which needs Redis 7.4 or Valkey 9 |
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -151,6 +152,7 @@ impl SnapshotSink for Encoder {
             (ValueRef::Str(text), Some(_)) => {
                 write_request(&mut self.bytes, [b"SET", key, &text.bytes(), b"PXAT", time].iter());
             }
+            _ if rdb::has_expiring_fields(value) => self.parts.key(0, key, value, expiry),
             _ => {
                 let payload = rdb::dump(value, false, &self.limits);
                 write_request(&mut self.bytes, [b"RESTORE", key, time, &payload, b"ABSTTL"].iter());
@@ -167,6 +169,10 @@ impl SnapshotSink for Encoder {
 
     fn add_part(&mut self, part: ValuePart<'_>) {
         self.parts.add_part(part);
+    }
+
+    fn add_expiring_field(&mut self, field: &[u8], value: &[u8], when: i64) {
+        self.parts.add_field(field, value, Some(when));
     }
 
     fn end_value(&mut self) {

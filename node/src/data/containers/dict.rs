@@ -27,6 +27,11 @@ pub(crate) trait Entry {
     fn value(&self) -> &[u8] {
         &[]
     }
+
+    /// Returns when the member expires, as Unix time in milliseconds.
+    fn expiry(&self) -> Option<i64> {
+        None
+    }
 }
 
 /// A member without further data.
@@ -88,6 +93,7 @@ impl<E: Entry> Dict<E> {
         if let Some(at) = self.find(hash, member) {
             let entry = &self.entries[at];
             self.rests.each(|rest| {
+                rest.keep_expiry(at, entry.member(), entry.expiry());
                 rest.leave(at, entry.member(), entry.value());
                 rest.enter(at, entry.member());
             });
@@ -113,7 +119,10 @@ impl<E: Entry> Dict<E> {
     pub(crate) fn remove_at(&mut self, at: usize) -> E {
         let last = self.entries.len() - 1;
         let (entry, taker) = (&self.entries[at], &self.entries[last]);
-        self.rests.each(|rest| rest.swap(at, entry.member(), entry.value(), last, taker.member()));
+        self.rests.each(|rest| {
+            rest.keep_expiry(at, entry.member(), entry.expiry());
+            rest.swap(at, entry.member(), entry.value(), last, taker.member());
+        });
         self.index.remove(hash(self.entries[at].member()), at as u32);
         if at != last {
             self.index.relocate(hash(self.entries[last].member()), last as u32, at as u32);

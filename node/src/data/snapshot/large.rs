@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use super::SnapshotSink;
 use super::rest::{Rest, lock, members};
 use crate::data::containers::record::Record;
+use crate::data::field_expiry::next_expiry;
 use crate::data::set_aside::{SetAside, Unevictable};
 use crate::data::types::list::List;
 use crate::data::types::stream::{StreamPart, StreamParts};
@@ -137,6 +138,8 @@ pub(crate) struct LargeValue {
     key: Box<[u8]>,
     outline: Outline,
     expiry: Option<i64>,
+    /// The earliest expiry of a field, if the value is a hash that has one.
+    field_expiry: Option<i64>,
     used: Option<UseNote>,
     source: Source,
     /// The memory that a copy shares with its list or stream. Evicting that key does not free it.
@@ -170,7 +173,7 @@ impl LargeValue {
             return None;
         }
         let (key, expiry): (Box<[u8]>, _) = (record.key().into(), record.expires());
-        let outline = Outline::of(record.value());
+        let (outline, field_expiry) = (Outline::of(record.value()), next_expiry(record.value()));
         let (shared, source) = match record.value_mut() {
             Value::List(list) => (list.bytes(), Source::List(list.share())),
             Value::Stream(stream) => (stream.shared(), Source::Stream(Box::new(stream.parts()))),
@@ -180,6 +183,7 @@ impl LargeValue {
             key,
             outline,
             expiry,
+            field_expiry,
             used,
             source,
             _shared: unevictable.set_aside(shared),
@@ -194,6 +198,7 @@ impl LargeValue {
             key: record.key().into(),
             outline: Outline::Str(left),
             expiry: record.expires(),
+            field_expiry: None,
             used: None,
             source: Source::Text { left, copy: None },
             _shared: unevictable.set_aside(0),
@@ -220,7 +225,11 @@ impl LargeValue {
         to: &mut dyn SnapshotSink,
     ) -> Option<bool> {
         if !std::mem::replace(&mut self.is_begun, true) {
-            to.start_value(&self.key, self.outline, self.expiry, self.used);
+            let Self { key, outline, expiry, used, .. } = self;
+            match self.field_expiry {
+                Some(earliest) => to.start_expiring_hash(key, outline.size(), earliest, *expiry, *used),
+                None => to.start_value(key, *outline, *expiry, *used),
+            }
         }
         let has_more = match &mut self.source {
             Source::List(list) => {

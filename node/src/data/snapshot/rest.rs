@@ -6,7 +6,7 @@
 //! when it began, and a write pays only for the members that it changes.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -15,8 +15,9 @@ use ahash::RandomState;
 use super::SnapshotSink;
 use super::large::{Outline, ValuePart};
 use crate::data::garbage::Garbage;
+use crate::data::types::hash::Hash;
 use crate::data::types::list::{End, List};
-use crate::data::types::value::{Value, ValueRef};
+use crate::data::types::value::{Typed, Value, ValueRef};
 
 /// What a collection needs for each member besides its content, approximately, in bytes.
 const MEMBER: usize = 32;
@@ -33,6 +34,8 @@ pub(crate) struct Rest {
     others: HashSet<Box<[u8]>, RandomState>,
     /// Copied members, each followed by its value or its score.
     copied: List,
+    /// The expiry of those copied fields of a hash that have one.
+    expiries: HashMap<Box<[u8]>, i64, RandomState>,
     /// The collection, if it was deleted, and its approximate size in bytes.
     deleted: Option<(Arc<Deleted>, usize)>,
     to: Arc<Mutex<dyn SnapshotSink>>,
@@ -96,17 +99,25 @@ impl Rest {
             left: outline.size(),
             others: HashSet::default(),
             copied: List::default(),
+            expiries: HashMap::default(),
             deleted: None,
             to: Arc::clone(to),
         }));
-        rests.0.retain(|rest| rest.strong_count() > 0);
-        rests.0.push(Arc::downgrade(&rest));
+        let others = rests.0.iter().filter(|rest| rest.strong_count() > 0).cloned();
+        rests.0 = others.chain([Arc::downgrade(&rest)]).collect();
         rest
     }
 
     /// Returns about how many bytes are kept because clients have changed them.
     pub(crate) fn kept(&self) -> usize {
         self.copied.bytes() + self.deleted.as_ref().map_or(0, |(_, size)| *size)
+    }
+
+    /// Copies the expiry of a member that is about to leave a place, if the member will be copied.
+    pub(crate) fn keep_expiry(&mut self, place: usize, member: &[u8], expiry: Option<i64>) {
+        if let Some(when) = expiry.filter(|_| place < self.left && !self.others.contains(member)) {
+            self.expiries.insert(member.into(), when);
+        }
     }
 
     /// Notes that a member is about to leave a place. The members behind it move down by one place.
@@ -155,7 +166,7 @@ impl Rest {
         {
             let part = self.outline.part(&member, &value);
             to.note_kept(-(part.size() as isize));
-            to.add_part(part);
+            add_part(to, part, self.expiries.remove(part.member()));
             size += part.size() + MEMBER;
         }
         if size < AT_ONCE && self.left > 0 {
@@ -165,11 +176,12 @@ impl Rest {
                 None => find(&self.key),
             };
             let mut members = members(value?, self.left);
+            let expiring = Hash::of(value?).filter(|hash| hash.next_expiry().is_some());
             while size < AT_ONCE && self.left > 0 {
                 let part = members.next()?;
                 self.left -= 1;
                 if !self.others.remove(part.member()) {
-                    to.add_part(part);
+                    add_part(to, part, expiring.and_then(|hash| hash.expiry(part.member())?));
                 }
                 size += part.size() + MEMBER;
             }
@@ -183,9 +195,16 @@ impl Rest {
     }
 }
 
+fn add_part(to: &mut dyn SnapshotSink, part: ValuePart<'_>, expiry: Option<i64>) {
+    match (part, expiry) {
+        (ValuePart::Field(field, value), Some(when)) => to.add_expiring_field(field, value, when),
+        _ => to.add_part(part),
+    }
+}
+
 /// The rests of a collection, one for each snapshot that hands it over.
 #[derive(Debug, Default)]
-pub(crate) struct Rests(Vec<Weak<Mutex<Rest>>>);
+pub(crate) struct Rests(Box<[Weak<Mutex<Rest>>]>);
 
 /// No snapshot hands over a copy.
 impl Clone for Rests {
@@ -202,7 +221,11 @@ impl Rests {
 
     /// Calls `f` for each rest.
     pub(crate) fn each(&mut self, mut f: impl FnMut(&mut Rest)) {
-        self.0.retain(|rest| rest.upgrade().inspect(|rest| f(&mut lock(rest))).is_some());
+        if !self.0.is_empty() {
+            let mut rests = std::mem::take(&mut self.0).into_vec();
+            rests.retain(|rest| rest.upgrade().inspect(|rest| f(&mut lock(rest))).is_some());
+            self.0 = rests.into();
+        }
     }
 }
 

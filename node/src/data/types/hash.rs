@@ -1,4 +1,6 @@
-//! Hashes (t_hash.c): fields with values.
+//! Hashes (t_hash.c): fields with values. A field may have an expiry, and then the hash is a table.
+
+use std::collections::BTreeSet;
 
 use super::value::EncodingLimits;
 use crate::data::containers::dict::{Dict, Entry};
@@ -14,7 +16,36 @@ enum Form {
     /// Each field, followed by its value.
     Packed(Row),
     /// Any number of fields.
-    Table(Box<Dict<Field>>),
+    Table(Box<Table>),
+}
+
+#[derive(Clone, Debug, Default)]
+struct Table {
+    dict: Dict<Field>,
+    /// Present if a field has an expiry.
+    expiring: Option<Box<Expiring>>,
+}
+
+/// The names of the fields that have an expiry, the earliest one first.
+#[derive(Clone, Debug, Default)]
+struct Expiring(BTreeSet<(i64, Box<[u8]>)>);
+
+impl Table {
+    /// Notes that the expiry of a field has changed.
+    #[inline]
+    fn reorder(&mut self, field: &[u8], before: Option<i64>, after: Option<i64>) {
+        if before == after {
+            return;
+        }
+        let order = &mut self.expiring.get_or_insert_default().0;
+        if let Some(when) = before {
+            order.remove(&(when, field.into()));
+        }
+        order.extend(after.map(|when| (when, field.into())));
+        if order.is_empty() {
+            self.expiring = None;
+        }
+    }
 }
 
 /// A field with its value, as one row of bytes: the length of the field, the field, and the value. A
@@ -25,7 +56,12 @@ enum Field {
     /// they do.
     Short(u8, [u8; SHORT]),
     Allocated(Box<[u8]>),
+    /// The expiry as Unix time in milliseconds in 8 bytes, and then the row.
+    Expiring(Box<[u8]>),
 }
+
+// A hash without expiring fields pays nothing for them.
+const _: () = assert!(size_of::<Field>() <= 24 && size_of::<Hash>() == 2 * size_of::<usize>());
 
 /// The number of bytes that fit into a [`Field`] of three words.
 const SHORT: usize = 22;
@@ -55,6 +91,7 @@ impl Field {
         match self {
             Self::Short(len, bytes) => &bytes[..usize::from(*len)],
             Self::Allocated(bytes) => bytes,
+            Self::Expiring(bytes) => &bytes[size_of::<i64>()..],
         }
     }
 
@@ -70,9 +107,18 @@ impl Field {
         }
     }
 
+    fn set_expiry(&mut self, expiry: Option<i64>) {
+        let (field, value) = self.split();
+        *self = match expiry {
+            Some(when) => Self::Expiring([&when.to_le_bytes(), self.bytes()].concat().into()),
+            None => Self::new(field, value),
+        };
+    }
+
+    /// Sets the value, and removes the expiry.
     fn set(&mut self, value: &[u8]) {
         let (field, old) = self.split();
-        if old.len() != value.len() || matches!(self, Self::Short(..)) {
+        if old.len() != value.len() || !matches!(self, Self::Allocated(_)) {
             *self = Self::new(field, value);
         } else if let Self::Allocated(bytes) = self {
             let start = bytes.len() - value.len();
@@ -89,6 +135,11 @@ impl Entry for Field {
     fn value(&self) -> &[u8] {
         self.split().1
     }
+
+    fn expiry(&self) -> Option<i64> {
+        let Self::Expiring(bytes) = self else { return None };
+        bytes.first_chunk().copied().map(i64::from_le_bytes)
+    }
 }
 
 impl Default for Hash {
@@ -102,7 +153,7 @@ impl Hash {
     pub fn len(&self) -> usize {
         match &self.0 {
             Form::Packed(row) => row.len() / 2,
-            Form::Table(dict) => dict.len(),
+            Form::Table(table) => table.dict.len(),
         }
     }
 
@@ -120,7 +171,7 @@ impl Hash {
     pub(crate) fn rests(&mut self) -> Option<&mut Rests> {
         match &mut self.0 {
             Form::Packed(_) => None,
-            Form::Table(dict) => Some(&mut dict.rests),
+            Form::Table(table) => Some(&mut table.dict.rests),
         }
     }
 
@@ -128,15 +179,92 @@ impl Hash {
     pub fn get(&self, field: &[u8]) -> Option<&[u8]> {
         match &self.0 {
             Form::Packed(row) => Pairs(row.iter()).find(|(f, _)| f.bytes == field).map(|(_, v)| v.bytes),
-            Form::Table(dict) => dict.get(field).map(|f| f.split().1),
+            Form::Table(table) => table.dict.get(field).map(|f| f.split().1),
         }
+    }
+
+    /// Returns the value of a field, unless it has expired before `now`.
+    #[inline]
+    pub(crate) fn get_unexpired(&self, field: &[u8], now: i64) -> Option<&[u8]> {
+        self.get(field).filter(|_| !self.is_due(field, now))
+    }
+
+    /// Returns when a field expires: `None` if it is missing, `Some(None)` if it never expires.
+    pub fn expiry(&self, field: &[u8]) -> Option<Option<i64>> {
+        match &self.0 {
+            Form::Packed(_) => self.get(field).map(|_| None),
+            Form::Table(table) => table.dict.get(field).map(Field::expiry),
+        }
+    }
+
+    /// Returns the fields that have an expiry, each with that time, the earliest one first.
+    pub fn expiring(&self) -> impl Iterator<Item = (&[u8], i64)> {
+        self.order().into_iter().flatten().map(|(when, field)| (&**field, *when))
+    }
+
+    fn order(&self) -> Option<&BTreeSet<(i64, Box<[u8]>)>> {
+        match &self.0 {
+            Form::Packed(_) => None,
+            Form::Table(table) => table.expiring.as_ref().map(|expiring| &expiring.0),
+        }
+    }
+
+    /// Returns the earliest expiry of a field, or `None` if no field has one.
+    #[inline]
+    pub fn next_expiry(&self) -> Option<i64> {
+        self.order()?.first().map(|(when, _)| *when)
+    }
+
+    /// Returns the fields that have expired before `now`.
+    pub(crate) fn due(&self, now: i64) -> impl Iterator<Item = &[u8]> {
+        self.expiring().take_while(move |(_, when)| *when < now).map(|(field, _)| field)
+    }
+
+    /// Returns whether a field has expired before `now`.
+    #[inline]
+    pub(crate) fn is_due(&self, field: &[u8], now: i64) -> bool {
+        self.next_expiry().is_some_and(|next| next < now)
+            && self.expiry(field).flatten().is_some_and(|when| when < now)
+    }
+
+    /// Sets or removes the expiry of a field, if the hash has the field. A hash that is in a keyspace
+    /// has to be rescheduled there.
+    pub(crate) fn set_expiry(&mut self, field: &[u8], expiry: Option<i64>) {
+        let Some(before) = self.expiry(field).filter(|before| *before != expiry) else { return };
+        self.convert_to_hashtable();
+        if let Form::Table(table) = &mut self.0
+            && let Some(entry) = table.dict.entry(field, || Field::new(field, b""))
+        {
+            entry.set_expiry(expiry);
+            table.reorder(field, before, expiry);
+        }
+    }
+
+    /// Sets a field like [`Hash::set`], but its expiry stays. Returns that expiry.
+    pub(crate) fn set_keeping_expiry(
+        &mut self,
+        field: &[u8],
+        value: &[u8],
+        limits: &EncodingLimits,
+    ) -> Option<i64> {
+        let expiry = self.next_expiry().and_then(|_| self.expiry(field)?);
+        self.set(field, value, limits);
+        expiry.inspect(|_| self.set_expiry(field, expiry))
+    }
+
+    /// Returns all fields with their values and their expiry.
+    pub(crate) fn iter_with_expiry(&self) -> impl Iterator<Item = (&[u8], &[u8], Option<i64>)> {
+        self.iter().enumerate().map(|(place, (field, value))| match &self.0 {
+            Form::Packed(_) => (field, value, None),
+            Form::Table(table) => (field, value, table.dict.at(place).and_then(Field::expiry)),
+        })
     }
 
     /// Returns the field at a place, with its value. Places have no order.
     pub fn at(&self, place: usize) -> Option<(&[u8], &[u8])> {
         match &self.0 {
             Form::Packed(row) => Pairs(row.iter()).nth(place).map(|(f, v)| (f.bytes, v.bytes)),
-            Form::Table(dict) => dict.at(place).map(Field::split),
+            Form::Table(table) => table.dict.at(place).map(Field::split),
         }
     }
 
@@ -155,7 +283,7 @@ impl Hash {
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         let (packed, table) = match &self.0 {
             Form::Packed(row) => (Some(Pairs(row.iter())), None),
-            Form::Table(dict) => (None, Some(dict.iter())),
+            Form::Table(table) => (None, Some(table.dict.iter())),
         };
         let packed = packed.into_iter().flatten().map(|(f, v)| (f.bytes, v.bytes));
         packed.chain(table.into_iter().flatten().map(Field::split))
@@ -168,15 +296,15 @@ impl Hash {
             for (field, value) in Pairs(row.iter()) {
                 dict.entry(field.bytes, || Field::new(field.bytes, value.bytes));
             }
-            self.0 = Form::Table(Box::new(dict));
+            self.0 = Form::Table(Box::new(Table { dict, expiring: None }));
         }
     }
 
     /// Converts the hash to a table with room for this number of fields.
     pub fn reserve(&mut self, fields: usize) {
         self.convert_to_hashtable();
-        if let Form::Table(dict) = &mut self.0 {
-            dict.reserve(fields);
+        if let Form::Table(table) = &mut self.0 {
+            table.dict.reserve(fields);
         }
     }
 
@@ -188,7 +316,7 @@ impl Hash {
         }
     }
 
-    /// Sets a field. Returns whether it is new.
+    /// Sets a field, and removes its expiry. Returns whether it is new.
     pub fn set(&mut self, field: &[u8], value: &[u8], limits: &EncodingLimits) -> bool {
         self.make_room([field, value].into_iter(), limits);
         match &mut self.0 {
@@ -204,9 +332,11 @@ impl Hash {
                 }
                 true
             }
-            Form::Table(dict) => match dict.entry(field, || Field::new(field, value)) {
+            Form::Table(table) => match table.dict.entry(field, || Field::new(field, value)) {
                 Some(old) => {
+                    let before = old.expiry();
                     old.set(value);
+                    table.reorder(field, before, None);
                     false
                 }
                 None => true,
@@ -225,7 +355,9 @@ impl Hash {
                 row.remove(both, 2);
                 true
             }
-            Form::Table(dict) => dict.remove(field).is_some(),
+            Form::Table(table) => {
+                table.dict.remove(field).inspect(|old| table.reorder(field, old.expiry(), None)).is_some()
+            }
         }
     }
 
@@ -236,7 +368,7 @@ impl Hash {
                 self.iter().for_each(|(f, v)| visit(f, v));
                 0
             }
-            Form::Table(dict) => dict.scan(cursor, count, |entry| {
+            Form::Table(table) => table.dict.scan(cursor, count, |entry| {
                 let (field, value) = entry.split();
                 visit(field, value);
             }),
@@ -244,10 +376,12 @@ impl Hash {
     }
 }
 
-/// Hashes are equal if they have equal fields with equal values, in any order.
+/// Hashes are equal if they have equal fields with equal values and equal expiry, in any order.
 impl PartialEq for Hash {
     fn eq(&self, other: &Self) -> bool {
-        self.len() == other.len() && self.iter().all(|(f, v)| other.get(f) == Some(v))
+        self.len() == other.len()
+            && self.iter().all(|(f, v)| other.get(f) == Some(v))
+            && self.order() == other.order()
     }
 }
 

@@ -157,7 +157,7 @@ impl PartLoad<'_> {
         let mut file = FileReader::open(self.path, &garbage).map_err(|e| unreadable(&e))?;
         let max_bulk = self.shared.borrow().control.config.int(key::PROTO_MAX_BULK_LEN);
         let mut reader = AofReader::new(0, max_bulk);
-        if head == b"REDIS" {
+        if head == b"REDIS" || head == b"VALKE" {
             let (reading, what) = match is_old {
                 true => ("Reading RDB preamble from AOF file...", "preamble of the AOF"),
                 false => ("Reading RDB base file on AOF loading...", "base"),

@@ -178,7 +178,7 @@ impl Requests {
             ValueRef::List(list) => self.add_part(ValuePart::Elements(list)),
             ValueRef::Set(set) => set.iter().for_each(|member| self.add_part(ValuePart::Member(&member))),
             ValueRef::Hash(hash) => {
-                hash.iter().for_each(|(field, value)| self.add_part(ValuePart::Field(field, value)));
+                hash.iter_with_expiry().for_each(|(field, value, when)| self.add_field(field, value, when));
             }
             ValueRef::Zset(zset) => {
                 zset.iter().for_each(|(member, score)| self.add_part(ValuePart::Scored(member, score)));
@@ -204,6 +204,19 @@ impl Requests {
             self.select(open.db);
             open.value.add(part, &mut self.bytes);
             self.open = Some(open);
+        }
+    }
+
+    /// Adds the next field of the hash. Redis and Valkey both have the request for its expiry.
+    pub(crate) fn add_field(&mut self, field: &[u8], value: &[u8], expiry: Option<i64>) {
+        self.add_part(ValuePart::Field(field, value));
+        if let (Some(when), Some(open)) = (expiry, &mut self.open) {
+            open.value.finish(&mut self.bytes);
+            let (key, when) = (open.value.words[1].as_slice(), when.to_string());
+            write_request(
+                &mut self.bytes,
+                [b"HPEXPIREAT", key, when.as_bytes(), b"FIELDS", b"1", field].iter(),
+            );
         }
     }
 

@@ -202,6 +202,13 @@ impl Group {
         }
     }
 
+    /// Makes an entry pending for the consumer with the empty name, and as idle as it can be. This
+    /// stands for an entry that no consumer has (XNACK), and every format can store it.
+    pub(crate) fn release(&mut self, id: StreamId, count: i64) {
+        self.add_consumer(b"", 0);
+        self.assign(id, b"", 0, count);
+    }
+
     /// Ends the delivery of an entry. Returns whether it was pending.
     pub fn acknowledge(&mut self, id: StreamId) -> bool {
         let Some(pending) = self.pending.remove(id) else { return false };
@@ -262,6 +269,15 @@ impl GroupReader {
         let pending = self.group.pending.get_mut(id).filter(|p| Arc::ptr_eq(&p.consumer, &self.nobody))?;
         pending.consumer = Arc::clone(name);
         consumer.pending.insert(id, ());
+        self.unassigned -= 1;
+        Some(())
+    }
+
+    /// Releases a pending entry. Returns `None` if there is none, or if a consumer has it.
+    pub(super) fn release(&mut self, id: StreamId) -> Option<()> {
+        self.end_consumer()?;
+        let count = self.group.pending.get(id).filter(|p| Arc::ptr_eq(&p.consumer, &self.nobody))?.count;
+        self.group.release(id, count);
         self.unassigned -= 1;
         Some(())
     }

@@ -191,6 +191,11 @@ impl StreamBuilder {
         }
     }
 
+    /// Notes that a pending entry of the last group has no consumer. Returns `None` if it has one.
+    pub(crate) fn release(&mut self, id: StreamId) -> Option<()> {
+        self.group.as_mut()?.1.release(id)
+    }
+
     fn end_group(&mut self) -> Option<()> {
         let Some((name, group)) = self.group.take() else { return Some(()) };
         self.stream.add_group(&name, group.finish()?).then_some(())

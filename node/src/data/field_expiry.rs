@@ -1,0 +1,190 @@
+//! Deletes the fields of hashes that have expired.
+//!
+//! A field expires by the rules of a key. Only a master deletes it, and records an HDEL. A replica
+//! hides it until that HDEL arrives, and a repeated write sees it. The keyspace has a schedule of
+//! the hashes with such fields, so that other hashes cost nothing.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use ahash::RandomState;
+use slotproof_model::{Slot, key_slot};
+
+use super::{EventKind, Hash, Keyspace, Overdue, Typed, ValueRef};
+use crate::resp::OwnedArgs;
+
+/// A recorded HDEL names at most this number of fields.
+const FIELDS_AT_ONCE: usize = 64;
+
+/// The hashes that have fields with an expiry. A slot without any has no entry.
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    slots: BTreeMap<Slot, SlotSchedule>,
+    /// The index of the slot at which the next cycle begins.
+    cursor: u16,
+}
+
+/// The keys of such hashes in one slot, each with the earliest expiry of its fields.
+#[derive(Debug, Default)]
+pub(super) struct SlotSchedule {
+    times: HashMap<Arc<[u8]>, i64, RandomState>,
+    order: BTreeSet<(i64, Arc<[u8]>)>,
+}
+
+impl Schedule {
+    /// Sets the earliest expiry of the fields of a key, or removes the key.
+    #[inline]
+    pub(super) fn set(&mut self, slot: Slot, key: &[u8], next: Option<i64>) {
+        if next.is_some() || !self.slots.is_empty() {
+            self.change(slot, key, next);
+        }
+    }
+
+    fn change(&mut self, slot: Slot, key: &[u8], next: Option<i64>) {
+        if self.slots.get(&slot).and_then(|keys| keys.times.get(key)).copied() == next {
+            return;
+        }
+        let keys = self.slots.entry(slot).or_default();
+        if let Some((key, before)) = keys.times.remove_entry(key) {
+            keys.order.remove(&(before, key));
+        }
+        if let Some(next) = next {
+            let key: Arc<[u8]> = key.into();
+            keys.times.insert(Arc::clone(&key), next);
+            keys.order.insert((next, key));
+        } else if keys.times.is_empty() {
+            self.slots.remove(&slot);
+        }
+    }
+
+    /// Removes and returns the keys of one slot, or of all slots.
+    pub(super) fn take(&mut self, slot: Option<Slot>) -> Vec<SlotSchedule> {
+        match slot {
+            Some(slot) => Vec::from_iter(self.slots.remove(&slot)),
+            None => std::mem::take(&mut self.slots).into_values().collect(),
+        }
+    }
+}
+
+/// Returns the earliest expiry of the fields of a value.
+pub(super) fn next_expiry(value: ValueRef<'_>) -> Option<i64> {
+    Hash::of(value)?.next_expiry()
+}
+
+impl Keyspace {
+    /// Returns the number of hashes that have fields with an expiry, including those of an import.
+    pub(crate) fn expiring_hashes(&self) -> usize {
+        self.schedule.slots.values().map(|keys| keys.times.len()).sum()
+    }
+
+    /// Returns the number of fields that have expired.
+    pub(crate) fn expired_fields(&self) -> u64 {
+        self.expired_fields
+    }
+
+    /// Returns the time that decides which fields count as missing: those with an earlier expiry.
+    pub(crate) fn field_clock(&self, now: i64) -> i64 {
+        if self.overdue == Overdue::Kept { i64::MIN } else { now }
+    }
+
+    /// Updates the schedule. Call this after a change of a hash that had or has fields with an expiry.
+    pub(crate) fn reschedule(&mut self, key: &[u8]) {
+        let next = self.record(key).and_then(|record| next_expiry(record.value()));
+        self.schedule.set(key_slot(key), key, next);
+    }
+
+    /// Returns the HDEL requests for the fields that have expired since the last call, if
+    /// [`Keyspace::record_dropped`] is on. They come before the deletions of keys.
+    pub(crate) fn take_dropped_fields(&mut self) -> Vec<OwnedArgs> {
+        std::mem::take(&mut self.dropped_fields)
+    }
+
+    /// Deletes those of these fields that have expired, because a command uses them. If the command
+    /// `writes`, this also happens on a replica that accepts writes of its own.
+    #[inline]
+    pub(crate) fn expire_fields<'f>(
+        &mut self,
+        key: &[u8],
+        fields: impl Iterator<Item = &'f [u8]>,
+        writes: bool,
+        now: i64,
+    ) {
+        if !self.schedule.slots.is_empty()
+            && let Some(hash) = self.due_hash(key, writes, now)
+        {
+            let due: Vec<Box<[u8]>> = fields.filter(|field| hash.is_due(field, now)).map(Box::from).collect();
+            self.drop_fields(key, &due, now);
+        }
+    }
+
+    /// Deletes all expired fields of a hash, because a command reads the whole hash.
+    pub(crate) fn expire_all_fields(&mut self, key: &[u8], now: i64) {
+        while !self.schedule.slots.is_empty() && self.expire_first_fields(key, now) > 0 {}
+    }
+
+    /// Deletes about `limit` expired fields, and returns their number. It is less than `limit` if
+    /// none are left. The next call continues where this one stopped.
+    pub(crate) fn expire_fields_cycle(&mut self, now: i64, limit: usize) -> usize {
+        let mut dropped = 0;
+        while dropped < limit && self.may_expire_actively() {
+            let (slots, first) = (&self.schedule.slots, Slot::new(self.schedule.cursor));
+            let due = slots.range(first..).chain(slots.range(..first)).find_map(|(slot, keys)| {
+                let (_, key) = keys.order.first().filter(|(when, _)| *when < now)?;
+                (!self.moving.keeps(*slot)).then(|| (*slot, Arc::clone(key)))
+            });
+            let Some((slot, key)) = due else { break };
+            self.schedule.cursor = slot.index() as u16;
+            // The key itself may have expired.
+            self.get_or_expire(&key, now);
+            dropped += self.expire_first_fields(&key, now).max(1);
+            self.reschedule(&key);
+        }
+        dropped
+    }
+
+    /// Deletes some of the expired fields of a hash, and returns their number.
+    fn expire_first_fields(&mut self, key: &[u8], now: i64) -> usize {
+        let due = self.due_hash(key, false, now).into_iter().flat_map(|hash| hash.due(now));
+        let due: Vec<Box<[u8]>> = due.take(FIELDS_AT_ONCE).map(Box::from).collect();
+        self.drop_fields(key, &due, now);
+        due.len()
+    }
+
+    /// Returns the hash of a key if it has expired fields that this server may delete.
+    fn due_hash(&self, key: &[u8], writes: bool, now: i64) -> Option<&Hash> {
+        let may_delete = match self.overdue {
+            Overdue::Dropped => !self.moving.keeps(key_slot(key)),
+            Overdue::Hidden => writes,
+            Overdue::Kept => false,
+        };
+        let hash = Hash::of(self.get_unexpired(key, now)?)?;
+        (may_delete && hash.due(now).next().is_some()).then_some(hash)
+    }
+
+    /// Deletes fields that have expired, and the key if no field is left.
+    fn drop_fields(&mut self, key: &[u8], fields: &[Box<[u8]>], now: i64) {
+        if fields.is_empty() {
+            return;
+        }
+        let Some((slot, key_hash, at)) = self.find_or_expire(key, now) else { return };
+        self.preserve_value(slot, Some(at));
+        let record = self.slots[slot.index()].record_mut(at);
+        let Some(hash) = record.and_then(|record| Hash::of_mut(record.value_mut())) else { return };
+        self.expired_fields += fields.iter().filter(|field| hash.remove(field)).count() as u64;
+        let is_empty = hash.is_empty();
+        self.schedule.set(slot, key, hash.next_expiry());
+        self.watched.changed(key);
+        self.events.note(EventKind::Hash, "hexpired", key);
+        if self.dropped.is_some() {
+            self.dropped_fields.extend(fields.chunks(FIELDS_AT_ONCE).map(|fields| {
+                OwnedArgs::new([&b"HDEL"[..], key].into_iter().chain(fields.iter().map(|field| &**field)))
+            }));
+        }
+        if is_empty {
+            if let Some(value) = self.remove_at(slot, key_hash, at).into_long_value() {
+                self.garbage.throw(value, false);
+            }
+            self.events.note(EventKind::Generic, "del", key);
+        }
+    }
+}
