@@ -24,6 +24,7 @@ mod peer;
 mod repair;
 mod replaced;
 mod route;
+pub(crate) mod scan;
 mod setslot;
 mod sizes;
 mod waits;

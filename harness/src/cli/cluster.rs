@@ -16,6 +16,7 @@ use slotproof::report::check::limits;
 use super::console::{INTERRUPTED, Terminal};
 use super::entry::{Entry, Login};
 use super::out;
+use super::replace::Replace;
 
 /// Time limit for one reply of a node, except for MIGRATE.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -221,6 +222,9 @@ enum Command {
         #[arg(long)]
         takeover: bool,
     },
+    /// Put a new node in the place of a master or a replica, while clients write. If it was interrupted, the
+    /// same command finishes it.
+    Replace(Replace),
     /// Send a command to all nodes, and print their replies.
     Call {
         /// Send it to masters only.
@@ -308,6 +312,7 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
             };
             manager::failover(console, &at.address(), way, &access)
         }
+        Command::Replace(wanted) => wanted.run(console, &access),
         Command::Call { only_masters, only_replicas, entry, words } => {
             let (options, words): (Vec<&String>, Vec<&String>) =
                 words.iter().partition(|w| w.starts_with("--cluster-only-"));

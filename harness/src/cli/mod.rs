@@ -14,6 +14,7 @@ mod interrupt;
 pub(crate) mod out;
 mod pages;
 pub(crate) mod plan;
+mod replace;
 pub(crate) mod replay;
 pub(crate) mod reshard;
 pub(crate) mod shell;

@@ -9,7 +9,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use slotproof::admin::manager::{Add, Reshard, Way};
 use slotproof::admin::planner::{
-    Answer, By, Change, Faults, Limits, Strategy, Tool, carry_out, plan_repair, report_for,
+    Answer, By, Change, Faults, Limits, Report, Strategy, Tool, carry_out, plan_repair, report_for,
+    report_replacement,
 };
 use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
@@ -39,7 +40,8 @@ const NOT_FINISHED: u8 = 3;
 #[derive(Args, Debug)]
 #[command(after_help = STATUSES)]
 pub(crate) struct Plan {
-    /// A node of the cluster, host:port. For failover, the replica that is to replace its master.
+    /// A node of the cluster, host:port. For failover, the replica that is to replace its master. For
+    /// replace, the node that leaves.
     #[arg(value_name = "HOST:PORT")]
     entry: String,
     #[command(subcommand)]
@@ -112,6 +114,11 @@ enum What {
         /// Id or address of the node.
         node: String,
     },
+    /// Put a new node in the place of the node that is named first.
+    Replace {
+        /// Address of the new node, host:port.
+        node: String,
+    },
     /// Find the shortest list of commands that repairs the cluster without losing a key.
     Fix {
         /// Send the commands. Without this option they are printed for redis-cli.
@@ -146,6 +153,9 @@ fn work(args: &Plan) -> io::Result<ExitCode> {
     let limits = Limits { faults, by, time: args.max_time };
     let change = match &args.what {
         What::Fix { yes } => return fix(args, &access, &limits, *yes),
+        What::Replace { node } => {
+            return show(args, &report_replacement(&args.entry, node, &access, &limits)?);
+        }
         What::Reshard { from, to, slots } => {
             Change::Reshard(Reshard { from: Some(from.clone()), to: Some(to.clone()), slots: Some(*slots) })
         }
@@ -161,14 +171,18 @@ fn work(args: &Plan) -> io::Result<ExitCode> {
         What::Failover { takeover: true, .. } => Change::Failover(Way::Takeover),
         What::Failover { .. } => Change::Failover(Way::Agreed),
     };
-    let report = report_for(&args.entry, &access, &change, &limits, args.by, args.migration)?;
+    show(args, &report_for(&args.entry, &access, &change, &limits, args.by, args.migration)?)
+}
+
+/// Prints a report, and returns the exit status for it.
+fn show(args: &Plan, report: &Report) -> io::Result<ExitCode> {
     if let Some(dir) = &args.worlds {
         write_worlds(dir, &report.answer)?;
     }
     if args.json {
-        out::line(serde_json::to_string_pretty(&report)?);
+        out::line(serde_json::to_string_pretty(report)?);
     } else {
-        out::line(&report);
+        out::line(report);
     }
     Ok(match (report.answer.safe, report.is_complete()) {
         (false, _) => ExitCode::FAILURE,

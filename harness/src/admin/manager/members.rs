@@ -81,7 +81,7 @@ pub fn add_node(console: &mut dyn Console, wanted: &Add, access: &Access) -> io:
             return Ok(());
         }
     } else {
-        join(console, &mut survey, &mut new)?;
+        join(console, &mut survey, &mut new, false)?;
     }
     if let Some(master) = master.filter(|m| replicates.flatten() != Some(*m)) {
         console.say(format_args!(">>> Configure node as replica of {}.", survey.called(&master)));
@@ -91,8 +91,24 @@ pub fn add_node(console: &mut dyn Console, wanted: &Add, access: &Access) -> io:
     Ok(())
 }
 
+/// Joins the empty node at `node` to a cluster. A node that will replicate gets the functions that way.
+pub(crate) fn admit(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    node: &str,
+    replicates: bool,
+) -> io::Result<()> {
+    let mut new = Newcomer::ask(enter(node, &survey.access)?)?;
+    join(console, survey, &mut new, replicates)
+}
+
 /// Joins a node to a cluster, also if an earlier attempt was interrupted.
-fn join(console: &mut dyn Console, survey: &mut Survey, new: &mut Newcomer) -> io::Result<()> {
+fn join(
+    console: &mut dyn Console,
+    survey: &mut Survey,
+    new: &mut Newcomer,
+    has_functions: bool,
+) -> io::Result<()> {
     let stranger = |id| id != new.id && survey.member(&id).is_none();
     let begun =
         new.me.slots.is_empty() && new.me.master.is_none() && !new.view.iter().any(|n| stranger(n.id));
@@ -100,7 +116,9 @@ fn join(console: &mut dyn Console, survey: &mut Survey, new: &mut Newcomer) -> i
         return Err(new.is_not_empty(""));
     }
     let (id, node) = (new.id, new.peer.address());
-    functions(console, survey, &mut new.peer)?;
+    if !has_functions {
+        functions(console, survey, &mut new.peer)?;
+    }
     console.say(format_args!(">>> Send CLUSTER MEET to node {node} to make it join the cluster."));
     let host = survey.members.first_mut().ok_or_else(|| failed("no node was asked"))?;
     let (ip, port) = host.peer.for_nodes()?;

@@ -1,4 +1,4 @@
-//! The commands that explore a change before they make it: `reshard`, `rebalance` and `fix`.
+//! The commands that explore a change before they make it: `reshard`, `rebalance`, `replace` and `fix`.
 //!
 //! They stand above [`planner`](super::planner), which explores the steps, and above
 //! [`manager`](super::manager), which surveys the cluster and has the commands that need no plan.
@@ -10,10 +10,12 @@ mod halfway;
 mod misplaced;
 mod moves;
 mod owners;
+mod replace;
 mod slots;
 mod strategy;
 mod watch;
 
 pub use fix::{Fix, FixOptions, fix, fix_with};
 pub use moves::{move_slots, rebalance, rebalance_with, reshard, reshard_with};
+pub use replace::{ReplaceOptions, replace};
 pub use strategy::MigrationOptions;

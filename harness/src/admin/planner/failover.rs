@@ -41,6 +41,12 @@ const OPEN: u8 = 1;
 const MAX_PARTNERS: usize = 2;
 
 impl Successor {
+    /// Returns an agreed failover of a master that runs and has no open slots.
+    pub(super) fn agreed(replica: NodeId, master: NodeId) -> Self {
+        let (open, partners) = (BTreeSet::new(), BTreeSet::new());
+        Self { replica, master, how: manager::Way::Agreed, master_is_down: false, open, partners }
+    }
+
     /// Returns the replica that was given as the entry to the cluster.
     ///
     /// # Errors

@@ -1,11 +1,12 @@
-//! Makes a plan before `slotproof cluster reshard` and `rebalance` move slots, and refuses what the
-//! plan shows to be unsafe.
+//! Makes a plan before `slotproof cluster reshard` and `rebalance` move slots or `replace` replaces a
+//! node, and refuses what the plan shows to be unsafe.
 
 use std::io;
 
 use super::moves::{Choice, Moves};
 use super::trial::Harm;
-use super::{By, Faults, Limits, Strategy, Tool};
+use super::{By, Faults, Limits, Report, Strategy, Tool};
+use crate::admin::manager::replacement::Replacement;
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, accepted};
 use crate::admin::reshard::Move;
 
@@ -51,7 +52,55 @@ pub(crate) fn choose(
             );
             io::Error::new(e.kind(), text)
         })?;
-    let plan = format!("`slotproof plan {}` with the same change", survey.entry);
+    let words =
+        Words { nothing: "no slot was moved", done: "the slots are moved", question: "Move the slots" };
+    judge(console, &report, &survey.entry, how.yes, &words).map(|()| choice)
+}
+
+/// Returns an error if the new node of a replacement cannot hold the data, or the steps can lose keys.
+///
+/// # Errors
+/// Also when a node does not answer.
+pub(crate) fn allow_replacement(
+    console: &mut dyn Console,
+    replacement: &mut Replacement,
+    how: &MoveOptions,
+) -> io::Result<()> {
+    let crashes = match how.plan_first {
+        PlanFirst::Nothing => return Ok(()),
+        PlanFirst::WithoutFaults => 0,
+        PlanFirst::WithCrash => 1,
+    };
+    console.say(format_args!(">>> Planning: can the new node hold the data, and can clients lose keys?"));
+    let faults = Faults { crashes, ..Faults::default() };
+    let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
+    let report = super::replace::plan(replacement, &limits).map_err(|e| {
+        let text =
+            format!("{e}\nNothing was changed. With --no-plan the node is replaced without these checks");
+        io::Error::new(e.kind(), text)
+    })?;
+    let words =
+        Words { nothing: "nothing was changed", done: "the node is replaced", question: "Replace the node" };
+    judge(console, &report, &replacement.survey.entry, how.yes, &words)
+}
+
+/// The parts of sentences that name a change.
+struct Words {
+    nothing: &'static str,
+    done: &'static str,
+    question: &'static str,
+}
+
+/// Prints the verdict of a plan. Returns an error unless the change is safe, or the operator accepts it.
+fn judge(
+    console: &mut dyn Console,
+    report: &Report,
+    entry: &str,
+    yes: bool,
+    words: &Words,
+) -> io::Result<()> {
+    let Words { nothing, done, question } = words;
+    let plan = format!("`slotproof plan {entry}` with the same change");
     console.say(format_args!("{}", report.briefly()));
     console.say(format_args!("{plan} shows the details, and has the options for other faults."));
     let answer = &report.answer;
@@ -61,19 +110,17 @@ pub(crate) fn choose(
                 "[WARNING] It is not known whether this is safe: not everything was explored in this time. --plan-time gives it more."
             ));
         }
-        return Ok(choice);
+        return Ok(());
     }
     if answer.without_faults >= Harm::Unreachable {
-        return Err(io::Error::other(
-            "this would not be safe, even if nothing fails, so no slot was moved. \
-             With --no-plan the slots are moved nevertheless",
-        ));
+        return Err(io::Error::other(format!(
+            "this would not be safe, even if nothing fails, so {nothing}. With --no-plan {done} nevertheless"
+        )));
     }
-    if !how.yes && accepted(console, false, "Move the slots nevertheless (yes/no)? ")? {
-        return Ok(choice);
+    if !yes && accepted(console, false, &format!("{question} nevertheless (yes/no)? "))? {
+        return Ok(());
     }
-    Err(io::Error::other(
-        "this would not be safe if something crashes meanwhile, so no slot was moved. \
-         With --accept-crashes the slots are moved nevertheless",
-    ))
+    Err(io::Error::other(format!(
+        "this would not be safe if something crashes meanwhile, so {nothing}. With --accept-crashes {done} nevertheless"
+    )))
 }

@@ -19,18 +19,18 @@ const ELECTIONS: &str = "elections before the last command, which comes long bef
 
 /// A node that joins.
 #[derive(Clone, Debug)]
-struct Joiner {
-    id: NodeId,
+pub(super) struct Joiner {
+    pub(super) id: NodeId,
     /// The node that it meets first.
-    host: NodeId,
+    pub(super) host: NodeId,
     /// The master that it will replicate.
-    master: Option<NodeId>,
+    pub(super) master: Option<NodeId>,
 }
 
 /// A node that leaves.
 #[derive(Clone, Debug)]
 pub(super) struct Leaver {
-    id: NodeId,
+    pub(super) id: NodeId,
 }
 
 /// Plans `add-node`.

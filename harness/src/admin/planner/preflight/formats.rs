@@ -16,7 +16,7 @@ use crate::admin::resp::Value;
 const LAST_COMMON: u16 = 11;
 const FIRST_OF_VALKEY: u16 = 80;
 /// The types that need no module.
-const CORE_TYPES: [&str; 7] = ["string", "list", "set", "zset", "hash", "stream", "none"];
+pub(super) const CORE_TYPES: [&str; 7] = ["string", "list", "set", "zset", "hash", "stream", "none"];
 /// The greatest number of keys of each type that are dumped for a Slotproof node.
 const DUMPS_OF_TYPE: usize = 20;
 
@@ -88,7 +88,7 @@ impl Preflight<'_> {
     }
 
     /// Returns the RDB version of the dumps that a node writes. FUNCTION DUMP shows it without a key.
-    fn written_version(&mut self, node: &Node) -> io::Result<Option<u16>> {
+    pub(super) fn written_version(&mut self, node: &Node) -> io::Result<Option<u16>> {
         if let Some(known) = self.versions.get(&node.id) {
             return Ok(*known);
         }
@@ -98,7 +98,7 @@ impl Preflight<'_> {
     }
 
     /// Whether a node accepts dumps of this version, if that can be found out.
-    fn accepts(&mut self, node: &Node, version: u16) -> io::Result<Option<bool>> {
+    pub(super) fn accepts(&mut self, node: &Node, version: u16) -> io::Result<Option<bool>> {
         if node.server.is_slotproof() {
             return self.slotproof_accepts(node, version);
         }
@@ -153,7 +153,7 @@ impl Preflight<'_> {
     }
 
     /// Returns the names of the modules of a node, if it lists them.
-    fn modules(&mut self, node: &Node) -> io::Result<Option<BTreeSet<String>>> {
+    pub(super) fn modules(&mut self, node: &Node) -> io::Result<Option<BTreeSet<String>>> {
         let Value::Array(modules) = self.survey.peer(&node.id)?.call(&["MODULE", "LIST"])? else {
             return Ok(None);
         };

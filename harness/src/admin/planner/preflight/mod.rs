@@ -9,6 +9,7 @@ mod keys;
 mod large;
 mod reach;
 mod room;
+mod successor;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,6 +23,7 @@ use super::{cast, doubts};
 use crate::admin::manager::{Survey, counted, set_of};
 use crate::admin::reshard::{Checked, Move};
 use keys::{Budget, Keys};
+pub(super) use successor::replacement;
 
 /// The greatest number of obstacles that an error names.
 const MAX_OBSTACLES: usize = 10;
@@ -127,10 +129,15 @@ impl Preflight<'_> {
 
 /// Returns an error that names the obstacles, if there are any.
 pub(super) fn refuse(obstacles: &[String]) -> io::Result<()> {
+    refuse_because("these slots cannot be moved safely:", obstacles)
+}
+
+/// Like [`refuse`], with this first line.
+fn refuse_because(headline: &str, obstacles: &[String]) -> io::Result<()> {
     if obstacles.is_empty() {
         return Ok(());
     }
-    let mut text = "these slots cannot be moved safely:".to_string();
+    let mut text = headline.to_string();
     obstacles.iter().take(MAX_OBSTACLES).for_each(|obstacle| text += &format!("\n    - {obstacle}."));
     if obstacles.len() > MAX_OBSTACLES {
         text += &format!("\n    - and {}.", counted(obstacles.len() - MAX_OBSTACLES, "other obstacle"));

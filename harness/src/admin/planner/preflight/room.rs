@@ -21,7 +21,7 @@ impl Preflight<'_> {
         }
     }
 
-    fn has_room(&mut self, node: &Node, needed: Option<u64>, is_measured: bool) {
+    pub(super) fn has_room(&mut self, node: &Node, needed: Option<u64>, is_measured: bool) {
         let name =
             if node.is_master() { node.address.clone() } else { format!("the replica {}", node.address) };
         let (Some(needed), Some(used), Some(maxmemory)) =

@@ -1,0 +1,125 @@
+//! Waits until a replica has the data of its master.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use crate::admin::manager::info::Info;
+use crate::admin::manager::{Console, failed};
+use crate::admin::reshard::Peer;
+
+/// How long a replica may be without a link and without a transfer. A replica tries once a second, so
+/// this time means that it is refused.
+const NO_LINK_LIMIT: Duration = Duration::from_secs(30);
+/// The pauses between two requests while a dump is transferred, and while the stream is applied.
+const SYNC_PAUSE: Duration = Duration::from_millis(100);
+const STREAM_PAUSE: Duration = Duration::from_millis(1);
+/// How often the progress is printed.
+const PROGRESS_PERIOD: Duration = Duration::from_secs(5);
+
+/// Notices that a number has stopped growing.
+struct Growth {
+    greatest: u64,
+    since: Instant,
+}
+
+impl Growth {
+    fn new() -> Self {
+        Self { greatest: 0, since: Instant::now() }
+    }
+
+    /// Returns for how long the number has not exceeded its greatest value.
+    fn stalled_for(&mut self, number: u64) -> Duration {
+        if number > self.greatest {
+            *self = Self { greatest: number, since: Instant::now() };
+        }
+        self.since.elapsed()
+    }
+}
+
+fn ask(node: &mut Peer, section: &str) -> io::Result<Info> {
+    Info::ask(node, &["INFO", section])?.map_err(|why| failed(format!("{}: {why}", node.address())))
+}
+
+fn number(info: &Info, name: &str) -> Option<u64> {
+    info.field(name)?.parse().ok()
+}
+
+/// Returns the replication state of a replica, unless it can never catch up.
+fn state(replica: &mut Peer) -> io::Result<Info> {
+    let info = ask(replica, "replication")?;
+    if let Some(write) = info.sentence("slave_unapplied_write").filter(|write| !write.is_empty()) {
+        return Err(failed(format!("{} could not apply a write of its master: {write}", replica.address())));
+    }
+    if info.field("role") == Some("master") {
+        return Err(failed(format!("{} is no replica any more", replica.address())));
+    }
+    Ok(info)
+}
+
+/// Whether a replica reads the stream of this master. Its link may still lead to another one.
+fn is_linked(replica: &Info, master: &Info) -> bool {
+    replica.field("master_link_status") == Some("up")
+        && replica.field("master_replid") == master.field("master_replid")
+}
+
+/// Waits until a replica has loaded the data of its master, and has caught up with its stream.
+///
+/// # Errors
+/// When the replica gets no link, makes no progress for `stall_time`, or cannot apply a write.
+pub(super) fn synchronise(
+    console: &mut dyn Console,
+    master: &mut Peer,
+    replica: &mut Peer,
+    stall_time: Duration,
+) -> io::Result<()> {
+    let (name, mut growth) = (replica.address(), Growth::new());
+    let (mut busy, mut told) = (Instant::now(), Instant::now());
+    loop {
+        let info = state(replica)?;
+        if is_linked(&info, &ask(master, "replication")?) {
+            return catch_up(master, replica, stall_time);
+        }
+        let loaded = number(&ask(replica, "persistence")?, "loading_loaded_bytes");
+        let read = number(&info, "master_sync_read_bytes").unwrap_or(0);
+        if loaded.is_some() || info.field("master_sync_in_progress") == Some("1") {
+            busy = Instant::now();
+        }
+        let is_stalled = growth.stalled_for(read.saturating_add(loaded.unwrap_or(0))) >= stall_time;
+        if is_stalled || busy.elapsed() >= NO_LINK_LIMIT {
+            return Err(failed(format!(
+                "{name} does not get the data of {}. Its log says why. Check masterauth, masteruser and tls-replication there",
+                master.address()
+            )));
+        }
+        if told.elapsed() >= PROGRESS_PERIOD {
+            console.say(format_args!("{name} has read {read} bytes, and loaded {}.", loaded.unwrap_or(0)));
+            told = Instant::now();
+        }
+        std::thread::park_timeout(SYNC_PAUSE);
+    }
+}
+
+/// Waits until a replica has applied all writes that its master has made so far.
+///
+/// # Errors
+/// When the replica makes no progress for `stall_time`, or cannot apply a write.
+pub(super) fn catch_up(master: &mut Peer, replica: &mut Peer, stall_time: Duration) -> io::Result<()> {
+    let (at_master, mut growth) = (ask(master, "replication")?, Growth::new());
+    let wanted =
+        number(&at_master, "master_repl_offset").filter(|_| at_master.field("role") == Some("master"));
+    let wanted = wanted.ok_or_else(|| failed(format!("{} is no master any more", master.address())))?;
+    let mut pause = STREAM_PAUSE;
+    loop {
+        let info = state(replica)?;
+        let applied = number(&info, "slave_repl_offset").filter(|_| is_linked(&info, &at_master));
+        if applied.is_some_and(|applied| applied >= wanted) {
+            return Ok(());
+        }
+        if growth.stalled_for(applied.unwrap_or(0)) >= stall_time {
+            let (replica, master) = (replica.address(), master.address());
+            return Err(failed(format!("{replica} has not caught up with {master} for {stall_time:?}")));
+        }
+        std::thread::park_timeout(pause);
+        pause = SYNC_PAUSE.min(pause * 2);
+    }
+}

@@ -1,0 +1,196 @@
+//! `replace`: puts a new node in the place of an old one.
+//!
+//! Each step begins with a survey, which shows what is left to do. **The old node keeps its place and its
+//! data until the new one is known to have the data.**
+
+mod compare;
+mod digest;
+mod follow;
+
+use std::io;
+use std::time::Duration;
+
+use slotproof_model::NodeId;
+
+use crate::admin::manager::replacement::{Replacement, Stage};
+use crate::admin::manager::shell::quote;
+use crate::admin::manager::{self, Console, JOINING, MoveOptions, Survey, Way, counted, failed, within};
+use crate::admin::planner;
+use crate::admin::reshard::{Access, Peer};
+use compare::{Compared, Pair};
+
+/// The greatest number of steps. A replacement needs four, unless the roles of nodes change meanwhile.
+const MAX_STEPS: usize = 10;
+
+/// How a node is replaced.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ReplaceOptions {
+    /// What is explored first, and for how long. The options of MIGRATE have no effect.
+    pub plan: MoveOptions,
+    /// Whether all keys of the new node are compared with those of its master.
+    pub compare: bool,
+    /// The longest pause of writes for comparing keys that change all the time.
+    pub pause_time: Duration,
+    /// How long a replica may make no progress.
+    pub stall_time: Duration,
+}
+
+impl Default for ReplaceOptions {
+    fn default() -> Self {
+        Self {
+            plan: MoveOptions::default(),
+            compare: true,
+            pause_time: Duration::from_secs(1),
+            stall_time: Duration::from_secs(300),
+        }
+    }
+}
+
+/// Puts the node at `new` in the place of the master or replica at `old` (both `host:port`), and removes
+/// the old node. If an earlier run was interrupted, only the remaining steps are made.
+///
+/// # Errors
+/// When the plan refuses the change, the data of the new node differs, or a node does not answer.
+pub fn replace(
+    console: &mut dyn Console,
+    old: &str,
+    new: &str,
+    access: &Access,
+    options: &ReplaceOptions,
+) -> io::Result<()> {
+    console.say(format_args!(">>> Replacing {old} by {new}"));
+    let Some(mut found) = Replacement::find(old, new, access)? else {
+        console.say(format_args!(
+            "[OK] Nothing was left to do: {old} has left, and {new} is part of a cluster."
+        ));
+        return Ok(());
+    };
+    planner::allow_replacement(console, &mut found, &options.plan)?;
+    for _ in 0..MAX_STEPS {
+        // The plan has taken time, and each step changes the cluster.
+        let Some(mut now) = Replacement::find(old, new, access)? else {
+            console.say(format_args!("[OK] {new} has replaced {old}."));
+            return Ok(());
+        };
+        if now.needs_failover() && !found.needs_failover() {
+            return Err(failed(format!("{old} has become a master meanwhile. Run this command again")));
+        }
+        step(console, &mut now, options)?;
+    }
+    Err(failed("the roles of the nodes keep changing. Run this command again when the cluster is calm"))
+}
+
+fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOptions) -> io::Result<()> {
+    let (old, new) = (it.survey.called(&it.old), it.survey.called(&it.new));
+    let access = it.survey.access.clone();
+    match (it.stage, it.source) {
+        (Stage::Join, source) => {
+            it.survey.members.retain(|member| member.id != it.new);
+            manager::admit(console, &mut it.survey, &new, source.is_some())
+        }
+        (Stage::Replicate, Some(master)) => {
+            console.say(format_args!(">>> {new} becomes a replica of {}", it.survey.called(&master)));
+            it.survey.peer(&it.new)?.command(&["CLUSTER", "REPLICATE", master.as_str()])
+        }
+        (Stage::Promote, Some(master)) => {
+            copy(console, it, master, options)?;
+            console.say(format_args!(">>> {new} replaces its master {old}"));
+            manager::failover(console, &new, Way::Agreed, &access)?;
+            agree(&it.survey, |survey| survey.member(&it.old).is_some_and(|old| old.master == Some(it.new)))
+        }
+        (Stage::Compare, Some(master)) => {
+            copy(console, it, master, options)?;
+            // The other nodes must know the new replica before the shard loses the old one.
+            agree(&it.survey, |survey| survey.member(&it.old).is_some_and(|old| old.master == Some(master)))?;
+            manager::del_node(console, &it.survey.entry, it.old.as_str(), &access)
+        }
+        _ => {
+            gather_replicas(console, it, options)?;
+            manager::del_node(console, &it.survey.entry, it.old.as_str(), &access)
+        }
+    }
+}
+
+/// Opens another connection to a member.
+fn connect(survey: &mut Survey, id: &NodeId) -> io::Result<Peer> {
+    let access = survey.access.clone();
+    let known = survey.peer(id)?;
+    Peer::open(&known.host, known.port, &access)
+}
+
+/// Waits until the new node has the data of its master, and compares the data.
+fn copy(
+    console: &mut dyn Console,
+    it: &mut Replacement,
+    master: NodeId,
+    options: &ReplaceOptions,
+) -> io::Result<()> {
+    let slots = it.survey.member(&master).map(|member| member.slots.clone());
+    let slots = slots.ok_or_else(|| failed(format!("{master} does not answer")))?;
+    let (mut master, mut replica) = (connect(&mut it.survey, &master)?, connect(&mut it.survey, &it.new)?);
+    let (source, new) = (master.address(), replica.address());
+    let stays = format!(
+        "{} keeps its place. Run this command again, or remove the new node: slotproof cluster del-node {} {}",
+        it.survey.called(&it.old),
+        quote(&it.survey.entry),
+        it.new
+    );
+    let explained = |e: io::Error| io::Error::new(e.kind(), format!("{e}\n{stays}"));
+    console.say(format_args!(">>> Waiting until {new} has the data of {source}"));
+    follow::synchronise(console, &mut master, &mut replica, options.stall_time).map_err(explained)?;
+    if !options.compare {
+        console.say(format_args!("[WARNING] The keys are not compared."));
+        return Ok(());
+    }
+    console.say(format_args!(">>> Comparing the keys of {new} with those of {source}"));
+    match (Pair { master, replica, slots: &slots, options }).compare(console).map_err(explained)? {
+        Compared::Equal(keys) => {
+            console.say(format_args!("[OK] The data is equal: {} compared.", counted(keys, "key")));
+            Ok(())
+        }
+        Compared::Different(keys) => Err(explained(failed(format!(
+            "the data of {new} differs from that of {source}, for example in {keys}. Do not leave it in the cluster: \
+             it could be elected"
+        )))),
+    }
+}
+
+/// Lets the other replicas of the shard follow the new master, and waits until they have its data.
+fn gather_replicas(
+    console: &mut dyn Console,
+    it: &mut Replacement,
+    options: &ReplaceOptions,
+) -> io::Result<()> {
+    let (old, new) = (it.old, it.new);
+    let others = it.survey.members.iter().filter(|member| member.id != old);
+    let replicas: Vec<(NodeId, NodeId)> = others.filter_map(|m| Some((m.id, m.master?))).collect();
+    for (replica, master) in replicas.into_iter().filter(|(_, master)| [old, new].contains(master)) {
+        let (mut leader, mut follower) = (connect(&mut it.survey, &new)?, connect(&mut it.survey, &replica)?);
+        console.say(format_args!(">>> Waiting until {} follows {}", follower.address(), leader.address()));
+        if master == old {
+            follower.command(&["CLUSTER", "REPLICATE", new.as_str()])?;
+        }
+        follow::synchronise(console, &mut leader, &mut follower, options.stall_time)?;
+    }
+    agree(&it.survey, |_| true)
+}
+
+/// Waits until a condition holds, and each node sees the others in the roles that they have.
+fn agree(survey: &Survey, holds: impl Fn(&Survey) -> bool) -> io::Result<()> {
+    let agreed = within(JOINING, || {
+        let survey = survey.again()?;
+        let is_known = |node: &manager::Member| {
+            let mut seen = survey.members.iter().filter_map(|viewer| viewer.seen(&node.id));
+            seen.all(|seen| seen.master == node.master)
+        };
+        Ok(holds(&survey) && survey.members.iter().all(is_known))
+    })?;
+    if agreed {
+        return Ok(());
+    }
+    Err(failed(format!(
+        "the nodes do not agree on their roles after {JOINING:?}. See slotproof audit {}, and run this command again",
+        quote(&survey.entry)
+    )))
+}

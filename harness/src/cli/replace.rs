@@ -1,0 +1,54 @@
+//! The arguments of `slotproof cluster replace`.
+
+use std::io;
+use std::time::Duration;
+
+use clap::Args;
+use slotproof::admin::manager::{Console, PlanFirst};
+use slotproof::admin::operate::{self, ReplaceOptions};
+use slotproof::admin::reshard::Access;
+use slotproof::report::check::limits;
+
+#[derive(Args, Debug)]
+pub(super) struct Replace {
+    /// Address of the master or replica that leaves, host:port.
+    old: String,
+    /// Address of the node that takes its place, host:port. It is empty, or a replica in the same shard.
+    new: String,
+    /// Do not compare the keys of the new node with those of its master.
+    #[arg(long)]
+    no_compare: bool,
+    /// Longest pause of writes for comparing keys that change all the time.
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = limits::duration)]
+    pause_time: Duration,
+    /// Stop if a replica makes no progress for this time.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = limits::duration)]
+    stall_time: Duration,
+    /// Replace the node even if one crash meanwhile can lose keys or hide them from clients.
+    #[arg(long)]
+    accept_crashes: bool,
+    /// Replace the node without checking the new one and exploring the steps in a model first.
+    #[arg(long, conflicts_with = "accept_crashes")]
+    no_plan: bool,
+    /// Time limit for exploring the steps, for example 1m.
+    #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = limits::duration)]
+    plan_time: Duration,
+    /// Ask no question.
+    #[arg(long, alias = "cluster-yes")]
+    yes: bool,
+}
+
+impl Replace {
+    pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> io::Result<()> {
+        let mut options = ReplaceOptions::default();
+        options.plan.plan_first = match (self.accept_crashes, self.no_plan) {
+            (true, _) => PlanFirst::WithoutFaults,
+            (_, true) => PlanFirst::Nothing,
+            _ => PlanFirst::default(),
+        };
+        (options.plan.plan_time, options.plan.yes) = (self.plan_time, self.yes);
+        (options.pause_time, options.stall_time) = (self.pause_time, self.stall_time);
+        options.compare = !self.no_compare;
+        operate::replace(console, &self.old, &self.new, access, &options)
+    }
+}
