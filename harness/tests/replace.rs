@@ -1,0 +1,201 @@
+//! Tests of `slotproof cluster replace` and its plan.
+
+mod data;
+
+use std::io::{self, BufRead, BufReader};
+use std::process::{Command, Stdio};
+
+use crate::support::{LIMIT, done, refused, says, slotproof, tool};
+use data::{Client, TAGS, assert_written, open};
+use slotproof::admin::reshard::Access;
+use slotproof::lab::cluster::{Cluster, Node, Process, Program};
+use slotproof::lab::tools::run;
+
+/// The positions of the nodes of [`cluster`]. The masters 1 and 2 have no replica.
+const MASTER: usize = 0;
+const REPLICA: usize = 3;
+const NEW: usize = 4;
+
+/// A pause of writes that a slow machine does not reach.
+const PAUSE: [&str; 2] = ["--pause-time", "50s"];
+
+/// Starts three masters, a replica of the first, and an empty Slotproof node. Writes keys of all types.
+fn cluster(program: &Program) -> io::Result<(Cluster, Vec<String>)> {
+    let options = ["--repl-diskless-sync-delay", "0", "--cluster-allow-replica-migration", "no"];
+    let mut cluster = Cluster::start(4, program, &options, false)?;
+    cluster.form(3)?;
+    follow(&cluster.nodes[REPLICA], &cluster.nodes[MASTER])?;
+    cluster.add(&slotproof())?;
+    let writes = client(&cluster).fill(false)?;
+    Ok((cluster, writes))
+}
+
+fn client(cluster: &Cluster) -> Client {
+    Client::new(&[cluster.nodes[1].address()], &Access::default())
+}
+
+fn follow(replica: &Node, master: &Node) -> io::Result<()> {
+    replica.ask(&format!("CLUSTER REPLICATE {}", master.id()?))?;
+    slotproof::lab::cluster::wait_for("the replica has the data", || {
+        Ok(replica.ask("INFO replication")?.text().is_some_and(|info| info.contains("link_status:up")))
+    })
+}
+
+/// Checks that the old node has left, and that the others have all writes.
+fn assert_replaced(cluster: &mut Cluster, old: usize, writes: &[String]) -> io::Result<()> {
+    let (id, entry) = (cluster.nodes[old].id()?, cluster.nodes[1].address());
+    assert_eq!(cluster.nodes[old].view()?.len(), 1);
+    let view = cluster.nodes[1].view()?;
+    assert!(view.len() == 4 && view.iter().all(|seen| seen.id != id), "{view:?}");
+    done(&["check", &entry])?;
+    let reference = cluster.add(&slotproof())?;
+    let reference = &cluster.nodes[reference];
+    reference.ask("CLUSTER ADDSLOTSRANGE 0 16383")?;
+    slotproof::lab::cluster::wait_for("it serves", || Ok(reference.info("cluster_state")? == "ok"))?;
+    let access = Access::default();
+    assert_written(&entry, &access, writes, &mut open(&reference.address(), &access)?)
+}
+
+/// Returns the master of a node in the view of another one.
+fn master_of(cluster: &Cluster, node: usize) -> io::Result<String> {
+    let id = cluster.nodes[node].id()?;
+    Ok(cluster.nodes[1].view()?.into_iter().find(|seen| seen.id == id).map_or("?".into(), |seen| seen.master))
+}
+
+fn master_is_replaced(program: &Program) -> io::Result<()> {
+    let (mut cluster, mut writes) = cluster(program)?;
+    let (old, new) = (cluster.nodes[MASTER].address(), cluster.nodes[NEW].address());
+    let mut writer = client(&cluster).start(false);
+    writer.goes_on()?;
+    let words = [&["replace", &old, &new, "--accept-crashes", "--plan-time", "1s"], &PAUSE[..]].concat();
+    let out = done(&words)?;
+    says(&out, &[">>> Planning", "[OK] The data is equal", &format!("[OK] {new} has replaced {old}.")]);
+    writes.extend(writer.finish()?);
+    assert_eq!(master_of(&cluster, NEW)?, "-");
+    assert_eq!(master_of(&cluster, REPLICA)?, cluster.nodes[NEW].id()?);
+    says(&done(&words)?, &["Nothing was left to do"]);
+    assert_replaced(&mut cluster, MASTER, &writes)
+}
+
+#[test]
+fn a_master_is_replaced_while_a_client_writes() -> io::Result<()> {
+    master_is_replaced(&slotproof())
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn a_master_of_redis_7_is_replaced() -> io::Result<()> {
+    master_is_replaced(&Program::Redis)
+}
+
+#[test]
+fn a_replacement_that_is_killed_at_each_step_is_finished() -> io::Result<()> {
+    let (mut cluster, mut writes) = cluster(&slotproof())?;
+    let (old, new) = (cluster.nodes[MASTER].address(), cluster.nodes[NEW].address());
+    let writer = client(&cluster).start(false);
+    let words = [&["replace", &old, &new, "--no-plan"], &PAUSE[..]].concat();
+    for step in ["CLUSTER MEET", "becomes a replica", "Waiting until", "replaces its master", "FORGET"] {
+        let mut command = Command::new(tool());
+        let mut tool = Process(command.arg("cluster").args(&words).stdout(Stdio::piped()).spawn()?);
+        let output = BufReader::new(tool.stdout.take().expect("a pipe"));
+        // A fast tool may have passed this step before the last kill. Then it runs to its end.
+        drop(output.lines().map_while(Result::ok).find(|line| line.contains(step)));
+    }
+    done(&words)?;
+    writes.extend(writer.finish()?);
+    assert_eq!(master_of(&cluster, REPLICA)?, cluster.nodes[NEW].id()?);
+    assert_replaced(&mut cluster, MASTER, &writes)
+}
+
+#[test]
+fn a_replica_that_some_nodes_have_forgotten_is_replaced() -> io::Result<()> {
+    let (mut cluster, writes) = cluster(&slotproof())?;
+    let (old, new) = (cluster.nodes[REPLICA].address(), cluster.nodes[NEW].address());
+    let master = cluster.nodes[MASTER].id()?;
+    done(&["add-node", &new, &old, "--master-id", &master])?;
+    cluster.nodes[2].ask(&format!("CLUSTER FORGET {}", cluster.nodes[REPLICA].id()?))?;
+    says(&done(&["replace", &old, &new, "--no-plan"])?, &["[OK] The data is equal: 30 keys compared."]);
+    assert_eq!((master_of(&cluster, MASTER)?, master_of(&cluster, NEW)?), ("-".into(), master));
+    assert_replaced(&mut cluster, REPLICA, &writes)
+}
+
+#[test]
+fn a_master_without_slots_leaves_its_replica_to_the_new_node() -> io::Result<()> {
+    let mut cluster = Cluster::start(3, &slotproof(), &["--repl-diskless-sync-delay", "0"], false)?;
+    cluster.form(1)?;
+    cluster.nodes.iter_mut().try_for_each(|node| node.set("cluster-allow-replica-migration", "no"))?;
+    follow(&cluster.nodes[2], &cluster.nodes[1])?;
+    let new = cluster.add(&slotproof())?;
+    let [old, new] = [1, new].map(|n| &cluster.nodes[n]);
+    done(&["replace", &old.address(), &new.address(), "--accept-crashes", "--plan-time", "1s"])?;
+    let view = cluster.nodes[2].view()?;
+    let own = view.iter().find(|seen| seen.flags.contains("myself")).expect("itself");
+    assert_eq!((view.len(), &own.master, old.view()?.len()), (3, &new.id()?, 1));
+    Ok(())
+}
+
+#[test]
+fn data_that_differs_stops_the_replacement() -> io::Result<()> {
+    let (cluster, _) = cluster(&slotproof())?;
+    let [master, replica] = [MASTER, REPLICA].map(|n| &cluster.nodes[n]);
+    // A replica in a cluster accepts no write. So the master's own stream makes the differences: a node
+    // does not replicate what a script writes after `set_repl`.
+    let unreplicated = |line: &str| {
+        let script = "redis.set_repl(redis.REPL_NONE) return redis.call(unpack(ARGV))";
+        let line = line.replace("KEY", &format!("{{{}}}", TAGS[0]));
+        let words = ["EVAL", script, "1", TAGS[0]].into_iter().chain(line.split(' '));
+        master.connect()?.ask(&words.collect::<Vec<_>>())
+    };
+    let changes = [
+        ("long", "SETRANGE KEY:long 140000 x"),
+        ("string", "PERSIST KEY:string"),
+        ("lists", "LSET KEY:lists 599 other"),
+        ("sets", "SREM KEY:sets m300"),
+        ("zsets", "ZINCRBY KEY:zsets 0.25 m599"),
+        ("hashes", "HSET KEY:hashes f400 other"),
+        ("stream", "XACK KEY:stream readers 279-1"),
+        ("only-at-master", "SET KEY:only-at-master 1"),
+        ("list", "DEL KEY:list"),
+    ];
+    changes.iter().try_for_each(|(_, line)| unreplicated(line).map(drop))?;
+    let (old, new) = (master.address(), replica.address());
+    let out = refused(&[&["replace", &old, &new, "--no-plan"], &PAUSE[..]].concat(), "differs from that of");
+    for (key, _) in changes {
+        assert!(out.stderr.contains(&format!("\"{{b}}:{key}\"")), "no {key} in {}", out.text());
+    }
+    assert_eq!(out.stderr.matches("\"{").count(), changes.len(), "{}", out.text());
+    assert_eq!(master_of(&cluster, REPLICA)?, master.id()?);
+    // The pause has ended: it would outlast this request.
+    master.ask("SET {b}:after 1")?;
+    Ok(())
+}
+
+#[test]
+fn a_node_that_cannot_take_the_place_is_refused_before_it_joins() -> io::Result<()> {
+    let (mut cluster, _) = cluster(&slotproof())?;
+    let [old, other, new] = [MASTER, 1, NEW].map(|n| cluster.nodes[n].address());
+    refused(&["replace", &old, &old], "are the same node");
+    refused(&["replace", &old, &other], "as the master of another shard");
+    refused(&["replace", &other, &cluster.nodes[REPLICA].address()], &format!("as a replica of {old}"));
+    cluster.nodes[NEW].set("maxmemory", "100kb")?;
+    let out = refused(&["replace", &old, &new], &format!("{new} cannot take the place of {old}"));
+    assert!(
+        out.stderr.contains("(maxmemory)") && out.stderr.contains("Nothing was changed"),
+        "{}",
+        out.text()
+    );
+    cluster.nodes[NEW].set("maxmemory", "0")?;
+
+    let plan = ["plan", &old, "replace", &new, "--crashes", "0", "--max-time", "1s"];
+    let out = run(&tool().to_string_lossy(), &plan, "", LIMIT)?;
+    assert!(matches!(out.status.code(), Some(0 | 3)), "{}", out.text());
+    let steps = [format!("{new} joins as a replica of {old}"), format!("{new} replaces its master {old}")];
+    says(&out, &[&steps[0], &steps[1], &format!("{old} leaves")]);
+    assert_eq!(cluster.nodes[NEW].view()?.len(), 1);
+
+    cluster.nodes[NEW].ask("CLUSTER ADDSLOTS 0")?;
+    refused(&["replace", &old, &new], "is not empty");
+    cluster.nodes[MASTER].kill();
+    refused(&["replace", &old, &new], "The old node must answer");
+    Ok(())
+}
