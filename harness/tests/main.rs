@@ -1,6 +1,7 @@
 //! Tests of the tool and of clusters of real processes. All modules are in one binary, so that it
 //! is linked only once.
 
+mod addresses;
 mod atomic;
 mod audit;
 mod bench;

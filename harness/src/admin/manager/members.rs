@@ -7,7 +7,7 @@ use slotproof_model::NodeId;
 use super::create::Newcomer;
 use super::health::{Health, report, wait_for_agreement};
 use super::shell::quote;
-use super::survey::{Absent, Survey, enter};
+use super::survey::{Absent, Survey, enter, is_address};
 use super::{Console, JOINING, failed, within};
 use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
@@ -121,7 +121,7 @@ fn join(
     }
     console.say(format_args!(">>> Send CLUSTER MEET to node {node} to make it join the cluster."));
     let host = survey.members.first_mut().ok_or_else(|| failed("no node was asked"))?;
-    let (ip, port) = host.peer.for_nodes()?;
+    let (ip, port) = host.peer.for_meet()?;
     let own = host.view.iter().find(|n| n.id == host.id).map_or(0, |n| n.address.cport);
     let mut words = vec!["CLUSTER".to_string(), "MEET".into(), ip, port.to_string()];
     words.extend((own != 0).then(|| own.to_string()));
@@ -266,7 +266,7 @@ fn named(survey: &Survey, text: &str) -> io::Result<(NodeId, String)> {
         members.chain(survey.absent.iter().map(|a| (a.id, a.address.clone()))).collect();
     let lower = text.to_lowercase();
     let is_it = |(id, address): &&(NodeId, String)| {
-        *address == lower || !lower.is_empty() && id.as_str().starts_with(&lower)
+        is_address(&lower, address) || !lower.is_empty() && id.as_str().starts_with(&lower)
     };
     match &all.iter().filter(is_it).collect::<Vec<_>>()[..] {
         [] => Err(failed(format!("[ERR] No such node ID {text}"))),

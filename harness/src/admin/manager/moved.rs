@@ -19,6 +19,8 @@ struct Named {
     member: Member,
     /// The address at which other nodes reach it.
     address: Address,
+    /// The IP address for CLUSTER MEET. The node may announce a name.
+    numeric: String,
 }
 
 impl Named {
@@ -28,11 +30,12 @@ impl Named {
         let announced = directive(&mut member.peer, "cluster-announce-ip")?.ok().filter(|ip| !ip.is_empty());
         let ip = announced.map_or_else(|| member.peer.ip(), Ok)?;
         let own = member.seen(&member.id).map(|own| own.address.clone()).unwrap_or_default();
-        Ok(Self { address: Address { ip: ip.into(), ..own }, member })
+        let numeric = member.peer.numeric(&ip)?;
+        Ok(Self { address: Address { ip: ip.into(), ..own }, numeric, member })
     }
 
     fn is_loopback(&self) -> bool {
-        self.address.ip.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+        self.numeric.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
     }
 }
 
@@ -45,11 +48,12 @@ pub(crate) fn introduce(console: &mut dyn Console, survey: &mut Survey, given: &
     let mut named = verified(survey, given)?;
     let addresses: BTreeMap<NodeId, Address> =
         named.iter().map(|(id, it)| (*id, it.address.clone())).collect();
+    let numeric: BTreeMap<NodeId, String> = named.iter().map(|(id, it)| (*id, it.numeric.clone())).collect();
     let others = survey.members.iter_mut().filter(|m| !addresses.contains_key(&m.id));
     for viewer in others.chain(named.values_mut().map(|it| &mut it.member)) {
         for (id, address) in &addresses {
             if *id != viewer.id && viewer.seen(id).is_some_and(|seen| !is_at(seen, address)) {
-                meet(console, viewer, id, address)?;
+                meet(console, viewer, id, &Address { ip: numeric[id].clone().into(), ..address.clone() })?;
             }
         }
     }

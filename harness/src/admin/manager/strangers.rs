@@ -1,10 +1,12 @@
 //! Introduces nodes that do not know each other.
 
 use std::io;
+use std::net::{IpAddr, ToSocketAddrs};
 
 use slotproof_model::NodeId;
 
 use super::{Console, Health, JOINING, Survey, failed, within};
+use crate::admin::reshard::Peer;
 
 /// By how much the bus port of a node is greater than its port for clients, unless it is configured.
 const BUS_OFFSET: u16 = 10_000;
@@ -16,7 +18,7 @@ pub(crate) fn introduce(
     strangers: &[(NodeId, NodeId)],
 ) -> io::Result<()> {
     for (who, whom) in strangers {
-        let (ip, port) = survey.peer(whom)?.for_nodes()?;
+        let (ip, port) = survey.peer(whom)?.for_meet()?;
         let address = survey.called(whom);
         console.say(format_args!(
             ">>> Send CLUSTER MEET to node {}: it does not know {address}.",
@@ -27,6 +29,26 @@ pub(crate) fn introduce(
     }
     let known = within(JOINING, || Ok(Health::of(&mut survey.again()?)?.strangers.is_empty()))?;
     if known { Ok(()) } else { Err(failed("nodes met and still do not know each other")) }
+}
+
+impl Peer {
+    /// Like [`Self::for_nodes`], with an IP address in any case, because CLUSTER MEET takes no name.
+    pub(crate) fn for_meet(&mut self) -> io::Result<(String, u16)> {
+        let (host, port) = self.for_nodes()?;
+        Ok((self.numeric(&host)?, port))
+    }
+
+    /// Returns an IP address for the host that the node announces. The address of this connection is
+    /// preferred, and stands in for a name that cannot be resolved here.
+    pub(super) fn numeric(&mut self, host: &str) -> io::Result<String> {
+        if host.parse::<IpAddr>().is_ok() {
+            return Ok(host.into());
+        }
+        let connected = self.ip()?;
+        let resolved = (host, self.port).to_socket_addrs().into_iter().flatten();
+        let resolved: Vec<String> = resolved.map(|address| address.ip().to_string()).collect();
+        Ok(resolved.first().filter(|_| !resolved.contains(&connected)).cloned().unwrap_or(connected))
+    }
 }
 
 /// Returns the bus port that a node announces, or its client port + 10000.

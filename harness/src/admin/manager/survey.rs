@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -398,7 +399,7 @@ impl Survey {
     /// begins like this.
     pub fn find(&self, text: &str) -> Option<&Member> {
         let text = text.to_lowercase();
-        let exact = self.members.iter().find(|m| m.id.as_str() == text || m.address() == text);
+        let exact = self.members.iter().find(|m| m.id.as_str() == text || is_address(&text, &m.address()));
         exact.or_else(|| {
             let mut some =
                 self.members.iter().filter(|m| !text.is_empty() && m.id.as_str().starts_with(&text));
@@ -459,6 +460,14 @@ pub(super) fn enter(entry: &str, access: &Access) -> io::Result<Peer> {
     let (host, port) = split_address(entry)
         .ok_or_else(|| io::Error::other(format!("{entry:?} is not an address: use host:port")))?;
     Peer::open(host, port, access)
+}
+
+/// Whether a text names this address (`host:port`). An IPv6 address may have brackets, and any of its
+/// spellings.
+pub(super) fn is_address(text: &str, address: &str) -> bool {
+    let (Some(given), Some(known)) = (split_address(text), split_address(address)) else { return false };
+    let ips = given.0.parse::<IpAddr>().ok().zip(known.0.parse::<IpAddr>().ok());
+    given.1 == known.1 && ips.map_or(given.0.eq_ignore_ascii_case(known.0), |(a, b)| a == b)
 }
 
 /// Returns the ranges of a set as text: `[0-5],[7]`.

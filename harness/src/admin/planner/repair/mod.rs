@@ -253,7 +253,7 @@ fn meet(repair: &mut Repair, survey: &mut Survey, health: &Health) -> io::Result
             )));
         }
         let bus = manager::bus_port(survey, node);
-        let (ip, port) = survey.peer(node)?.for_nodes()?;
+        let (ip, port) = survey.peer(node)?.for_meet()?;
         let at = survey.called(viewer);
         let line = format!("{} cluster meet {} {port} {bus}", redis_cli(&at, &survey.access), quote(&ip));
         repair.introductions.push(line);
