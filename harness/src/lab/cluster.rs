@@ -8,7 +8,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
+use rustix::process::{Resource, getrlimit};
 
 use crate::admin::resp::{Connection, Value, info_field};
 use crate::lab::launcher::{NotReady, on_port};
@@ -409,7 +409,16 @@ impl Node {
         self.limit_files(getrlimit(Resource::Fsize).current)
     }
 
+    /// Only Linux changes the limits of another process.
+    #[cfg(not(target_os = "linux"))]
+    fn limit_files(&self, _: Option<u64>) -> io::Result<()> {
+        Err(io::Error::new(io::ErrorKind::Unsupported, "a full disk can be simulated only on Linux"))
+    }
+
+    #[cfg(target_os = "linux")]
     fn limit_files(&self, current: Option<u64>) -> io::Result<()> {
+        use rustix::process::{Pid, Rlimit, prlimit};
+
         let pid = Pid::from_raw(self.running()?.cast_signed());
         let limit = Rlimit { current, maximum: getrlimit(Resource::Fsize).maximum };
         prlimit(pid, Resource::Fsize, limit)?;

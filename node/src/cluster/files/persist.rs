@@ -15,7 +15,6 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use rustix::fs::{CWD, RenameFlags, renameat_with};
 use slotproof_model::shard::conf::{Choice, Version, choose, owner};
 
 use super::durable::Durable;
@@ -226,11 +225,19 @@ impl NodesConf {
 /// Exchanges the new file and the old one, and removes the old one. A rename over the old file would
 /// do this in one call, but file systems then write the new file to disk at once. Not every file
 /// system supports the exchange.
+#[cfg(any(target_os = "linux", target_vendor = "apple"))]
 fn exchange(new: &Path, old: &Path) -> io::Result<()> {
+    use rustix::fs::{CWD, RenameFlags, renameat_with};
+
     renameat_with(CWD, new, CWD, old, RenameFlags::EXCHANGE)?;
     // If this fails, the next save overwrites the file.
     let _ = std::fs::remove_file(new);
     Ok(())
+}
+
+#[cfg(not(any(target_os = "linux", target_vendor = "apple")))]
+fn exchange(_: &Path, _: &Path) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 fn stamp_of(file: &File) -> io::Result<u64> {
