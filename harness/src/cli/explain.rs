@@ -19,10 +19,10 @@ use slotproof_model::rules::Need;
 use super::out;
 use evidence::troubles;
 
-const PROPERTIES: &str = include_str!("../../../docs/properties.md");
-const HAZARDS: &str = include_str!("../../../docs/hazards.md");
-const FINDINGS: &str = include_str!("../../../docs/findings.md");
-const WORLDS: &str = include_str!("../../../docs/worlds.md");
+const PROPERTIES: &str = include_str!("../../manual/properties.md");
+const HAZARDS: &str = include_str!("../../manual/hazards.md");
+const FINDINGS: &str = include_str!("../../manual/findings.md");
+const WORLDS: &str = include_str!("../../manual/worlds.md");
 
 const REDIS: &str = "\
 The rules of Redis 7.0.15, with their known problems. Worlds have these rules, unless they name others.
@@ -543,12 +543,12 @@ mod tests {
 
     use super::*;
 
-    /// Collects the files of the workspace with one of these extensions, without build output and
-    /// hidden files.
+    /// Collects the files of the workspace with one of these extensions, without build output,
+    /// hidden files and symbolic links.
     fn files(dir: &Path, extensions: &[&str], found: &mut Vec<PathBuf>) {
         for entry in std::fs::read_dir(dir).expect("a directory").map(|e| e.expect("an entry").path()) {
             let name = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            if name.starts_with('.') || name == "target" {
+            if name.starts_with('.') || name == "target" || entry.is_symlink() {
                 continue;
             }
             if entry.is_dir() {

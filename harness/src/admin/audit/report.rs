@@ -11,7 +11,7 @@ use crate::admin::manager::Survey;
 use crate::admin::manager::shell::quote;
 
 /// The page that names the properties.
-const PROPERTIES: &str = include_str!("../../../../docs/properties.md");
+const PROPERTIES: &str = include_str!("../../../manual/properties.md");
 
 /// At most `MAX_DETAILS` cases of a finding are kept, and at most `MAX_SHOWN` are printed as text.
 pub(super) const MAX_DETAILS: usize = 1000;

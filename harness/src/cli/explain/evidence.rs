@@ -5,25 +5,25 @@ use slotproof_model::check::scenario::BUILT_IN;
 
 use super::{Entry, FINDINGS, HAZARDS, entries, row, sections};
 
-const REPLAYED: &str = include_str!("../../../../docs/replayed.md");
+const REPLAYED: &str = include_str!("../../../manual/replayed.md");
 
 /// The pages of findings, each with the name of its directory.
 const PAGES: &[(&str, &str)] = &[
-    ("dead-master", include_str!("../../../../docs/findings/dead-master/README.md")),
-    ("demoted-voter", include_str!("../../../../docs/findings/demoted-voter/README.md")),
-    ("epoch-not-known", include_str!("../../../../docs/findings/epoch-not-known/README.md")),
-    ("forgotten-epoch", include_str!("../../../../docs/findings/forgotten-epoch/README.md")),
-    ("forgotten-mark", include_str!("../../../../docs/findings/forgotten-mark/README.md")),
-    ("forgotten-pause", include_str!("../../../../docs/findings/forgotten-pause/README.md")),
-    ("forgotten-voter", include_str!("../../../../docs/findings/forgotten-voter/README.md")),
-    ("granted-to-anyone", include_str!("../../../../docs/findings/granted-to-anyone/README.md")),
-    ("keys-moved-back", include_str!("../../../../docs/findings/keys-moved-back/README.md")),
-    ("late-heartbeat", include_str!("../../../../docs/findings/late-heartbeat/README.md")),
-    ("moved-key", include_str!("../../../../docs/findings/moved-key/README.md")),
-    ("old-copy", include_str!("../../../../docs/findings/old-copy/README.md")),
-    ("old-votes", include_str!("../../../../docs/findings/old-votes/README.md")),
-    ("publish-costs-a-slot", include_str!("../../../../docs/findings/publish-costs-a-slot/README.md")),
-    ("reused-address", include_str!("../../../../docs/findings/reused-address/README.md")),
+    ("dead-master", include_str!("../../../manual/findings/dead-master/README.md")),
+    ("demoted-voter", include_str!("../../../manual/findings/demoted-voter/README.md")),
+    ("epoch-not-known", include_str!("../../../manual/findings/epoch-not-known/README.md")),
+    ("forgotten-epoch", include_str!("../../../manual/findings/forgotten-epoch/README.md")),
+    ("forgotten-mark", include_str!("../../../manual/findings/forgotten-mark/README.md")),
+    ("forgotten-pause", include_str!("../../../manual/findings/forgotten-pause/README.md")),
+    ("forgotten-voter", include_str!("../../../manual/findings/forgotten-voter/README.md")),
+    ("granted-to-anyone", include_str!("../../../manual/findings/granted-to-anyone/README.md")),
+    ("keys-moved-back", include_str!("../../../manual/findings/keys-moved-back/README.md")),
+    ("late-heartbeat", include_str!("../../../manual/findings/late-heartbeat/README.md")),
+    ("moved-key", include_str!("../../../manual/findings/moved-key/README.md")),
+    ("old-copy", include_str!("../../../manual/findings/old-copy/README.md")),
+    ("old-votes", include_str!("../../../manual/findings/old-votes/README.md")),
+    ("publish-costs-a-slot", include_str!("../../../manual/findings/publish-costs-a-slot/README.md")),
+    ("reused-address", include_str!("../../../manual/findings/reused-address/README.md")),
 ];
 
 /// The sources and the fixes of findings without such a page.
