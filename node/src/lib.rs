@@ -5,6 +5,7 @@
 //! [`engine::ClusterHook`].
 #![deny(unsafe_code)]
 
+mod acl;
 pub mod clients;
 mod cluster;
 pub mod commands;

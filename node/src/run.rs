@@ -151,6 +151,7 @@ async fn run_server(
 
     let cluster = config.yes(key::CLUSTER_ENABLED);
     let mut engine = Engine::new(config, Rc::clone(&log), commands);
+    engine.control.access.failure.take().map_or(Ok(()), |why| Err(StartError(why)))?;
     engine.control.fit_clients()?;
     let shared: Shared = Rc::new(RefCell::new(engine));
     log.notice("Server initialized");

@@ -1,6 +1,7 @@
 //! Tests of the server. Most of them start it as a process, and those of `in_process` run requests
 //! without sockets. All modules are in one binary, so that it is linked only once.
 
+mod acl;
 mod against_redis;
 mod aof;
 mod aof_failures;

@@ -14,24 +14,24 @@ fn protections() -> Vec<(&'static str, &'static str)> {
         _ => "hunter2",
     };
     let tls = tls.map(|d| (d, value(d.kind))).filter(|(d, value)| d.default != *value);
-    let others = [("aclfile", "users.acl"), ("socket-mark-id", "7")];
+    let others = [("socket-mark-id", "7")];
     tls.map(|(d, value)| (d.name, value)).chain(others).collect()
 }
 
 #[test]
 fn a_missing_protection_ends_the_start_and_is_named() {
     let folder = Folder::empty();
-    assert_eq!(protections().len(), 21);
+    assert_eq!(protections().len(), 20);
     for (name, value) in protections() {
         let said = folder.refuses(&format!("--{name} {value}"), &format!("'{name}': "));
         assert!(!said.contains("hunter2"), "the value may be a password: {said}");
     }
-    folder.write("included.conf", "TLS-Port 6380\r\naclfile \"users.acl\"\r\n");
+    folder.write("included.conf", "TLS-Port 6380\r\nsocket-mark-id \"7\"\r\n");
     folder.write("node.conf", format!("include {}\n", folder.path("included.conf").display()));
     let args = [folder.path("node.conf").display().to_string()];
     let parsed = slotproof_node::config::parse_invocation(&args, &mut std::io::empty(), &mut |_, _| Ok(()));
     let said = parsed.expect_err("it is refused").to_string();
-    assert!(said.contains("'tls-port': ") && said.contains("'aclfile': "), "{said}");
+    assert!(said.contains("'tls-port': ") && said.contains("'socket-mark-id': "), "{said}");
 }
 
 #[test]

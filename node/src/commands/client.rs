@@ -360,6 +360,7 @@ struct Filter<'a> {
     id: Option<u64>,
     peer: Option<&'a [u8]>,
     local: Option<&'a [u8]>,
+    user: Option<&'a [u8]>,
     kind: Option<Kind>,
     skip_me: bool,
 }
@@ -369,6 +370,7 @@ impl Filter<'_> {
         !(me && self.skip_me)
             && self.kind.is_none_or(|kind| kind == Kind::of(session))
             && self.id.is_none_or(|id| id == session.id)
+            && self.user.is_none_or(|name| session.user.as_ref().is_some_and(|user| user.name == name))
             && self.peer.is_none_or(|a| a == session.peer.as_bytes())
             && self.local.is_none_or(|a| a == session.local.as_bytes())
     }
@@ -402,7 +404,8 @@ fn kill(call: &mut Call<'_>) {
                     None => return,
                 }
             } else if args.is(i, "user") {
-                if value != b"default" {
+                filter.user = args.get(i + 1);
+                if !call.control.access.users.contains_key(value) {
                     let user = String::from_utf8_lossy(value);
                     return call.reply.error(format!("No such user '{user}'"));
                 }

@@ -96,7 +96,8 @@ fn set(call: &mut Call<'_>) {
         }
         changed.push(directive.name);
     }
-    if new.bytes(key::REQUIREPASS) != old.bytes(key::REQUIREPASS) {
+    let has_new_password = new.bytes(key::REQUIREPASS) != old.bytes(key::REQUIREPASS);
+    if has_new_password {
         new.user = None;
     }
     call.control.config = new;
@@ -117,10 +118,14 @@ fn set(call: &mut Call<'_>) {
     if changed.iter().any(|name| NAMING_FILES.contains(name)) {
         call.control.unlock_former_files();
     }
+    if has_new_password {
+        call.apply_requirepass();
+    }
     call.reply.ok();
 }
 
 fn rewrite(call: &mut Call<'_>) {
+    call.control.store_users_in_config();
     let Some(path) = &call.control.config.file else {
         return call.reply.error("The server is running without a config file");
     };

@@ -139,12 +139,9 @@ fn auth(call: &mut Call<'_>) {
     }
 }
 
-/// Checks a password. The only user is `default`. Writes an error if the user or the password is
-/// wrong.
+/// Logs the client in. Writes an error if the user or the password is wrong.
 fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, password: &[u8]) -> bool {
-    let right = !call.control.config.has_password() || call.control.config.is_password(password);
-    if user.is_none_or(|u| u == b"default") && right {
-        call.session_mut().authenticated = true;
+    if call.log_in(user.unwrap_or(crate::acl::DEFAULT), password) {
         return true;
     }
     call.reply.error("-WRONGPASS invalid username-password pair or user is disabled.");
@@ -153,8 +150,8 @@ fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, password: &[u8]) -> bo
 
 fn reset(call: &mut Call<'_>) {
     call.forget();
-    let authenticated = !call.control.limits.password;
-    call.session_mut().reset(authenticated);
+    call.session_mut().reset(false);
+    call.control.access.log_out(&mut call.control.clients[call.client]);
     call.reply.protocol = Protocol::Resp2;
     call.reply.status("RESET");
 }

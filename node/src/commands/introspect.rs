@@ -274,20 +274,6 @@ fn getkeysandflags(call: &mut Call<'_>) {
     reply_keys(call, args.from(2), true);
 }
 
-/// Returns whether a BITFIELD request only has GET operations (db.c `bitfieldGetKeys`).
-fn bitfield_reads(request: Args<'_>) -> bool {
-    let mut i = 2;
-    while i < request.len() {
-        let rest = request.len() - i - 1;
-        i += match () {
-            () if request.is(i, "get") && rest >= 2 => 3,
-            () if request.is(i, "overflow") && rest >= 1 => 2,
-            () => return false,
-        };
-    }
-    true
-}
-
 fn reply_keys(call: &mut Call<'_>, request: Args<'_>, with_flags: bool) {
     let Some(command) = call.control.commands.lookup(request) else {
         return call.reply.error("Invalid command specified");
@@ -305,19 +291,8 @@ fn reply_keys(call: &mut Call<'_>, request: Args<'_>, with_flags: bool) {
         return call.reply.error("Invalid arguments specified for command");
     }
     call.reply.array(keys.len());
-    for (i, key) in keys.into_iter().enumerate() {
-        let spec = command.spec;
-        let flags = match command.full_name {
-            // SET reads the key only with the option GET.
-            "set" if (3..request.len()).any(|i| request.is(i, "get")) => "RW access update",
-            "set" => "OW update",
-            "bitfield" if bitfield_reads(request) => "RO access",
-            "bitfield" => "RW access update",
-            "sort" | "georadius" | "georadiusbymember" if i > 0 => "OW update",
-            _ if spec.second.0 > 0 && key as i32 >= spec.second.0 => spec.second.1,
-            _ if spec.counted.0 > 0 && key as i32 > spec.counted.0 => spec.counted.1,
-            _ => spec.key_flags,
-        };
+    for key in keys {
+        let flags = command.key_flags(request, key);
         if with_flags {
             call.reply.array(2);
         }

@@ -3,6 +3,7 @@
 
 #[macro_use]
 mod collections;
+mod acl;
 mod append_only;
 mod arguments;
 mod bitfield;
@@ -60,6 +61,7 @@ fn by_name() -> &'static Table {
     static TABLE: OnceLock<Table> = OnceLock::new();
     TABLE.get_or_init(|| {
         [
+            acl::SPECS,
             append_only::SPECS,
             bitfield::SPECS,
             bits::SPECS,

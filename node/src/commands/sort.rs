@@ -46,7 +46,7 @@ struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    fn parse(args: Args<'a>, readonly: bool, cluster: bool) -> Result<Self, Refusal> {
+    fn parse(args: Args<'a>, readonly: bool, cluster: bool, reads_any_key: bool) -> Result<Self, Refusal> {
         let mut request = Self {
             down: false,
             alpha: false,
@@ -76,10 +76,15 @@ impl<'a> Request<'a> {
                         request.unsorted = true;
                     } else if cluster {
                         return Err("BY option of SORT denied in Cluster mode.".into());
+                    } else if !reads_any_key {
+                        return Err("BY option of SORT denied due to insufficient ACL permissions.".into());
                     }
                 } else if args.is(i, "get") {
                     if cluster {
                         return Err("GET option of SORT denied in Cluster mode.".into());
+                    }
+                    if !reads_any_key {
+                        return Err("GET option of SORT denied due to insufficient ACL permissions.".into());
                     }
                     request.get.push(value);
                 } else {
@@ -115,7 +120,8 @@ fn sort_ro(call: &mut Call<'_>) -> Outcome {
 
 fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
     let args = call.args;
-    let mut request = Request::parse(args, readonly, call.control.cluster_enabled())?;
+    let mut request =
+        Request::parse(args, readonly, call.control.cluster_enabled(), call.may_read_every_key())?;
     let now = call.data.now_ms;
     let is_defined = request.store.is_some() || call.session().in_script;
     let exists = call.data.read(&args[1]).is_some();

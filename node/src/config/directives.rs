@@ -112,9 +112,9 @@ macro_rules! directives {
 
 #[rustfmt::skip]
 directives! {
-    ACL_PUBSUB_DEFAULT "acl-pubsub-default" "" Word(&["allchannels", "resetchannels"]) "resetchannels" CHANGES IDLE;
-    ACLFILE "aclfile" "" Text "" FIXED IDLE;
-    ACLLOG_MAX_LEN "acllog-max-len" "" Int(0, i64::MAX) "128" CHANGES IDLE;
+    ACL_PUBSUB_DEFAULT "acl-pubsub-default" "" Word(&["allchannels", "resetchannels"]) "resetchannels" CHANGES USED;
+    ACLFILE "aclfile" "" Text "" FIXED USED;
+    ACLLOG_MAX_LEN "acllog-max-len" "" Int(0, i64::MAX) "128" CHANGES USED;
     ACTIVE_DEFRAG_CYCLE_MAX "active-defrag-cycle-max" "" Int(1, 99) "25" CHANGES IDLE;
     ACTIVE_DEFRAG_CYCLE_MIN "active-defrag-cycle-min" "" Int(1, 99) "1" CHANGES IDLE;
     ACTIVE_DEFRAG_IGNORE_BYTES "active-defrag-ignore-bytes" "" Memory(1, i64::MAX) "104857600" CHANGES IDLE;

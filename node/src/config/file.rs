@@ -6,7 +6,7 @@ use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use super::{Config, DefaultUser, find, key};
+use super::{Config, find, key};
 use crate::data::glob_match;
 use crate::resp::{quote, split_quoted};
 
@@ -163,11 +163,7 @@ impl Loader<'_> {
             return (self.rename)(old, new).map_err(Into::into);
         }
         if name.eq_ignore_ascii_case(b"user") {
-            let user = DefaultUser::parse(values)?;
-            if self.config.user.replace(user).is_some() {
-                return Err("Error in user declaration 'default': a user can be defined only once".into());
-            }
-            return Ok(());
+            return self.config.declare_user(values);
         }
         if name.eq_ignore_ascii_case(b"loadmodule") {
             return Err("There are no modules in this version".into());
@@ -316,7 +312,7 @@ mod tests {
         }
         for (line, why) in [
             ("loadmodule /usr/lib/x.so", "no modules"),
-            ("user alice on nopass ~* &* +@all", "no access lists"),
+            ("user alice on nopass ~* &* all", "Syntax error"),
             ("user", "wrong number of arguments"),
         ] {
             let error = load(&["-"], &format!("port 1\n{line}\n")).expect_err(line);

@@ -25,9 +25,10 @@ pub struct Config {
     values: BTreeMap<&'static str, Vec<u8>>,
     /// The absolute path of the configuration file, if there is one.
     pub file: Option<std::path::PathBuf>,
-    /// The `user` line. Its passwords replace `requirepass`, wherever that stands, until CONFIG SET
-    /// changes `requirepass`.
+    /// The `user` line of the user `default`. Its passwords replace `requirepass`, wherever that
+    /// stands, until CONFIG SET changes `requirepass`.
     pub user: Option<DefaultUser>,
+    users: user::UserLines,
 }
 
 /// A value that a directive cannot have. The text is that of Redis.
@@ -120,7 +121,8 @@ impl Config {
         }
     }
 
-    /// Whether clients have to log in.
+    /// Whether the configuration gives the user `default` a password. This does not look at the
+    /// `aclfile`, nor at what ACL SETUSER has changed.
     pub fn has_password(&self) -> bool {
         match &self.user {
             Some(user) => user.has_password(),
@@ -128,11 +130,11 @@ impl Config {
         }
     }
 
-    /// Whether clients can log in with this password.
+    /// Whether the configuration gives the user `default` this password.
     pub fn is_password(&self, given: &[u8]) -> bool {
         match &self.user {
             Some(user) => user.is_password(given),
-            None => user::equal(self.bytes(key::REQUIREPASS), given),
+            None => crate::acl::equal(self.bytes(key::REQUIREPASS), given),
         }
     }
 }

@@ -13,7 +13,6 @@ impl Config {
         let is_off = matches!(value, b"no" | b"0");
         match directive.name {
             _ if directive.used || value == directive.default.as_bytes() => None,
-            name if key::ACLFILE.is(name) => Some("there are no access lists in this version"),
             name if name.starts_with("tls-") && !is_off => Some("there is no TLS in this version"),
             name if key::SOCKET_MARK_ID.is(name) => Some("this version marks no sockets for a firewall"),
             _ => None,

@@ -2,11 +2,12 @@
 //! Comments, the order of lines, and lines that are not directives stay.
 
 use std::collections::BTreeSet;
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 
+use super::user::user_of_line;
 use super::{Config, DIRECTIVES, Directive, Kind, find, key};
-use crate::disk::sync_directory;
+use crate::disk::replace_file;
 use crate::resp::split_quoted;
 
 /// The line above directives that were not in the file before.
@@ -20,23 +21,8 @@ pub fn rewrite(config: &Config, path: &Path) -> io::Result<()> {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Vec::new(),
         Err(e) => return Err(e),
     };
-    let mut name = path.file_name().unwrap_or_default().to_os_string();
-    name.push(format!(".tmp-{}", std::process::id()));
-    let temporary = path.with_file_name(name);
-    let written = (|| {
-        let mut file = std::fs::File::create(&temporary)?;
-        if let Ok(before) = std::fs::metadata(path) {
-            file.set_permissions(before.permissions())?;
-        }
-        file.write_all(&rewritten(config, &old))?;
-        file.sync_all()?;
-        std::fs::rename(&temporary, path)?;
-        sync_directory(path)
-    })();
-    if written.is_err() {
-        let _ = std::fs::remove_file(&temporary);
-    }
-    written
+    config.check_user_lines()?;
+    replace_file(path, &rewritten(config, &old))
 }
 
 /// Returns the text of a configuration file with the current values.
@@ -44,11 +30,12 @@ fn rewritten(config: &Config, old: &[u8]) -> Vec<u8> {
     let mut out: Vec<Vec<u8>> = Vec::new();
     let mut done = BTreeSet::new();
     let mut marked = false;
+    let mut users = config.user_lines();
     let lines: Vec<&[u8]> = old.strip_suffix(b"\n").unwrap_or(old).split(|&b| b == b'\n').collect();
     for line in lines.iter().filter(|_| !old.is_empty()) {
         marked |= line.trim_ascii() == MARK.as_bytes();
-        if config.user.is_none() && is_user(line) {
-            // CONFIG SET requirepass has replaced this line.
+        if let Some(name) = user_of_line(line) {
+            out.extend(users.extract_if(.., |words| words[1] == name).map(|words| joined(&words)));
             continue;
         }
         let Some(directive) = directive_of(line) else {
@@ -61,7 +48,8 @@ fn rewritten(config: &Config, old: &[u8]) -> Vec<u8> {
         }
     }
     let new = DIRECTIVES.iter().filter(|d| !done.contains(d.name) && differs(config, d));
-    let new: Vec<Vec<u8>> = new.flat_map(|d| lines_of(config, d)).collect();
+    let mut new: Vec<Vec<u8>> = new.flat_map(|d| lines_of(config, d)).collect();
+    new.extend(users.iter().map(|words| joined(words)));
     if !new.is_empty() && !marked {
         out.push(MARK.into());
     }
@@ -75,8 +63,15 @@ fn directive_of(line: &[u8]) -> Option<&'static Directive> {
     find(&name_of(line)?)
 }
 
-fn is_user(line: &[u8]) -> bool {
-    name_of(line).is_some_and(|name| name.eq_ignore_ascii_case(b"user"))
+/// Returns a line of the file with these words.
+fn joined(words: &[&[u8]]) -> Vec<u8> {
+    let mut line = Vec::new();
+    for word in words {
+        word_of(&mut line, word);
+        line.push(b' ');
+    }
+    line.pop();
+    line
 }
 
 /// Returns the first word of a line, unless the line is a comment.
@@ -95,14 +90,7 @@ fn differs(config: &Config, directive: &Directive) -> bool {
 fn lines_of(config: &Config, directive: &'static Directive) -> Vec<Vec<u8>> {
     let value = config.value(directive);
     let words = || value.split(|&b| b == b' ').filter(|w| !w.is_empty());
-    let line = |words: &[&[u8]]| {
-        let mut line = directive.name.as_bytes().to_vec();
-        for word in words {
-            line.push(b' ');
-            word_of(&mut line, word);
-        }
-        line
-    };
+    let line = |words: &[&[u8]]| joined(&[&[directive.name.as_bytes()], words].concat());
     match directive.name {
         name if key::SAVE.is(name) && value.is_empty() => vec![b"save \"\"".to_vec()],
         name if key::SAVE.is(name) => words().collect::<Vec<_>>().chunks(2).map(line).collect(),
@@ -154,7 +142,8 @@ mod tests {
         let user = b"user default on nopass ~* &* +@all\n";
         assert_eq!(rewritten(&Config::default(), user), b"\n", "what it said does not hold any more");
         let words: Vec<&[u8]> = user.trim_ascii().split(|&b| b == b' ').skip(1).collect();
-        let config = Config { user: crate::config::DefaultUser::parse(&words).ok(), ..Config::default() };
+        let mut config = Config::default();
+        assert_eq!(config.declare_user(&words), Ok(()));
         assert_eq!(rewritten(&config, user), user);
     }
 }

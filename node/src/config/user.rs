@@ -1,160 +1,120 @@
-//! The `user` line of redis.conf, as CONFIG REWRITE of Redis writes it (acl.c `ACLSetUser`).
-//!
-//! **There are no access lists**: the line may name only the user `default`, and has to give it all
-//! rights. So only its passwords matter.
+//! The `user` lines of redis.conf. [`crate::acl`] knows their rules.
 
-use sha2::{Digest, Sha256};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 
-/// The passwords of the user `default`.
+use super::{Config, key};
+use crate::acl::{Context, DEFAULT, Passwords, User, Users, file};
+use crate::resp::split_quoted;
+
+/// The passwords of the user `default`, as its `user` line gives them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DefaultUser {
-    /// The SHA-256 of each password. If there are none, the user needs no password.
-    passwords: Vec<[u8; 32]>,
-}
+pub struct DefaultUser(Passwords);
 
 impl DefaultUser {
-    /// Reads the words after `user`.
-    pub(super) fn parse(words: &[&[u8]]) -> Result<Self, String> {
-        let [name, rules @ ..] = words else {
-            return Err("Bad directive or wrong number of arguments".into());
-        };
-        let wrong = |word: &[u8], why: &str| {
-            Err(format!("Error in user declaration '{}': {why}", String::from_utf8_lossy(word)))
-        };
-        if *name != b"default" {
-            return wrong(name, "there are no access lists in this version, and no user but 'default'");
-        }
-        let (mut on, mut keys, mut channels, mut commands) = (false, false, false, false);
-        let (mut open, mut passwords) = (false, Vec::new());
-        for rule in rules {
-            match rule.to_ascii_lowercase().as_slice() {
-                b"on" => on = true,
-                b"off" => on = false,
-                b"~*" | b"allkeys" => keys = true,
-                b"resetkeys" => keys = false,
-                b"&*" | b"allchannels" => channels = true,
-                b"resetchannels" => channels = false,
-                b"+@all" | b"allcommands" => commands = true,
-                b"-@all" | b"nocommands" => commands = false,
-                // Payloads are always checked.
-                b"sanitize-payload" | b"skip-sanitize-payload" => {}
-                b"nopass" => (open, passwords) = (true, Vec::new()),
-                b"resetpass" => (open, passwords) = (false, Vec::new()),
-                b"reset" => {
-                    (on, keys, channels, commands) = (false, false, false, false);
-                    (open, passwords) = (false, Vec::new());
-                }
-                [b'>', ..] => {
-                    open = false;
-                    passwords.push(Sha256::digest(&rule[1..]).into());
-                }
-                [b'#', ..] => match hash(&rule[1..]) {
-                    Some(hash) => {
-                        open = false;
-                        passwords.push(hash);
-                    }
-                    None => {
-                        return wrong(
-                            rule,
-                            "The password hash must be exactly 64 characters and contain only lowercase hexadecimal \
-                             characters",
-                        );
-                    }
-                },
-                _ => {
-                    return wrong(
-                        rule,
-                        "there are no access lists in this version, but for 'default' with all rights",
-                    );
-                }
-            }
-        }
-        if !(on && keys && channels && commands && (open || !passwords.is_empty())) {
-            return wrong(
-                name,
-                "there are no access lists in this version: it needs on, ~*, &*, +@all, and a password or nopass",
-            );
-        }
-        Ok(Self { passwords })
-    }
-
-    /// Whether there is a password.
+    /// Whether clients have to log in.
     pub(super) fn has_password(&self) -> bool {
-        !self.passwords.is_empty()
+        !self.0.accepts_any
     }
 
     /// Returns whether this is a password of the user.
     pub(super) fn is_password(&self, given: &[u8]) -> bool {
-        let given: [u8; 32] = Sha256::digest(given).into();
-        self.passwords.iter().fold(false, |found, hash| found | equal(hash, &given))
+        self.0.contain(given)
     }
 }
 
-/// Compares two values in a time that does not reveal how much of them is equal.
-pub(super) fn equal(a: &[u8], b: &[u8]) -> bool {
-    a.len() == b.len() && a.iter().zip(b).fold(0, |diff, (a, b)| diff | (a ^ b)) == 0
+/// The users that the configuration defines.
+#[derive(Clone, Debug, Default)]
+pub(super) struct UserLines {
+    /// The rules of each user, as words.
+    rules: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+    /// The users that an included file or an option defines, as they were at the start. The main
+    /// file must not define them a second time.
+    elsewhere: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
 }
 
-fn hash(digits: &[u8]) -> Option<[u8; 32]> {
-    let digit = |b: u8| match b {
-        b'0'..=b'9' => Some(b - b'0'),
-        b'a'..=b'f' => Some(b - b'a' + 10),
-        _ => None,
-    };
-    let pairs = digits.chunks(2).map(|pair| Some(digit(pair[0])? << 4 | digit(*pair.get(1)?)?));
-    pairs.collect::<Option<Vec<u8>>>()?.try_into().ok()
+impl Config {
+    /// Reads the words after `user`. The names of commands are checked when the server starts.
+    pub(super) fn declare_user(&mut self, words: &[&[u8]]) -> Result<(), String> {
+        let [name, rules @ ..] = words else {
+            return Err("Bad directive or wrong number of arguments".into());
+        };
+        if self.users.rules.insert(name.to_vec(), rules.iter().map(|rule| rule.to_vec()).collect()).is_some()
+        {
+            return Err(wrong_user(name, "Duplicate user found. A user can be defined only once"));
+        }
+        let mut parsed = Users::new();
+        file::define(&mut parsed, name, rules, Context { catalog: None, all_channels: false })
+            .map_err(|why| wrong_user(name, &why))?;
+        if let Some(user) = parsed.get(DEFAULT) {
+            self.user = Some(DefaultUser(user.passwords.clone()));
+        }
+        Ok(())
+    }
+
+    /// Returns the users of the `user` lines.
+    pub(crate) fn declared_users(&self, context: Context<'_>) -> Result<Users, String> {
+        let mut users = Users::new();
+        for (name, rules) in &self.users.rules {
+            let rules: Vec<&[u8]> = rules.iter().map(Vec::as_slice).collect();
+            file::define(&mut users, name, &rules, context).map_err(|why| wrong_user(name, &why))?;
+        }
+        Ok(users)
+    }
+
+    /// Notes which of the declared users have no line in the main file.
+    pub(crate) fn note_users_at_start(&mut self, users: &Users) {
+        let Some(path) = self.file.as_ref().filter(|_| !self.users.rules.is_empty()) else { return };
+        // The file may have been a pipe, which cannot be read twice.
+        let text = path.is_file().then(|| std::fs::read(path).ok()).flatten().unwrap_or_default();
+        let own: BTreeSet<Vec<u8>> = text.split(|&b| b == b'\n').filter_map(user_of_line).collect();
+        let others =
+            users.iter().filter(|(name, _)| self.users.rules.contains_key(*name) && !own.contains(*name));
+        self.users.elsewhere = others.map(|(name, user)| (name.clone(), rules_of(user))).collect();
+    }
+
+    /// Replaces the `user` lines by those of these users. `implicit` is the user `default` of a file
+    /// without a line for it, so that user needs no new line.
+    pub(crate) fn store_users(&mut self, users: &Users, implicit: &User) {
+        if self.bytes(key::ACLFILE).is_empty() {
+            let is_declared = self.users.rules.contains_key(DEFAULT);
+            let needed = users.iter().filter(|(_, user)| is_declared || ***user != *implicit);
+            self.users.rules = needed.map(|(name, user)| (name.clone(), rules_of(user))).collect();
+        }
+    }
+
+    /// Returns the words of each `user` line that belongs into the main file.
+    pub(super) fn user_lines(&self) -> Vec<Vec<&[u8]>> {
+        let own = self.users.rules.iter().filter(|(name, _)| !self.users.elsewhere.contains_key(*name));
+        own.map(|(name, rules)| {
+            [&b"user"[..], name].into_iter().chain(rules.iter().map(Vec::as_slice)).collect()
+        })
+        .collect()
+    }
+
+    /// Returns an error if a change of a user cannot be written to the main file.
+    pub(super) fn check_user_lines(&self) -> io::Result<()> {
+        let UserLines { rules, elsewhere } = &self.users;
+        match elsewhere.iter().find(|(name, old)| rules.get(*name) != Some(old)) {
+            None => Ok(()),
+            Some((name, _)) => Err(io::Error::other(format!(
+                "the user '{}' has changed, but an included file or an option defines it",
+                name.escape_ascii()
+            ))),
+        }
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Returns the name of the user that a line of the file defines.
+pub(super) fn user_of_line(line: &[u8]) -> Option<Vec<u8>> {
+    let mut words = split_quoted(line.trim_ascii())?.into_iter();
+    words.next().filter(|first| first.eq_ignore_ascii_case(b"user")).and(words.next())
+}
 
-    fn user(line: &str) -> Result<DefaultUser, String> {
-        DefaultUser::parse(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
-    }
+fn rules_of(user: &User) -> Vec<Vec<u8>> {
+    user.line().split(|&b| b == b' ').skip(2).map(<[u8]>::to_vec).collect()
+}
 
-    /// The hash of `pw1`.
-    const HASH: &str = "#c592df4a86933b92addc9842402ddf198c638ea9be58916ee6e3734e1e3152f8";
-
-    #[test]
-    fn later_words_of_a_user_line_replace_earlier_passwords() {
-        let is = |line: &str, password: &str| user(line).expect(line).is_password(password.as_bytes());
-        let rights = "~* &* +@all";
-        for line in [
-            &format!("default on sanitize-payload {HASH} {rights}"),
-            &format!("default on nopass >pw1 {rights}"),
-            &format!("default on >pw2 >pw1 {rights}"),
-            "default RESET ON >pw1 AllKeys resetchannels allchannels -@all allcommands",
-        ] {
-            assert!(is(line, "pw1") && !is(line, "PW1") && !is(line, ""), "{line}");
-        }
-        assert!(!is(&format!("default on >pw1 resetpass >pw2 {rights}"), "pw1"));
-        assert!(!user(&format!("default on >pw1 nopass {rights}")).expect("open").has_password());
-    }
-
-    #[test]
-    fn access_lists_are_refused() {
-        for line in [
-            "bob on >p ~* &* +@all",
-            "default",
-            "default on nopass ~* +@all",
-            "default on nopass &* +@all",
-            "default on nopass ~* &*",
-            "default off nopass ~* &* +@all",
-            "default nopass ~* &* +@all",
-            "default on ~* &* +@all",
-            "default on nopass ~* ~a* &* +@all",
-            "default on nopass ~* &* +@all -get",
-            "default on nopass ~* &* +@all reset",
-            "default on nopass ~* &* +@all (+get ~a)",
-            "default on >p <p ~* &* +@all",
-        ] {
-            let error = user(line).expect_err(line);
-            assert!(error.contains("there are no access lists"), "{error}");
-        }
-        for hash in ["#", "#abc", &HASH.to_uppercase(), &format!("{HASH}00"), &HASH[..64]] {
-            let error = user(&format!("default on {hash} ~* &* +@all")).expect_err(hash);
-            assert!(error.contains("64 characters"), "{error}");
-        }
-    }
+fn wrong_user(name: &[u8], why: &str) -> String {
+    format!("Error in user declaration '{}': {why}", name.escape_ascii())
 }

@@ -167,6 +167,12 @@ pub enum Unblocked<'a> {
 }
 
 impl Session {
+    /// Returns the request that waits for keys, with its command.
+    pub(super) fn waiting_request(&self) -> Option<(&'static Command, OwnedArgs)> {
+        let Waiting::Keys(wait) = &self.blocked.as_ref()?.why else { return None };
+        Some((wait.command, wait.request.args().to_owned()))
+    }
+
     /// Returns the request that waits for keys, and until when it waits. The client does not count
     /// as waiting any more, but stays in the queues.
     fn take_key_wait(&mut self) -> Option<(Box<KeyWait>, Option<i64>)> {

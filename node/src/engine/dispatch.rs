@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use slotproof_model::migration::JobInput;
 use slotproof_model::{RequestKind, Route, RouteTable, key_slot};
 
+use super::access::Origin;
 use super::transaction::enqueue;
 use super::{
     Blocked, Call, Command, Data, Flag, Place, ReplyMode, Server, Session, Waiting, monitor, slowlog,
@@ -261,13 +262,17 @@ fn accept(
     }
     let command =
         if command.has(Flag::IsScript) { server.control.scripts.declaring(command, args) } else { command };
-    let session = &mut server.control.clients[client];
+    let session = &server.control.clients[client];
     if session.repeats && !command.has(Flag::IsRepeated) {
         return refuse(server, client, reply, Some(command), "this command is not for replicas");
     }
     if !session.authenticated && !command.has(Flag::NoAuth) {
         return refuse(server, client, reply, Some(command), "-NOAUTH Authentication required.");
     }
+    if let Some(text) = server.refusal_by_rights(client, command, args, Origin::Client) {
+        return refuse(server, client, reply, Some(command), text);
+    }
+    let session = &mut server.control.clients[client];
     if let Some(routes) = &server.control.routes
         && !session.repeats
         && (command.takes_keys() || command.has(Flag::IsExec))

@@ -4,6 +4,7 @@
 use slotproof_model::key_slot;
 use slotproof_model::migration::{JobInput, Message};
 
+use super::access::Origin;
 use super::dispatch::run;
 use super::moves::message_words;
 use super::{Blocked, Flag, Place, Server, Waiting};
@@ -67,6 +68,9 @@ impl Server<'_> {
         let slots = &inflow.ok_or_else(|| refused("no data is expected now"))?.slots;
         if let Some(slot) = command.keys(request).map(key_slot).find(|slot| !slots.contains(*slot)) {
             return Err(refused(&format!("slot {slot} is not in the job")));
+        }
+        if let Some(why) = self.refusal_by_rights(client, command, request, Origin::Client) {
+            return Err(refused(why.trim_start_matches('-')));
         }
         if self.control.limits.max_memory != usize::MAX && !self.make_room() && command.has(Flag::DenyOom) {
             return Err("Ran out of memory (OOM) during slot import".to_owned());

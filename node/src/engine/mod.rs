@@ -4,6 +4,7 @@
 //! it. Tasks share the engine and never keep it borrowed across an await. A command gets a
 //! [`Call`].
 
+mod access;
 mod blocked;
 mod call;
 mod clients;
@@ -16,6 +17,7 @@ mod limits;
 mod monitor;
 mod moves;
 mod names;
+mod needs;
 mod outbox;
 mod propagate;
 mod pubsub;
@@ -56,6 +58,7 @@ pub use dispatch::dispatch;
 pub use limits::Pause;
 pub(crate) use moves::{Outflow, is_write_of_job, message_words, notice_request, notice_text, parse_notice};
 pub use names::{Commands, Table};
+pub(crate) use needs::Needs;
 pub use outbox::Outbox;
 pub use propagate::{PropagatedWrites, Propagation};
 pub use pubsub::{PubSub, Topic};
@@ -67,6 +70,7 @@ pub(crate) use shutdown::finish_shutdown;
 pub(crate) use sweep::sweep;
 pub use transaction::Transaction;
 
+use access::Access;
 use evict::Policy;
 use limits::OutputLimit;
 use moves::Moves;
@@ -121,6 +125,8 @@ pub struct Control {
     pub monitors: usize,
     /// The commands, by the names under which clients find them.
     pub commands: Commands,
+    /// The users.
+    pub(crate) access: Access,
     /// Which node serves which slot. The cluster publishes this table after each change. It is
     /// absent without cluster support.
     pub routes: Option<Rc<RouteTable>>,
@@ -339,6 +345,7 @@ pub(crate) struct CachedLimits {
     /// Whether writes are refused after a save has failed.
     pub(crate) stops_writes: bool,
     pub(crate) query_buffer: usize,
+    /// Whether the user `default` does not accept just any password.
     pub(crate) password: bool,
     /// `maxmemory`, or `usize::MAX` without a limit.
     pub(crate) max_memory: usize,
@@ -372,11 +379,12 @@ pub(crate) struct CachedLimits {
 
 impl Engine {
     /// An engine with empty databases.
-    pub fn new(config: Config, log: Rc<Log>, commands: Commands) -> Self {
+    pub fn new(mut config: Config, log: Rc<Log>, commands: Commands) -> Self {
         let databases = usize::try_from(config.int(key::DATABASES)).unwrap_or(16).clamp(1, 1 << 16);
         let databases = if config.yes(key::CLUSTER_ENABLED) { 1 } else { databases };
         let data = Data { dbs: (0..databases).map(|_| Keyspace::new()).collect(), ..Data::default() };
         let control = Control {
+            access: Access::new(&mut config, &commands),
             clients: Clients::default(),
             queues: Queues::default(),
             propagation: Propagation::default(),
@@ -517,7 +525,7 @@ impl Server<'_> {
             stops_writes: self.control.config.yes(key::STOP_WRITES_ON_BGSAVE_ERROR)
                 && self.control.has_save_points(),
             query_buffer: size(key::CLIENT_QUERY_BUFFER_LIMIT),
-            password: self.control.config.has_password(),
+            password: self.control.access.has_password(),
             max_memory,
             ceiling: usize::MAX,
             clients_memory: limits::clients_limit(
@@ -594,9 +602,11 @@ impl Server<'_> {
 
     /// Adds a client and gives it an id.
     pub fn register(&mut self, peer: String, local: String) -> Place {
-        let (now, authenticated) = (self.data.now_ms, !self.control.limits.password);
-        self.control.stats.connections += 1;
-        self.control.clients.add(|id| Session::new(id, peer, local, now, authenticated))
+        let (now, control) = (self.data.now_ms, &mut *self.control);
+        control.stats.connections += 1;
+        let client = control.clients.add(|id| Session::new(id, peer, local, now, false));
+        control.access.log_out(&mut control.clients[client]);
+        client
     }
 
     /// Forgets a client: its subscriptions, the keys that it watches or waits for, and the dump

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use ahash::RandomState;
 
 use super::Command;
+use crate::acl::{Catalog, Entry};
 use crate::resp::Args;
 
 /// Commands by their names in lower case.
@@ -71,6 +72,19 @@ impl Commands {
             Some(word) if !command.subs.is_empty() => command.sub(word),
             _ => Some(command),
         }
+    }
+
+    /// Returns all commands and subcommands under their original names, which the rules of users use.
+    pub(super) fn catalog(&self) -> Catalog {
+        let entry = |command: &Command, inherited| Entry {
+            id: command.id,
+            name: command.full_name,
+            categories: command.spec.acl,
+            inherited,
+            has_subcommands: !command.subs.is_empty(),
+        };
+        let subs = self.table.values().flat_map(|c| c.subs.values().map(move |sub| entry(sub, c.spec.acl)));
+        Catalog::new(self.table.values().map(|command| entry(command, "")).chain(subs))
     }
 
     /// Returns all commands that are not hidden, sorted by their original names.

@@ -13,7 +13,7 @@ impl Server<'_> {
     pub fn register_repeater(&mut self, peer: String) -> Place {
         let client = self.register(peer, String::new());
         let session = &mut self.control.clients[client];
-        (session.repeats, session.authenticated) = (true, true);
+        (session.repeats, session.authenticated, session.user) = (true, true, None);
         client
     }
 

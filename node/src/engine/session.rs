@@ -8,6 +8,7 @@ use slotproof_model::SlotSet;
 use slotproof_model::migration::JobName;
 
 use super::{Blocked, Outbox, Transaction};
+use crate::acl::User;
 use crate::io_threads::Stream;
 use crate::replication::Replica;
 use crate::resp::Protocol;
@@ -138,6 +139,8 @@ pub struct Session {
     pub db: usize,
     /// Whether it may run commands.
     pub authenticated: bool,
+    /// Its user. An internal client has none, and may do everything.
+    pub(crate) user: Option<Rc<User>>,
     /// Whether it is an internal client that repeats writes from elsewhere. The usual checks do not
     /// apply to it.
     pub repeats: bool,
@@ -217,6 +220,7 @@ impl Session {
             stream: None,
             db: 0,
             authenticated,
+            user: None,
             repeats: false,
             multi: None,
             in_exec: false,
@@ -357,7 +361,7 @@ impl Session {
         format!(
             "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={flags} db={} sub={} psub={} ssub={} multi={} \
              qbuf={} qbuf-free={} argv-mem=0 multi-mem={} rbs={} rbp={} obl={first} oll={listed} omem={rest} tot-mem={} events=r{} \
-             cmd={} user=default redir=-1 resp={}{library_fields}",
+             cmd={} user={} redir=-1 resp={}{library_fields}",
             self.id,
             self.peer,
             self.local,
@@ -378,6 +382,7 @@ impl Session {
             self.memory(),
             if output > 0 { "w" } else { "" },
             if self.last_command.is_empty() { "NULL" } else { self.last_command },
+            String::from_utf8_lossy(self.user_name()),
             match self.outbox.protocol() {
                 Protocol::Resp2 => 2,
                 Protocol::Resp3 => 3,

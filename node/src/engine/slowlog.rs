@@ -55,6 +55,7 @@ pub(super) fn redacted(command: &Command, args: Args<'_>, i: usize) -> bool {
     };
     match command.full_name {
         "auth" => i > 0,
+        "acl|setuser" => i > 1,
         "hello" => after("auth", 2),
         "migrate" => i > 5 && (after("auth", 1) || after("auth2", 2)),
         "config|set" => {

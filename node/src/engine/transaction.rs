@@ -2,7 +2,8 @@
 
 use std::collections::btree_map::Entry;
 
-use super::dispatch::run;
+use super::access::Origin;
+use super::dispatch::{note_refusal, run};
 use super::{Call, Command, Flag, Place, Server, Session, Watch};
 use crate::resp::{Args, OwnedArgs, Reply};
 
@@ -82,7 +83,13 @@ impl Call<'_> {
         for (command, args) in &transaction.queue {
             let mark = self.reply.mark();
             match server.control.scripts.transaction {
-                Some(_) => run(&mut server, client, self.reply, command, args.args()),
+                Some(_) => match server.refusal_by_rights(client, command, args.args(), Origin::Exec) {
+                    None => run(&mut server, client, self.reply, command, args.args()),
+                    Some(text) => {
+                        self.reply.error(text);
+                        note_refusal(&mut server, self.reply, Some(command));
+                    }
+                },
                 None => self.reply.error("the server is about to end"),
             }
             if let [b'-', why @ ..] = self.reply.since(mark)

@@ -77,10 +77,9 @@ pub(super) fn table(lua: &Lua, state: &Rc<State>, version: &str) -> mlua::Result
         Ok(())
     })?;
     add(lua, state, &table, "acl_check_cmd", |args| {
-        match with_request(args, |request| args.state.host.knows(request)) {
-            // There is one user, who may do everything.
-            Ok(true) => Ok(true),
-            Ok(false) => Err(wrong("Invalid command passed to redis.acl_check_cmd()")),
+        match with_request(args, |request| args.state.host.may_run(request)) {
+            Ok(Some(is_allowed)) => Ok(is_allowed),
+            Ok(None) => Err(wrong("Invalid command passed to redis.acl_check_cmd()")),
             Err(text) => Err(wrong(text)),
         }
     })?;

@@ -47,8 +47,8 @@ pub(crate) trait Host {
     /// Runs a command and writes its reply. The error says why the command may not run.
     fn command(&self, request: Args<'_>, reply: &mut Reply) -> Result<(), String>;
 
-    /// Returns whether a request names a command.
-    fn knows(&self, request: Args<'_>) -> bool;
+    /// Returns whether the user may run a request, or `None` if the request names no command.
+    fn may_run(&self, request: Args<'_>) -> Option<bool>;
 
     /// Sets which readers get the next writes of the script.
     fn set_destinations(&self, file: bool, replicas: bool);

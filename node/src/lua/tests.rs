@@ -36,8 +36,8 @@ impl Host for Fake {
         Ok(())
     }
 
-    fn knows(&self, request: Args<'_>) -> bool {
-        &request[0] == b"echo"
+    fn may_run(&self, request: Args<'_>) -> Option<bool> {
+        (&request[0] == b"echo").then_some(true)
     }
 
     fn set_destinations(&self, _: bool, _: bool) {}

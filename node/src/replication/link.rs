@@ -305,6 +305,11 @@ async fn shake_hands(
         }
         wire.send(request).await.map_err(unsent)?;
         let reply = wire.line().await.map_err(silent)?;
+        // Without this right the master would never learn which writes this replica has.
+        if reply.starts_with("-NOPERM") {
+            log.warning(&format!("The master does not allow REPLCONF to masteruser: {reply}"));
+            return Err(Ended::Later);
+        }
         // Redis does not have the option for the version.
         if reply.starts_with('-') && request[1] != b"version" {
             let name = String::from_utf8_lossy(request[1]);

@@ -92,6 +92,31 @@ fn a_target_without_room_or_with_a_password_fails_the_job() {
 }
 
 #[test]
+fn the_stream_of_a_job_has_only_the_rights_of_masteruser() {
+    let (source, target) = pair(Node::start("--masteruser mover --masterauth pw"), Node::start(""));
+    fill(&source);
+    let before = content(&source);
+    for (rights, why) in [
+        ("+@write ~*", "no permissions to run the 'cluster|syncslots' command"),
+        ("+cluster|syncslots ~*", "no permissions to run the"),
+        ("+cluster|syncslots +@write ~other:*", "no permissions to access one of the keys"),
+    ] {
+        target.ok(&format!("ACL SETUSER mover reset on >pw {rights}"));
+        source.migrate(&target);
+        source.fails("");
+        let told = [&source, &target].map(|node| node.run("CLUSTER GETSLOTMIGRATIONS")).concat();
+        assert!(told.contains(why), "{rights}: {told}");
+        target.has_in_slot(0);
+        assert_eq!(content(&source), before);
+    }
+    target.ok("ACL SETUSER mover reset on >pw +cluster|syncslots +@write ~*");
+    source.migrate(&target);
+    source.succeeds("handover");
+    target.succeeds("handover");
+    assert_eq!(content(&target), before);
+}
+
+#[test]
 fn the_buffer_for_a_slow_target_has_a_limit() {
     let (source, target, relay) = Relay::between("", "", "SNAPSHOT-EOF");
     let mut client = source.client();

@@ -4,6 +4,7 @@
 //! them too, except for CLUSTER FILES. The model chooses the peers and judges the answers
 //! ([`shard::Inquiry`]).
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::ControlFlow;
 use std::rc::Rc;
@@ -39,11 +40,13 @@ pub(crate) struct Inquiry {
     trace: Tracer,
     /// When the peers were last asked. Absent if there was none to ask.
     asked: Option<Instant>,
+    /// The addresses whose refusal is in the log.
+    refusers: BTreeSet<(Box<str>, u16)>,
 }
 
 impl Inquiry {
     pub(crate) fn new(saved: Saved, rules: Rules, trace: Tracer) -> Self {
-        Self { state: shard::Inquiry::new(saved), rules, trace, asked: None }
+        Self { state: shard::Inquiry::new(saved), rules, trace, asked: None, refusers: BTreeSet::new() }
     }
 
     fn step(&mut self, event: InquiryEvent) -> Vec<Address> {
@@ -78,8 +81,27 @@ impl Inquiry {
                 let contact = ask_one(self.state.me(), address.clone(), dialer, login.clone());
                 questions.spawn_local(async move { (address, contact.await) });
             }
-            addresses = self.step(InquiryEvent::Contacts(questions.join_all().await));
+            let contacts = questions.join_all().await;
+            self.log_refusals(&contacts, &shared.borrow().control);
+            addresses = self.step(InquiryEvent::Contacts(contacts));
             self.asked = Some(Instant::now());
+        }
+    }
+
+    /// Warns once of each peer that refuses a question. Only the refusal of a replica keeps this node
+    /// out, but any other peer may be the one that knows of newer files.
+    fn log_refusals(&mut self, contacts: &[(Address, Contact)], control: &Control) {
+        for (Address { ip, port, .. }, contact) in contacts {
+            let text = match contact {
+                Contact::Answered(answer) => answer.refusal.as_ref(),
+                Contact::Refused { text, .. } => Some(text),
+                _ => None,
+            };
+            if let Some(text) = text.filter(|_| self.refusers.insert((ip.clone(), *port))) {
+                let warning =
+                    format!("The peer {ip}:{port} {text}. It can't tell me whether my files are up to date.");
+                control.log.warning(&warning);
+            }
         }
     }
 
@@ -269,31 +291,47 @@ async fn refused(dialer: Dialer, address: &Address, text: String) -> Contact {
     Contact::Refused { text, bus: probe::ask(dialer, &address.ip, address.cport).await }
 }
 
-async fn read_answer(mut client: Client, me: NodeId, login: Option<Login>) -> io::Result<Answer> {
+async fn read_answer(mut client: Client, me: NodeId, mut login: Option<Login>) -> io::Result<Answer> {
     // Another program may have this address by now, so the password is sent only on request.
     let mut greeting = client.ask(&[b"PING"], MAX_ANSWER).await?;
     if greeting.starts_with(b"-NOAUTH") {
-        let login = login.ok_or_else(|| io::Error::other("it wants a password, and I have no masterauth"))?;
+        let login =
+            login.take().ok_or_else(|| io::Error::other("it wants a password, and I have no masterauth"))?;
         greeting = client.ask(&login.request(), MAX_ANSWER).await?;
+    }
+    let mut replies = ask_all(&mut client, me).await;
+    // The user `default` may need no password, and have fewer rights than `masteruser`.
+    if let Some(login) = login.filter(|_| replies.iter().flatten().any(|it| is_denied(it))) {
+        greeting = client.ask(&login.request(), MAX_ANSWER).await?;
+        replies = ask_all(&mut client, me).await;
     }
     // A server at `maxclients` closes the connection after its first words.
     let explained = |e| if greeting.starts_with(b"-") { io::Error::other(quoted(&greeting)) } else { e };
-    let replies = ask_all(&mut client, me).await.map_err(explained)?;
+    let replies = replies.map_err(explained)?;
     let [cluster_info, info, report, nodes] = &replies;
     let text = String::from_utf8_lossy(&[&cluster_info[..], info].concat()).into_owned();
+    let refuses = |reply: &Vec<u8>| format!("refuses my questions ({})", quoted(reply));
+    let mut answer = read_info(&text);
+    answer.refusal = replies.iter().find(|it| is_denied(it)).map(refuses);
     if info_field(&text, "loading") == Some("1") || replies.iter().any(|it| it.starts_with(b"-LOADING")) {
-        return Ok(read_info(&text));
+        return Ok(answer);
     }
     let Some(view) = nodes_conf::parse(nodes).ok().flatten() else {
-        return Err(explained(io::Error::other(quoted(nodes))));
+        let denied = is_denied(nodes) && is_denied(&greeting);
+        let error = io::Error::other(quoted(nodes));
+        return Err(if denied { error } else { explained(error) });
     };
-    // Only Slotproof knows CLUSTER FILES, so an error there is no refusal.
-    let refusal = [cluster_info, info].into_iter().find(|reply| reply.starts_with(b"-"));
-    let mut answer = read_info(&text);
+    // Only Slotproof knows CLUSTER FILES, so another error there is no refusal.
+    let failed = [cluster_info, info].into_iter().find(|reply| reply.starts_with(b"-"));
     answer.view = Some(view.saved);
-    answer.refusal = refusal.map(|reply| format!("refuses my questions ({})", quoted(reply)));
+    answer.refusal = failed.map(refuses).or(answer.refusal);
     answer.report = String::from_utf8_lossy(report).parse().unwrap_or_default();
     Ok(answer)
+}
+
+/// Whether a reply says that the user lacks a right.
+fn is_denied(reply: &[u8]) -> bool {
+    reply.starts_with(b"-NOPERM")
 }
 
 /// Reads CLUSTER INFO, and the sections `persistence`, `replication` and `keyspace` of INFO.

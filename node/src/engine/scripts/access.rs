@@ -34,8 +34,8 @@ impl Host for FromScripts {
         result.unwrap_or_else(|| Err("redis.call/pcall can only be called inside a script invocation".into()))
     }
 
-    fn knows(&self, request: Args<'_>) -> bool {
-        with_server(|server| server.control.commands.lookup(request).is_some()).unwrap_or(false)
+    fn may_run(&self, request: Args<'_>) -> Option<bool> {
+        with_server(|server| server.script_may_run(request)).flatten()
     }
 
     fn set_destinations(&self, file: bool, replicas: bool) {

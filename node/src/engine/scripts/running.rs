@@ -10,6 +10,7 @@ use slotproof_model::{Route, Slot, key_slot};
 use super::access::lend;
 use super::{Compiled, Script};
 use crate::config::key;
+use crate::engine::access::Origin;
 use crate::engine::dispatch::{MISCONF, OOM, note_refusal, route, run};
 use crate::engine::propagate::Mark;
 use crate::engine::{Call, Command, Flag, Place, Server, ShutdownRules};
@@ -182,6 +183,13 @@ impl Server<'_> {
         Ok(())
     }
 
+    /// Returns whether the user of the running script may run a request, or `None` if the request
+    /// names no command.
+    pub(super) fn script_may_run(&self, request: Args<'_>) -> Option<bool> {
+        let (run, command) = (self.control.scripts.run.as_ref()?, self.control.commands.lookup(request)?);
+        Some(self.control.clients[run.client].denial(command, request).is_none())
+    }
+
     fn refuse_to_script(&mut self, command: Option<&'static Command>, text: String) -> Result<(), String> {
         let mut reply = Reply::default();
         reply.error(&text);
@@ -202,6 +210,9 @@ impl Server<'_> {
         let is_denied = command.has(Flag::NoScript) && !self.control.scripts.allow_all;
         if is_denied || command.has(Flag::IsScript) {
             return Some("This Redis command is not allowed from script".into());
+        }
+        if let Some(text) = self.refusal_by_rights(client, command, request, Origin::Script) {
+            return Some(text);
         }
         if !command.has(Flag::Stale) && self.control.is_stale() {
             return Some("Can not execute the command on a stale replica".into());
