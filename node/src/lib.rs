@@ -19,6 +19,7 @@ pub mod memory;
 pub mod net;
 pub mod observe;
 pub mod persistence;
+mod process;
 pub mod rdb;
 mod released;
 pub mod replication;

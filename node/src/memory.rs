@@ -19,6 +19,7 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 thread_local! {
     static USED: Cell<isize> = const { Cell::new(0) };
@@ -103,6 +104,36 @@ pub fn join_at_once() {
         const M_MXFAST: i32 = 1;
         // SAFETY: this is the function of glibc, and any thread may call it at any time.
         unsafe { mallopt(M_MXFAST, 0) };
+    }
+}
+
+/// Counts memory that was freed, and that the system's allocator may still keep for the process.
+#[derive(Debug, Default)]
+pub(crate) struct Freed {
+    bytes: usize,
+    not_before: Option<Instant>,
+}
+
+impl Freed {
+    pub(crate) fn add(&mut self, bytes: usize) {
+        self.bytes = self.bytes.saturating_add(bytes);
+    }
+
+    /// Makes the allocator return its free pages. That takes longer in a large heap. So it happens only
+    /// if an eighth of the memory in use was freed, and for at most a hundredth of the time.
+    pub(crate) fn return_to_system(&mut self) {
+        const LEAST_BYTES: usize = 1 << 20;
+        let now = Instant::now();
+        if self.bytes < LEAST_BYTES.max(used() / 8) || self.not_before.is_some_and(|time| now < time) {
+            return;
+        }
+        #[cfg(all(target_os = "linux", target_env = "gnu"))]
+        // SAFETY: any thread may call this function of glibc at any time.
+        unsafe {
+            libc::malloc_trim(0);
+        }
+        let pause = Duration::from_secs(1).max(now.elapsed() * 100);
+        *self = Self { bytes: 0, not_before: Some(now + pause) };
     }
 }
 

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::convert::Infallible;
 use std::io::{self, Write};
 use std::pin::pin;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -19,9 +19,7 @@ use crate::engine::{Commands, Engine, REDIS_VERSION, Shared, finish_shutdown, sw
 use crate::io_threads::IoThreads;
 use crate::observe::{Level, Log};
 use crate::persistence::{load_at_start, write_gathered};
-
-/// The environment variable that marks the background process of `daemonize yes`.
-const DAEMON_MARK: &str = "SLOTPROOF_DAEMON";
+use crate::process::{self, Supervisor, write_pidfile};
 
 /// The function that makes a server a cluster node. Before clients are served, it puts its hook
 /// into [`crate::engine::Control::cluster`], publishes a route table and starts its tasks.
@@ -86,17 +84,17 @@ fn start(
     stdin: &[u8],
     start_cluster: StartCluster,
 ) -> Result<(), StartError> {
-    let in_background = std::env::var_os(DAEMON_MARK).is_some();
-    if config.yes(key::DAEMONIZE) && !in_background {
-        return daemonize(stdin).map_err(|e| StartError(format!("daemonize: {e}")));
+    if process::starts_daemon(&config) {
+        return process::start_daemon(stdin).map_err(|e| StartError(format!("daemonize: {e}")));
     }
     let dir = config.text(key::DIR);
     if !dir.is_empty() {
         std::env::set_current_dir(&*dir).map_err(|e| StartError(format!("Can't chdir to '{dir}': {e}")))?;
     }
     let logfile = config.text(key::LOGFILE);
-    let log = Log::open(&logfile, Level::named(&config.text(key::LOGLEVEL)))
+    let log = Log::open(&logfile, Level::Notice)
         .map_err(|e| StartError(format!("Can't open the log file '{logfile}': {e}")))?;
+    log.set_named_level(&config.text(key::LOGLEVEL));
     let log = Rc::new(log);
     crate::memory::join_at_once();
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -135,15 +133,11 @@ async fn run_server(
     for warning in warnings {
         log.warning(&format!("WARNING: {warning}"));
     }
-    if config.bytes(key::DIR).is_empty()
-        && let Ok(dir) = std::env::current_dir()
-    {
-        config.put(key::DIR, dir.as_os_str().as_encoded_bytes());
-    }
+    config.put_working_directory();
     let listeners = listen(&config, &log, &[])?;
     let (unix, _socket_file) = listen_unix(&config)?.unzip();
     let socket_path = unix.is_some().then(|| config.text(key::UNIXSOCKET).into_owned());
-    let supervised = matches!(config.bytes(key::SUPERVISED), b"systemd" | b"auto");
+    let supervisor = Supervisor::find(&config);
     let port = config.int(key::PORT);
     let mode = if config.yes(key::CLUSTER_ENABLED) { "cluster" } else { "standalone" };
     log.notice(&format!("Running mode={mode}, port={port}."));
@@ -160,6 +154,7 @@ async fn run_server(
         return Err(StartError("Configured to not listen anywhere, exiting.".into()));
     }
     shared.borrow_mut().control.lock_files_at_start().map_err(StartError)?;
+    shared.borrow().control.remove_leftovers();
     let pidfile = write_pidfile(&shared.borrow().control.config, &log);
     if let Some(inquiry) = &mut inquiry {
         inquiry.ask(&shared).await;
@@ -187,8 +182,8 @@ async fn run_server(
             if let Some(path) = socket_path {
                 log.notice(&format!("The server is now ready to accept connections at {path}"));
             }
-            if supervised {
-                notify_supervisor(&log);
+            if let Some(supervisor) = supervisor {
+                supervisor.report_ready(&log);
             }
         });
         let mut say_ready = || ready.take().map_or((), |say| say());
@@ -262,57 +257,5 @@ async fn cron(shared: Shared) {
         let hz = shared.borrow().control.config.int(key::HZ).max(1);
         tokio::time::sleep(Duration::from_millis(1000 / hz.unsigned_abs())).await;
         shared.borrow_mut().server().cron();
-    }
-}
-
-/// Starts this program again in the background, without a terminal, and does not wait for it.
-fn daemonize(stdin: &[u8]) -> io::Result<()> {
-    use std::os::unix::process::CommandExt;
-    let mut command = Command::new(std::env::current_exe()?);
-    command.args(std::env::args_os().skip(1)).env(DAEMON_MARK, "1").process_group(0);
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-    let mut child = command.spawn()?;
-    match child.stdin.take() {
-        Some(mut pipe) => pipe.write_all(stdin),
-        None => Ok(()),
-    }
-}
-
-fn write_pidfile(config: &Config, log: &Log) -> Option<String> {
-    let path = match (config.text(key::PIDFILE).into_owned(), config.yes(key::DAEMONIZE)) {
-        (path, _) if !path.is_empty() => path,
-        (_, true) => "/var/run/redis.pid".to_owned(),
-        _ => return None,
-    };
-    match std::fs::write(&path, format!("{}\n", std::process::id())) {
-        Ok(()) => Some(path),
-        Err(e) => {
-            log.warning(&format!("Failed to write the pid file {path}: {e}"));
-            None
-        }
-    }
-}
-
-/// Tells systemd that clients are served.
-#[cfg(not(target_os = "linux"))]
-fn notify_supervisor(_: &Log) {}
-
-/// Tells systemd that clients are served.
-#[cfg(target_os = "linux")]
-fn notify_supervisor(log: &Log) {
-    use std::os::linux::net::SocketAddrExt;
-    use std::os::unix::net::{SocketAddr, UnixDatagram};
-    use std::path::Path;
-    let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return };
-    let bytes = path.as_encoded_bytes();
-    let address = match bytes.strip_prefix(b"@") {
-        Some(name) => SocketAddr::from_abstract_name(name),
-        None => SocketAddr::from_pathname(Path::new(&path)),
-    };
-    let sent = address.and_then(|address| {
-        UnixDatagram::unbound()?.send_to_addr(b"STATUS=Ready to accept connections\nREADY=1\n", &address)
-    });
-    if let Err(e) = sent {
-        log.warning(&format!("Can't notify the supervisor: {e}"));
     }
 }

@@ -100,28 +100,25 @@ fn the_server_runs_in_the_background() {
     let dir = tempfile::tempdir().expect("a directory");
     let (port, dir) = (free_port(), dir.path());
     let config = format!(
-        "port {port}\ndaemonize yes\nsupervised auto\npidfile {0}/pid\nlogfile {0}/log\ndir {0}\nrequirepass 'a b'\n",
+        "port {port}\ndaemonize yes\npidfile {0}/pid\nlogfile {0}/log\ndir {0}\nrequirepass 'a b'\n",
         dir.display()
     );
-    let path = dir.join("notify");
-    let socket = UnixDatagram::bind(&path).expect("a socket");
     let mut parent = Command::new(env!("CARGO_BIN_EXE_slotproof-node"))
         .arg("-")
-        .env("NOTIFY_SOCKET", &path)
         .stdin(Stdio::piped())
         .spawn()
         .expect("it starts");
     parent.stdin.take().expect("its input").write_all(config.as_bytes()).expect("written");
     assert!(parent.wait().expect("the parent ends").success());
-    socket.recv(&mut [0; 256]).expect("the background is ready");
+    support::wait_for("the background is ready", || {
+        std::fs::read_to_string(dir.join("log")).is_ok_and(|log| log.contains("Ready to accept connections"))
+    });
     let mut client = support::TestClient::connect(port);
     let pid = std::fs::read_to_string(dir.join("pid")).expect("a pid file");
     assert_ne!(pid.trim(), parent.id().to_string());
     assert_eq!(client.run_args(&[b"AUTH", b"a b"]), "+OK");
     client.send_raw(b"SHUTDOWN\r\n");
     assert!(client.is_closed());
-    let log = std::fs::read_to_string(dir.join("log")).expect("a log");
-    assert!(log.contains("Ready to accept connections"), "{log}");
 }
 
 /// Logs in with three passwords at a server with these lines in its file. Returns the replies and

@@ -43,7 +43,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "node",
         folder: "",
-        order: "seeded < disk < memory < resp < data < rdb < acl < config < observe < trace < net < io_threads < lua < engine \
+        order: "seeded < disk < memory < resp < data < rdb < acl < config < observe < process < trace < net < io_threads < lua < engine \
                 < persistence replication < released < clients < commands < cluster < run",
         // The engine holds the state of persistence and replication, and calls them at these places.
         // The last two keep released paths.
@@ -61,7 +61,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "node",
         folder: "engine",
-        order: "databases < clients outbox session < call command < names needs < evict < sweep < limits < propagate moves \
+        order: "databases < clients outbox session tracking call command < names needs < evict < sweep < limits < propagate moves \
                 < slowlog < monitor < pubsub < access blocked dispatch transaction imports < repeat < shutdown < scripts",
         // A session holds what its client waits for, and its open transaction.
         exceptions: &["engine/session.rs -> blocked", "engine/session.rs -> transaction"],

@@ -13,7 +13,7 @@ use tokio::task::spawn_local;
 use super::AcceptErrors;
 use super::connection::serve;
 use crate::config::{Config, StartError, key};
-use crate::engine::{Control, Listening, Server, Shared};
+use crate::engine::{Control, Listening, Server, Shared, is_localhost};
 use crate::net::{Connection, Listener, SocketFile, bind_listener, bind_names, bind_unix, keep_alive};
 use crate::observe::{Level, Log};
 
@@ -132,10 +132,10 @@ impl Server<'_> {
             })
         } else if self.control.config.yes(key::PROTECTED_MODE)
             && !self.control.limits.password
-            && peer.is_some_and(|peer| !peer.ip().to_canonical().is_loopback())
+            && peer.is_some_and(|peer| !is_localhost(peer.ip()))
         {
             Some(
-                "-DENIED This server is in protected mode and has no password: it answers clients of the same host only. \
+                "-DENIED This server is in protected mode and has no password: it answers only clients at 127.0.0.1 or ::1. \
                  Set requirepass, or protected-mode no.\r\n",
             )
         } else {

@@ -53,9 +53,12 @@ pub(super) async fn serve(shared: Shared, client: Place) {
         input: Input::default(),
         parser: Parser::default(),
         postponed: None,
+        has_woken_replicas: false,
     };
     connection.run().await;
     let mut engine = shared.borrow_mut();
+    let memory = engine.control.clients[client].memory();
+    engine.control.freed.add(memory);
     engine.server().forget(client);
     engine.control.clients_memory -= engine.control.clients[client].weight;
     engine.control.clients.remove(client);
@@ -72,6 +75,9 @@ struct Connection {
     parser: Parser,
     /// The length of a request that has been read and waits to run.
     postponed: Option<usize>,
+    /// Whether its last requests have added to the stream of replicas. Their replies leave after the
+    /// stream, so that a read at a replica seldom overtakes the write.
+    has_woken_replicas: bool,
 }
 
 /// Bytes that are read and not executed yet: `data[start..end]`.
@@ -100,7 +106,13 @@ impl Connection {
     async fn run(&mut self) {
         let wake = Arc::clone(&self.wake);
         loop {
-            let patience = match self.execute() {
+            let action = self.execute();
+            if std::mem::take(&mut self.has_woken_replicas) {
+                // Other clients read meanwhile, and need the shared buffer.
+                self.input.give_back();
+                after_woken_tasks().await;
+            }
+            let patience = match action {
                 NextAction::Wait(patience) => patience,
                 NextAction::GoOn => {
                     if let Event::Ended = poll_fn(|cx| Poll::Ready(self.send(cx))).await {
@@ -145,12 +157,15 @@ impl Connection {
         self.input.update_sizes(session);
         let unsent = session.outbox.unsent();
         let before = server.control.propagation.requests();
+        let offset_before = server.control.replication_offset();
         server.tick();
         let is_cut = server.may_continue(client) && self.run_requests(&mut server);
         server.hand_over();
         server.hold_output(client, unsent, before);
         server.hold_answer(client, unsent);
         let (now, offset) = (server.data.now_ms, server.control.replication_offset());
+        self.has_woken_replicas =
+            offset != offset_before && !server.control.replication.replicas().is_empty();
         let session = &mut server.control.clients[client];
         (session.active_ms, session.last_write) = (now, Some(offset));
         self.input.release_spare();
@@ -312,6 +327,20 @@ impl Connection {
     }
 }
 
+/// Lets all tasks run that are woken already. So one write to each replica carries the requests of all
+/// clients of this round. Unlike `yield_now`, it does not make the runtime poll the sockets.
+async fn after_woken_tasks() {
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
 impl Input {
     /// Makes room for reading. A small buffer is replaced by the shared one, which has the size of
     /// a whole chunk. A full buffer grows.
@@ -367,10 +396,12 @@ impl Input {
     }
 
     /// Gives the buffer back for other connections, because nothing has arrived. The beginning of a
-    /// request moves to a small buffer, since its rest may never arrive.
+    /// request moves to a buffer of its own size, since its rest may never arrive.
     fn give_back(&mut self) {
         let kept = self.end - self.start;
-        if self.data.len() < READ_CHUNK || kept > self.data.len() / 8 {
+        // A buffer that has grown is not copied with each piece of its request.
+        let is_needed = kept >= READ_CHUNK && kept > self.data.len() / 8;
+        if self.data.len() < READ_CHUNK || is_needed {
             return;
         }
         let own = self.data[self.start..self.end].to_vec();
@@ -439,7 +470,7 @@ mod tests {
         assert_eq!(input.data.capacity(), 0);
         assert_eq!(input.arrive(READ_CHUNK / 2), READ_CHUNK / 2);
         input.give_back();
-        assert_eq!(input.data.len(), READ_CHUNK, "too much to be set aside");
+        assert_eq!(input.data.len(), READ_CHUNK / 2, "it keeps no more than has arrived");
         input.run(READ_CHUNK / 2);
         input.give_back();
         assert_eq!(input.data.capacity(), 0);

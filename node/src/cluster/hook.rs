@@ -159,6 +159,12 @@ impl ClusterHook for Hook {
         self.node.borrow().core.listed_replicas()
     }
 
+    fn live_replicas(&self) -> Vec<(NodeId, (String, u16))> {
+        let core = &self.node.borrow().core;
+        let live = core.peers().iter().filter(|peer| peer.master == Some(core.me()) && !peer.is_fail());
+        live.map(|peer| (peer.id, (peer.address.ip.to_string(), peer.address.port))).collect()
+    }
+
     fn publish(&mut self, server: &mut Server<'_>, sharded: bool, channel: &[u8], message: &[u8]) {
         let mut cluster = self.node.borrow_mut();
         if channel.len() + message.len() > bus::MAX_PUBLISHED {

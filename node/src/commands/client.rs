@@ -1,6 +1,7 @@
 //! CLIENT and its subcommands (networking.c `clientCommand`).
 
 use super::connection::{BAD_NAME, valid_name};
+use super::tracking::{caching, getredir, tracking, trackinginfo};
 use super::{Spec, help, text};
 use crate::engine::{Call, Close, Pause, ReplyMode, Session, Unblocked};
 use crate::resp::parse_i64;
@@ -43,19 +44,19 @@ const CLIENT_SUBS: &[Spec] =
         Spec::new("caching", 3, "noscript loading stale", "slow connection", caching).about(
             "connection",
             "6.0.0",
-            "Is refused: no server-assisted caching here.",
+            "Says whether the keys of the next command are tracked.",
         ),
         Spec::new("getredir", 2, "noscript loading stale", "slow connection", getredir).about(
             "connection",
             "6.0.0",
-            "Answers -1: no server-assisted caching here.",
+            "Answers which client gets the invalidations of this one.",
         ),
         Spec::new("pause", -3, "admin noscript loading stale", "admin slow dangerous connection", pause)
             .about("connection", "2.9.50", "<milliseconds> [WRITE|ALL]: lets commands wait."),
         Spec::new("trackinginfo", 2, "noscript loading stale", "slow connection", trackinginfo).about(
             "connection",
             "6.2.0",
-            "Tells that tracking is off.",
+            "Describes the tracking of this client.",
         ),
         Spec::new("unblock", -3, "admin noscript loading stale", "admin slow dangerous connection", unblock)
             .about("connection", "5.0.0", "<id> [TIMEOUT|ERROR]: ends the waiting of a client."),
@@ -82,7 +83,7 @@ const CLIENT_SUBS: &[Spec] =
         Spec::new("tracking", -3, "noscript loading stale", "slow connection", tracking).about(
             "connection",
             "6.0.0",
-            "Is refused: no server-assisted caching here.",
+            "Turns on or off the invalidation of keys that this client caches.",
         ),
     ];
 
@@ -177,56 +178,6 @@ fn reply(call: &mut Call<'_>) {
         }
         () => call.reply.error(text::SYNTAX),
     }
-}
-
-fn tracking(call: &mut Call<'_>) {
-    let args = call.args;
-    let mut i = 3;
-    while i < args.len() {
-        let more = i + 1 < args.len();
-        i += match () {
-            () if args.is(i, "redirect") && more => {
-                let id = match parse_i64(&args[i + 1]) {
-                    Some(id) => u64::try_from(id).unwrap_or(0),
-                    None => return call.reply.error(text::NOT_INT),
-                };
-                if call.control.clients.find(id).is_none() {
-                    return call.reply.error("The client ID you want redirect to does not exist");
-                }
-                2
-            }
-            () if args.is(i, "prefix") && more => 2,
-            () if ["bcast", "optin", "optout", "noloop"].iter().any(|word| args.is(i, word)) => 1,
-            () => return call.reply.error(text::SYNTAX),
-        };
-    }
-    match () {
-        () if args.is(2, "off") => call.reply.ok(),
-        () if args.is(2, "on") => call.reply.error("Client tracking is not supported by this server"),
-        () => call.reply.error(text::SYNTAX),
-    }
-}
-
-fn caching(call: &mut Call<'_>) {
-    call.reply.error(
-        "CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
-    );
-}
-
-fn getredir(call: &mut Call<'_>) {
-    call.reply.int(-1);
-}
-
-fn trackinginfo(call: &mut Call<'_>) {
-    let reply = &mut *call.reply;
-    reply.map(3);
-    reply.bulk("flags");
-    reply.set(1);
-    reply.bulk("off");
-    reply.bulk("redirect");
-    reply.int(-1);
-    reply.bulk("prefixes");
-    reply.array(0);
 }
 
 fn pause(call: &mut Call<'_>) {

@@ -3,7 +3,7 @@
 use super::{Spec, help};
 use crate::config::{Directive, find, key};
 use crate::engine::Call;
-use crate::observe::{Level, Stats};
+use crate::observe::Stats;
 use crate::persistence::LOADING;
 
 /// The commands of this family.
@@ -180,6 +180,7 @@ fn apply(call: &mut Call<'_>, changed: &[&'static str]) -> Result<(), (&'static 
             let text = e.to_string();
             (key::DIR.name, text.split(" (os error").next().unwrap_or(&text).to_owned())
         })?;
+        call.control.config.put_working_directory();
     }
     if let Some(name) = changed.iter().find(|name| NAMING_FILES.contains(name)) {
         call.control.lock_files().map_err(|why| (*name, why))?;
@@ -207,7 +208,7 @@ fn apply(call: &mut Call<'_>, changed: &[&'static str]) -> Result<(), (&'static 
         })?;
     }
     if changed.contains(&key::LOGLEVEL.name) {
-        call.control.log.set_level(Level::named(&call.control.config.text(key::LOGLEVEL)));
+        call.control.log.set_named_level(&call.control.config.text(key::LOGLEVEL));
     }
     if changed.contains(&key::APPENDONLY.name) && !call.switch_aof() {
         return Err((key::APPENDONLY.name, "Unable to turn on AOF. Check server logs.".to_owned()));

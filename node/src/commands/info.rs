@@ -109,7 +109,7 @@ fn clients_section(call: &Call<'_>, out: &mut String) {
         "client_recent_max_input_buffer": most_input,
         "client_recent_max_output_buffer": most_output,
         "blocked_clients": blocked().count(),
-        "tracking_clients": 0,
+        "tracking_clients": call.control.tracking.clients(),
         "clients_in_timeout_table": timed.count(),
     );
 }
@@ -301,9 +301,9 @@ fn stats_section(call: &Call<'_>, out: &mut String) {
         "active_defrag_key_misses": 0,
         "total_active_defrag_time": 0,
         "current_active_defrag_time": 0,
-        "tracking_total_keys": 0,
-        "tracking_total_items": 0,
-        "tracking_total_prefixes": 0,
+        "tracking_total_keys": call.control.tracking.totals().0,
+        "tracking_total_items": call.control.tracking.totals().1,
+        "tracking_total_prefixes": call.control.tracking.totals().2,
         "unexpected_error_replies": stats.unexpected_errors,
         "total_error_replies": stats.errors,
         "dump_payload_sanitizations": 0,

@@ -43,6 +43,7 @@ mod sort;
 mod sorted_sets;
 mod streams;
 mod strings;
+mod tracking;
 mod transaction;
 mod transfer;
 

@@ -1,7 +1,7 @@
 //! Commands that concern the whole server.
 
 use super::{Spec, text};
-use crate::engine::{Blocked, Call, ShutdownRules, Waiting};
+use crate::engine::{Blocked, Call, ClusterShutdown, ShutdownRules, Waiting};
 use crate::observe::unix_micros;
 use crate::resp::parse_i64;
 
@@ -88,15 +88,15 @@ fn flushdb(call: &mut Call<'_>) {
 }
 
 fn shutdown(call: &mut Call<'_>) {
-    let (mut rules, mut abort) = (ShutdownRules::default(), false);
+    let (mut rules, mut cluster, mut abort) = (ShutdownRules::default(), ClusterShutdown::default(), false);
     for word in call.args.from(1).iter() {
         if word.eq_ignore_ascii_case(b"abort") {
             abort = true;
-        } else if !rules.add(word) {
+        } else if !rules.add(word) && !cluster.add(word) {
             return call.reply.error(text::SYNTAX);
         }
     }
-    if abort && rules != ShutdownRules::default() || rules.save && rules.nosave {
+    if abort && (rules, cluster) != Default::default() || rules.save && rules.nosave {
         return call.reply.error(text::SYNTAX);
     }
     if abort {
@@ -105,10 +105,13 @@ fn shutdown(call: &mut Call<'_>) {
             false => call.reply.error("No shutdown in progress."),
         };
     }
+    if cluster.failover && !call.control.cluster_enabled() {
+        return call.reply.error("SHUTDOWN FAILOVER is only supported in cluster mode.");
+    }
     if let Err(why) = call.server().shut_down_in_script(&mut rules) {
         return call.reply.error(why);
     }
-    call.control.shut_down(rules);
+    call.control.shut_down_node(rules, cluster);
     // If the server ends, the connection ends too. If the shutdown fails, the client gets an error.
     call.session_mut().blocked = Some(Blocked { why: Waiting::Shutdown, until_ms: None });
 }

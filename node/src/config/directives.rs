@@ -287,7 +287,7 @@ directives! {
     TLS_SESSION_CACHE_SIZE "tls-session-cache-size" "" Int(0, i32::MAX as i64) "20480" CHANGES IDLE;
     TLS_SESSION_CACHE_TIMEOUT "tls-session-cache-timeout" "" Int(0, i32::MAX as i64) "300" CHANGES IDLE;
     TLS_SESSION_CACHING "tls-session-caching" "" YesNo "yes" CHANGES IDLE;
-    TRACKING_TABLE_MAX_KEYS "tracking-table-max-keys" "" Int(0, i64::MAX) "1000000" CHANGES IDLE;
+    TRACKING_TABLE_MAX_KEYS "tracking-table-max-keys" "" Int(0, i64::MAX) "1000000" CHANGES USED;
     UNIXSOCKET "unixsocket" "" Text "" FIXED USED;
     UNIXSOCKETPERM "unixsocketperm" "" Text "0" FIXED USED;
     USE_EXIT_ON_PANIC "use-exit-on-panic" "" YesNo "no" CHANGES IDLE;
@@ -309,8 +309,9 @@ pub const HIDDEN: [&str; 8] = [
     key::WATCHDOG_PERIOD.name,
 ];
 
-/// Finds a directive by its current or older name, in upper or lower case.
+/// Finds a directive by any of its names, in upper or lower case.
 pub fn find(name: &[u8]) -> Option<&'static Directive> {
     let is = |known: &str| known.as_bytes().eq_ignore_ascii_case(name);
-    DIRECTIVES.iter().find(|d| is(d.name) || !d.alias.is_empty() && is(d.alias))
+    let found = DIRECTIVES.iter().find(|d| is(d.name) || !d.alias.is_empty() && is(d.alias));
+    found.or_else(|| Some(super::later::find(name)?.1))
 }

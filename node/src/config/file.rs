@@ -12,6 +12,8 @@ use crate::resp::{quote, split_quoted};
 
 /// How deeply files may include each other.
 const MAX_INCLUDES: usize = 16;
+/// Reading ends after this number of wrong lines, because the file is probably no configuration.
+const MAX_MISTAKES: usize = 200;
 
 /// What the command line asks for.
 #[derive(Debug)]
@@ -24,7 +26,7 @@ pub enum Invocation {
     Serve(Box<Config>, Vec<String>),
 }
 
-/// Why the server does not start. The text names the file and the line.
+/// Why the server does not start. The text names each wrong line and its file.
 #[derive(Debug)]
 pub struct StartError(pub String);
 
@@ -48,35 +50,22 @@ pub fn parse_invocation(
         Some("-h" | "--help") => return Ok(Invocation::Help),
         _ => {}
     }
-    let mut loader = Loader { config: Config::default(), warnings: Vec::new(), saves: Vec::new(), rename };
-    let mut rest = args;
-    if let [file, tail @ ..] = rest
-        && !file.starts_with('-')
-    {
-        let path = std::path::absolute(file).unwrap_or_else(|_| PathBuf::from(file));
-        loader.file(&path, 0)?;
-        loader.config.file = Some(path);
-        rest = tail;
+    let (warnings, mistakes, saves) = Default::default();
+    let mut loader = Loader { config: Config::default(), warnings, mistakes, saves, rename };
+    if let Err(StartError(last)) = loader.arguments(args, stdin) {
+        loader.mistakes.push(last);
     }
-    if let [dash, tail @ ..] = rest
-        && dash == "-"
-    {
-        let mut text = Vec::new();
-        if let Err(e) = stdin.read_to_end(&mut text) {
-            return Err(StartError(format!("Can't read the configuration from standard input: {e}")));
-        }
-        loader.text(&text, "standard input", 0)?;
-        rest = tail;
-    }
-    loader.options(rest)?;
     // Only the last value counts: an option may switch off what the file asks for.
     let missing = loader.config.missing_protections();
     if !missing.is_empty() {
-        return Err(StartError(format!(
-            "*** FATAL CONFIG ERROR (Slotproof, Redis 7.0.15) ***\n{}\n\
-             The server would run without this protection, so it does not start.",
+        loader.mistakes.push(format!(
+            "{}\nThe server would run without what is asked for here, so it does not start.",
             missing.join("\n")
-        )));
+        ));
+    }
+    if !loader.mistakes.is_empty() {
+        let all = loader.mistakes.join("\n\n");
+        return Err(StartError(format!("*** FATAL CONFIG FILE ERROR (Slotproof, Redis 7.0.15) ***\n{all}")));
     }
     Ok(Invocation::Serve(Box::new(loader.config), loader.warnings))
 }
@@ -87,12 +76,45 @@ pub type Rename<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), &'static str> + 'a;
 struct Loader<'a> {
     config: Config,
     warnings: Vec<String>,
+    /// The lines that are refused. Reading goes on after them, so that one start names them all.
+    mistakes: Vec<String>,
     /// The values of all `save` lines so far. They add up, but replace the default.
     saves: Vec<Vec<u8>>,
     rename: &'a mut Rename<'a>,
 }
 
 impl Loader<'_> {
+    /// Reads all sources. An error is a mistake after which reading cannot go on.
+    fn arguments(&mut self, mut rest: &[String], stdin: &mut dyn Read) -> Result<(), StartError> {
+        if let [file, tail @ ..] = rest
+            && !file.starts_with('-')
+        {
+            let path = std::path::absolute(file).unwrap_or_else(|_| PathBuf::from(file));
+            self.file(&path, 0)?;
+            self.config.file = Some(path);
+            rest = tail;
+        }
+        if let [dash, tail @ ..] = rest
+            && dash == "-"
+        {
+            let mut text = Vec::new();
+            if let Err(e) = stdin.read_to_end(&mut text) {
+                return Err(StartError(format!("Can't read the configuration from standard input: {e}")));
+            }
+            self.text(&text, "standard input", 0)?;
+            rest = tail;
+        }
+        self.options(rest)
+    }
+
+    fn note(&mut self, StartError(mistake): StartError) -> Result<(), StartError> {
+        self.mistakes.push(mistake);
+        match self.mistakes.len() < MAX_MISTAKES {
+            true => Ok(()),
+            false => Err(StartError("The rest is not read.".into())),
+        }
+    }
+
     fn file(&mut self, path: &Path, depth: usize) -> Result<(), StartError> {
         let text = read(path).map_err(StartError)?;
         self.text(&text, &path.display().to_string(), depth)
@@ -113,12 +135,14 @@ impl Loader<'_> {
             let wrong = |why: &str| {
                 let line = String::from_utf8_lossy(line);
                 StartError(format!(
-                    "*** FATAL CONFIG FILE ERROR (Slotproof, Redis 7.0.15) ***\n\
-                     Reading the configuration file {source}, at line {}\n>>> '{line}'\n{why}",
+                    "Reading the configuration file {source}, at line {}\n>>> '{line}'\n{why}",
                     i + 1
                 ))
             };
-            let words = split_quoted(line).ok_or_else(|| wrong("Unbalanced quotes in configuration line"))?;
+            let Some(words) = split_quoted(line) else {
+                self.note(wrong("Unbalanced quotes in configuration line"))?;
+                continue;
+            };
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
             if let [name, path] = words[..]
                 && name.eq_ignore_ascii_case(b"include")
@@ -127,12 +151,14 @@ impl Loader<'_> {
                     return Err(wrong("Files include each other too deeply"));
                 }
                 for path in included(&String::from_utf8_lossy(path)).map_err(|e| wrong(&e))? {
-                    let text = read(&path).map_err(|e| wrong(&e))?;
-                    self.text(&text, &path.display().to_string(), depth + 1)?;
+                    match read(&path) {
+                        Ok(text) => self.text(&text, &path.display().to_string(), depth + 1)?,
+                        Err(e) => self.note(wrong(&e))?,
+                    }
                 }
                 continue;
             }
-            self.directive(&words).map_err(|e| wrong(&e))?;
+            self.directive(&words).or_else(|e| self.note(wrong(&e)))?;
         }
         Ok(())
     }
@@ -140,17 +166,14 @@ impl Loader<'_> {
     fn options(&mut self, args: &[String]) -> Result<(), StartError> {
         for line in option_lines(args)? {
             let words: Vec<&[u8]> = line.iter().map(Vec::as_slice).collect();
-            self.directive(&words).map_err(|e| {
+            self.directive(&words).or_else(|e| {
                 let mut shown = words[0].to_vec();
                 for word in &line[1..] {
                     shown.push(b' ');
                     quote(&mut shown, word);
                 }
                 let shown = String::from_utf8_lossy(&shown).into_owned();
-                StartError(format!(
-                    "*** FATAL CONFIG ERROR (Slotproof, Redis 7.0.15) ***\n\
-                     Reading the options of the command line\n>>> '{shown}'\n{e}"
-                ))
+                self.note(StartError(format!("Reading the options of the command line\n>>> '{shown}'\n{e}")))
             })?;
         }
         Ok(())
@@ -182,7 +205,11 @@ impl Loader<'_> {
             }
             self.saves.extend(values.iter().map(|v| v.to_vec()));
             let all: Vec<&[u8]> = self.saves.iter().map(Vec::as_slice).collect();
-            self.config.set(directive, &all).map_err(|e| e.to_string())?;
+            if let Err(e) = self.config.set(directive, &all) {
+                // The later lines are judged without this one.
+                self.saves.clear();
+                return Err(e.to_string());
+            }
         } else {
             self.config.set(directive, values).map_err(|e| e.to_string())?;
             there(directive.name, self.config.value(directive))?;

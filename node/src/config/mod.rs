@@ -2,6 +2,7 @@
 
 mod directives;
 mod file;
+mod later;
 mod protection;
 mod rewrite;
 mod user;
@@ -15,6 +16,7 @@ use crate::resp::{parse_f64, parse_i64};
 
 pub use directives::{DIRECTIVES, Directive, HIDDEN, Key, Kind, find, key};
 pub use file::{Invocation, Rename, StartError, parse_invocation};
+pub use later::{LATER_DIRECTIVES, LATER_NAMES};
 pub use rewrite::rewrite;
 pub use user::DefaultUser;
 
@@ -74,13 +76,20 @@ impl Config {
         self.values.insert(key.name, value.to_vec());
     }
 
+    /// Sets `dir` to the absolute path of the working directory, if the system knows it.
+    pub(crate) fn put_working_directory(&mut self) {
+        if let Ok(dir) = std::env::current_dir() {
+            self.put(key::DIR, dir.as_os_str().as_encoded_bytes());
+        }
+    }
+
     /// Checks a value and sets a directive to it. To make several changes together or not at all,
     /// apply them to a copy.
     pub fn set(&mut self, directive: &'static Directive, words: &[&[u8]]) -> Result<(), BadValue> {
         let value = match (directive.kind, words) {
             (Kind::List, words) => list(directive.name, self.value(directive), words)?,
             (Kind::Words(known), words) => {
-                let both = several(known, words)?;
+                let both = several(known, later::words(directive.name), words)?;
                 let has = |word: &[u8]| both.split(|&b| b == b' ').any(|w| w == word);
                 if has(b"save") && has(b"nosave") {
                     return Err(BadValue(
@@ -106,9 +115,11 @@ impl Config {
                 !HIDDEN.contains(name) || patterns.iter().any(|p| p.eq_ignore_ascii_case(name.as_bytes()))
             })
             .filter(|(name, _)| patterns.iter().any(|p| glob_match(&p.to_ascii_lowercase(), name.as_bytes())))
+            .chain(patterns.iter().filter_map(|name| later::find(name)))
             .map(|(name, d)| (name, self.shown(d)))
             .collect();
         found.sort_unstable_by_key(|(name, _)| *name);
+        found.dedup_by_key(|(name, _)| *name);
         found
     }
 
@@ -139,16 +150,16 @@ impl Config {
     }
 }
 
-/// Returns the given words in the order of the known words.
-fn several(known: &[&str], words: &[&[u8]]) -> Result<Vec<u8>, BadValue> {
+/// Returns the given words in the order of the known words. An error does not name the `later` ones.
+fn several(known: &[&str], later: &[&str], words: &[&[u8]]) -> Result<Vec<u8>, BadValue> {
     let given: Vec<&[u8]> =
         words.iter().flat_map(|w| w.split(u8::is_ascii_whitespace)).filter(|w| !w.is_empty()).collect();
     let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
-    if given.is_empty() || !given.iter().all(|word| known.iter().any(|name| is(word, name))) {
+    if given.is_empty() || !given.iter().all(|word| known.iter().chain(later).any(|name| is(word, name))) {
         let all = known.join(", ");
         return Err(BadValue(format!("argument(s) must be one of the following: {all}").into()));
     }
-    let found = known.iter().filter(|name| given.iter().any(|word| is(word, name)));
+    let found = known.iter().chain(later).filter(|name| given.iter().any(|word| is(word, name)));
     Ok(found.copied().collect::<Vec<_>>().join(" ").into_bytes())
 }
 
@@ -181,6 +192,7 @@ fn single(name: &str, kind: Kind, word: &[u8]) -> Result<Vec<u8>, BadValue> {
         },
         Kind::Word(words) => words
             .iter()
+            .chain(later::words(name))
             .find(|w| w.as_bytes().eq_ignore_ascii_case(word))
             .map(|w| w.as_bytes().to_vec())
             .ok_or_else(|| {
@@ -352,7 +364,7 @@ mod tests {
 
     #[test]
     fn every_default_is_a_value_of_its_directive() {
-        for d in DIRECTIVES {
+        for d in DIRECTIVES.iter().chain(LATER_DIRECTIVES) {
             let words: Vec<&[u8]> = match d.kind {
                 Kind::List | Kind::Words(_) => d.default.as_bytes().split(|&b| b == b' ').collect(),
                 _ => vec![d.default.as_bytes()],

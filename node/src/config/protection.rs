@@ -3,7 +3,7 @@
 //! Other directives without an effect only cause a warning. These are refused, because the server
 //! would be open while its operator believes it to be closed.
 
-use super::{Config, DIRECTIVES, Directive, key};
+use super::{Config, DIRECTIVES, Directive, LATER_DIRECTIVES, key, later};
 
 impl Config {
     /// Returns why the value of a directive is refused, if it asks for a protection that does not
@@ -13,6 +13,7 @@ impl Config {
         let is_off = matches!(value, b"no" | b"0");
         match directive.name {
             _ if directive.used || value == directive.default.as_bytes() => None,
+            name if later::refusal(name).is_some() => later::refusal(name),
             name if name.starts_with("tls-") && !is_off => Some("there is no TLS in this version"),
             name if key::SOCKET_MARK_ID.is(name) => Some("this version marks no sockets for a firewall"),
             _ => None,
@@ -22,6 +23,6 @@ impl Config {
     /// Returns a line for each directive that is refused. It has no values, which may be passwords.
     pub(super) fn missing_protections(&self) -> Vec<String> {
         let line = |d: &Directive| Some(format!("'{}': {}", d.name, self.missing_protection(d)?));
-        DIRECTIVES.iter().filter_map(line).collect()
+        DIRECTIVES.iter().chain(LATER_DIRECTIVES).filter_map(line).collect()
     }
 }

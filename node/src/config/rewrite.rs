@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 
 use super::user::user_of_line;
-use super::{Config, DIRECTIVES, Directive, Kind, find, key};
+use super::{Config, DIRECTIVES, Directive, Kind, LATER_DIRECTIVES, find, key};
 use crate::disk::replace_file;
 use crate::resp::split_quoted;
 
@@ -47,7 +47,8 @@ fn rewritten(config: &Config, old: &[u8]) -> Vec<u8> {
             out.extend(lines_of(config, directive));
         }
     }
-    let new = DIRECTIVES.iter().filter(|d| !done.contains(d.name) && differs(config, d));
+    let all = DIRECTIVES.iter().chain(LATER_DIRECTIVES);
+    let new = all.filter(|d| !done.contains(d.name) && differs(config, d));
     let mut new: Vec<Vec<u8>> = new.flat_map(|d| lines_of(config, d)).collect();
     new.extend(users.iter().map(|words| joined(words)));
     if !new.is_empty() && !marked {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use ahash::RandomState;
 use slotproof_model::{Slot, key_slot};
 
-use super::{EventKind, Hash, Keyspace, Overdue, Typed, ValueRef};
+use super::{Cause, EventKind, Hash, Keyspace, Overdue, Typed, ValueRef};
 use crate::resp::OwnedArgs;
 
 /// A recorded HDEL names at most this number of fields.
@@ -174,6 +174,7 @@ impl Keyspace {
         let is_empty = hash.is_empty();
         self.schedule.set(slot, key, hash.next_expiry());
         self.watched.changed(key);
+        self.note_stale(key, Cause::Expiry);
         self.events.note(EventKind::Hash, "hexpired", key);
         if self.dropped.is_some() {
             self.dropped_fields.extend(fields.chunks(FIELDS_AT_ONCE).map(|fields| {

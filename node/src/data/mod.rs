@@ -26,6 +26,7 @@ mod moving;
 mod random;
 mod set_aside;
 mod snapshot;
+mod stale;
 mod types;
 mod usage;
 mod watch;
@@ -45,6 +46,7 @@ pub use random::{next_random, random, random_below};
 pub(crate) use set_aside::SetAside;
 pub use snapshot::large::{Outline, ValuePart};
 pub use snapshot::{Progress, SnapshotSink};
+pub(crate) use stale::Cause;
 pub use types::hash::Hash;
 pub use types::list::{End, List};
 pub use types::set::Set;
@@ -377,6 +379,7 @@ impl Keyspace {
     pub fn changed(&mut self, key: &[u8]) {
         self.changes += 1;
         self.watched.changed(key);
+        self.note_stale(key, Cause::Command);
     }
 
     /// Counts a change that clients which watch the key do not notice.
@@ -507,6 +510,7 @@ impl Keyspace {
     fn take(&mut self, key: &[u8], now: i64) -> Option<Record> {
         let (slot, hash, at) = self.find_or_expire(key, now)?;
         self.changes += 1;
+        self.note_stale(key, Cause::Command);
         Some(self.remove_at(slot, hash, at))
     }
 
@@ -565,6 +569,7 @@ impl Keyspace {
     /// Removes all keys of a slot, and returns them.
     fn take_slot(&mut self, slot: Slot) -> SlotMap {
         self.note_lost_streams(Some(slot));
+        self.note_stale_slot(slot);
         self.preserve(slot);
         let Some(map) = self.slots.get_mut(slot.index()) else { return SlotMap::default() };
         let mut taken = std::mem::take(map);
@@ -587,6 +592,7 @@ impl Keyspace {
     /// needs stay in memory.
     pub fn clear(&mut self, lazy: bool) {
         self.note_lost_streams(None);
+        self.note_all_stale();
         let len = self.len() as u64;
         let (moving, mut slots) = std::mem::take(&mut self.moving).emptied();
         slots.append(&mut self.take_slots());
@@ -724,6 +730,7 @@ impl Keyspace {
     fn expire(&mut self, slot: Slot, hash: u64, at: u32) {
         let record = self.remove_at(slot, hash, at);
         self.expired += 1;
+        self.note_stale(record.key(), Cause::Expiry);
         self.events.note(EventKind::Expired, "expired", record.key());
         if let Some(keys) = &mut self.dropped {
             keys.push(record.key().into());

@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 
 use super::Keyspace;
+use super::stale::Stale;
 
 /// The versions of the keys that clients watch.
 #[derive(Debug, Default)]
@@ -14,6 +15,8 @@ pub(super) struct Watched {
     keys: HashMap<Box<[u8]>, Version, ahash::RandomState>,
     /// The last version that was assigned. No version is assigned twice.
     last: u64,
+    /// Present while clients cache keys.
+    pub(super) stale: Option<Box<Stale>>,
 }
 
 #[derive(Debug)]
@@ -76,6 +79,8 @@ impl Keyspace {
         std::mem::swap(&mut self.dropped_fields, &mut other.dropped_fields);
         std::mem::swap(&mut self.expires_actively, &mut other.expires_actively);
         self.swap_awaited(other);
+        self.note_all_stale();
+        other.note_all_stale();
         let all = self.watched.keys.keys().chain(other.watched.keys.keys());
         let there = |key: &[u8]| self.exists(key, now) || other.exists(key, now);
         let touched: Vec<Box<[u8]>> = all.filter(|key| there(key)).cloned().collect();

@@ -20,7 +20,7 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
     if server.control.clients[client].inflow.is_some() {
         return server.import(client, reply, args);
     }
-    let mark = reply.mark();
+    let mut mark = reply.mark();
     let mut keeps_asking = false;
     match accept(server, client, reply, args) {
         Some(command) if server.control.pause.is_some() && postpone(server, client, command) => {
@@ -40,6 +40,11 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
                 }
             }
             let session = &mut server.control.clients[client];
+            if session.tracker.is_some() {
+                // The keys that were evicted for this command are invalidated before its reply.
+                session.outbox.follow(reply);
+                mark = reply.mark();
+            }
             let queues = session.multi.is_some() && !command.has(Flag::RunsInMulti);
             if queues {
                 enqueue(session, reply, command, args);
@@ -65,6 +70,10 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
     // ASKING holds for the next command, and for all of a transaction.
     session.asking &= keeps_asking || session.multi.is_some();
     session.has_told_slots = false;
+    if let Some(tracker) = &mut session.tracker {
+        // CLIENT CACHING holds like ASKING.
+        tracker.is_excepted &= session.multi.is_some() || session.last_command.starts_with("client|");
+    }
     if session.blocked.is_none() {
         finish_reply(session, reply, mark);
     }
@@ -166,6 +175,7 @@ pub(crate) fn run(
     if ignores_use {
         server.data.dbs.iter_mut().for_each(|db| db.ignores_use = false);
     }
+    server.invalidate(Some(client));
     server.publish_events();
     if let Some(before) = before {
         server.propagate_command(command, args, before);
@@ -203,6 +213,9 @@ pub(super) fn note_end(
     args: Args<'_>,
     took: Duration,
 ) {
+    if server.control.tracking.is_on() {
+        server.remember_reads(client, command, args);
+    }
     let failure = reply.take_failure();
     let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
     let control = &mut *server.control;

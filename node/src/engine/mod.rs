@@ -27,6 +27,7 @@ mod session;
 mod shutdown;
 mod slowlog;
 mod sweep;
+mod tracking;
 mod transaction;
 
 use std::cell::RefCell;
@@ -43,6 +44,7 @@ use tokio::task::AbortHandle;
 use crate::config::{Config, Key, key};
 use crate::data::{Candidates, EncodingLimits, Garbage, Keyspace, Lazy, Notices};
 use crate::io_threads::IoThreads;
+use crate::memory::Freed;
 use crate::net::Listener;
 use crate::observe::{Latency, Level, Log, Rates, SlowLog, Stats, random_hex, unix_micros};
 use crate::resp::Args;
@@ -63,17 +65,19 @@ pub use outbox::Outbox;
 pub use propagate::{PropagatedWrites, Propagation};
 pub use pubsub::{PubSub, Topic};
 pub use scripts::{Function, Libraries, Library, RestorePolicy, RunningFunction, Script, Scripts};
-pub(crate) use session::Inflow;
 pub use session::{Close, DumpContents, Handshake, ReplyMode, Session, Subscriptions, Watch};
+pub(crate) use session::{Inflow, is_localhost};
 pub use shutdown::ShutdownRules;
-pub(crate) use shutdown::finish_shutdown;
+pub(crate) use shutdown::{ClusterShutdown, finish_shutdown};
 pub(crate) use sweep::sweep;
+pub(crate) use tracking::{Tracker, TrackingMode};
 pub use transaction::Transaction;
 
 use access::Access;
 use evict::Policy;
 use limits::OutputLimit;
 use moves::Moves;
+use tracking::Tracking;
 
 /// The version of Redis whose behaviour this server has. Clients choose features by it.
 pub(crate) const REDIS_VERSION: &str = "7.0.15";
@@ -113,6 +117,8 @@ pub struct Control {
     pub stats: Stats,
     /// Subscriptions.
     pub pubsub: PubSub,
+    /// The keys that clients have cached.
+    pub(crate) tracking: Tracking,
     /// Commands that took long.
     pub slowlog: SlowLog,
     /// How fast counters grow.
@@ -167,6 +173,8 @@ pub struct Control {
     pub saves: Saves,
     /// How the server is to end. Absent if it is not to end.
     pub shutdown: Option<ShutdownRules>,
+    /// What a cluster node does before that end.
+    pub(crate) cluster_shutdown: ClusterShutdown,
     /// Until when the end waits for the replicas at most, as Unix time in milliseconds.
     pub(crate) shutdown_waits_until: Option<i64>,
     /// Whether the server is about to end. No request runs then.
@@ -182,6 +190,8 @@ pub struct Control {
     pub(crate) limits: CachedLimits,
     /// The memory that all clients take, in bytes.
     pub(crate) clients_memory: usize,
+    /// The memory of clients that have left.
+    pub(crate) freed: Freed,
     /// Scripts and functions.
     pub scripts: Scripts,
     /// Keys that may be evicted next.
@@ -233,6 +243,12 @@ pub trait ClusterHook {
 
     /// Returns the nodes that follow this one, as far as it knows.
     fn listed_replicas(&self) -> Vec<ListedReplica> {
+        Vec::new()
+    }
+
+    /// Returns the replicas of this node that are not flagged FAIL, with the addresses at which they serve
+    /// clients.
+    fn live_replicas(&self) -> Vec<(NodeId, (String, u16))> {
         Vec::new()
     }
 
@@ -407,6 +423,7 @@ impl Engine {
             io_threads: IoThreads::default(),
             sockets: SocketCache::default(),
             pubsub: PubSub::default(),
+            tracking: Tracking::default(),
             slowlog: SlowLog::default(),
             latency: Latency::default(),
             rates: Rates::default(),
@@ -418,6 +435,7 @@ impl Engine {
             max_strangers: usize::MAX,
             saves: Saves::default(),
             shutdown: None,
+            cluster_shutdown: ClusterShutdown::default(),
             shutdown_waits_until: None,
             stopping: false,
             is_cron_paused: false,
@@ -426,6 +444,7 @@ impl Engine {
             stop: Rc::new(Notify::new()),
             limits: CachedLimits::default(),
             clients_memory: 0,
+            freed: Freed::default(),
             scripts: Scripts::default(),
             candidates: Candidates::default(),
             overdue: Rc::new(Notify::new()),
@@ -494,6 +513,7 @@ impl Server<'_> {
     pub fn publish_routes(&mut self, routes: RouteTable) {
         self.control.routes = Some(Rc::new(routes));
         self.control.drop_foreign_shards();
+        self.invalidate_foreign_slots();
         self.redirect_waiting();
     }
 
@@ -614,6 +634,7 @@ impl Server<'_> {
     pub fn forget(&mut self, client: Place) {
         self.control.end_subscriptions(client);
         self.unwatch(client);
+        self.stop_tracking(client);
         self.forget_wait(client);
         let session = &mut self.control.clients[client];
         if session.monitor {
@@ -633,6 +654,7 @@ impl Server<'_> {
             return;
         }
         self.check_saves();
+        self.finish_invalidations();
         let now = self.data.now_ms;
         let stats = &self.control.stats;
         let counters = [
@@ -661,6 +683,7 @@ impl Server<'_> {
             }
         }
         self.control.sockets.drop_idle();
+        self.control.freed.return_to_system();
         self.aof_cron();
         self.replication_cron();
     }

@@ -305,6 +305,7 @@ impl Server<'_> {
     /// Passes the requests to the replicas and to the append-only file. A reply is sent only after
     /// this.
     pub fn hand_over(&mut self) {
+        self.finish_invalidations();
         self.propagate_dropped();
         self.ask_replicas();
         if !self.control.propagation.writes.is_empty() {

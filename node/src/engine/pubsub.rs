@@ -259,8 +259,9 @@ impl Server<'_> {
     }
 
     /// Publishes what has happened to keys, to this node's subscribers (notify.c
-    /// `notifyKeyspaceEvent`).
+    /// `notifyKeyspaceEvent`) and to the clients that have cached them.
     pub(crate) fn publish_events(&mut self) {
+        self.invalidate(None);
         let notices = self.control.limits.notices;
         if !notices.by_key && !notices.by_event {
             return;

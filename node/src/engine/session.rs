@@ -2,12 +2,13 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 
 use slotproof_model::SlotSet;
 use slotproof_model::migration::JobName;
 
-use super::{Blocked, Outbox, Transaction};
+use super::{Blocked, Outbox, Tracker, TrackingMode, Transaction};
 use crate::acl::User;
 use crate::io_threads::Stream;
 use crate::replication::Replica;
@@ -16,6 +17,12 @@ use crate::resp::Protocol;
 /// The memory that a client may take for names, in bytes: those of its subscriptions, and of the
 /// keys that it watches or waits for.
 const MAX_NAMES: usize = 1 << 30;
+
+/// Whether a client at this address counts as local. Other loopback addresses do not, as in Redis 7.0,
+/// because proxies pass on the connections of other hosts from them.
+pub(crate) fn is_localhost(ip: IpAddr) -> bool {
+    ip.to_canonical() == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST
+}
 
 /// Whether a connection stays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -154,6 +161,8 @@ pub struct Session {
     pub watching: BTreeMap<(usize, Box<[u8]>), Watch>,
     /// What it has subscribed to.
     pub subscriptions: Subscriptions,
+    /// Present if it has turned CLIENT TRACKING on.
+    pub(crate) tracker: Option<Box<Tracker>>,
     /// The approximate memory of its names in bytes, which `MAX_NAMES` limits.
     pub names: usize,
     /// Whether it is in MONITOR mode.
@@ -227,6 +236,7 @@ impl Session {
             in_script: false,
             watching: BTreeMap::new(),
             subscriptions: Subscriptions::default(),
+            tracker: None,
             names: 0,
             monitor: false,
             handshake: Handshake::default(),
@@ -296,6 +306,11 @@ impl Session {
         self.outbox.wake.notify_one();
     }
 
+    /// Returns what CLIENT GETREDIR answers.
+    pub(crate) fn redirect_id(&self) -> i64 {
+        self.tracker.as_ref().map_or(-1, |tracker| tracker.redirect_id())
+    }
+
     /// Whether it may only change its subscriptions.
     pub fn in_subscriber_mode(&self) -> bool {
         self.outbox.protocol() == Protocol::Resp2 && !self.subscriptions.is_empty()
@@ -319,7 +334,7 @@ impl Session {
 
     /// Whether the client runs on the host of the server.
     pub fn is_local(&self) -> bool {
-        self.is_unix || self.peer.starts_with("127.") || self.peer.starts_with("[::1]")
+        self.is_unix || self.peer.parse().is_ok_and(|peer: SocketAddr| is_localhost(peer.ip()))
     }
 
     /// Its line in CLIENT LIST (networking.c `catClientInfoString`), without the line end.
@@ -332,6 +347,9 @@ impl Session {
             ('P', !self.subscriptions.is_empty()),
             ('x', self.multi.is_some()),
             ('b', self.blocked.is_some()),
+            ('t', self.tracker.is_some()),
+            ('R', self.tracker.as_ref().is_some_and(|it| it.is_redirect_broken)),
+            ('B', self.tracker.as_ref().is_some_and(|it| it.mode == TrackingMode::Broadcast)),
             ('c', self.close == Close::AfterReply),
             ('U', self.is_unix),
             ('r', self.readonly),
@@ -361,7 +379,7 @@ impl Session {
         format!(
             "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={flags} db={} sub={} psub={} ssub={} multi={} \
              qbuf={} qbuf-free={} argv-mem=0 multi-mem={} rbs={} rbp={} obl={first} oll={listed} omem={rest} tot-mem={} events=r{} \
-             cmd={} user={} redir=-1 resp={}{library_fields}",
+             cmd={} user={} redir={} resp={}{library_fields}",
             self.id,
             self.peer,
             self.local,
@@ -383,6 +401,7 @@ impl Session {
             if output > 0 { "w" } else { "" },
             if self.last_command.is_empty() { "NULL" } else { self.last_command },
             String::from_utf8_lossy(self.user_name()),
+            self.redirect_id(),
             match self.outbox.protocol() {
                 Protocol::Resp2 => 2,
                 Protocol::Resp3 => 3,

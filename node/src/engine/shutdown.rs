@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::{Blocked, Control, Server, Shared, Waiting};
 use crate::config::Key;
 use crate::persistence::saving::run_save;
-use crate::replication::let_replicas_catch_up;
+use crate::replication::{fail_over_before_shutdown, let_replicas_catch_up};
 
 /// How the server is to end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,10 +41,34 @@ impl ShutdownRules {
     }
 }
 
+/// The options of a shutdown that concern the cluster. Valkey has them, and Redis does not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ClusterShutdown {
+    /// A master lets a replica take over first.
+    pub(crate) failover: bool,
+    /// A node that still owns slots does not end, unless it is forced to.
+    pub(crate) safe: bool,
+}
+
+impl ClusterShutdown {
+    /// Reads an option. Returns false if there is no such option.
+    pub(crate) fn add(&mut self, word: &[u8]) -> bool {
+        let (failover, safe) = (word.eq_ignore_ascii_case(b"failover"), word.eq_ignore_ascii_case(b"safe"));
+        self.failover |= failover;
+        self.safe |= safe;
+        failover || safe
+    }
+}
+
 impl Control {
     /// Asks for the end of the server.
     pub fn shut_down(&mut self, rules: ShutdownRules) {
-        self.shutdown = Some(rules);
+        self.shut_down_node(rules, ClusterShutdown::default());
+    }
+
+    /// Asks for the end of the server, with options for the cluster.
+    pub(crate) fn shut_down_node(&mut self, rules: ShutdownRules, cluster: ClusterShutdown) {
+        (self.shutdown, self.cluster_shutdown) = (Some(rules), cluster);
         self.stop.notify_one();
     }
 
@@ -66,11 +90,12 @@ impl Control {
             Some(_) => "Received shutdown signal during loading, scheduling shutdown.".to_owned(),
             None => format!("Received {signal} scheduling shutdown..."),
         });
-        let mut read = ShutdownRules::default();
+        let (mut read, mut cluster) = (ShutdownRules::default(), ClusterShutdown::default());
         self.config.bytes(rules).split(|&b| b == b' ').for_each(|word| {
             read.add(word);
+            cluster.add(word);
         });
-        self.shut_down(read);
+        self.shut_down_node(read, cluster);
     }
 }
 
@@ -116,6 +141,9 @@ pub(crate) async fn finish_shutdown(shared: &Shared) -> bool {
     }
     shared.borrow().control.log.warning("User requested shutdown...");
     shared.borrow_mut().server().free_all_left_keys();
+    if shared.borrow().control.cluster_shutdown.failover {
+        fail_over_before_shutdown(shared).await;
+    }
     let_replicas_catch_up(shared).await;
     while shared.borrow().control.awaits_rewrite() {
         tokio::time::sleep(LOOK).await;
@@ -125,6 +153,11 @@ pub(crate) async fn finish_shutdown(shared: &Shared) -> bool {
         let mut server = engine.server();
         let Some(rules) = server.control.shutdown else { return false };
         let log = Rc::clone(&server.control.log);
+        if server.control.cluster_shutdown.safe && !rules.force && server.control.owns_slots() {
+            log.warning("This node owns slots, and the option SAFE is given. Can't exit.");
+            server.go_on_after_shutdown();
+            return false;
+        }
         // No request runs from now on, because its changes might not be saved any more.
         server.control.stopping = true;
         let wants_save = !rules.nosave && (rules.save || server.control.has_save_points());

@@ -4,6 +4,8 @@
 use std::cell::{Cell, RefCell};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 use super::unix_micros;
 
@@ -35,10 +37,38 @@ impl Level {
 /// Writes lines to a file or to standard output.
 #[derive(Debug)]
 pub struct Log {
-    level: Cell<Level>,
-    file: Option<RefCell<File>>,
+    /// The lowest level that is written. `None` if no line is.
+    level: Cell<Option<Level>>,
+    file: Option<RefCell<LogFile>>,
     /// `M` for a master, `S` for a replica.
     pub role: Cell<char>,
+}
+
+/// The file of the log. It stays open, so that a line needs no free descriptor.
+#[derive(Debug)]
+struct LogFile {
+    /// Absolute, because CONFIG SET may change the working directory.
+    path: PathBuf,
+    file: File,
+}
+
+impl LogFile {
+    fn open(path: &Path) -> io::Result<Self> {
+        let file = OpenOptions::new().create(true).append(true).open(path)?;
+        Ok(Self { path: std::path::absolute(path)?, file })
+    }
+
+    /// Appends a line to the file that has the path now. If the log was rotated and no new file can be
+    /// opened, the line goes to the old one.
+    fn append(&mut self, line: &[u8]) -> io::Result<()> {
+        let identity = |about: io::Result<std::fs::Metadata>| about.ok().map(|it| (it.dev(), it.ino()));
+        if identity(std::fs::metadata(&self.path)) != identity(self.file.metadata())
+            && let Ok(new) = Self::open(&self.path)
+        {
+            *self = new;
+        }
+        self.file.write_all(line)
+    }
 }
 
 impl Log {
@@ -47,14 +77,19 @@ impl Log {
     pub fn open(path: &str, level: Level) -> io::Result<Self> {
         let file = match path {
             "" => None,
-            path => Some(RefCell::new(OpenOptions::new().create(true).append(true).open(path)?)),
+            path => Some(RefCell::new(LogFile::open(Path::new(path))?)),
         };
-        Ok(Self { level: Cell::new(level), file, role: Cell::new('M') })
+        Ok(Self { level: Cell::new(Some(level)), file, role: Cell::new('M') })
     }
 
     /// Leaves out lines below `level` from now on.
     pub fn set_level(&self, level: Level) {
-        self.level.set(level);
+        self.level.set(Some(level));
+    }
+
+    /// Sets the level by a value of `loglevel`, which may be `nothing`.
+    pub(crate) fn set_named_level(&self, name: &str) {
+        self.level.set((name != "nothing").then(|| Level::named(name)));
     }
 
     /// Writes a line that an operator wants to know.
@@ -69,7 +104,7 @@ impl Log {
 
     /// Writes a line of any level. If the disk is full, the line is lost and the server continues.
     pub fn line(&self, level: Level, text: &str) {
-        if level < self.level.get() {
+        if self.level.get().is_none_or(|lowest| level < lowest) {
             return;
         }
         let mark = match level {
@@ -81,7 +116,7 @@ impl Log {
         let (pid, role) = (std::process::id(), self.role.get());
         let line = format!("{pid}:{role} {} {mark} {text}\n", timestamp(unix_micros() / 1000));
         let _ = match &self.file {
-            Some(file) => file.borrow_mut().write_all(line.as_bytes()),
+            Some(file) => file.borrow_mut().append(line.as_bytes()),
             None => {
                 let mut out = io::stdout().lock();
                 out.write_all(line.as_bytes()).and_then(|()| out.flush())

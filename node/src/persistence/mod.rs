@@ -8,6 +8,7 @@
 pub mod aof;
 mod appending;
 pub(crate) mod dump;
+mod leftovers;
 mod loading;
 mod locks;
 pub(crate) mod rdb_load;

@@ -71,6 +71,7 @@ async fn reload(shared: &Shared, rules: ReloadRules) -> Result<(), String> {
     if rules.flushes {
         let mut engine = shared.borrow_mut();
         engine.data.dbs.iter_mut().for_each(|db| db.clear(false));
+        engine.server().finish_invalidations();
         engine.server().flush_libraries();
     }
     load_rdb(shared, &mut file, load).await.map_err(|why| failed(shared, &why))?;

@@ -58,7 +58,7 @@ pub struct Saves {
     /// Threads that write the temporary file work one after the other.
     turn: Arc<Mutex<()>>,
     /// The files that no other server may write.
-    locks: NameLocks,
+    pub(super) locks: NameLocks,
 }
 
 impl Default for Saves {

@@ -212,7 +212,7 @@ pub(super) async fn receive_dump(
         (engine.data.dbs.iter().all(Keyspace::is_empty), way, is_same, is_delayed)
     };
     let beside = way == b"swapdb";
-    let at_once = beside || way == b"on-empty-db" && is_empty;
+    let at_once = beside || way != b"disabled" && is_empty;
     let to = if at_once { "to parser" } else { "to disk" };
     let size = match &end {
         End::Size(size) => {

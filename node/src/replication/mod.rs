@@ -19,6 +19,7 @@ mod link;
 mod repeater;
 mod replicas;
 mod shutdown;
+mod shutdown_failover;
 mod unapplied;
 
 use std::collections::VecDeque;
@@ -40,6 +41,7 @@ pub use repeater::Repeater;
 pub(crate) use replicas::MASTERDOWN;
 pub use replicas::{Replica, Stage};
 pub(crate) use shutdown::let_replicas_catch_up;
+pub(crate) use shutdown_failover::fail_over_before_shutdown;
 
 use copy_from_replica::{Lender, StaysOut};
 use dumps::SharedDump;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::key;
 use crate::engine::Control;
-use crate::persistence::InUse;
+use crate::persistence::{InUse, leftovers};
 
 fn in_use(path: &Path, directive: &str) -> String {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
@@ -46,6 +46,8 @@ impl Control {
 
     /// Locks the files in `dir` that this server writes without being asked.
     pub(crate) fn lock_files(&mut self) -> Result<(), String> {
+        // A server in another container may have this process id too. Its lock protects the files then.
+        let _ = self.saves.locks.lock(&leftovers::mark(std::process::id()));
         if self.config.yes(key::CLUSTER_ENABLED) {
             let path = self.nodes_conf_path();
             self.saves.locks.lock(&path).map_err(|InUse| in_use(&path, key::CLUSTER_CONFIG_FILE.name))?;
@@ -66,7 +68,7 @@ impl Control {
     pub(crate) fn unlock_former_files(&mut self) {
         if !self.is_saving() {
             let (snapshot, nodes_conf) = (self.snapshot_path(), self.nodes_conf_path());
-            self.saves.locks.keep_only(&[&snapshot, &nodes_conf]);
+            self.saves.locks.keep_only(&[&snapshot, &nodes_conf, &leftovers::mark(std::process::id())]);
         }
     }
 }
