@@ -55,7 +55,11 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    match Cli::parse().command {
+    let arguments = match cli::entry::arguments() {
+        Ok(arguments) => arguments,
+        Err(why) => Cli::command().error(clap::error::ErrorKind::InvalidValue, why).exit(),
+    };
+    match Cli::parse_from(arguments).command {
         Command::Audit(args) => cli::audit::run(&args),
         Command::Bench(args) => cli::bench::run(&args),
         Command::Check(args) => cli::check::run(&args),

@@ -36,5 +36,6 @@ mod restored;
 mod scripted;
 mod streams;
 mod support;
+mod tls;
 mod unfinished;
 mod verdicts;

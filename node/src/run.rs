@@ -17,6 +17,7 @@ use crate::commands;
 use crate::config::{Config, Invocation, StartError, key, parse_invocation};
 use crate::engine::{Commands, Engine, REDIS_VERSION, Shared, finish_shutdown, sweep};
 use crate::io_threads::IoThreads;
+use crate::net::tls::Tls;
 use crate::observe::{Level, Log};
 use crate::persistence::{load_at_start, write_gathered};
 use crate::process::{self, Supervisor, write_pidfile};
@@ -134,11 +135,12 @@ async fn run_server(
         log.warning(&format!("WARNING: {warning}"));
     }
     config.put_working_directory();
+    let tls = Tls::load(&config).map_err(|why| StartError(format!("Failed to configure TLS: {why}")))?;
     let listeners = listen(&config, &log, &[])?;
     let (unix, _socket_file) = listen_unix(&config)?.unzip();
     let socket_path = unix.is_some().then(|| config.text(key::UNIXSOCKET).into_owned());
     let supervisor = Supervisor::find(&config);
-    let port = config.int(key::PORT);
+    let port = Some(config.int(key::PORT)).filter(|port| *port != 0).unwrap_or(config.int(key::TLS_PORT));
     let mode = if config.yes(key::CLUSTER_ENABLED) { "cluster" } else { "standalone" };
     log.notice(&format!("Running mode={mode}, port={port}."));
     log.notice(&format!("Slotproof {} PID: {}", env!("CARGO_PKG_VERSION"), std::process::id()));
@@ -146,6 +148,7 @@ async fn run_server(
     let cluster = config.yes(key::CLUSTER_ENABLED);
     let mut engine = Engine::new(config, Rc::clone(&log), commands);
     engine.control.access.failure.take().map_or(Ok(()), |why| Err(StartError(why)))?;
+    engine.control.tls = tls;
     engine.control.fit_clients()?;
     let shared: Shared = Rc::new(RefCell::new(engine));
     log.notice("Server initialized");

@@ -59,3 +59,4 @@ use slotproof_node::memory::Counting;
 /// Counts the memory in use, which `maxmemory` needs.
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
+mod tls;

@@ -1,37 +1,26 @@
 //! Tests of directives that protect a server and are not implemented.
 
-use slotproof_node::config::{DIRECTIVES, Kind};
+use slotproof_node::config::DIRECTIVES;
 
 use crate::support::folder::Folder;
 
 /// Returns each such directive with a value that asks for the protection.
 fn protections() -> Vec<(&'static str, &'static str)> {
-    let tls = DIRECTIVES.iter().filter(|d| d.name.starts_with("tls-"));
-    let value = |kind| match kind {
-        Kind::YesNo => "yes",
-        Kind::Int(..) => "6380",
-        Kind::Word(_) => "optional",
-        _ => "hunter2",
-    };
-    let tls = tls.map(|d| (d, value(d.kind))).filter(|(d, value)| d.default != *value);
-    let others = [("socket-mark-id", "7")];
-    tls.map(|(d, value)| (d.name, value)).chain(others).collect()
+    vec![("socket-mark-id", "7"), ("tls-auth-clients-user", "CN")]
 }
 
 #[test]
 fn a_missing_protection_ends_the_start_and_is_named() {
     let folder = Folder::empty();
-    assert_eq!(protections().len(), 20);
     for (name, value) in protections() {
-        let said = folder.refuses(&format!("--{name} {value}"), &format!("'{name}': "));
-        assert!(!said.contains("hunter2"), "the value may be a password: {said}");
+        folder.refuses(&format!("--{name} {value}"), &format!("'{name}': "));
     }
-    folder.write("included.conf", "TLS-Port 6380\r\nsocket-mark-id \"7\"\r\n");
+    folder.write("included.conf", "TLS-Auth-Clients-User CN\r\nsocket-mark-id \"7\"\r\n");
     folder.write("node.conf", format!("include {}\n", folder.path("included.conf").display()));
     let args = [folder.path("node.conf").display().to_string()];
     let parsed = slotproof_node::config::parse_invocation(&args, &mut std::io::empty(), &mut |_, _| Ok(()));
     let said = parsed.expect_err("it is refused").to_string();
-    assert!(said.contains("'tls-port': ") && said.contains("'socket-mark-id': "), "{said}");
+    assert!(said.contains("'tls-auth-clients-user': ") && said.contains("'socket-mark-id': "), "{said}");
 }
 
 #[test]

@@ -37,8 +37,8 @@ pub use slotproof_model::recipe::Keep;
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
 pub use self::gather::Gathered;
-pub(crate) use self::peer::short;
 pub use self::peer::{Access, Peer};
+pub(crate) use self::peer::{before_passwords, short};
 pub(crate) use self::repair::Transport;
 pub(crate) use self::route::{Reached, Route};
 pub(crate) use self::sizes::Size;

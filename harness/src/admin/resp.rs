@@ -2,12 +2,16 @@
 //! reply.
 
 mod paced;
+mod tls;
 
 use std::io::{self, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+use slotproof_node::net::BlockingConnection;
+
 use paced::Paced;
+pub use tls::{Tls, TlsOptions};
 
 /// A reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +56,8 @@ pub struct Connection {
     out: Vec<u8>,
     /// How many more bytes the current reply may take.
     left: usize,
+    /// The address of a server that was dialled without TLS, until its first reply.
+    unproven: Option<SocketAddr>,
 }
 
 /// Limits on the length of a line and of a bulk string, the depth of nested arrays, and the size of
@@ -70,28 +76,40 @@ impl Connection {
     /// Connects to `address` (`host:port`). The host may be a name, or an IPv6 address in brackets.
     /// `patience` limits each read and each write.
     pub fn open(address: &str, patience: Duration) -> io::Result<Self> {
+        Self::open_with(address, patience, None)
+    }
+
+    /// Like [`Self::open`], with TLS if `tls` is present.
+    pub fn open_with(address: &str, patience: Duration, tls: Option<&Tls>) -> io::Result<Self> {
         let (host, port) = split_address(address)
             .ok_or_else(|| io::Error::other(format!("{address:?} is no address: host:port is one")))?;
         let mut last = io::Error::other(format!("{host:?} has no address"));
         for target in (host, port).to_socket_addrs()? {
-            match Self::connect(target, patience) {
-                Ok(connection) => return Ok(connection),
-                Err(e) => last = e,
+            let limit = patience.min(CONNECT_LIMIT);
+            match (TcpStream::connect_timeout(&target, limit), tls) {
+                (Ok(socket), Some(tls)) => {
+                    socket.set_nodelay(true)?;
+                    return Self::new(tls.start(socket, host, limit)?, patience);
+                }
+                (Ok(socket), None) => {
+                    return Ok(Self { unproven: Some(target), ..Self::over(socket, patience)? });
+                }
+                (Err(e), _) => last = e,
             }
         }
         Err(last)
-    }
-
-    fn connect(target: SocketAddr, patience: Duration) -> io::Result<Self> {
-        Self::over(TcpStream::connect_timeout(&target, patience.min(CONNECT_LIMIT))?, patience)
     }
 
     /// Uses an open connection. A server can read requests from it with [`Self::read`]: each
     /// request is an array.
     pub fn over(stream: TcpStream, patience: Duration) -> io::Result<Self> {
         stream.set_nodelay(true)?;
-        let it =
-            Self { stream: BufReader::with_capacity(64 << 10, Paced::new(stream)), out: Vec::new(), left: 0 };
+        Self::new(BlockingConnection::plain(stream), patience)
+    }
+
+    fn new(connection: BlockingConnection, patience: Duration) -> io::Result<Self> {
+        let stream = BufReader::with_capacity(64 << 10, Paced::new(connection));
+        let it = Self { stream, out: Vec::new(), left: 0, unproven: None };
         it.set_patience(patience)?;
         Ok(it)
     }
@@ -107,14 +125,19 @@ impl Connection {
 
     /// Sets the time limit for each read and each write.
     pub fn set_patience(&self, patience: Duration) -> io::Result<()> {
-        let stream = &self.stream.get_ref().socket;
+        let stream = self.stream.get_ref().connection.socket();
         stream.set_read_timeout(Some(patience))?;
         stream.set_write_timeout(Some(patience))
     }
 
     /// Returns the address of the other side.
     pub fn peer(&self) -> io::Result<SocketAddr> {
-        self.stream.get_ref().socket.peer_addr()
+        self.stream.get_ref().connection.socket().peer_addr()
+    }
+
+    /// Whether the connection has TLS.
+    pub fn has_tls(&self) -> bool {
+        self.stream.get_ref().connection.has_tls()
     }
 
     /// Adds a request to the output, without sending it.
@@ -130,7 +153,7 @@ impl Connection {
 
     /// Sends all requests that were added.
     pub fn flush(&mut self) -> io::Result<()> {
-        self.stream.get_mut().socket.write_all(&self.out)?;
+        self.stream.get_mut().connection.write_all(&self.out)?;
         self.out.clear();
         Ok(())
     }
@@ -163,7 +186,8 @@ impl Connection {
         if depth == 0 {
             self.stream.get_mut().next_reply();
         }
-        let line = self.line()?;
+        let dialled = self.unproven.take();
+        let line = self.line().map_err(|e| explain_end(e, dialled))?;
         self.spend(ELEMENT + line.len())?;
         let (kind, rest) = line.split_at_checked(1).ok_or_else(|| bad("an empty line"))?;
         let number = || rest.parse::<i64>().map_err(|_| bad("a bad number"));
@@ -233,6 +257,16 @@ pub fn split_address(address: &str) -> Option<(&str, u16)> {
     let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
     let port = port.parse().ok().filter(|&p| p != 0)?;
     (!host.is_empty()).then_some((host, port))
+}
+
+/// A server that expects TLS closes the connection after the first request. `dialled` is its address if
+/// that may have happened.
+fn explain_end(error: io::Error, dialled: Option<SocketAddr>) -> io::Error {
+    let is_closed = matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset);
+    match is_closed && dialled.is_some_and(tls::is_expected_at) {
+        true => io::Error::other("the server expects TLS: use --tls or rediss://"),
+        false => error,
+    }
 }
 
 fn bad(what: &str) -> io::Error {

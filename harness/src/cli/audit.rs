@@ -43,7 +43,7 @@ pub(crate) struct Audit {
 
 pub(crate) fn run(args: &Audit) -> ExitCode {
     let access = args.login.access(args.timeout.max(Duration::from_secs(1)));
-    let mut audit = match audit_with_migrations(&args.at.address(), &access) {
+    let mut audit = match access.and_then(|access| audit_with_migrations(&args.at.address(), &access)) {
         Ok(audit) => audit,
         Err(e) => {
             out::mistake(e);

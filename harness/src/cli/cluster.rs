@@ -253,7 +253,7 @@ pub(crate) fn run(args: &Cluster) -> ExitCode {
 }
 
 fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
-    let access = args.login.access(PATIENCE);
+    let access = args.login.access(PATIENCE)?;
     match &args.command {
         Command::Create { nodes, replicas, yes } => {
             let wanted = Create { nodes: nodes.clone(), replicas: *replicas, yes: *yes };

@@ -147,7 +147,7 @@ pub(crate) fn run(args: &Plan) -> ExitCode {
 }
 
 fn work(args: &Plan) -> io::Result<ExitCode> {
-    let access = args.login.access(PATIENCE);
+    let access = args.login.access(PATIENCE)?;
     let faults = Faults { crashes: args.crashes, power_failures: args.power_failures, cuts: args.cuts };
     let by = if args.by == Tool::Slotproof { By::Slotproof } else { By::RedisCli };
     let limits = Limits { faults, by, time: args.max_time };

@@ -1,6 +1,8 @@
 //! Functions that the tests of real clusters share.
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
+#[path = "../../../node/tests/support/certificates.rs"]
+pub(crate) mod certificates;
 pub(crate) mod script;
 
 use std::io;

@@ -234,6 +234,8 @@ fn count(replicas: &[Replica]) -> (usize, usize) {
 pub struct ListedReplica {
     ip: Box<str>,
     port: u16,
+    /// Its second port, or 0. A replica names the port with or without TLS, as it replicates.
+    pport: u16,
     is_fail: bool,
 }
 
@@ -241,8 +243,13 @@ impl NodeState {
     /// Returns the nodes that follow this one, as far as it knows.
     pub fn listed_replicas(&self) -> Vec<ListedReplica> {
         let mine = self.peers().iter().filter(|peer| peer.master == Some(self.me()));
-        mine.map(|p| ListedReplica { ip: p.address.ip.clone(), port: p.address.port, is_fail: p.is_fail() })
-            .collect()
+        mine.map(|p| ListedReplica {
+            ip: p.address.ip.clone(),
+            port: p.address.port,
+            pport: p.address.pport,
+            is_fail: p.is_fail(),
+        })
+        .collect()
     }
 }
 
@@ -272,6 +279,6 @@ impl Stream {
     }
 
     fn is_of(&self, entry: &ListedReplica) -> bool {
-        *entry.ip == self.ip && entry.port == self.port
+        *entry.ip == self.ip && (entry.port == self.port || (entry.pport != 0 && entry.pport == self.port))
     }
 }

@@ -33,7 +33,7 @@ pub struct Saved {
 pub struct SavedNode {
     /// Its name.
     pub id: NodeId,
-    /// Its address (pport is not kept).
+    /// Its address.
     pub address: Address,
     /// Its hostname.
     pub hostname: Option<Box<str>>,
@@ -57,7 +57,7 @@ impl NodeState {
             .filter(|p| !p.in_handshake())
             .map(|p| SavedNode {
                 id: p.id,
-                address: Address { pport: 0, ..p.address.clone() },
+                address: p.address.clone(),
                 hostname: p.hostname.clone(),
                 flags: Flags(p.flags.0 & named.0),
                 master: p.master.filter(|_| p.is_replica()),

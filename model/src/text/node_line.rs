@@ -45,6 +45,8 @@ pub(crate) struct NodeLine<'a> {
     pub(crate) id: &'a NodeId,
     pub(crate) ip: &'a str,
     pub(crate) port: u16,
+    /// The auxiliary value `tls-port` of nodes.conf. It is left out if it is 0.
+    pub(crate) tls_port: u16,
     pub(crate) cport: u16,
     pub(crate) hostname: Option<&'a str>,
     pub(crate) flags: Flags,
@@ -64,8 +66,10 @@ impl NodeLine<'_> {
 
     fn try_write(&self, stamps: &impl Stamps, out: &mut String) -> core::fmt::Result {
         write!(out, "{} {}:{}@{}", self.id, self.ip, self.port, self.cport)?;
-        if let Some(hostname) = self.hostname.filter(|h| !h.is_empty()) {
-            write!(out, ",{hostname}")?;
+        match (self.hostname.unwrap_or_default(), self.tls_port) {
+            ("", 0) => {}
+            (hostname, 0) => write!(out, ",{hostname}")?,
+            (hostname, port) => write!(out, ",{hostname},tls-port={port}")?,
         }
         write!(out, " {} ", self.flags)?;
         match self.master {

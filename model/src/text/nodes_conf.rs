@@ -22,13 +22,21 @@ pub fn render(saved: &Saved, stamps: &impl Stamps) -> String {
 /// The text of the file, with the [records of hand-overs](crate::NodeState::saved_handovers) if there are
 /// any. They are the variable `handovers`, which other servers skip.
 pub fn render_with(saved: &Saved, stamps: &impl Stamps, handovers: Option<&str>) -> String {
+    render_for(saved, stamps, handovers, false)
+}
+
+/// Like [`render_with`], for a node with this value of `tls-cluster`. As in Redis 7.2, an address has the
+/// plain port, and the port for TLS is the auxiliary value `tls-port`.
+pub fn render_for(saved: &Saved, stamps: &impl Stamps, handovers: Option<&str>, tls_cluster: bool) -> String {
     let mut out = String::new();
     for node in &saved.nodes {
         let is_me = node.id == saved.me;
+        let (port, tls_port) = node.address.ports(tls_cluster);
         let line = NodeLine {
             id: &node.id,
             ip: &node.address.ip,
-            port: node.address.port,
+            port,
+            tls_port,
             cport: node.address.cport,
             hostname: node.hostname.as_deref(),
             flags: node.flags.set(Flags::MYSELF, is_me),
@@ -73,10 +81,19 @@ pub fn handovers(text: &[u8]) -> Vec<String> {
 /// A slot that is listed twice belongs to the first line. A master that has no line of its own is
 /// created later, by `from_saved`.
 pub fn parse(text: &[u8]) -> Result<Option<Loaded>, LoadError> {
+    load(text, Loader::default())
+}
+
+/// Like [`parse`], for a node with this value of `tls-cluster`. It reads the auxiliary values `tls-port`
+/// and `tcp-port` too. Without them, an address has the kind of port that the cluster uses.
+pub fn parse_for(text: &[u8], tls_cluster: bool) -> Result<Option<Loaded>, LoadError> {
+    load(text, Loader { tls_cluster: Some(tls_cluster), ..Loader::default() })
+}
+
+fn load(text: &[u8], mut loader: Loader) -> Result<Option<Loaded>, LoadError> {
     if text.is_empty() {
         return Ok(None);
     }
-    let mut loader = Loader::default();
     for (i, line) in text.split(|&b| b == b'\n').enumerate() {
         loader.line(line).map_err(|problem| LoadError { line: Some(i + 1), problem })?;
     }
@@ -160,6 +177,8 @@ struct Loader {
     last_vote_epoch: Epoch,
     migrating: Open,
     importing: Open,
+    /// `None` if auxiliary values are skipped.
+    tls_cluster: Option<bool>,
 }
 
 impl Default for Loader {
@@ -172,6 +191,7 @@ impl Default for Loader {
             last_vote_epoch: Epoch::ZERO,
             migrating: Open::new(),
             importing: Open::new(),
+            tls_cluster: None,
         }
     }
 }
@@ -205,7 +225,7 @@ impl Loader {
             return Err(format!("{} words, a node takes at least 8", words.len()));
         };
         let id = node_id(id)?;
-        let (address, hostname) = parse_address(address)?;
+        let (address, hostname) = parse_address(address, self.tls_cluster)?;
         let flags = parse_flags(flags)?;
         let master = if master == b"-" { None } else { Some(node_id(master)?) };
         if master == Some(id) {
@@ -279,7 +299,7 @@ impl Loader {
 }
 
 /// `IP:PORT[@CPORT][,HOSTNAME][,AUX=VALUE]...`
-fn parse_address(word: &[u8]) -> Result<(Address, Option<Box<str>>), String> {
+fn parse_address(word: &[u8], tls_cluster: Option<bool>) -> Result<(Address, Option<Box<str>>), String> {
     let bad = || format!("bad address {}", shown(word));
     let mut parts = word.split(|&b| b == b',');
     let place = parts.next().ok_or_else(bad)?;
@@ -292,7 +312,21 @@ fn parse_address(word: &[u8]) -> Result<(Address, Option<Box<str>>), String> {
         Some(cport) => decimal(cport),
         None => port.checked_add(10_000),
     };
-    let address = Address { ip: ip.into(), port, pport: 0, cport: cport.ok_or_else(bad)? };
+    let mut address = Address { ip: ip.into(), port, pport: 0, cport: cport.ok_or_else(bad)? };
+    if let Some(tls_cluster) = tls_cluster {
+        let auxiliary = |name: &[u8]| {
+            let value = parts.clone().find_map(|part| part.strip_prefix(name));
+            value.map(|value| decimal::<u16>(value).ok_or_else(bad)).transpose()
+        };
+        let (plain, tls) = (auxiliary(b"tcp-port=")?, auxiliary(b"tls-port=")?);
+        if plain.or(tls).is_some() {
+            address = address.with_ports((plain.unwrap_or(port), tls.unwrap_or(port)), tls_cluster);
+        }
+        if address.port == 0 {
+            // `tls-cluster` has changed since the file was written. The bus will tell the new port.
+            address.port = core::mem::take(&mut address.pport);
+        }
+    }
     Ok((address, if hostname.is_empty() { None } else { Some(hostname.into()) }))
 }
 

@@ -24,7 +24,7 @@ pub struct View<'a> {
     pub endpoint: EndpointType,
     /// Whether the cluster uses TLS. The `port` of an address is the TLS port then.
     pub tls_cluster: bool,
-    /// Whether the client uses TLS. If not, it is told plain-text ports where they are known.
+    /// Chooses the ports that the client is told: see [`crate::Address::client_port`].
     pub tls_client: bool,
     /// My own replication offset in bytes: as a master what I have written, as a replica what I
     /// have processed.
@@ -225,6 +225,7 @@ impl<'a> View<'a> {
             id: &peer.id,
             ip: &peer.address.ip,
             port: peer.address.client_port(self.tls_client),
+            tls_port: 0,
             cport: peer.address.cport,
             hostname: peer.hostname.as_deref(),
             flags: peer.flags,
@@ -257,7 +258,7 @@ impl<'a> View<'a> {
 
     fn shard_node(&self, peer: &'a Peer) -> ShardNode<'a> {
         let address = &peer.address;
-        let (plain, tls) = if self.tls_cluster { (address.pport, address.port) } else { (address.port, 0) };
+        let (plain, tls) = address.ports(self.tls_cluster);
         let offset = self.offset(peer);
         ShardNode {
             id: peer.id,

@@ -11,7 +11,7 @@ pub struct Address {
     pub ip: Box<str>,
     /// Client port (the TLS port in a TLS cluster).
     pub port: u16,
-    /// Plain-text client port of a TLS cluster, else 0.
+    /// The other client port, or 0: the plain one in a TLS cluster, and otherwise that for TLS.
     pub pport: u16,
     /// Cluster bus port.
     pub cport: u16,
@@ -19,9 +19,22 @@ pub struct Address {
 
 impl Address {
     /// Returns the port that a client is told. In a TLS cluster, a client without TLS (`tls` is
-    /// false) gets the plain-text port, if it is known.
+    /// false) gets the plain-text port, if it is known. In another cluster the ports have changed
+    /// places, so `tls` has to be false for a client with TLS.
     pub fn client_port(&self, tls: bool) -> u16 {
         if !tls && self.pport != 0 { self.pport } else { self.port }
+    }
+
+    /// Returns the plain port and the port for TLS. Each is 0 if the node has none.
+    pub fn ports(&self, tls_cluster: bool) -> (u16, u16) {
+        if tls_cluster { (self.pport, self.port) } else { (self.port, self.pport) }
+    }
+
+    /// Sets the plain port and the port for TLS.
+    #[must_use]
+    pub fn with_ports(self, (plain, tls): (u16, u16), tls_cluster: bool) -> Self {
+        let (port, pport) = if tls_cluster { (tls, plain) } else { (plain, tls) };
+        Self { port, pport, ..self }
     }
 }
 

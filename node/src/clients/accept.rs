@@ -13,8 +13,11 @@ use tokio::task::spawn_local;
 use super::AcceptErrors;
 use super::connection::serve;
 use crate::config::{Config, StartError, key};
-use crate::engine::{Control, Listening, Server, Shared, is_localhost};
-use crate::net::{Connection, Listener, SocketFile, bind_listener, bind_names, bind_unix, keep_alive};
+use crate::engine::{Close, Control, Listening, Server, Shared, is_localhost};
+use crate::io_threads::ClientStream;
+use crate::net::{
+    Connection, Listener, NewSocket, SocketFile, bind_listener, bind_names, bind_unix, keep_alive,
+};
 use crate::observe::{Level, Log};
 
 impl Control {
@@ -25,17 +28,20 @@ impl Control {
         self.listening.push(Listening { address, listener, task });
     }
 
-    /// Listens on the current addresses of `bind` and `port`. Sockets that are still wanted stay
-    /// open. If a new address cannot be used, nothing changes.
+    /// Listens on the current addresses of `bind`, `port` and `tls-port`. Sockets that are still wanted
+    /// stay open. If a new address cannot be used, nothing changes.
     pub(crate) fn relisten(&mut self) -> Result<(), StartError> {
         let known: Vec<(String, u16)> = self.listening.iter().filter_map(|l| l.address.clone()).collect();
         let port = u16::try_from(self.config.int(key::PORT)).unwrap_or(0);
+        let ports = [port, self.tls_port()];
         let new = listen(&self.config, &self.log, &known)?;
         let bind = self.config.text(key::BIND).into_owned();
         let names: Vec<&str> = bind_names(&bind).into_iter().map(|(name, _)| name).collect();
         self.listening.retain(|l| {
-            let stays =
-                l.address.as_ref().is_none_or(|(name, at)| *at == port && names.contains(&name.as_str()));
+            let stays = l
+                .address
+                .as_ref()
+                .is_none_or(|(name, at)| ports.contains(at) && names.contains(&name.as_str()));
             if !stays {
                 l.task.abort();
             }
@@ -66,14 +72,30 @@ fn backlog(config: &Config) -> i32 {
     i32::try_from(config.int(key::TCP_BACKLOG)).unwrap_or(511)
 }
 
-/// Listens on every address of `bind` except those that are `known`. With port 0 it listens on
-/// none.
+/// Listens on `port` and `tls-port` of every address of `bind`, except where that is `known`. A port
+/// that is 0 is left out.
 pub(crate) fn listen(config: &Config, log: &Log, known: &[(String, u16)]) -> Result<Vec<Bound>, StartError> {
-    let port = u16::try_from(config.int(key::PORT)).unwrap_or(0);
-    if port == 0 {
-        log.warning("Port 0: no clients are served over TCP.");
-        return Ok(Vec::new());
+    let mut listeners = Vec::new();
+    match [key::PORT, key::TLS_PORT].map(|key| u16::try_from(config.int(key)).unwrap_or(0)) {
+        [0, 0] => log.warning("Port 0: no clients are served over TCP."),
+        [plain, tls] if plain == tls => {
+            return Err(StartError(format!("port and tls-port are both {tls}: for TLS alone, set port 0")));
+        }
+        ports => {
+            for port in ports.into_iter().filter(|port| *port != 0) {
+                listeners.extend(listen_at(config, log, known, port)?);
+            }
+        }
     }
+    Ok(listeners)
+}
+
+fn listen_at(
+    config: &Config,
+    log: &Log,
+    known: &[(String, u16)],
+    port: u16,
+) -> Result<Vec<Bound>, StartError> {
     let bind = config.text(key::BIND);
     let (mut listeners, mut kept) = (Vec::new(), 0);
     for (name, optional) in bind_names(&bind) {
@@ -121,11 +143,14 @@ async fn accept(shared: Shared, listener: Rc<Listener>) {
 
 impl Server<'_> {
     /// Accepts a client, or tells it why it is not served.
-    pub(super) fn welcome(&mut self, stream: Connection, peer: Option<SocketAddr>) {
+    pub(super) fn welcome(&mut self, stream: NewSocket, peer: Option<SocketAddr>) {
         let Some(shared) = self.control.this.upgrade() else { return };
         let limit = usize::try_from(self.control.config.int(key::MAXCLIENTS)).unwrap_or(usize::MAX);
         let due = self.control.cluster.as_ref().map_or(0, |c| c.connections_due());
-        let refusal = if self.control.clients.len() + due >= limit {
+        let is_full = self.control.clients.len() + due >= limit;
+        let is_tls =
+            peer.is_some() && stream.local_addr().is_ok_and(|at| at.port() == self.control.tls_port());
+        let refusal = if is_full {
             Some(match self.control.cluster_enabled() {
                 true => "-ERR max number of clients + cluster connections reached\r\n",
                 false => "-ERR max number of clients reached\r\n",
@@ -143,9 +168,12 @@ impl Server<'_> {
         };
         if let Some(text) = refusal {
             self.control.stats.rejected += 1;
-            // The runtime does not know yet that the new socket can be written.
-            let _ = socket2::SockRef::from(&stream).send(text.as_bytes());
-            return;
+            if !is_tls || is_full {
+                // The runtime does not know yet that the new socket can be written. There is no room for
+                // a handshake, so a client with TLS gets this text unencrypted.
+                let _ = socket2::SockRef::from(&stream).send(text.as_bytes());
+                return;
+            }
         }
         let _ = stream.set_nodelay(true);
         let keepalive = self.control.config.int(key::TCP_KEEPALIVE);
@@ -157,10 +185,15 @@ impl Server<'_> {
             None => format!("{}:0", self.control.config.text(key::UNIXSOCKET)),
         };
         let fd = stream.as_raw_fd();
-        let stream = match self.control.io_threads.adopt(stream) {
+        let stream = match is_tls {
+            true => (self.control.tls.accept_client())
+                .map(|tls| ClientStream::Tls(Connection { socket: stream, tls: Some(tls) })),
+            false => self.control.io_threads.adopt(stream).map(ClientStream::Clear),
+        };
+        let stream = match stream {
             Ok(stream) => stream,
             Err(e) => {
-                self.control.log.warning(&format!("Handing a client to another thread: {e}"));
+                self.control.log.warning(&format!("Setting up the connection of a client: {e}"));
                 return;
             }
         };
@@ -168,7 +201,11 @@ impl Server<'_> {
         let client = self.register(peer.map_or_else(|| local.clone(), |peer| peer.to_string()), local);
         let session = &mut self.control.clients[client];
         (session.fd, session.stream) = (fd, Some(Rc::new(RefCell::new(stream))));
-        session.is_unix = peer.is_none();
+        (session.is_unix, session.is_tls) = (peer.is_none(), is_tls);
+        if let Some(text) = refusal {
+            session.outbox.send(text.as_bytes());
+            session.close = Close::AfterReply;
+        }
         spawn_local(serve(shared, client));
     }
 }

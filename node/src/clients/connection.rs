@@ -13,7 +13,7 @@ use tokio::io::ReadBuf;
 use tokio::sync::Notify;
 
 use crate::engine::{Close, Place, Server, Session, Shared, dispatch};
-use crate::io_threads::Stream;
+use crate::io_threads::ClientStream;
 use crate::resp::{Limits, Parser, keys_ahead};
 
 /// How many bytes of the waiting requests are searched for keys before the first request runs. The
@@ -40,13 +40,25 @@ thread_local! {
 
 /// Serves a client until it or the server ends the connection.
 pub(super) async fn serve(shared: Shared, client: Place) {
+    if super::handshake::complete(&shared, client).await {
+        serve_requests(&shared, client).await;
+    }
+    let mut engine = shared.borrow_mut();
+    let memory = engine.control.clients[client].memory();
+    engine.control.freed.add(memory);
+    engine.server().forget(client);
+    engine.control.clients_memory -= engine.control.clients[client].weight;
+    engine.control.clients.remove(client);
+}
+
+async fn serve_requests(shared: &Shared, client: Place) {
     let (stream, wake) = {
         let session = &shared.borrow().control.clients[client];
         (session.stream.clone(), Arc::clone(&session.outbox.wake))
     };
     let Some(stream) = stream else { return };
     let mut connection = Connection {
-        shared: Rc::clone(&shared),
+        shared: Rc::clone(shared),
         stream,
         client,
         wake,
@@ -56,18 +68,13 @@ pub(super) async fn serve(shared: Shared, client: Place) {
         has_woken_replicas: false,
     };
     connection.run().await;
-    let mut engine = shared.borrow_mut();
-    let memory = engine.control.clients[client].memory();
-    engine.control.freed.add(memory);
-    engine.server().forget(client);
-    engine.control.clients_memory -= engine.control.clients[client].weight;
-    engine.control.clients.remove(client);
+    connection.stream.borrow_mut().close();
 }
 
 struct Connection {
     shared: Shared,
     /// Shared, because replies that waited for the append-only file are sent from elsewhere.
-    stream: Rc<RefCell<Stream>>,
+    stream: Rc<RefCell<ClientStream>>,
     client: Place,
     /// Notified when another part of the server has something for the connection to do.
     wake: Arc<Notify>,

@@ -4,6 +4,7 @@ mod accept;
 mod busy;
 mod connection;
 mod descriptors;
+mod handshake;
 
 pub(crate) use accept::{listen, listen_unix};
 pub(crate) use busy::attend;

@@ -1,8 +1,7 @@
 //! Connects the engine with the cluster node.
 
-use std::io::Read;
+use std::io::ErrorKind;
 use std::rc::Rc;
-use std::task::{Context, Poll, Waker};
 
 use slotproof_model::migration::JobInput;
 use slotproof_model::shard::confirmation::{self, ListedReplica, Verdict, Wait};
@@ -15,7 +14,7 @@ use super::settings::core_config;
 use super::{Cluster, cannot_save, migration, show};
 use crate::config::key;
 use crate::engine::{Call, ClusterHook, Server};
-use crate::net::{Connection, PortListener};
+use crate::net::{Connection, PortListener, accept_now};
 use crate::replication::seed;
 use crate::resp::Args;
 use crate::trace::{Event, ShardEvent};
@@ -23,11 +22,16 @@ use crate::trace::{Event, ShardEvent};
 /// How many waiting connections of the bus a node looks at in one go, while it has not joined.
 const MOST_CALLS: usize = 64;
 
-/// Whether a message of the bus has begun to arrive. A health check only connects.
-fn is_from_node(stream: Connection) -> bool {
+/// Whether a message of the bus has begun to arrive. A health check only connects. Returns `None` while
+/// a connection with TLS has not shown that: its handshake takes several looks.
+fn is_from_node(connection: &mut Connection) -> Option<bool> {
     let mut head = [0; 8];
-    let read = stream.into_std().and_then(|mut stream| stream.read_exact(&mut head));
-    read.is_ok() && wire::frame_length(&head, usize::MAX).is_ok()
+    match connection.read_now(&mut head) {
+        Err(e) if e.kind() == ErrorKind::WouldBlock && connection.tls.is_some() => None,
+        read => {
+            Some(read.is_ok_and(|len| len == head.len()) && wire::frame_length(&head, usize::MAX).is_ok())
+        }
+    }
 }
 
 impl Cluster {
@@ -47,6 +51,8 @@ pub(super) struct Hook {
     pub(super) node: bus::Node,
     /// The sockets on which connections of the bus are accepted as soon as the data is loaded.
     pub(super) listeners: Vec<Rc<PortListener>>,
+    /// Connections of the bus that are in their TLS handshake, before the node has joined.
+    pub(super) callers: Vec<Connection>,
     /// Present as soon as the node has tried to join the cluster: the result.
     pub(super) joined: Option<Result<(), String>>,
 }
@@ -68,6 +74,7 @@ impl Hook {
         if self.node.borrow().has_replicas() {
             server.control.replication.had_replicas(server.data.now_ms);
         }
+        self.callers.clear();
         for listener in &self.listeners {
             spawn_local(bus::accept(Rc::clone(&shared), Rc::clone(&self.node), Rc::clone(listener)));
         }
@@ -99,9 +106,9 @@ impl ClusterHook for Hook {
     }
 
     fn config_changed(&mut self, server: &mut Server<'_>, names: &[&'static str]) -> Result<(), String> {
-        if names.iter().any(|n| n.starts_with("cluster-") || *n == key::PORT.name) {
+        if names.iter().any(|n| n.starts_with("cluster-") || n.starts_with("tls-") || *n == key::PORT.name) {
             let mut cluster = self.node.borrow_mut();
-            let before = cluster.node_timeout;
+            let (before, master) = (cluster.node_timeout, cluster.master_address());
             cluster.read_limits(server.control);
             let timeout = cluster.node_timeout;
             if timeout != before {
@@ -113,6 +120,11 @@ impl ClusterHook for Hook {
                 cluster.config = config.clone();
                 cluster.traced(|t| t.write(Event::Config(Box::new(config))));
                 cluster.input(server, Input::Reconfigured, None);
+            }
+            // With `tls-replication`, a replica needs the other port of its master.
+            let new_master = cluster.master_address();
+            if self.joined.is_some() && new_master != master {
+                server.follow(new_master);
             }
         }
         Ok(())
@@ -128,17 +140,19 @@ impl ClusterHook for Hook {
     }
 
     fn is_called(&mut self) -> bool {
-        let mut context = Context::from_waker(Waker::noop());
-        let mut accept = |listener: &PortListener| match listener.poll_accept(&mut context) {
-            Poll::Ready(Ok((stream, _))) => Some(stream),
-            _ => None,
-        };
+        if self.joined.is_some() {
+            return false;
+        }
+        for listener in &self.listeners {
+            let sockets = std::iter::from_fn(|| accept_now(&**listener).ok()).take(MOST_CALLS);
+            let cluster = self.node.borrow();
+            self.callers.extend(sockets.filter_map(|(socket, _)| cluster.accepted(socket).ok()));
+        }
         // The connections are closed, and a node opens another one.
-        self.joined.is_none()
-            && self
-                .listeners
-                .iter()
-                .any(|it| std::iter::from_fn(|| accept(it)).take(MOST_CALLS).any(is_from_node))
+        let mut is_called = false;
+        self.callers.retain_mut(|it| is_from_node(it).inspect(|is_node| is_called |= is_node).is_none());
+        self.callers.drain(..self.callers.len().saturating_sub(MOST_CALLS));
+        is_called
     }
 
     fn master(&self) -> Option<(String, u16)> {
@@ -160,9 +174,11 @@ impl ClusterHook for Hook {
     }
 
     fn live_replicas(&self) -> Vec<(NodeId, (String, u16))> {
-        let core = &self.node.borrow().core;
+        let cluster = self.node.borrow();
+        let core = &cluster.core;
         let live = core.peers().iter().filter(|peer| peer.master == Some(core.me()) && !peer.is_fail());
-        live.map(|peer| (peer.id, (peer.address.ip.to_string(), peer.address.port))).collect()
+        live.map(|peer| (peer.id, (peer.address.ip.to_string(), cluster.replication_port(&peer.address))))
+            .collect()
     }
 
     fn publish(&mut self, server: &mut Server<'_>, sharded: bool, channel: &[u8], message: &[u8]) {

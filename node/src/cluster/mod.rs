@@ -33,7 +33,8 @@ use tokio::sync::Notify;
 use crate::config::{StartError, key};
 use crate::disk::is_full;
 use crate::engine::{Control, Server, Shared};
-use crate::net::{Dialer, bind_listener, bind_names};
+use crate::net::tls::Tls;
+use crate::net::{Connection, Dialer, NewSocket, bind_listener, bind_names};
 use crate::observe::unix_micros;
 use crate::trace::{Event, ShardEvent, TraceWriter, Tracer, frame_hash};
 pub(crate) use admission::inquiry::Inquiry;
@@ -72,6 +73,11 @@ pub(crate) struct Cluster {
     statistics: Statistics,
     node_timeout: Millis,
     link_limit: usize,
+    /// `tls-cluster`.
+    tls_cluster: bool,
+    /// `tls-replication`.
+    tls_replication: bool,
+    tls: Tls,
     begun: Instant,
     begun_wall: Millis,
     crons: u64,
@@ -115,8 +121,12 @@ pub(crate) fn start(
         return Err(StartError(format!("Failed listening on port {port} (cluster, bind {bind}), aborting.")));
     }
     let inquiry = Inquiry::new(cluster.core.saved(), cluster.config.rules, cluster.trace.clone());
-    server.control.cluster =
-        Some(Box::new(Hook { node: Rc::new(RefCell::new(cluster)), listeners, joined: None }));
+    server.control.cluster = Some(Box::new(Hook {
+        node: Rc::new(RefCell::new(cluster)),
+        listeners,
+        callers: Vec::new(),
+        joined: None,
+    }));
     Ok(inquiry)
 }
 
@@ -141,16 +151,17 @@ impl Cluster {
         let (mut file, bytes) = NodesConf::open(&path).map_err(busy)?;
         let corrupted =
             |e: String| StartError(format!("Unrecoverable error: corrupted cluster config file {path}: {e}"));
-        let loaded = nodes_conf::parse(&bytes).map_err(|e| corrupted(e.to_string()))?;
+        let tls_cluster = server.control.config.yes(key::TLS_CLUSTER);
+        let loaded = nodes_conf::parse_for(&bytes, tls_cluster).map_err(|e| corrupted(e.to_string()))?;
         if let Some(loaded) = &loaded {
             if let Some(durable) = file.overruled.take() {
                 admission::copied::refuse_old_backup(&loaded.saved, &durable, &path).map_err(StartError)?;
             }
             let announced = announces_address(server.control, &config).then_some(&config.announce);
             if let Some(address) = conf::former_address(&loaded.saved, announced) {
-                let dialer = Dialer::new(&server.control.config);
+                let dialer = Dialer::for_cluster(&server.control.config, &server.control.tls);
                 let asks_peers = server.control.config.yes(key::CLUSTER_START_ASKS_PEERS);
-                admission::copied::refuse_second_node(&loaded.saved, address, &path, asks_peers, dialer)
+                admission::copied::refuse_second_node(&loaded.saved, address, &path, asks_peers, &dialer)
                     .map_err(StartError)?;
             }
             file.keep(&bytes).map_err(busy)?;
@@ -180,6 +191,9 @@ impl Cluster {
             statistics: Statistics::default(),
             node_timeout: server.control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs(),
             link_limit: usize::MAX,
+            tls_cluster,
+            tls_replication: false,
+            tls: Tls::default(),
             begun: Instant::now(),
             begun_wall: u64::try_from(unix_micros()).unwrap_or(0) / 1000,
             crons: 0,
@@ -223,9 +237,17 @@ impl Cluster {
     }
 
     fn read_limits(&mut self, control: &Control) {
+        self.tls = control.tls.clone();
+        self.tls_replication = control.config.yes(key::TLS_REPLICATION);
+        self.tls_cluster = control.config.yes(key::TLS_CLUSTER);
         self.node_timeout = control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs();
         let limit = usize::try_from(control.config.int(key::CLUSTER_LINK_SENDBUF_LIMIT)).unwrap_or(0);
         self.link_limit = if limit == 0 { usize::MAX } else { limit };
+    }
+
+    /// Returns the connection for a socket that the bus has accepted.
+    fn accepted(&self, socket: NewSocket) -> std::io::Result<Connection> {
+        Ok(Connection { socket, tls: self.tls_cluster.then(|| self.tls.accept_peer()).transpose()? })
     }
 
     /// Returns the time in milliseconds. It never goes back, and agreed with the wall clock at the
@@ -317,7 +339,13 @@ impl Cluster {
         let me = self.core.myself();
         let master = me.master.filter(|_| me.is_replica())?;
         let address = self.core.peer(&master).map(|p| p.address.clone()).unwrap_or_default();
-        Some((address.ip.into(), address.port))
+        let port = self.replication_port(&address);
+        Some((address.ip.into(), port))
+    }
+
+    /// Returns the port of a node that replication uses.
+    fn replication_port(&self, node: &slotproof_model::Address) -> u16 {
+        node.client_port(self.tls_replication == self.tls_cluster)
     }
 
     fn stamp(&mut self, node: NodeId, stamp: Stamp) {
@@ -356,7 +384,15 @@ impl Cluster {
     }
 
     fn write_file(&mut self, fsync: bool) -> Result<(), Box<str>> {
-        write_file(&mut self.file, &mut self.written, &self.core, &self.links, &self.clocks, fsync)
+        write_file(
+            &mut self.file,
+            &mut self.written,
+            &self.core,
+            &self.links,
+            &self.clocks,
+            self.tls_cluster,
+            fsync,
+        )
     }
 
     fn send(&mut self, to: To, mut message: Message, link: Option<u64>) {
@@ -607,6 +643,7 @@ fn write_file(
     core: &NodeState,
     links: &Links,
     clocks: &Clocks,
+    tls_cluster: bool,
     fsync: bool,
 ) -> Result<(), Box<str>> {
     let saved = (core.saved(), core.saved_handovers());
@@ -614,8 +651,12 @@ fn write_file(
         return Ok(());
     }
     let connected = |id: &NodeId| links.outbound(id).is_some();
-    let text =
-        nodes_conf::render_with(&saved.0, &Shown { clocks, connected: &connected }, saved.1.as_deref());
+    let text = nodes_conf::render_for(
+        &saved.0,
+        &Shown { clocks, connected: &connected },
+        saved.1.as_deref(),
+        tls_cluster,
+    );
     *written = None;
     file.save(&text, fsync, Instant::now()).map_err(|e| -> Box<str> {
         let text = e.to_string();

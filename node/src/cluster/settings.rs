@@ -11,6 +11,7 @@ pub(crate) type Adjust = Box<dyn Fn(&mut Config)>;
 /// Returns the port of the cluster bus, or `None` if it is out of range.
 pub(super) fn bus_port(server: &Control) -> Option<u16> {
     match server.config.int(key::CLUSTER_PORT) {
+        0 if server.config.yes(key::TLS_CLUSTER) => server.tls_port().checked_add(10_000),
         0 => server.port.checked_add(10_000),
         port => u16::try_from(port).ok(),
     }
@@ -38,13 +39,21 @@ pub(super) fn core_config(server: &Control, adjust: &Adjust) -> Config {
         u16::try_from(config.int(key)).ok().filter(|&p| p != 0).unwrap_or(default)
     };
     let hostname = config.text(key::CLUSTER_ANNOUNCE_HOSTNAME);
+    let tls_cluster = config.yes(key::TLS_CLUSTER);
+    let announced = |default| port(key::CLUSTER_ANNOUNCE_PORT, default);
+    let ports = match port(key::CLUSTER_ANNOUNCE_TLS_PORT, 0) {
+        // With TLS alone, `cluster-announce-port` can only mean the port for TLS.
+        0 if tls_cluster && server.port == 0 => (0, announced(server.tls_port())),
+        0 => (announced(server.port), server.tls_port()),
+        tls => (announced(server.port), tls),
+    };
     let mut core = Config {
         announce: Address {
             ip: config.text(key::CLUSTER_ANNOUNCE_IP).into(),
-            port: port(key::CLUSTER_ANNOUNCE_PORT, server.port),
-            pport: 0,
             cport: port(key::CLUSTER_ANNOUNCE_BUS_PORT, bus_port(server).unwrap_or(0)),
-        },
+            ..Address::default()
+        }
+        .with_ports(ports, tls_cluster),
         hostname: (!hostname.is_empty()).then(|| hostname.into()),
         require_full_coverage: config.yes(key::CLUSTER_REQUIRE_FULL_COVERAGE),
         allow_replica_migration: config.yes(key::CLUSTER_ALLOW_REPLICA_MIGRATION),

@@ -45,7 +45,8 @@ pub(super) fn command(cluster: &mut Cluster, call: &mut Call<'_>) {
                 return files(cluster, call, node);
             }
             let offset = call.control.cluster_offset();
-            show(cluster, offset, call.reply, &words);
+            let is_at_main_port = call.session().is_at_main_port(&call.control.config);
+            show(cluster, offset, is_at_main_port, call.reply, &words);
         }
         Err(CommandError::Arity(name)) => {
             call.reply.error(format!("wrong number of arguments for 'cluster|{name}' command"));
@@ -72,13 +73,13 @@ fn refusal(cluster: &Cluster, call: &Call<'_>, command: &Command) -> Option<Stri
     }
 }
 
-fn show(cluster: &Cluster, my_offset: u64, reply: &mut Reply, words: &[&[u8]]) {
+fn show(cluster: &Cluster, my_offset: u64, is_at_main_port: bool, reply: &mut Reply, words: &[&[u8]]) {
     let Some((name, rest)) = words.split_first() else { return reply.error("syntax error") };
     let view = View {
         state: &cluster.core,
         endpoint: cluster.config.endpoint,
-        tls_cluster: false,
-        tls_client: false,
+        tls_cluster: cluster.tls_cluster,
+        tls_client: is_at_main_port,
         my_offset,
     };
     let connected = |id: &NodeId| cluster.links.outbound(id).is_some();

@@ -94,10 +94,11 @@ impl Cluster {
     /// Runs the step, writes nodes.conf if it asks for that, and returns its ordinary effects.
     fn save_and_trace(&mut self, server: &Server<'_>, step: Step) -> Effects {
         let (mut out, mut saving) = (Effects::new(), None);
-        let Self { core, config, file, written, links, clocks, unsaved, .. } = self;
+        let Self { core, config, file, written, links, clocks, unsaved, tls_cluster, .. } = self;
         let save = |core: &NodeState, fsync: bool| {
             // An earlier save that failed may have had to be durable.
-            let result = write_file(file, written, core, links, clocks, fsync || unsaved.is_some());
+            let result =
+                write_file(file, written, core, links, clocks, *tls_cluster, fsync || unsaved.is_some());
             saving.insert(result).clone()
         };
         if self.trace.is_on() {

@@ -3,6 +3,8 @@
 use super::{Spec, help};
 use crate::config::{Directive, find, key};
 use crate::engine::Call;
+use crate::net::SocketCache;
+use crate::net::tls::Tls;
 use crate::observe::Stats;
 use crate::persistence::LOADING;
 
@@ -101,15 +103,16 @@ fn set(call: &mut Call<'_>) {
         new.user = None;
     }
     call.control.config = new;
+    let old_tls = call.control.tls.clone();
     let old_dir = changed.contains(&key::DIR.name).then(std::env::current_dir);
     if let Err((name, why)) = apply(call, &changed) {
-        call.control.config = old;
+        (call.control.config, call.control.tls) = (old, old_tls);
         if let Some(Ok(dir)) = old_dir {
             let _ = std::env::set_current_dir(dir);
         }
         call.control.unlock_former_files();
         call.server().refresh();
-        if changed.iter().any(|name| [key::PORT.name, key::BIND.name].contains(name)) {
+        if changed.iter().any(|name| [key::PORT.name, key::TLS_PORT.name, key::BIND.name].contains(name)) {
             // The former ports are free again, unless another process has taken them.
             let _ = call.control.relisten();
         }
@@ -197,10 +200,14 @@ fn apply(call: &mut Call<'_>, changed: &[&'static str]) -> Result<(), (&'static 
             (key::MAXCLIENTS.name, format!("{text}, try with {able}"))
         })?;
     }
-    if changed.contains(&key::PORT.name) {
-        call.control
-            .relisten()
-            .map_err(|e| (key::PORT.name, format!("Unable to listen on this port. {e}")))?;
+    // The files are read again even if their names stay, which is how certificates are renewed.
+    if let Some(name) = changed.iter().find(|name| name.starts_with("tls-")) {
+        let failed = |why| (*name, format!("Unable to update TLS configuration: {why}"));
+        call.control.tls = Tls::load(&call.control.config).map_err(failed)?;
+        call.control.sockets = SocketCache::default();
+    }
+    if let Some(name) = changed.iter().find(|name| [key::PORT.name, key::TLS_PORT.name].contains(name)) {
+        call.control.relisten().map_err(|e| (*name, format!("Unable to listen on this port. {e}")))?;
     } else if changed.contains(&key::BIND.name) {
         call.control.relisten().map_err(|e| {
             call.control.log.warning(&e.to_string());

@@ -82,7 +82,7 @@ fn server_section(call: &Call<'_>, out: &mut String) {
         "process_supervised": supervised,
         "process_id": std::process::id(),
         "run_id": call.control.run_id,
-        "tcp_port": call.control.port,
+        "tcp_port": if call.control.port == 0 { call.control.tls_port() } else { call.control.port },
         "server_time_usec": unix_micros(),
         "uptime_in_seconds": uptime,
         "uptime_in_days": uptime / 86400,

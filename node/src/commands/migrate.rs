@@ -5,6 +5,7 @@
 //! and answered. This module only reads and writes the bytes.
 
 use std::io;
+use std::rc::Rc;
 use std::time::Duration;
 
 use slotproof_model::key_slot;
@@ -14,6 +15,7 @@ use super::{Spec, text};
 use crate::config::key;
 use crate::data::EventKind;
 use crate::engine::Call;
+use crate::net::tls::{is_tls_error, log_failure};
 use crate::net::{CachedSocket, Client, Dialer, is_timeout, line};
 use crate::rdb::dump;
 use crate::resp::{Args, Reply, parse_i64};
@@ -109,9 +111,9 @@ fn parse(args: Args<'_>) -> Result<Order<'_>, &'static str> {
 /// Sends the keys, again if the model says so, and returns the result.
 fn transfer(call: &mut Call<'_>, order: &Order<'_>) -> Result<(), Box<str>> {
     let mut transfer = Transfer::new(order.keys.len(), order.copy, !order.auth.is_empty());
-    let dialer = Dialer::new(&call.control.config);
+    let dialer = Dialer::for_cluster(&call.control.config, &call.control.tls);
     loop {
-        let failure = match call.control.sockets.take(dialer, &order.host, order.port, order.timeout) {
+        let failure = match call.control.sockets.take(&dialer, &order.host, order.port, order.timeout) {
             Err(_) => Failure::Connect,
             Ok(mut socket) => match attempt(call, order, &mut transfer, &mut socket) {
                 Err(failure) => failure,
@@ -140,8 +142,15 @@ fn attempt(
 ) -> Result<(), Failure> {
     let requests = transfer.requests(socket.db != Some(order.db));
     let bytes = encode(call, order, &requests);
-    let write = |e: io::Error| Failure::Write { timed_out: is_timeout(&e) };
-    let read = |e: io::Error| Failure::Read { timed_out: is_timeout(&e) };
+    let log = Rc::clone(&call.control.log);
+    let timed_out = |e: io::Error| {
+        if is_tls_error(&e) {
+            log_failure(&log, &format!("MIGRATE to {:?} port {}", order.host, order.port), &e);
+        }
+        is_timeout(&e)
+    };
+    let write = |e| Failure::Write { timed_out: timed_out(e) };
+    let read = |e| Failure::Read { timed_out: timed_out(e) };
     let mut client = Client::new(&mut socket.stream);
     client.write_within(&bytes, order.timeout).map_err(write)?;
     drop(bytes);

@@ -10,11 +10,9 @@ impl Config {
     /// exist. The default asks for none, and neither does a value that switches something off.
     pub(crate) fn missing_protection(&self, directive: &Directive) -> Option<&'static str> {
         let value = self.value(directive);
-        let is_off = matches!(value, b"no" | b"0");
         match directive.name {
             _ if directive.used || value == directive.default.as_bytes() => None,
             name if later::refusal(name).is_some() => later::refusal(name),
-            name if name.starts_with("tls-") && !is_off => Some("there is no TLS in this version"),
             name if key::SOCKET_MARK_ID.is(name) => Some("this version marks no sockets for a firewall"),
             _ => None,
         }

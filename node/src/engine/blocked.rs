@@ -427,7 +427,8 @@ impl Server<'_> {
                 wait.keys.iter().map(|key| &key[..]),
             );
             // The client of a held slot goes on waiting until the hand-over is decided.
-            if let Some(text) = routes.error_text(route, false).filter(|_| route != Route::TryAgain) {
+            let text = routes.error_text(route, session.is_at_main_port(&self.control.config));
+            if let Some(text) = text.filter(|_| route != Route::TryAgain) {
                 self.unblock(client, Unblocked::Refused(&format!("-{text}")));
             }
         }

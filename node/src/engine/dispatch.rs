@@ -290,7 +290,8 @@ fn accept(
         && !session.repeats
         && (command.takes_keys() || command.has(Flag::IsExec))
         && let route = route(routes, server.data, session, command, args)
-        && let Some(text) = routes.error_text(route, false)
+        && route != Route::Serve
+        && let Some(text) = routes.error_text(route, session.is_at_main_port(&server.control.config))
     {
         if route == Route::TryAgain && is_held(routes, session, command, args) {
             session.blocked = Some(FOR_JOB);

@@ -46,6 +46,7 @@ use crate::data::{Candidates, EncodingLimits, Garbage, Keyspace, Lazy, Notices};
 use crate::io_threads::IoThreads;
 use crate::memory::Freed;
 use crate::net::Listener;
+use crate::net::tls::Tls;
 use crate::observe::{Latency, Level, Log, Rates, SlowLog, Stats, random_hex, unix_micros};
 use crate::resp::Args;
 
@@ -200,8 +201,17 @@ pub struct Control {
     pub(crate) overdue: Rc<Notify>,
     /// The sockets on which clients are accepted.
     pub(crate) listening: Vec<Listening>,
+    /// The certificates, as they were read at the start or by CONFIG SET.
+    pub(crate) tls: Tls,
     /// The engine itself, for tasks that it starts.
     pub(crate) this: Weak<RefCell<Engine>>,
+}
+
+impl Control {
+    /// Returns `tls-port`.
+    pub(crate) fn tls_port(&self) -> u16 {
+        u16::try_from(self.config.int(key::TLS_PORT)).unwrap_or(0)
+    }
 }
 
 /// A socket on which clients are accepted.
@@ -422,6 +432,7 @@ impl Engine {
             garbage: Arc::default(),
             io_threads: IoThreads::default(),
             sockets: SocketCache::default(),
+            tls: Tls::default(),
             pubsub: PubSub::default(),
             tracking: Tracking::default(),
             slowlog: SlowLog::default(),

@@ -10,7 +10,7 @@ use slotproof_model::migration::JobName;
 
 use super::{Blocked, Outbox, Tracker, TrackingMode, Transaction};
 use crate::acl::User;
-use crate::io_threads::Stream;
+use crate::io_threads::ClientStream;
 use crate::replication::Replica;
 use crate::resp::Protocol;
 
@@ -134,6 +134,8 @@ pub struct Session {
     pub local: String,
     /// Whether it is connected to the Unix socket.
     pub is_unix: bool,
+    /// Whether its connection has TLS.
+    pub(crate) is_tls: bool,
     /// The number of its socket; -1 without one.
     pub fd: i32,
     /// The name that it has set with CLIENT SETNAME.
@@ -141,7 +143,7 @@ pub struct Session {
     /// Its output.
     pub outbox: Outbox,
     /// Its connection, from which its task reads. Absent for an internal client of the server.
-    pub(crate) stream: Option<Rc<RefCell<Stream>>>,
+    pub(crate) stream: Option<Rc<RefCell<ClientStream>>>,
     /// The selected database.
     pub db: usize,
     /// Whether it may run commands.
@@ -223,6 +225,7 @@ impl Session {
             peer,
             local,
             is_unix: false,
+            is_tls: false,
             fd: -1,
             name: Vec::new(),
             outbox: Outbox::default(),
@@ -330,6 +333,12 @@ impl Session {
         self.no_evict = false;
         self.handshake = Handshake::default();
         self.no_touch = false;
+    }
+
+    /// Whether the client has connected to the kind of port that the cluster uses. Otherwise it is told
+    /// the other ports of nodes ([`slotproof_model::Address::client_port`]).
+    pub(crate) fn is_at_main_port(&self, config: &crate::config::Config) -> bool {
+        self.is_tls == config.yes(crate::config::key::TLS_CLUSTER)
     }
 
     /// Whether the client runs on the host of the server.

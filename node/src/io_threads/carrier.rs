@@ -4,11 +4,10 @@
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::net;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, channel};
 use tokio::task::coop::has_budget_remaining;
@@ -18,6 +17,7 @@ use super::handover::{Batch, Reader, Writer};
 use super::parsed::Finder;
 use crate::data::Garbage;
 use crate::memory;
+use crate::net::tls::Session;
 
 thread_local! {
     /// The buffers for what has been read from a socket, on its way to the pipe.
@@ -30,13 +30,19 @@ thread_local! {
 #[derive(Debug)]
 pub(super) struct Carrier {
     socket: net::TcpStream,
+    tls: Option<Box<Session>>,
     requests: Writer,
     replies: Reader,
 }
 
 impl Carrier {
-    pub(super) fn new(socket: net::TcpStream, requests: Writer, replies: Reader) -> Self {
-        Self { socket, requests, replies }
+    pub(super) fn new(
+        socket: net::TcpStream,
+        tls: Option<Box<Session>>,
+        requests: Writer,
+        replies: Reader,
+    ) -> Self {
+        Self { socket, tls, requests, replies }
     }
 }
 
@@ -45,11 +51,11 @@ impl Carrier {
 pub(super) async fn carry_all(mut clients: UnboundedReceiver<Carrier>, garbage: &Arc<Garbage>) {
     // Nothing is sent through this channel. It closes when the last task drops its sender.
     let (running, mut ended) = channel::<()>(1);
-    while let Some(Carrier { socket, requests, replies }) = clients.recv().await {
+    while let Some(Carrier { socket, tls, requests, replies }) = clients.recv().await {
         // If this fails, the pipes are dropped, which ends the client.
         let Ok(socket) = TcpStream::from_std(socket) else { continue };
         let mut connection = Connection {
-            socket,
+            socket: crate::net::Connection { socket, tls },
             requests: Some(requests),
             finder: Finder::default(),
             replies,
@@ -64,6 +70,7 @@ pub(super) async fn carry_all(mut clients: UnboundedReceiver<Carrier>, garbage: 
                 polled
             })
             .await;
+            connection.socket.close();
             drop(connection);
             report_memory(&garbage);
             drop(running);
@@ -84,7 +91,7 @@ fn report_memory(garbage: &Garbage) {
 }
 
 struct Connection {
-    socket: TcpStream,
+    socket: crate::net::Connection,
     /// `None` after the client has sent its last byte.
     requests: Option<Writer>,
     finder: Finder,
@@ -123,7 +130,7 @@ impl Connection {
                 (Some(Poll::Ready(Some(room))), Some(requests)) => {
                     let polled = BUFFERS.with_borrow_mut(|Batch { bytes, parsed }| {
                         let mut buffer = ReadBuf::new(&mut bytes[..room]);
-                        let polled = Pin::new(&mut self.socket).poll_read(cx, &mut buffer);
+                        let polled = self.socket.poll_read(cx, &mut buffer);
                         if !buffer.filled().is_empty() {
                             self.finder.find(buffer.filled(), parsed);
                             requests.write_parsed(buffer.filled(), parsed);
@@ -149,7 +156,7 @@ impl Connection {
     fn send(&mut self, cx: &mut Context<'_>) -> Replies {
         loop {
             while self.sent < self.batch.bytes.len() {
-                match Pin::new(&mut self.socket).poll_write(cx, &self.batch.bytes[self.sent..]) {
+                match self.socket.poll_write(cx, &self.batch.bytes[self.sent..]) {
                     Poll::Ready(Ok(n)) if n > 0 => self.sent += n,
                     Poll::Ready(_) => return Replies::Ended,
                     Poll::Pending => return Replies::Blocked,

@@ -8,6 +8,7 @@
 //! Everything that the threads share is in `handover.rs`.
 
 mod carrier;
+mod client_stream;
 mod handover;
 mod parsed;
 mod stream;
@@ -24,7 +25,10 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use crate::data::Garbage;
+use crate::net::Connection;
+use crate::net::tls::Session;
 use carrier::{Carrier, carry_all};
+pub(crate) use client_stream::ClientStream;
 use handover::{WakeUps, pipe};
 use stream::Remote;
 pub use stream::Stream;
@@ -108,11 +112,25 @@ impl IoThreads {
         if self.threads.is_empty() {
             return Ok(Stream::Socket(socket));
         }
+        self.pass_on(socket, None)
+    }
+
+    /// Like [`Self::adopt`], for a client whose handshake of TLS is done. The other thread encrypts.
+    pub(crate) fn adopt_tls(&mut self, stream: ClientStream) -> io::Result<ClientStream> {
+        match stream {
+            ClientStream::Tls(Connection { socket, tls }) if !self.threads.is_empty() => {
+                self.pass_on(socket, tls).map(ClientStream::Clear)
+            }
+            stays => Ok(stays),
+        }
+    }
+
+    fn pass_on(&mut self, socket: TcpStream, tls: Option<Box<Session>>) -> io::Result<Stream> {
         self.next = (self.next + 1) % self.threads.len();
         let thread = &self.threads[self.next];
         let (request_writer, request_reader) = pipe(ROOM, &thread.wake_ups, &self.wake_ups);
         let (reply_writer, reply_reader) = pipe(ROOM, &self.wake_ups, &thread.wake_ups);
-        let carrier = Carrier::new(socket.into_std()?, request_writer, reply_reader);
+        let carrier = Carrier::new(socket.into_std()?, tls, request_writer, reply_reader);
         // If the thread has ended, the client sees the end of the connection.
         let _ = thread.clients.send(carrier);
         Ok(Stream::Remote(Remote::new(request_reader, reply_writer)))

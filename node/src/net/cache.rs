@@ -45,7 +45,7 @@ impl SocketCache {
     /// Returns a kept connection, or opens a new one.
     pub(crate) fn take(
         &mut self,
-        dialer: Dialer,
+        dialer: &Dialer,
         host: &str,
         port: u16,
         timeout: Duration,

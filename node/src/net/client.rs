@@ -3,10 +3,11 @@
 //! A reader such as [`line`] is a function of the bytes that have arrived. So a task and a blocked
 //! thread use the same readers, and differ only in how they wait for more bytes.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::future::poll_fn;
+use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
+use tokio::io::Interest;
 
 use super::{BlockingConnection, Connection};
 use crate::config::{Config, key};
@@ -130,8 +131,12 @@ impl Client {
     }
 
     /// Sends all these bytes.
-    pub(crate) async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.connection.write_all(bytes).await
+    pub(crate) async fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            let written = poll_fn(|cx| self.connection.poll_write(cx, bytes)).await;
+            bytes = &bytes[moved(written, ErrorKind::WriteZero)?..];
+        }
+        Ok(())
     }
 
     /// Sends as much as the server takes at once. While earlier bytes still wait, `bytes` are
@@ -146,7 +151,7 @@ impl Client {
     }
 
     /// Sends as many of these bytes as the system takes at once, and returns their number.
-    pub(crate) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+    pub(crate) fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.connection.try_write(bytes)
     }
 
@@ -154,14 +159,14 @@ impl Client {
     pub(crate) fn try_fill(&mut self) -> io::Result<usize> {
         self.compact();
         self.input.reserve(ROOM);
-        self.connection.try_read_buf(&mut self.input)
+        self.connection.try_append(&mut self.input)
     }
 
     /// Waits until there is something to read, or with `writes` also until there is room to write.
-    /// The next attempt to do so reports an error.
+    /// The next attempt to do so reports an error. [`Self::try_fill`] must have found nothing before.
     pub(crate) async fn ready(&self, writes: bool) {
         let interest = if writes { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE };
-        let _ = self.connection.ready(interest).await;
+        let _ = self.connection.socket.ready(interest).await;
     }
 
     /// Waits until `reader` finds a value.
@@ -181,7 +186,7 @@ impl Client {
     pub(crate) async fn fill(&mut self) -> io::Result<usize> {
         self.compact();
         self.input.reserve(ROOM);
-        self.connection.read_buf(&mut self.input).await
+        poll_fn(|cx| self.connection.poll_append(cx, &mut self.input)).await
     }
 }
 
@@ -192,8 +197,8 @@ impl Client<&mut BlockingConnection> {
         for mut piece in bytes.chunks(PIECE) {
             let begun = Instant::now();
             while !piece.is_empty() {
-                self.connection.set_write_timeout(Some(left(begun, limit)?))?;
-                piece = &piece[moved(self.connection.write(piece), ErrorKind::WriteZero)?..];
+                piece =
+                    &piece[moved(self.connection.write_within(piece, begun, limit), ErrorKind::WriteZero)?..];
             }
         }
         Ok(())
@@ -211,17 +216,11 @@ impl Client<&mut BlockingConnection> {
                 return Ok(value);
             }
             self.compact();
-            self.connection.set_read_timeout(Some(left(begun, limit)?))?;
             let mut piece = [0; 16 * 1024];
-            let len = moved(self.connection.read(&mut piece), ErrorKind::UnexpectedEof)?;
+            let len = moved(self.connection.read_within(&mut piece, begun, limit), ErrorKind::UnexpectedEof)?;
             self.input.extend_from_slice(&piece[..len]);
         }
     }
-}
-
-/// Returns the rest of a time limit that started at `begun`, or an error if it is over.
-fn left(begun: Instant, limit: Duration) -> io::Result<Duration> {
-    Ok(limit.checked_sub(begun.elapsed()).filter(|left| !left.is_zero()).ok_or(ErrorKind::WouldBlock)?)
 }
 
 /// Turns an interruption into 0 bytes, and the end of the connection into the error `end`.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use socket2::{Domain, Protocol, SockAddr, SockRef, Socket, Type};
 use tokio::net::UnixListener;
 
-use super::{Connection, PortListener};
+use super::{NewSocket, PortListener};
 
 /// Returns the addresses of a `bind` directive, and whether each may be missing (a `-` before it).
 pub fn bind_names(bind: &str) -> Vec<(&str, bool)> {
@@ -79,8 +79,8 @@ pub(crate) fn bind_unix(
 }
 
 /// A new connection, and the address of its client unless it came to the Unix socket. Both kinds
-/// have the type `Connection`, because they are read and written with the same system calls.
-type Accepted = (Connection, Option<SocketAddr>);
+/// have the type `NewSocket`, because they are read and written with the same system calls.
+type Accepted = (NewSocket, Option<SocketAddr>);
 
 /// The kinds of sockets on which clients are accepted.
 #[derive(Debug)]
@@ -96,7 +96,7 @@ impl Listener {
             Self::Tcp(listener) => listener.accept().await.map(|(stream, peer)| (stream, Some(peer))),
             Self::Unix(listener) => {
                 let socket = Socket::from(listener.accept().await?.0.into_std()?);
-                Ok((Connection::from_std(socket.into())?, None))
+                Ok((NewSocket::from_std(socket.into())?, None))
             }
         }
     }
@@ -124,5 +124,5 @@ impl Listener {
 pub(crate) fn accept_now<'a>(listener: impl Into<SockRef<'a>>) -> io::Result<Accepted> {
     let (socket, peer) = listener.into().accept()?;
     socket.set_nonblocking(true)?;
-    Ok((Connection::from_std(socket.into())?, peer.as_socket()))
+    Ok((NewSocket::from_std(socket.into())?, peer.as_socket()))
 }

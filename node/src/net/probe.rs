@@ -18,7 +18,7 @@ use super::{Client, Dialer};
 const MAX_ANSWER: usize = 4 << 20;
 
 /// Returns what the bus at this address shows.
-pub(crate) async fn ask(dialer: Dialer, ip: &str, bus_port: u16) -> Bus {
+pub(crate) async fn ask(dialer: &Dialer, ip: &str, bus_port: u16) -> Bus {
     let limit = Duration::from_millis(Limit::Answer.millis(0));
     let ask = async {
         let mut client = Client::new(dialer.dial(ip, bus_port, limit).await?);
@@ -29,7 +29,7 @@ pub(crate) async fn ask(dialer: Dialer, ip: &str, bus_port: u16) -> Bus {
 }
 
 /// Like [`ask`], but the thread waits, and the connection and the answer each have a time limit.
-pub(crate) fn ask_blocking(dialer: Dialer, ip: &str, bus_port: u16) -> Bus {
+pub(crate) fn ask_blocking(dialer: &Dialer, ip: &str, bus_port: u16) -> Bus {
     let [connect, answer] = [Limit::Connect, Limit::Answer].map(|it| Duration::from_millis(it.millis(0)));
     shown(dialer.dial_blocking(ip, bus_port, connect).and_then(|mut connection| {
         let mut client = Client::new(&mut connection);

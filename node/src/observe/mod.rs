@@ -5,6 +5,7 @@ mod stats;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+pub(crate) use log::timestamp;
 pub use log::{Level, Log};
 pub use stats::{CommandStats, Latency, Rates, Slow, SlowLog, Stats, Times};
 

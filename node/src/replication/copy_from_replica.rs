@@ -164,12 +164,11 @@ async fn overruled(shared: &Shared) {
 /// Asks the replica for a dump, whenever a replica has connected that may be this one.
 async fn ask_for_dump(shared: &Shared, name: NodeId, address: &Address) -> Option<(Wire, Answer)> {
     let until = Instant::now() + Duration::from_millis(Limit::ReplicaConnects.millis(0));
-    let mut tried = 0;
+    let (mut tried, port) = (0, super::link::dialer(shared).port_of(address));
     while Instant::now() < until {
         let connected = shared.borrow().control.replication.lender.as_ref()?.clients.len();
         if connected > std::mem::replace(&mut tried, connected)
-            && let Ok(asked) =
-                begin_sync(shared, &address.ip, address.port, Some((name, address.cport))).await
+            && let Ok(asked) = begin_sync(shared, &address.ip, port, Some((name, address.cport))).await
         {
             return Some(asked);
         }

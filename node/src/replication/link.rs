@@ -168,8 +168,9 @@ pub(super) async fn begin_sync(
     Ok((wire, answer))
 }
 
-fn dialer(shared: &Shared) -> Dialer {
-    Dialer::new(&shared.borrow().control.config)
+pub(super) fn dialer(shared: &Shared) -> Dialer {
+    let control = &shared.borrow().control;
+    Dialer::for_replication(&control.config, &control.tls)
 }
 
 /// The client of a master. It counts the bytes that it reads, and keeps to `repl-timeout`.
@@ -269,6 +270,9 @@ async fn shake_hands(
     let (login, port, ip) = {
         let control = &shared.borrow().control;
         let port = match control.config.int(key::REPLICA_ANNOUNCE_PORT) {
+            0 if control.config.yes(key::TLS_REPLICATION) && control.tls_port() != 0 => {
+                control.tls_port().into()
+            }
             0 => control.port.into(),
             port => port,
         };
@@ -323,7 +327,13 @@ async fn shake_hands(
 async fn check_name(shared: &Shared, name: NodeId, reply: &str, bus: (&str, u16)) -> Result<(), Ended> {
     let (log, told) = (log(shared), NameReply::parse(reply));
     let bus = match shard::check_name(name, told, None) {
-        NameCheck::AskBus => Some(probe::ask(dialer(shared), bus.0, bus.1).await),
+        NameCheck::AskBus => {
+            let dialer = {
+                let control = &shared.borrow().control;
+                Dialer::for_cluster(&control.config, &control.tls)
+            };
+            Some(probe::ask(&dialer, bus.0, bus.1).await)
+        }
         _ => None,
     };
     let check = shard::check_name(name, told, bus);

@@ -78,8 +78,8 @@ pub(crate) async fn fail_over_before_shutdown(shared: &Shared) {
 /// Sends CLUSTER FAILOVER to the server at an address, if it is the node `name`.
 async fn ask(shared: &Shared, name: NodeId, host: &str, port: u16) -> io::Result<()> {
     let (dialer, login) = {
-        let config = &shared.borrow().control.config;
-        (Dialer::new(config), Login::new(config))
+        let control = &shared.borrow().control;
+        (Dialer::for_replication(&control.config, &control.tls), Login::new(&control.config))
     };
     let mut client = Client::new(dialer.dial(host, port, REPLY_TIMEOUT).await?);
     if let Some(login) = login {

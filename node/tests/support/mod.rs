@@ -1,6 +1,7 @@
 //! Starts servers as child processes, and has a client that speaks RESP over a plain socket.
 #![allow(dead_code, unreachable_pub, missing_docs)]
 
+pub mod certificates;
 pub mod folder;
 #[path = "../../../harness/src/lab/launcher.rs"]
 mod launcher;

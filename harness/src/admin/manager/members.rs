@@ -292,7 +292,12 @@ pub fn call(
     which: NodeFilter,
     access: &Access,
 ) -> io::Result<()> {
-    console.say(format_args!(">>> Calling {}", words.join(" ")));
+    let (shown, hidden) = words.split_at(crate::admin::reshard::before_passwords(words));
+    console.say(format_args!(
+        ">>> Calling {}{}",
+        shown.join(" "),
+        if hidden.is_empty() { "" } else { " ..." }
+    ));
     let mut survey = Survey::take(entry, access)?;
     let mut failures: Vec<String> = survey.absent.iter().map(|a| a.why.clone()).collect();
     for member in &mut survey.members {

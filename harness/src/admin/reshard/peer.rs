@@ -9,7 +9,7 @@ use std::time::Duration;
 use slotproof_model::nodes_conf::{self, Loaded};
 use slotproof_model::{Slot, SlotSet, key_slot};
 
-use crate::admin::resp::{Connection, Value, info_field};
+use crate::admin::resp::{Connection, Tls, Value, info_field};
 
 /// The number of requests that are sent before their replies are read.
 const BATCH: usize = 512;
@@ -374,12 +374,18 @@ impl Peer {
         self.connection.is_some()
     }
 
+    /// Whether this tool speaks TLS to the node.
+    pub(super) fn has_tls(&mut self) -> io::Result<bool> {
+        Ok(self.connection()?.has_tls())
+    }
+
     fn connection(&mut self) -> io::Result<&mut Connection> {
         if self.connection.is_none() {
             let (host, address) = (&self.host, self.address());
             let target = if host.contains(':') { format!("[{host}]:{}", self.port) } else { address.clone() };
-            let mut connection = Connection::open(&target, self.access.patience)
-                .map_err(|e| io::Error::new(e.kind(), format!("{address}: cannot connect: {e}")))?;
+            let mut connection =
+                Connection::open_with(&target, self.access.patience, Tls::for_process().as_ref())
+                    .map_err(|e| io::Error::new(e.kind(), format!("{address}: cannot connect: {e}")))?;
             if let Some(words) = self.access.login() {
                 match connection.call(&words).map_err(|e| self.wrong("AUTH", &e))? {
                     Value::Status(s) if s == "OK" => {}
@@ -428,16 +434,27 @@ fn patience(e: io::Error) -> io::Error {
 /// Returns a request for an error message, without passwords and without all keys of a MIGRATE.
 fn shown<A: AsRef<[u8]>>(words: &[A]) -> String {
     let word = |w: &A| String::from_utf8_lossy(w.as_ref()).into_owned();
-    let kept = match words.first().map(word).as_deref() {
-        Some("AUTH") => 1,
-        Some("MIGRATE") => 3,
-        _ => 5,
-    };
+    let is_migrate = words.first().map(word).as_deref() == Some("MIGRATE");
+    let kept = before_passwords(words).min(if is_migrate { 3 } else { 5 });
     let mut text = words.iter().take(kept).map(word).collect::<Vec<_>>().join(" ");
     if words.len() > kept {
         text.push_str(" ...");
     }
     short(&text)
+}
+
+/// Returns how many words of a request stand before the first one that may be a password.
+pub(crate) fn before_passwords<A: AsRef<[u8]>>(words: &[A]) -> usize {
+    let words: Vec<String> =
+        words.iter().map(|w| String::from_utf8_lossy(w.as_ref()).to_lowercase()).collect();
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let up_to = |is_mark: fn(&&str) -> bool| words.iter().position(is_mark).map_or(words.len(), |at| at + 1);
+    match words[..] {
+        ["auth" | "hello" | "migrate", ..] => up_to(|word| matches!(*word, "auth" | "auth2")),
+        ["config", "set", ..] => up_to(|word| word.ends_with("pass") || word.ends_with("auth")),
+        ["acl", "setuser", _, ..] => 3,
+        _ => words.len(),
+    }
 }
 
 /// Shortens a long text, and replaces control characters, which could affect a terminal.

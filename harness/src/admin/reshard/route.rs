@@ -10,6 +10,9 @@ use super::peer::short;
 use super::{Access, Peer};
 use crate::admin::resp::Value;
 
+/// The port of the bus is by default this much above the port that the cluster uses.
+const BUS_OFFSET: u16 = 10_000;
+
 /// The host and the port that MIGRATE names.
 pub(crate) type Route = (String, u16);
 
@@ -32,30 +35,69 @@ impl Peer {
         Ok(directive(self, name)?.ok())
     }
 
-    /// Whether the node is known to speak TLS in MIGRATE.
+    /// Whether the node speaks TLS in MIGRATE. If it does not report `tls-cluster`, its ports show it.
+    ///
+    /// # Errors
+    /// When the node has both kinds of ports, and nothing shows which kind the cluster uses.
     pub(crate) fn migrates_with_tls(&mut self) -> io::Result<bool> {
-        Ok(self.directive("tls-cluster")?.as_deref() == Some("yes"))
+        if let Some(value) = self.directive("tls-cluster")? {
+            return Ok(value == "yes");
+        }
+        let [Some(plain), Some(tls)] = self.announced_ports()? else { return self.has_tls() };
+        let saved = self.view()?.saved;
+        let me = saved.nodes.iter().find(|node| node.id == saved.me);
+        match me.and_then(|me| me.address.cport.checked_sub(BUS_OFFSET)) {
+            Some(port) if port == tls || port == plain => Ok(port == tls),
+            _ => Err(self.wrong(
+                "CONFIG GET tls-cluster",
+                &"it is refused, so it is unknown whether MIGRATE needs the plain port or that for TLS",
+            )),
+        }
     }
 
     /// Returns the route to this node. A source that speaks TLS to a plain port would wait for the
     /// whole timeout of MIGRATE, and send no heartbeat meanwhile.
     ///
     /// # Errors
-    /// When the source speaks TLS, and this node names no port for TLS.
+    /// When this node names no port of the kind that the source needs.
     pub(crate) fn route(&mut self, with_tls: bool) -> io::Result<Route> {
-        let (host, plain) = self.for_nodes()?;
-        if !with_tls {
-            return Ok((host, plain));
+        // A node tells each client the ports of the client's own kind.
+        let (host, port) = self.for_nodes()?;
+        if with_tls == self.has_tls()? {
+            return Ok((host, port));
         }
-        for name in ["cluster-announce-tls-port", "tls-port"] {
+        let (speaks, names) = match with_tls {
+            true => ("TLS in MIGRATE (tls-cluster yes)", ["cluster-announce-tls-port", "tls-port"]),
+            false => ("no TLS in MIGRATE (tls-cluster no)", ["cluster-announce-port", "port"]),
+        };
+        for name in names {
             if let Some(port @ 1..) = self.directive(name)?.and_then(|port| port.parse().ok()) {
                 return Ok((host, port));
             }
         }
-        Err(io::Error::other(format!(
-            "the source speaks TLS in MIGRATE (tls-cluster yes), and CONFIG GET tls-port at {} names no port",
-            self.address()
-        )))
+        let (name, at) = (names[1], self.address());
+        let missing = || {
+            io::Error::other(format!(
+                "the source speaks {speaks}, and CONFIG GET {name} at {at} names no port"
+            ))
+        };
+        Ok((host, self.announced_ports()?[usize::from(with_tls)].ok_or_else(missing)?))
+    }
+
+    /// Returns the node's plain port and its port for TLS, as far as CLUSTER SHARDS shows them.
+    fn announced_ports(&mut self) -> io::Result<[Option<u16>; 2]> {
+        let shards = self.call(&["CLUSTER", "SHARDS"])?;
+        let nodes = items(&shards).iter().filter_map(|shard| field(shard, "nodes")).flat_map(items);
+        let nodes: Vec<&Value> = nodes.collect();
+        if nodes.is_empty() {
+            return Ok([None; 2]);
+        }
+        let id = self.view()?.saved.me.to_string();
+        let me = nodes.into_iter().find(|node| field(node, "id").and_then(Value::text).as_ref() == Some(&id));
+        Ok(["port", "tls-port"].map(|name| match field(me?, name)? {
+            Value::Int(port @ 1..) => u16::try_from(*port).ok(),
+            _ => None,
+        }))
     }
 
     /// Sends MIGRATE for these keys, and returns the reply. `option` is COPY or REPLACE.
@@ -90,6 +132,16 @@ impl Peer {
     ) -> io::Result<Reached> {
         Ok(reached(&self.migrate(route, login, timeout_ms, Some("COPY"), &[key.to_vec()])?))
     }
+}
+
+fn items(array: &Value) -> &[Value] {
+    if let Value::Array(items) = array { items } else { &[] }
+}
+
+/// Returns a value of an array that has names and values in turn.
+fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
+    let mut pairs = items(map).as_chunks().0.iter();
+    pairs.find(|[key, _]| key.text().as_deref() == Some(name)).map(|[_, value]| value)
 }
 
 fn reached(reply: &Value) -> Reached {

@@ -2,8 +2,9 @@
 //! client for ever, by sending one byte at a time.
 
 use std::io::{self, Read};
-use std::net::TcpStream;
 use std::time::{Duration, Instant};
+
+use slotproof_node::net::BlockingConnection;
 
 /// The least speed of a reply, in bytes a second.
 const MIN_SPEED: u64 = 16 << 10;
@@ -11,14 +12,14 @@ const MIN_SPEED: u64 = 16 << 10;
 /// A socket that measures the speed of the current reply.
 #[derive(Debug)]
 pub(super) struct Paced {
-    pub(super) socket: TcpStream,
+    pub(super) connection: BlockingConnection,
     /// When the first bytes of the reply were read, and how many bytes were read since.
     reply: Option<(Instant, u64)>,
 }
 
 impl Paced {
-    pub(super) fn new(socket: TcpStream) -> Self {
-        Self { socket, reply: None }
+    pub(super) fn new(connection: BlockingConnection) -> Self {
+        Self { connection, reply: None }
     }
 
     /// Starts to measure the next reply. The wait for its first bytes does not count.
@@ -32,11 +33,11 @@ impl Read for Paced {
         if let Some((begun, bytes)) = self.reply {
             // A reply may be late by twice the time limit of a read.
             let late = begun.elapsed().saturating_sub(Duration::from_secs(bytes / MIN_SPEED));
-            if self.socket.read_timeout()?.is_some_and(|limit| late / 2 > limit) {
+            if self.connection.socket().read_timeout()?.is_some_and(|limit| late / 2 > limit) {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, "the server sent a reply too slowly"));
             }
         }
-        let read = self.socket.read(buffer)?;
+        let read = self.connection.read(buffer)?;
         self.reply.get_or_insert_with(|| (Instant::now(), 0)).1 += read as u64;
         Ok(read)
     }

@@ -14,7 +14,7 @@ pub(crate) fn refuse_second_node(
     address: &Address,
     path: &str,
     asks_peers: bool,
-    dialer: Dialer,
+    dialer: &Dialer,
 ) -> Result<(), String> {
     let Ok(ip) = address.ip.parse::<IpAddr>() else { return Ok(()) };
     let (bus, port) = (probe::ask_blocking(dialer, &address.ip, address.cport), address.port);

@@ -78,7 +78,7 @@ impl Inquiry {
         while !addresses.is_empty() {
             let mut questions = JoinSet::new();
             for address in addresses {
-                let contact = ask_one(self.state.me(), address.clone(), dialer, login.clone());
+                let contact = ask_one(self.state.me(), address.clone(), dialer.clone(), login.clone());
                 questions.spawn_local(async move { (address, contact.await) });
             }
             let contacts = questions.join_all().await;
@@ -262,7 +262,9 @@ fn until(why: &Objection) -> &'static str {
 /// peer is to be asked.
 fn access(control: &Control) -> Option<(Dialer, Option<Login>)> {
     let config = &control.config;
-    config.yes(key::CLUSTER_START_ASKS_PEERS).then(|| (Dialer::new(config), Login::new(config)))
+    config
+        .yes(key::CLUSTER_START_ASKS_PEERS)
+        .then(|| (Dialer::for_cluster(config, &control.tls), Login::new(config)))
 }
 
 async fn ask_one(me: NodeId, address: Address, dialer: Dialer, login: Option<Login>) -> Contact {
@@ -272,7 +274,7 @@ async fn ask_one(me: NodeId, address: Address, dialer: Dialer, login: Option<Log
         // A firewall may let only the bus pass. Or the node has opened both ports just now.
         _ if connect(address.cport, limit(Limit::ConnectAgain)).await.is_ok() => {
             let Ok(stream) = connect(address.port, limit(Limit::ConnectAgain)).await else {
-                return refused(dialer, &address, "accepts connections on its bus only".into()).await;
+                return refused(&dialer, &address, "accepts connections on its bus only".into()).await;
             };
             stream
         }
@@ -281,13 +283,13 @@ async fn ask_one(me: NodeId, address: Address, dialer: Dialer, login: Option<Log
     };
     match timeout(limit(Limit::Answer), read_answer(Client::new(stream), me, login)).await {
         Ok(Ok(answer)) => Contact::Answered(Box::new(answer)),
-        Ok(Err(e)) => refused(dialer, &address, format!("refuses my questions ({e})")).await,
+        Ok(Err(e)) => refused(&dialer, &address, format!("refuses my questions ({e})")).await,
         Err(_) => Contact::Silent,
     }
 }
 
 /// Asks the bus of a peer that answers no questions.
-async fn refused(dialer: Dialer, address: &Address, text: String) -> Contact {
+async fn refused(dialer: &Dialer, address: &Address, text: String) -> Contact {
     Contact::Refused { text, bus: probe::ask(dialer, &address.ip, address.cport).await }
 }
 

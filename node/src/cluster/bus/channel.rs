@@ -3,16 +3,16 @@
 //! The task of the connection shares them with [`super::during_script`], which reads and writes
 //! while a script keeps all tasks from running. So no task holds a part of them across an await.
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell, RefMut};
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::io::{self, Read, Write};
+use std::io;
+use std::pin::pin;
 
 use slotproof_model::wire;
-use socket2::SockRef;
 use tokio::sync::Notify;
 
-use crate::net::Connection;
+use crate::net::{self, Connection};
 
 /// The longest frame that is read, in bytes. A long PUBLISH needs it.
 pub(crate) const MAX_FRAME: usize = 64 << 20;
@@ -23,7 +23,7 @@ const INPUT_ROOM: usize = 16 << 10;
 #[derive(Debug, Default)]
 pub(crate) struct Channel {
     /// Absent while the connection is being opened.
-    stream: OnceCell<Connection>,
+    stream: OnceCell<RefCell<Connection>>,
     input: RefCell<Vec<u8>>,
     /// How many bytes of `input` belong to frames that have been handled.
     handled: Cell<usize>,
@@ -42,7 +42,7 @@ pub(crate) struct Channel {
 impl Channel {
     /// Sets the socket, as soon as the connection is established.
     pub(crate) fn open(&self, stream: Connection) {
-        let _ = self.stream.set(stream);
+        let _ = self.stream.set(RefCell::new(stream));
     }
 
     /// Whether the connection is established.
@@ -50,8 +50,21 @@ impl Channel {
         self.stream.get().is_some()
     }
 
-    fn stream(&self) -> io::Result<&Connection> {
-        self.stream.get().ok_or_else(|| io::ErrorKind::NotConnected.into())
+    fn stream(&self) -> io::Result<RefMut<'_, Connection>> {
+        self.stream.get().map(RefCell::borrow_mut).ok_or_else(|| io::ErrorKind::NotConnected.into())
+    }
+
+    /// Completes the handshake of TLS, if there is one.
+    pub(crate) async fn handshake(&self) -> io::Result<()> {
+        let mut woken = pin!(self.has_input.notified());
+        net::handshake(|cx| {
+            // The handshake may have got on while a script ran.
+            while woken.as_mut().poll(cx).is_ready() {
+                woken.set(self.has_input.notified());
+            }
+            self.stream()?.poll_handshake(cx)
+        })
+        .await
     }
 
     /// Returns the length of the next frame if all of it has arrived. The error describes bytes that
@@ -90,19 +103,18 @@ impl Channel {
 
     /// Waits until more bytes may have arrived. An error means that the connection has ended.
     pub(crate) async fn read(&self) -> io::Result<()> {
-        let stream = self.stream()?;
+        let read = poll_fn(|cx| self.stream()?.poll_append(cx, &mut self.input.borrow_mut()));
         tokio::select! {
-            ready = poll_fn(|cx| stream.poll_read_ready(cx)) => ready?,
-            () = self.has_input.notified() => return Ok(()),
+            read = read => bytes_moved(read).map(drop),
+            () = self.has_input.notified() => Ok(()),
         }
-        bytes_moved(stream.try_read_buf(&mut *self.input.borrow_mut())).map(drop)
     }
 
     /// Reads some bytes without waiting, even if the runtime does not know of them yet. Returns
     /// whether there were any.
     pub(crate) fn read_now(&self) -> io::Result<bool> {
         let mut piece = [0; INPUT_ROOM];
-        let len = bytes_moved((&*SockRef::from(self.stream()?)).read(&mut piece))?;
+        let len = bytes_moved(self.stream()?.read_now(&mut piece))?;
         self.input.borrow_mut().extend_from_slice(&piece[..len]);
         self.has_input.notify_one();
         Ok(len > 0)
@@ -130,15 +142,14 @@ impl Channel {
 
     /// Waits until the socket takes bytes, and writes what it takes of the first frame.
     pub(crate) async fn write(&self) -> io::Result<()> {
-        let stream = self.stream()?;
-        poll_fn(|cx| stream.poll_write_ready(cx)).await?;
-        self.write_with(|bytes| stream.try_write(bytes)).map(drop)
+        poll_fn(|cx| self.stream()?.socket.poll_write_ready(cx)).await?;
+        self.write_with(|bytes| self.stream()?.try_write(bytes)).map(drop)
     }
 
     /// Writes all that the socket takes without waiting.
     pub(crate) fn write_now(&self) -> io::Result<()> {
-        let socket = SockRef::from(self.stream()?);
-        while self.write_with(|bytes| (&*socket).write(bytes))? {}
+        let mut stream = self.stream()?;
+        while self.write_with(|bytes| stream.write_now(bytes))? {}
         Ok(())
     }
 

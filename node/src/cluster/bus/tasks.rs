@@ -18,7 +18,8 @@ use crate::clients::AcceptErrors;
 use crate::cluster::Cluster;
 use crate::cluster::files::reports::Greetings;
 use crate::engine::{Control, Server, Shared};
-use crate::net::{self, Connection, Dialer, PortListener};
+use crate::net::tls::{is_tls_error, log_failure};
+use crate::net::{self, Dialer, NewSocket, PortListener};
 
 /// The greatest length of a channel name and a message together that are sent, in bytes.
 pub(crate) const MAX_PUBLISHED: usize = MAX_FRAME - 4096;
@@ -56,7 +57,7 @@ pub(crate) async fn accept(shared: Shared, node: Node, listener: Rc<PortListener
 }
 
 /// Adds a connection that was accepted.
-pub(crate) fn welcome(shared: &Shared, node: &Node, control: &Control, stream: Connection, peer: SocketAddr) {
+pub(crate) fn welcome(shared: &Shared, node: &Node, control: &Control, stream: NewSocket, peer: SocketAddr) {
     let mut cluster = node.borrow_mut();
     if cluster.links.len() >= MAX_LINKS {
         control.log.warning("Too many connections on the cluster bus: one is refused");
@@ -76,8 +77,11 @@ pub(crate) fn welcome(shared: &Shared, node: &Node, control: &Control, stream: C
         channel: Rc::clone(&channel),
         task: None,
     };
+    match cluster.accepted(stream) {
+        Ok(connection) => channel.open(connection),
+        Err(e) => return control.log.warning(&format!("Error accepting cluster node: {e}")),
+    }
     let number = cluster.links.add(link);
-    channel.open(stream);
     let task = spawn_local(run(Rc::clone(shared), Rc::clone(node), number, false, channel));
     if let Some(link) = cluster.links.get_mut(number) {
         link.task = Some(task.abort_handle());
@@ -102,14 +106,17 @@ pub(crate) fn connect(shared: &Shared, node: &Node, cluster: &mut Cluster, peer:
     let patience = Duration::from_millis(cluster.node_timeout.max(1));
     let (shared, node) = (Rc::clone(shared), Rc::clone(node));
     let task = spawn_local(async move {
-        let dialer = Dialer::new(&shared.borrow().control.config);
+        let dialer = {
+            let control = &shared.borrow().control;
+            Dialer::for_cluster(&control.config, &control.tls)
+        };
         match dialer.dial(&address.ip, address.cport, patience).await {
             Ok(stream) => {
                 {
                     let mut cluster = node.borrow_mut();
                     if let Some(link) = cluster.links.get_mut(number) {
-                        link.local_ip = local_ip(&stream);
-                        if let Ok(peer) = stream.peer_addr() {
+                        link.local_ip = local_ip(&stream.socket);
+                        if let Ok(peer) = stream.socket.peer_addr() {
                             link.from_ip = peer.ip().to_canonical().to_string().into();
                         }
                     }
@@ -126,7 +133,7 @@ pub(crate) fn connect(shared: &Shared, node: &Node, cluster: &mut Cluster, peer:
     }
 }
 
-fn local_ip(stream: &Connection) -> Box<str> {
+fn local_ip(stream: &NewSocket) -> Box<str> {
     stream.local_addr().map(|a| a.ip().to_canonical().to_string().into()).unwrap_or_default()
 }
 
@@ -139,29 +146,38 @@ fn was_attempted(e: &io::Error) -> bool {
 
 /// Sets TCP keepalive, so that a peer which has vanished is noticed after two node timeouts
 /// (cluster.c `clusterAcceptHandler`).
-fn keep_alive(stream: &Connection, node_timeout: Millis) {
+fn keep_alive(stream: &NewSocket, node_timeout: Millis) {
     net::keep_alive(stream, Duration::from_millis(node_timeout.saturating_mul(2).clamp(1_000, 3_600_000)));
 }
 
 /// Reads and writes until either side ends the connection.
 async fn run(shared: Shared, node: Node, number: u64, outbound: bool, channel: Rc<Channel>) {
-    tokio::select! {
-        () = write_frames(outbound, &channel) => {}
-        () = read_frames(&shared, &node, number, &channel) => {}
+    let failure = match channel.handshake().await {
+        Err(e) => Some(e),
+        Ok(()) => tokio::select! {
+            e = write_frames(outbound, &channel) => Some(e),
+            e = read_frames(&shared, &node, number, &channel) => e,
+        }
+        .filter(is_tls_error),
+    };
+    let mut cluster = node.borrow_mut();
+    if let (Some(e), Some(link)) = (failure, cluster.links.get(number)) {
+        let direction = if outbound { "to" } else { "from" };
+        log_failure(&cluster.log, &format!("Connection of the cluster bus {direction} {}", link.from_ip), &e);
     }
-    node.borrow_mut().links.close(number);
+    cluster.links.close(number);
 }
 
 /// Writes the queued frames in order. On a connection that this node has opened (`announces`), a
 /// PONG is an announcement. A PONG that answers a PING is sent on the connection of the PING.
-async fn write_frames(announces: bool, channel: &Channel) {
+async fn write_frames(announces: bool, channel: &Channel) -> io::Error {
     loop {
         channel.has_frames(1).await;
         if announces && channel.next_type().is_some_and(is_pong) {
             let _ = tokio::time::timeout(ANNOUNCEMENT_DELAY, channel.has_frames(2)).await;
         }
-        if channel.write().await.is_err() {
-            return;
+        if let Err(e) = channel.write().await {
+            return e;
         }
     }
 }
@@ -170,7 +186,8 @@ fn is_pong(kind: u16) -> bool {
     wire::TYPE_NAMES.get(usize::from(kind)) == Some(&"pong")
 }
 
-async fn read_frames(shared: &Shared, node: &Node, number: u64, channel: &Channel) {
+/// Handles frames until the connection has to end. Returns the error of the socket, if that is the cause.
+async fn read_frames(shared: &Shared, node: &Node, number: u64, channel: &Channel) -> Option<io::Error> {
     let (turn, log) = (Rc::clone(&node.borrow().links.turn), Rc::clone(&node.borrow().log));
     loop {
         match channel.next_length() {
@@ -183,20 +200,23 @@ async fn read_frames(shared: &Shared, node: &Node, number: u64, channel: &Channe
                     tokio::task::yield_now().await;
                 }
                 if !handle_frame(shared, node, &mut shared.borrow_mut().server(), number, channel) {
-                    return;
+                    return None;
                 }
             }
             Ok(None) => {
                 let unread = channel.compact();
                 if !node.borrow().links.may_hold(number, unread) {
-                    return log
-                        .warning("Strangers on the cluster bus leave too much unfinished: closing one");
+                    log.warning("Strangers on the cluster bus leave too much unfinished: closing one");
+                    return None;
                 }
-                if channel.read().await.is_err() {
-                    return;
+                if let Err(e) = channel.read().await {
+                    return Some(e);
                 }
             }
-            Err(e) => return log.warning(&format!("Bad message on the cluster bus: {e}")),
+            Err(e) => {
+                log.warning(&format!("Bad message on the cluster bus: {e}"));
+                return None;
+            }
         }
     }
 }

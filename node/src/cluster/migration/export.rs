@@ -15,7 +15,8 @@ use crate::cluster::bus::tasks::Node;
 use crate::config::key;
 use crate::data::Progress;
 use crate::engine::{Server, Shared, message_words};
-use crate::net::{Client, Dialer, Login, line};
+use crate::net::tls::is_tls_error;
+use crate::net::{Client, Dialer, Login, handshake, line};
 use crate::resp::{Limits, Parser, write_request};
 
 /// How long an export works before clients are served.
@@ -50,8 +51,13 @@ struct Lost(Option<String>);
 /// Serves the connection of an export until the job closes it. The timer of silence limits all waits.
 pub(super) async fn run(shared: Shared, node: Node, job: JobName, address: Address, wake: Rc<Notify>) {
     let (dialer, login, limit) = {
-        let config = &shared.borrow().control.config;
-        (Dialer::new(config), Login::new(config), config.int(key::REPL_TIMEOUT).max(1).unsigned_abs())
+        let control = &shared.borrow().control;
+        let (config, tls) = (&control.config, &control.tls);
+        (
+            Dialer::for_migration(config, tls),
+            Login::new(config),
+            config.int(key::REPL_TIMEOUT).max(1).unsigned_abs(),
+        )
     };
     let lose = |Lost(reason)| {
         let input = JobInput::ConnectionLost(job);
@@ -77,8 +83,10 @@ pub(super) async fn run(shared: Shared, node: Node, job: JobName, address: Addre
 }
 
 async fn open(dialer: Dialer, login: Option<Login>, to: &Address, limit: Duration) -> Result<Client, String> {
-    let connection = dialer.dial(&to.ip, to.port, limit).await;
-    let mut client = Client::new(connection.map_err(|e| format!("Unable to connect to target node: {e}"))?);
+    let unable = |e| format!("Unable to connect to target node: {e}");
+    let mut connection = dialer.dial(&to.ip, dialer.port_of(to), limit).await.map_err(unable)?;
+    handshake(|cx| connection.poll_handshake(cx)).await.map_err(unable)?;
+    let mut client = Client::new(connection);
     if let Some(login) = login {
         let failed = |why: &dyn std::fmt::Display| format!("Failed to AUTH to target node: {why}");
         let reply = client.ask(&login.request(), 0).await.map_err(|e| failed(&e))?;
@@ -133,6 +141,7 @@ fn moved(result: io::Result<usize>) -> Result<Option<usize>, Lost> {
     match result {
         Ok(bytes @ 1..) => Ok(Some(bytes)),
         Err(e) if e.kind() == ErrorKind::WouldBlock => Ok(None),
+        Err(e) if is_tls_error(&e) => Err(Lost(Some(e.to_string()))),
         _ => Err(Lost(None)),
     }
 }

@@ -257,7 +257,7 @@ impl Server<'_> {
         let is_simple = session.close == Close::Open && session.queued_input == 0;
         let stream = session.stream.clone().filter(|_| is_simple);
         let is_sent = stream.is_some_and(|stream| {
-            let stream = stream.borrow_mut();
+            let mut stream = stream.borrow_mut();
             let write = |bytes: &[u8]| match stream.try_write(bytes) {
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
                 written => Poll::Ready(written),

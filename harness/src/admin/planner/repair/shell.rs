@@ -10,6 +10,7 @@ use super::super::snapshot::Snapshot;
 use crate::admin::manager::Survey;
 use crate::admin::manager::shell::{quote, quote_twice};
 use crate::admin::reshard::{Access, Route};
+use crate::admin::resp::Tls;
 
 /// The host and the port that MIGRATE names, for each source and target.
 pub(super) type Routes = BTreeMap<(NodeId, NodeId), Route>;
@@ -21,8 +22,10 @@ const PASSWORD: &str =
 /// Returns the beginning of a shell command that sends a request to the node at `host:port`.
 pub(super) fn redis_cli(address: &str, access: &Access) -> String {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+    let tls: String =
+        Tls::for_process().iter().flat_map(Tls::arguments).map(|word| format!(" {}", quote(&word))).collect();
     let user = access.user.as_ref().map_or(String::new(), |user| format!(" --user {}", quote(user)));
-    format!("redis-cli -e -h {} -p {}{user}", quote(host), quote(port))
+    format!("redis-cli -e -h {} -p {}{tls}{user}", quote(host), quote(port))
 }
 
 /// Returns the lines of a step. `slot` is the word for the slot, or with `as_ranges` a list of ranges.
