@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 use slotproof::lab::tools::{Output, run};
 
+use crate::support::certificates::Certificates;
 use crate::support::tool;
 
 fn bench(words: &[&str]) -> io::Result<Output> {
@@ -49,6 +50,17 @@ fn bench_measures_this_server() -> io::Result<()> {
 #[ignore = "needs redis-server 7.0"]
 fn bench_compares_with_redis_server() -> io::Result<()> {
     reports(&["--against", "redis-server"], &["slotproof", "redis-server"])
+}
+
+#[test]
+fn bench_measures_requests_over_tls() -> io::Result<()> {
+    let certificates = Certificates::new();
+    let (certificate, key) = (certificates.path("node.crt"), certificates.path("node.key"));
+    let out = bench(&["--tls", &certificate, &key])?.success()?;
+    assert_eq!(out.stdout.matches("processor time, server").count(), 6, "{}", out.text());
+    let out = bench(&["--tls", &certificate, &certificate])?;
+    assert!(out.stderr.contains("the file has no private key"), "{}", out.text());
+    Ok(())
 }
 
 #[test]

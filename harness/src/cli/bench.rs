@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use slotproof::lab::bench::{Contestant, Plan, Report, atomic, chart, compare, number};
+use slotproof::lab::bench::{Contestant, Plan, Report, atomic, chart, compare, compare_with_tls, number};
 
 use super::out;
 
@@ -20,6 +20,9 @@ pub(crate) struct Bench {
     /// Redis 8.4 or later. One job moves --keys keys in --slots slots (at most 5000), while two clients write.
     #[arg(long, conflicts_with_all = ["requests", "svg"])]
     atomic: bool,
+    /// Measure only SET and GET, over TLS. The servers get this certificate and this key.
+    #[arg(long, num_args = 2, value_names = ["CERT", "KEY"], conflicts_with = "atomic", action = clap::ArgAction::Set)]
+    tls: Vec<PathBuf>,
     /// Number of rounds; the table shows medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
     rounds: u32,
@@ -73,7 +76,12 @@ fn all(args: &Bench) -> io::Result<()> {
         slots: args.slots,
         keys_in_slot: 60,
     };
-    let report = compare(contestants, &plan, |text| out::passing(text))?;
+    let report = match &args.tls[..] {
+        [certificate, key] => {
+            compare_with_tls(contestants, &plan, certificate, key, |text| out::passing(text))?
+        }
+        _ => compare(contestants, &plan, |text| out::passing(text))?,
+    };
     out::passed();
     if args.json {
         out::line(serde_json::to_string_pretty(&report)?);

@@ -8,6 +8,7 @@ pub mod atomic;
 mod chart;
 mod moves;
 mod requests;
+mod tls;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,6 +20,7 @@ use crate::lab::cluster::{Cluster, Node, Program, processor_time};
 use crate::lab::tools;
 
 pub use chart::{chart, number};
+pub use tls::compare_with_tls;
 
 /// What is measured, and how long.
 #[derive(Clone, Copy, Debug)]
@@ -155,7 +157,16 @@ pub struct Report {
 ///
 /// # Errors
 /// When a server does not start, or gives an unexpected answer.
-pub fn compare(contestants: Vec<Contestant>, plan: &Plan, mut told: impl FnMut(&str)) -> io::Result<Report> {
+pub fn compare(contestants: Vec<Contestant>, plan: &Plan, told: impl FnMut(&str)) -> io::Result<Report> {
+    in_rounds(contestants, plan, told, measure)
+}
+
+fn in_rounds(
+    contestants: Vec<Contestant>,
+    plan: &Plan,
+    mut told: impl FnMut(&str),
+    measure: impl Fn(&Program, &Plan) -> io::Result<Vec<Figure>>,
+) -> io::Result<Report> {
     let mut rows: Vec<Row> = Vec::new();
     for round in 1..=plan.rounds {
         for (at, contestant) in contestants.iter().enumerate() {
@@ -190,7 +201,8 @@ fn measure(program: &Program, plan: &Plan) -> io::Result<Vec<Figure>> {
     let mut figures = Vec::new();
     let alone = Cluster::start(1, program, &[], false)?;
     alone.form(1)?;
-    requests::measure(&alone.nodes[0], plan, &mut figures)?;
+    let node = &alone.nodes[0];
+    requests::measure(node, (&node.address(), None), plan, &mut figures)?;
     drop(alone);
     let pair = Cluster::start(2, program, &[], false)?;
     pair.form(2)?;

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use super::{Clock, Figure, Plan, Unit};
-use crate::admin::resp::{Connection, Value};
+use crate::admin::resp::{Connection, Tls, Value};
 use crate::lab::cluster::Node;
 use crate::lab::random::Random;
 
@@ -21,9 +21,14 @@ enum Command {
     Get,
 }
 
-/// Measures the memory of a key, then SET and GET with each pipeline.
-pub(super) fn measure(node: &Node, plan: &Plan, figures: &mut Vec<Figure>) -> io::Result<()> {
-    let connect = |_| Connection::open(&node.address(), Duration::from_secs(60));
+/// Measures the memory of a key, then SET and GET with each pipeline. The clients connect to `address`.
+pub(super) fn measure(
+    node: &Node,
+    (address, tls): (&str, Option<&Tls>),
+    plan: &Plan,
+    figures: &mut Vec<Figure>,
+) -> io::Result<()> {
+    let connect = |_| Connection::open_with(address, Duration::from_secs(60), tls);
     let mut connections = (0..CONNECTIONS).map(connect).collect::<io::Result<Vec<_>>>()?;
     let before = node.resident_bytes()?;
     let mut next = 0;
