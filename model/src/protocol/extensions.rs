@@ -23,6 +23,7 @@ const DRAWN_BY: Flags = MARK.with(Flags::REPLICA);
 
 /// The extensions of one heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "check", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Extensions {
     pub(crate) shard: Option<ShardId>,
     pub(crate) forgotten: BTreeSet<NodeId>,

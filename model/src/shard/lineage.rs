@@ -206,6 +206,12 @@ impl Lineage {
         Self { mutation, ..self }
     }
 
+    /// Returns the seeded fault, which is not stored with the other fields.
+    #[cfg(feature = "check")]
+    pub(crate) fn mutation(&self) -> Option<crate::mutation::Mutation> {
+        self.mutation
+    }
+
     /// The ids under which the stream can be continued.
     pub fn history(&self) -> &History {
         &self.history

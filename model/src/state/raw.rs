@@ -32,6 +32,17 @@ impl NodeState {
         let raw = from.deserialize_tuple(RawState::FIELDS, Fields::<FORMAT>)?;
         raw.try_into().map_err(D::Error::custom)
     }
+
+    /// Reads a state that a world of this build has written. It is not checked, because a seeded
+    /// fault may lead to a state that is not consistent.
+    #[cfg(feature = "check")]
+    pub(crate) fn deserialize_unchecked<'de, D: Deserializer<'de>>(
+        from: D,
+    ) -> Result<std::sync::Arc<Self>, D::Error> {
+        let mut state = RawState::deserialize(from)?.unchecked();
+        state.rebuild_digest();
+        Ok(state.into())
+    }
 }
 
 pub(super) fn next_field<'de, A: SeqAccess<'de>, T: Deserialize<'de>>(fields: &mut A) -> Result<T, A::Error> {

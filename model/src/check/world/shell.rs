@@ -58,7 +58,7 @@ pub(crate) fn by_ip(address: &Address) -> Option<u8> {
 }
 
 /// What the shell of a node holds beyond what the node's state implies. Usually that is nothing.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Shell {
     /// What the effects have set, if it violates S16.
     pub(crate) differing: Option<Arc<Executed>>,
@@ -72,7 +72,7 @@ pub(crate) struct Shell {
 }
 
 /// The header and the gossip of a heartbeat, without the fields that no receiver reads.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct HeaderContent {
     pub(crate) header: Header,
     /// Gossip entries of which each heartbeat contains one or none.

@@ -123,7 +123,9 @@ pub(crate) struct KeyCell {
 }
 
 /// How current a copy of a key is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 #[repr(u8)]
 pub(crate) enum Label {
     #[default]

@@ -17,7 +17,7 @@ use crate::check::world::{Move, World, node_id};
 use crate::migration::{Call, Handover, JobEffect, JobInput};
 
 /// An input for a node: its position, and the number of the input in three bytes, which keep a step small.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Given {
     pub(crate) node: u8,
     input: [u8; 3],
@@ -27,6 +27,13 @@ impl Given {
     pub(crate) fn input(self) -> u32 {
         let [a, b, c] = self.input;
         u32::from_le_bytes([a, b, c, 0])
+    }
+
+    /// Returns this input under another number.
+    pub(crate) fn with_input(self, number: u32) -> Self {
+        let [a, b, c, rest] = number.to_le_bytes();
+        assert_eq!(rest, 0, "the number of an input has three bytes");
+        Self { input: [a, b, c], ..self }
     }
 }
 

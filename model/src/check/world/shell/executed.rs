@@ -17,7 +17,7 @@ use crate::types::id::NodeId;
 use crate::types::slot::Slot;
 
 /// What the executed effects have set.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Executed {
     pub(crate) timers: BTreeSet<Timer>,
     pub(crate) writes_stopped: bool,
@@ -42,11 +42,11 @@ pub(crate) struct Executed {
 }
 
 /// The state from which the shell has made a table or a report.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Version {
     /// The current state, or one that leads to an equal result.
     Current,
-    Of(Arc<NodeState>),
+    Of(#[serde(deserialize_with = "NodeState::deserialize_unchecked")] Arc<NodeState>),
     /// It has made none.
     Missing,
 }

@@ -8,7 +8,7 @@ use crate::migration::{JobEffect, JobInput, JobName, JobTimer, Message, Notice, 
 use crate::state::NodeState;
 
 /// What the jobs of a node handle in one step of a world.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum ForJobs {
     Input(JobInput),
     /// [`Message::Applied`] arrives, and the process stalls until the time of the pause is over.

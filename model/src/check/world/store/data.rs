@@ -15,7 +15,7 @@ use crate::types::files::{FileReport, Progress};
 pub(crate) type Writes = u32;
 
 /// A write or a deletion.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Write {
     pub(crate) key: u8,
     /// What its value is worth by now. It is [`Label::None`] for a deletion.
@@ -23,10 +23,10 @@ pub(crate) struct Write {
 }
 
 /// The data of all nodes at one moment.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Shards {
     /// The number of each node's [`Data`].
-    data: [u32; MAX_NODES],
+    pub(super) data: [u32; MAX_NODES],
     /// All writes so far, in their order.
     pub(crate) writes: Vec<Write>,
     /// The writes that S18 and S19 ask for.
@@ -40,7 +40,7 @@ pub(crate) struct Shards {
 }
 
 /// What a node has, and what it is connected with.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Data {
     pub(crate) lineage: Lineage,
     pub(crate) stream: Stream,
@@ -68,7 +68,7 @@ pub(crate) struct Data {
 }
 
 /// An entry of a stream.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Entry {
     /// The write with this number.
     Write(u8),
@@ -77,7 +77,7 @@ pub(crate) enum Entry {
 }
 
 /// The connection of a replica with the node from which it gets its data.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Link {
     Down,
     /// A dump of this node is under way. The replica still has its old data.
@@ -90,7 +90,7 @@ pub(crate) enum Link {
 }
 
 /// The data of a node at the moment at which it has answered PSYNC.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Dump {
     pub(crate) id: String,
     pub(crate) offset: u64,
@@ -99,7 +99,7 @@ pub(crate) struct Dump {
 }
 
 /// The data files of a node, and what it has told of them.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Files {
     /// What a start loads.
     pub(crate) written: File,
@@ -116,7 +116,7 @@ pub(crate) struct Files {
 }
 
 /// The content of a data file.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct File {
     pub(crate) writes: Writes,
     pub(crate) place: FilePlace,
@@ -125,8 +125,8 @@ pub(crate) struct File {
 
 /// Each different value that a search has met, with its number.
 pub(crate) struct DataStore {
-    shards: Interner<Shards>,
-    data: Interner<Data>,
+    pub(super) shards: Interner<Shards>,
+    pub(super) data: Interner<Data>,
 }
 
 impl DataStore {

@@ -10,4 +10,5 @@ pub(super) mod memo;
 pub(super) mod messages;
 pub(super) mod nodes_conf;
 pub(super) mod successors;
+pub(super) mod tables;
 pub(super) mod traffic;

@@ -10,7 +10,7 @@ use crate::types::id::NodeId;
 use crate::types::shard_id::ShardId;
 
 /// What every server saves, and the shard ids that Redis 7.2 and Valkey save too.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct NodesConf {
     saved: Saved,
     shards: BTreeMap<NodeId, ShardId>,

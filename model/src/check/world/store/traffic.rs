@@ -14,7 +14,7 @@ use crate::types::slot::SlotSet;
 const CAPACITY: usize = 24;
 
 /// The connections and streams at one moment.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Traffic {
     /// The connections, sorted by the names of their jobs. Of two with one name, the older is first.
     pub(crate) connections: Vec<Connection>,
@@ -29,7 +29,7 @@ pub(crate) struct Traffic {
 }
 
 /// A connection that a job has opened.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Connection {
     pub(crate) job: JobName,
     /// The end that has opened the connection, and the other one.
@@ -39,7 +39,7 @@ pub(crate) struct Connection {
 }
 
 /// One end of a connection.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct End {
     pub(crate) node: u8,
     pub(crate) state: EndState,
@@ -48,7 +48,7 @@ pub(crate) struct End {
 }
 
 /// What a node knows of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum EndState {
     /// It has not read the first message yet.
     Pending,
@@ -58,7 +58,7 @@ pub(crate) enum EndState {
 }
 
 /// What travels on the connection of a job.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Item {
     /// A key of the snapshot, or a later write. [`Label::None`] is a deletion.
     Key {
@@ -69,7 +69,7 @@ pub(crate) enum Item {
 }
 
 /// The replication stream of one replica.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Feed {
     pub(crate) master: u8,
     /// The entries that the replica has not executed yet, the oldest first.
@@ -77,7 +77,7 @@ pub(crate) struct Feed {
 }
 
 /// An entry of a replication stream.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Entry {
     /// A write, or with [`Label::None`] a deletion. With `is_last`, it is the last acknowledged change
     /// of the key, and this master has acknowledged it. Only S6m needs that.
