@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use slotproof_node::config::{DIRECTIVES, LATER_DIRECTIVES, LATER_NAMES, parse_invocation};
+use slotproof_node::config::{DIRECTIVES, Invocation, LATER_DIRECTIVES, LATER_NAMES, parse_invocation};
 
 use crate::support::folder::Folder;
 use crate::support::{TestServer, Value, free_port, play, slotproof};
@@ -47,6 +47,7 @@ SLOWLOG LEN -> :1
 CONFIG GET masterauth primaryauth PRIMARYAUTH -> ["masterauth", "secret", "primaryauth", "secret"]
 CONFIG SET primaryuser copier repl-diskless-load flushdb -> +OK
 CONFIG GET masteruser -> ["masteruser", "copier"]
+CONFIG SET cluster-databases 1 -> +OK
 CONFIG GET primary* array-* -> []
 CONFIG SET import-mode yes -> -ERR CONFIG SET failed (possibly related to argument 'import-mode') - a master always deletes expired keys"#,
     );
@@ -65,6 +66,15 @@ fn all_that_cannot_be_honoured_is_named_at_once() {
     let said = refusal(&"nonsense\n".repeat(10_000), &[]);
     assert_eq!(said.matches("at line").count(), 200);
     assert!(said.ends_with("The rest is not read."), "{said}");
+}
+
+#[test]
+fn a_name_as_the_source_of_connections_gets_a_warning() {
+    for (source, count) in [("localhost", 1), ("127.0.0.7", 0), ("::1", 0)] {
+        let args = ["--bind-source-addr", source].map(String::from);
+        let parsed = parse_invocation(&args, &mut std::io::empty(), &mut |_, _| Ok(()));
+        assert!(matches!(parsed, Ok(Invocation::Serve(_, warnings)) if warnings.len() == count), "{source}");
+    }
 }
 
 #[test]

@@ -31,6 +31,8 @@ pub(super) const OUTPUT_LIMIT: usize = 4 * 1024 * 1024;
 const TURN: i64 = 1000;
 /// An input buffer that is larger than this shrinks when it can, in bytes.
 const KEPT_INPUT: usize = READ_CHUNK;
+/// The approximate memory of the task and the socket of a connection.
+const TASK_BYTES: usize = 1024;
 
 thread_local! {
     /// The buffer that idle connections share for reading. Most of them have no buffer of their
@@ -45,7 +47,7 @@ pub(super) async fn serve(shared: Shared, client: Place) {
     }
     let mut engine = shared.borrow_mut();
     let memory = engine.control.clients[client].memory();
-    engine.control.freed.add(memory);
+    engine.control.freed.add(memory + TASK_BYTES);
     engine.server().forget(client);
     engine.control.clients_memory -= engine.control.clients[client].weight;
     engine.control.clients.remove(client);

@@ -167,9 +167,6 @@ fn try_set(
     if [key::DIR.name, key::DBFILENAME.name].contains(&directive.name) && protected {
         return Err("can't set protected config".to_owned());
     }
-    if directive.name == key::REPLICAOF.name {
-        return Err("can't be changed while the server runs".to_owned());
-    }
     config.set(directive, &[value]).map_err(|e| e.to_string())?;
     config.missing_protection(directive).map_or(Ok(()), |why| Err(why.to_owned()))
 }

@@ -153,7 +153,7 @@ directives! {
     CLUSTER_ANNOUNCE_PORT "cluster-announce-port" "" Int(0, 65535) "0" CHANGES USED;
     CLUSTER_ANNOUNCE_TLS_PORT "cluster-announce-tls-port" "" Int(0, 65535) "0" CHANGES USED;
     CLUSTER_CONFIG_FILE "cluster-config-file" "" Text "nodes.conf" FIXED USED;
-    CLUSTER_DATABASES "cluster-databases" "" Int(1, 1) "1" FIXED USED;
+    CLUSTER_DATABASES "cluster-databases" "" Int(1, 1) "1" CHANGES USED;
     CLUSTER_ENABLED "cluster-enabled" "" YesNo "no" FIXED USED;
     CLUSTER_LINK_SENDBUF_LIMIT "cluster-link-sendbuf-limit" "" Memory(0, i64::MAX) "0" CHANGES USED;
     CLUSTER_MIGRATION_BARRIER "cluster-migration-barrier" "" Int(0, i32::MAX as i64) "1" CHANGES USED;
@@ -243,7 +243,7 @@ directives! {
     REPLICA_PRIORITY "replica-priority" "slave-priority" Int(0, i32::MAX as i64) "100" CHANGES USED;
     REPLICA_READ_ONLY "replica-read-only" "slave-read-only" YesNo "yes" CHANGES USED;
     REPLICA_SERVE_STALE_DATA "replica-serve-stale-data" "slave-serve-stale-data" YesNo "yes" CHANGES USED;
-    REPLICAOF "replicaof" "slaveof" List "" CHANGES USED;
+    REPLICAOF "replicaof" "slaveof" List "" FIXED USED;
     REQUIREPASS "requirepass" "" Text "" CHANGES USED;
     SANITIZE_DUMP_PAYLOAD "sanitize-dump-payload" "" Word(&["no", "yes", "clients"]) "no" CHANGES IDLE;
     SAVE "save" "" List "3600 1 300 100 60 10000" CHANGES USED;

@@ -55,6 +55,12 @@ pub fn parse_invocation(
     if let Err(StartError(last)) = loader.arguments(args, stdin) {
         loader.mistakes.push(last);
     }
+    let source = loader.config.text(key::BIND_SOURCE_ADDR);
+    if !source.is_empty() && source.parse::<std::net::IpAddr>().is_err() {
+        loader
+            .warnings
+            .push(format!("'bind-source-addr' has no effect, because '{source}' is no IP address"));
+    }
     // Only the last value counts: an option may switch off what the file asks for.
     let missing = loader.config.missing_protections();
     if !missing.is_empty() {
