@@ -32,7 +32,7 @@ fn commands_are_described_as_redis_describes_them() {
     let mut wrong = Vec::new();
     for name in &names {
         let Value::Text(name) = name else { panic!("a name: {name:?}") };
-        if NEWER.contains(&name.as_str()) || crate::current_data::COMMANDS.contains(&name.as_str()) {
+        if NEWER.contains(&name.as_str()) || crate::current_data::is_new_command(name) {
             continue;
         }
         for what in ["INFO", "DOCS"] {

@@ -217,7 +217,7 @@ fn requests_that_the_grammar_allows_are_answered_as_by_redis() {
     }
     let left_out =
         |name: &str| LEFT_OUT.split_whitespace().any(|n| n == name || name.split('|').next() == Some(n));
-    grammar.retain(|(name, _)| !left_out(name));
+    grammar.retain(|(name, _)| !left_out(name) && !crate::current_data::is_new_command(name));
     assert!(grammar.len() > 110, "{}", grammar.len());
     let mut since = Vec::new();
     for round in 0..20_000 {

@@ -138,6 +138,25 @@ fn old_data_stays_until_the_new_is_known_to_be_good() {
 }
 
 #[test]
+fn a_replica_waits_longer_after_each_dump_that_it_cannot_load() {
+    let mut server = start(&[]);
+    let (mut replica, master) = (server.client(), FakeMaster::new());
+    master.lead(&mut replica);
+    let mut refuses = |seconds: u32| {
+        master.accept().0.send_dump(100, b"REDIS0014\x1c\x01k\x01\xff");
+        let line = server.wait_for("I can't load the dump of my master");
+        assert!(line.contains(&format!("ask again in {seconds} s")), "{line}");
+    };
+    refuses(1);
+    refuses(2);
+    let (mut connection, _) = master.accept();
+    connection.send_dump(100, &dump(&["k"]));
+    wait_until_linked(&mut replica);
+    drop(connection);
+    refuses(1);
+}
+
+#[test]
 fn a_stream_that_is_cut_goes_on_behind_the_last_whole_request() {
     let server = start(&[]);
     let (mut replica, master) = (server.client(), FakeMaster::new());

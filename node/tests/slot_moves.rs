@@ -163,6 +163,23 @@ fn the_keys_of_an_import_are_hidden_and_flushall_ends_a_job() {
 }
 
 #[test]
+fn fields_keep_their_expiry_in_a_hand_over() {
+    let (source, target, relay) = Relay::between("", "", "SNAPSHOT-EOF");
+    let script = "for i = 1, 1500 do redis.call('hsetex', '{a}large', 'PXAT', '999999999' .. 1000 + i, 'FIELDS', 1, i, 'v') end";
+    assert_eq!(source.client().run_args(&[b"EVAL", script.as_bytes(), b"0"]), "(nil)");
+    source.run("HSETEX {a}small PXAT 9999999999999 FIELDS 3 a 1 b 2 c 3");
+    source.migrate(&target);
+    relay.has_stopped();
+    source.run("HPERSIST {a}small FIELDS 1 b");
+    source.run("HPEXPIRE {a}small 1 FIELDS 1 c");
+    source.shows("HLEN {a}small", ":2");
+    relay.go_on();
+    source.succeeds("handover");
+    assert_eq!(target.run("HPEXPIRETIME {a}small FIELDS 3 a b c"), "[:9999999999999, :-1, :-2]");
+    assert_eq!(target.run("HPEXPIRETIME {a}large FIELDS 2 1 1500"), "[:9999999991001, :9999999992500]");
+}
+
+#[test]
 fn large_values_move_in_parts_while_clients_change_them() {
     // The buffers may hold much less than the string has.
     let (source, target, relay) = Relay::between("", "", "APPEND");

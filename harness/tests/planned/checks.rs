@@ -313,13 +313,23 @@ fn dumps_of_a_later_version_are_not_sent() -> io::Result<()> {
 
 #[test]
 #[ignore = "needs Valkey 9.1"]
-fn an_encoding_of_valkey_that_slotproof_lacks_is_named() -> io::Result<()> {
+fn expiring_fields_of_valkey_move_to_slotproof() -> io::Result<()> {
     let (cluster, from, to) = with_a_key_at(&valkey(), &slotproof())?;
     cluster.nodes[0].ask("HSETEX {06S}expiring EX 9000 FIELDS 1 field value")?;
-    both_refuse(&from, &from, &to, &["the hash \"{06S}expiring\" has an encoding"])?;
-    cluster.nodes[0].ask("DEL {06S}expiring")?;
+    let expiry = cluster.nodes[0].ask("HPEXPIRETIME {06S}expiring FIELDS 1 field")?;
     reshard(&from, &to)?;
-    checked(&cluster, 1)
+    assert_eq!(cluster.nodes[1].ask("HPEXPIRETIME {06S}expiring FIELDS 1 field")?, expiry);
+    checked(&cluster, 2)
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn expiring_fields_are_not_sent_to_a_server_without_them() -> io::Result<()> {
+    let (cluster, from, to) = with_a_key_at(&slotproof(), &Program::Redis)?;
+    cluster.nodes[0].ask("HSETEX {06S}expiring EX 9000 FIELDS 1 field value")?;
+    let out = quick_plan(&from, &to)?;
+    assert!(out.text().contains("some hashes there have fields that expire"), "{}", out.text());
+    checked(&cluster, 2)
 }
 
 #[test]
@@ -421,16 +431,16 @@ fn a_reshard_goes_on_when_a_stalled_replica_is_marked_as_failed() -> io::Result<
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1"]
-fn a_replica_that_lacks_a_write_of_valkey_is_named() -> io::Result<()> {
-    let cluster = started(&[valkey(), valkey(), valkey(), slotproof()])?;
+#[ignore = "needs Redis 8.8"]
+fn a_replica_that_lacks_a_write_of_redis_8_is_named() -> io::Result<()> {
+    let cluster = started(&[redis_8(), redis_8(), redis_8(), slotproof()])?;
     cluster.form(3)?;
     let (master, replica) = (&cluster.nodes[0], &cluster.nodes[3]);
     let reports =
         |text: &str| Ok(replica.ask("INFO replication")?.text().is_some_and(|info| info.contains(text)));
     replica.ask(&format!("CLUSTER REPLICATE {}", master.id()?))?;
     cluster.wait("the replica has the data", |_| reports("master_link_status:up"))?;
-    master.ask("HSETEX {06S}expiring EX 9000 FIELDS 1 field value")?;
+    master.ask("ARSET {06S}array 0 value")?;
     cluster.wait("the replica has met the write", |_| reports("slave_unapplied_write:"))?;
     let (from, to) = (cluster.nodes[1].address(), master.address());
     both_refuse(&from, &from, &to, &["could not apply a write of its master"])?;

@@ -7,7 +7,7 @@ use super::{
     APPEND_ONLY, copy, created_with, has_copied, logs, replica_of_first, replicate, wait_for_replica,
     with_backup, without_failover, write,
 };
-use crate::support::{key_of, slotproof, valkey};
+use crate::support::{key_of, redis_8, slotproof, valkey};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node};
 
@@ -143,15 +143,31 @@ fn an_import_waits_for_a_replica_that_is_not_connected_until_it_is_fail() -> io:
 
 #[test]
 #[ignore = "needs Valkey 9.1"]
-fn a_replica_of_valkey_confirms_nothing_after_an_unknown_write_until_it_starts_again() -> io::Result<()> {
-    let mut cluster = created_with(&[], &[vec![valkey(); 3], vec![slotproof(); 3]].concat())?;
+fn a_replica_of_valkey_confirms_the_writes_that_redis_7_lacks() -> io::Result<()> {
+    let cluster = created_with(&[], &[vec![valkey(); 3], vec![slotproof(); 3]].concat())?;
     let (replica, key) = (replica_of_first(&cluster)?, key_of(0, 0));
     let mut client = cluster.nodes[0].connect()?;
     // Valkey sends this command to its replicas, and waits for their acknowledgement.
     client.ask(&["CLUSTER", "SETSLOT", "0", "STABLE", "TIMEOUT", "20000"])?;
     client.ask(&["MSETEX", "1", &key, "new", "EX", "900"])?;
+    assert_eq!(client.ask(&["WAIT", "1", "20000"])?, Value::Int(1));
+    let mut reader = cluster.nodes[replica].connect()?;
+    reader.ask(&["READONLY"])?;
+    assert_eq!(reader.ask(&["GET", &key])?.text().as_deref(), Some("new"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn a_replica_of_redis_8_confirms_nothing_after_an_unknown_write_until_it_starts_again() -> io::Result<()> {
+    let mut cluster = created_with(&[], &[vec![redis_8(); 3], vec![slotproof(); 3]].concat())?;
+    let (replica, key) = (replica_of_first(&cluster)?, key_of(0, 0));
+    let mut client = cluster.nodes[0].connect()?;
+    client.ask(&["DEL", &key])?;
+    client.ask(&["ARSET", &key, "0", "value"])?;
+    client.ask(&["DEL", &key])?;
     cluster.wait("the replica names the write", |c| {
-        Ok(field(&c.nodes[replica], "slave_unapplied_write")?.is_some_and(|it| it.starts_with("MSETEX: ")))
+        Ok(field(&c.nodes[replica], "slave_unapplied_write")?.is_some_and(|it| it.starts_with("ARSET: ")))
     })?;
     assert_eq!(client.ask(&["WAIT", "1", "1200"])?, Value::Int(0));
     cluster.nodes[replica].restart()?;

@@ -233,10 +233,20 @@ fn bitop(call: &mut Call<'_>) {
         () if args.is(1, "or") => |a, b| a | b,
         () if args.is(1, "xor") => |a, b| a ^ b,
         () if args.is(1, "not") => |a, _| !a,
+        // These operations of Redis 8.2 combine the first string with the union of the others.
+        () if args.is(1, "diff") => |a, b| a & !b,
+        () if args.is(1, "diff1") => |a, b| !a & b,
+        () if args.is(1, "andor") => |a, b| a & b,
+        () if args.is(1, "one") => |a, b| a ^ b,
         () => return call.reply.error(text::SYNTAX),
     };
     if args.is(1, "not") && args.len() != 4 {
         return call.reply.error("BITOP NOT must be called with a single source key.");
+    }
+    let of_union =
+        ["DIFF", "DIFF1", "ANDOR"].into_iter().find(|name| args[1].eq_ignore_ascii_case(name.as_bytes()));
+    if let Some(name) = of_union.filter(|_| args.len() < 5) {
+        return call.reply.error(format!("BITOP {name} must be called with at least two source keys."));
     }
     let now = call.data.now_ms;
     let mut sources: Vec<Vec<u8>> = Vec::new();
@@ -247,6 +257,18 @@ fn bitop(call: &mut Call<'_>) {
         }
     }
     let len = sources.iter().map(Vec::len).max().unwrap_or(0);
+    let byte = |source: &Vec<u8>, i: usize| source.get(i).copied().unwrap_or(0);
+    if of_union.is_some() {
+        let others = sources.split_off(1);
+        sources.push((0..len).map(|i| others.iter().fold(0, |all, source| all | byte(source, i))).collect());
+    } else if args.is(1, "one") {
+        // The result is the bits that are set at all, without those that are set twice.
+        let count = |i| {
+            sources.iter().fold((0, 0), |(once, twice), it| (once | byte(it, i), twice | once & byte(it, i)))
+        };
+        let (once, twice): (Vec<u8>, Vec<u8>) = (0..len).map(count).unzip();
+        sources = vec![once, twice];
+    }
     let mut sources = sources.into_iter();
     let mut result = sources.next().unwrap_or_default();
     result.resize(len, 0);

@@ -77,6 +77,7 @@ const CLUSTER_SUBS: &[Spec] = &[
         "0.1.0",
         "Answers how far the data files of a node go, as it has last reported. Redis does not have it.",
     ),
+    super::of_masters::FLUSHSLOT,
     Spec::new("flushslots", 2, "admin stale no_async_loading", "admin slow dangerous", hook).about(
         "cluster",
         "3.0.0",

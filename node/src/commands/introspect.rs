@@ -160,7 +160,7 @@ fn key_specs(reply: &mut Reply, command: &'static Command) {
         reply.bulk("keynum");
         reply.bulk("spec");
         reply.map(3);
-        for (name, value) in [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)] {
+        for (name, value) in [("keynumidx", 0), ("firstkey", 1), ("keystep", command.counted_step() as i64)] {
             reply.bulk(name);
             reply.int(value);
         }

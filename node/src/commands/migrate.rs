@@ -17,7 +17,7 @@ use crate::data::EventKind;
 use crate::engine::Call;
 use crate::net::tls::{is_tls_error, log_failure};
 use crate::net::{CachedSocket, Client, Dialer, is_timeout, line};
-use crate::rdb::dump;
+use crate::rdb::{Dialect, dump_in, has_expiring_fields};
 use crate::resp::{Args, Reply, parse_i64};
 
 /// The commands of this family.
@@ -31,6 +31,10 @@ pub(super) const SPECS: &[Spec] =
 const MAX_LINE: usize = 64 * 1024;
 /// The number of bytes of the target's error that the client gets.
 const MAX_ERROR: usize = 512;
+
+/// Asks which form of hashes with expiring fields the target reads. A server that knows this command
+/// reads that of Valkey. The request lacks its arguments, so it changes nothing and needs no rights.
+const DIALECT_PROBE: &[u8] = b"*1\r\n$7\r\nDELIFEQ\r\n";
 
 /// A valid request.
 struct Order<'a> {
@@ -141,7 +145,6 @@ fn attempt(
     socket: &mut CachedSocket,
 ) -> Result<(), Failure> {
     let requests = transfer.requests(socket.db != Some(order.db));
-    let bytes = encode(call, order, &requests);
     let log = Rc::clone(&call.control.log);
     let timed_out = |e: io::Error| {
         if is_tls_error(&e) {
@@ -152,6 +155,24 @@ fn attempt(
     let write = |e| Failure::Write { timed_out: timed_out(e) };
     let read = |e| Failure::Read { timed_out: timed_out(e) };
     let mut client = Client::new(&mut socket.stream);
+    let mut dialect = Dialect::default();
+    let db = call.data.db();
+    if order
+        .keys
+        .iter()
+        .any(|key| db.get_even_expired(key).is_some_and(|(value, _)| has_expiring_fields(value)))
+    {
+        // Valkey answers nothing but NOAUTH before the login.
+        let login = &[Request::Auth][..usize::from(!order.auth.is_empty())];
+        let bytes = [&encode(call, order, login, dialect)[..], DIALECT_PROBE].concat();
+        client.write_within(&bytes, order.timeout).map_err(write)?;
+        for _ in 0..=login.len() {
+            let line = client.read_within(order.timeout, |bytes| line(bytes, MAX_LINE)).map_err(read)?;
+            let is_known = line.starts_with(b"-ERR wrong number of arguments");
+            dialect = if is_known { Dialect::Valkey } else { Dialect::Redis };
+        }
+    }
+    let bytes = encode(call, order, &requests, dialect);
     client.write_within(&bytes, order.timeout).map_err(write)?;
     drop(bytes);
     for _ in 0..requests.len() {
@@ -188,7 +209,7 @@ fn error_text(text: &[u8]) -> String {
     String::from_utf8_lossy(&text[..text.len().min(MAX_ERROR)]).into_owned()
 }
 
-fn encode(call: &mut Call<'_>, order: &Order<'_>, requests: &[Request]) -> Vec<u8> {
+fn encode(call: &mut Call<'_>, order: &Order<'_>, requests: &[Request], dialect: Dialect) -> Vec<u8> {
     // Requests are arrays of bulk strings, so the writer of replies can write them.
     let mut out = Reply::default();
     let restore = if call.control.cluster_enabled() { "RESTORE-ASKING" } else { "RESTORE" };
@@ -218,7 +239,7 @@ fn encode(call: &mut Call<'_>, order: &Order<'_>, requests: &[Request]) -> Vec<u
                 out.bulk(restore);
                 out.bulk(key);
                 out.bulk_int(ttl);
-                out.bulk(dump(value, compress, &limits));
+                out.bulk(dump_in(dialect, value, compress, &limits));
                 if order.replace {
                     out.bulk("REPLACE");
                 }

@@ -11,6 +11,7 @@ mod bits;
 mod blocking;
 mod client;
 mod cluster;
+mod conditions;
 mod config;
 mod connection;
 mod debug;
@@ -31,6 +32,7 @@ mod lists;
 mod memory;
 pub mod migrate;
 mod monitor;
+mod of_masters;
 mod pubsub;
 mod replication;
 mod saves;
@@ -69,6 +71,7 @@ fn by_name() -> &'static Table {
             blocking::SPECS,
             client::SPECS,
             cluster::SPECS,
+            conditions::SPECS,
             config::SPECS,
             connection::SPECS,
             debug::SPECS,
@@ -87,6 +90,7 @@ fn by_name() -> &'static Table {
             lists::SPECS,
             migrate::SPECS,
             monitor::SPECS,
+            of_masters::SPECS,
             pubsub::SPECS,
             replication::SPECS,
             saves::SPECS,

@@ -1,5 +1,6 @@
 //! Strings (t_string.c).
 
+use super::conditions::Condition;
 use super::expire::{Unit, absolute, expire_at};
 use super::{Spec, text};
 use crate::data::{EventKind, Expiry, Keyspace, Str, StrRef, Value, ValueRef};
@@ -123,7 +124,7 @@ fn get(call: &mut Call<'_>) {
 }
 
 /// An expiry that a client gives in a command.
-struct ExpiryOption {
+pub(super) struct ExpiryOption {
     time: i64,
     unit: Unit,
     relative: bool,
@@ -144,7 +145,7 @@ impl ExpiryOption {
 
     /// Like [`ExpiryOption::option`]. `before` is an earlier option of the request. An option may
     /// be repeated, and the last one counts. Returns `None` if the two options are different.
-    fn next<'a>(
+    pub(super) fn next<'a>(
         args: Args<'a>,
         i: usize,
         before: Option<(Unit, bool, &[u8])>,
@@ -155,7 +156,13 @@ impl ExpiryOption {
     }
 
     /// Parses a time, which must be positive and must not overflow.
-    fn parse(unit: Unit, relative: bool, time: &[u8], now: i64, name: &str) -> Result<i64, String> {
+    pub(super) fn parse(
+        unit: Unit,
+        relative: bool,
+        time: &[u8],
+        now: i64,
+        name: &str,
+    ) -> Result<i64, String> {
         let time = parse_i64(time).ok_or(text::NOT_INT)?;
         let asked = Self { time, unit, relative };
         asked.when(now).ok_or_else(|| format!("invalid expire time in '{name}' command"))
@@ -172,9 +179,9 @@ impl ExpiryOption {
 fn set(call: &mut Call<'_>) {
     let args = call.args;
     let (mut nx, mut xx, mut get, mut keep, mut asked) = (false, false, false, false, None);
-    let mut i = 3;
+    let (mut condition, mut i) = (None, 3);
     while i < args.len() {
-        if args.is(i, "nx") && !xx {
+        if args.is(i, "nx") && !xx && condition.is_none() {
             nx = true;
         } else if args.is(i, "xx") && !nx {
             xx = true;
@@ -184,6 +191,9 @@ fn set(call: &mut Call<'_>) {
             keep = true;
         } else if let Some(option) = ExpiryOption::next(args, i, asked).filter(|_| !keep) {
             asked = Some(option);
+            i += 1;
+        } else if let Some(option) = Condition::parse(args, i, condition).filter(|_| !nx) {
+            condition = Some(option);
             i += 1;
         } else {
             return call.reply.error(text::SYNTAX);
@@ -199,34 +209,48 @@ fn set(call: &mut Call<'_>) {
             Err(e) => return call.reply.error(e),
         },
     };
+    let holds = condition.map(|it| it.holds(as_string(call.data.db().use_or_expire(&args[1], now))?));
+    if let Some(Err(e)) = holds {
+        return call.reply.error(e);
+    }
     if get && !reply_get(call, &args[1]) {
         return;
     }
     let db = call.data.db();
-    if (nx || xx) && db.use_or_expire(&args[1], now).is_some() != xx {
+    if holds == Some(Ok(false)) || (nx || xx) && db.use_or_expire(&args[1], now).is_some() != xx {
         if !get {
             call.reply.null();
         }
         return;
     }
     store(db, &args[1], &args[2], expiry, now);
-    if let Expiry::At(when) = expiry {
-        propagate_expiry(call, &args[2], when);
+    if condition.is_some() || matches!(expiry, Expiry::At(_)) {
+        propagate_set(call, &args[1], &args[2], expiry);
     }
     if !get {
         call.reply.ok();
     }
 }
 
-/// Sends replicas a string with its expiry as an absolute time, because the client gave a relative
-/// one.
-fn propagate_expiry(call: &mut Call<'_>, value: &[u8], when: i64) {
-    let key = call.args.slice(1, 1);
-    call.propagate_instead([b"SET", &key[0], value, b"PXAT", itoa::Buffer::new().format(when).as_bytes()]);
+/// Propagates a string without conditions, and with its expiry as an absolute time.
+pub(super) fn propagate_set(call: &mut Call<'_>, key: &[u8], value: &[u8], expiry: Expiry) {
+    match expiry {
+        Expiry::Never => call.propagate_instead([b"SET", key, value]),
+        Expiry::Keep => call.propagate_instead([b"SET", key, value, b"KEEPTTL"]),
+        Expiry::At(when) => {
+            call.propagate_instead([
+                b"SET",
+                key,
+                value,
+                b"PXAT",
+                itoa::Buffer::new().format(when).as_bytes(),
+            ]);
+        }
+    }
 }
 
 /// Stores a string.
-fn store(db: &mut Keyspace, key: &[u8], value: &[u8], expiry: Expiry, now: i64) {
+pub(super) fn store(db: &mut Keyspace, key: &[u8], value: &[u8], expiry: Expiry, now: i64) {
     db.set_string(key, value, expiry, now);
     db.note(EventKind::String, "set", key);
     if matches!(expiry, Expiry::At(_)) {
@@ -259,7 +283,7 @@ fn set_with_expiry(call: &mut Call<'_>, unit: Unit, name: &str) {
     match ExpiryOption::parse(unit, true, &args[2], now, name) {
         Ok(when) => {
             store(call.data.db(), &args[1], &args[3], Expiry::At(when), now);
-            propagate_expiry(call, &args[3], when);
+            propagate_set(call, &args[1], &args[3], Expiry::At(when));
             call.reply.ok();
         }
         Err(e) => call.reply.error(e),

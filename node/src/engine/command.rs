@@ -333,7 +333,7 @@ impl Command {
     /// valid number, the request has no keys (db.c `genericGetKeys`).
     pub fn key_positions(&self, args: Args<'_>) -> impl Iterator<Item = usize> + use<> {
         let (first, last, step) = self.spec.keys;
-        let (mut first, mut last, step) = (first as usize, last, (step as usize).max(1));
+        let (mut first, mut last, mut step) = (first as usize, last, (step as usize).max(1));
         if self.has(Flag::IsMigrate)
             && let Some(at) = migrate_keys(args)
         {
@@ -350,7 +350,9 @@ impl Command {
         if self.spec.counted.0 > 0 {
             let at = self.spec.counted.0 as usize;
             let count = args.get(at).and_then(parse_i64).and_then(|n| usize::try_from(n).ok());
-            match count.filter(|&n| n > 0 && n < args.len() - at) {
+            step = self.counted_step();
+            match count.filter(|&n| n > 0 && n <= args.len().saturating_sub(at + 1) / step) {
+                Some(count) if step > 1 => range = at + 1..at + 1 + count * step,
                 Some(count) => others = at + 1..at + 1 + count,
                 None => range = 0..0,
             }
@@ -366,6 +368,11 @@ impl Command {
             others = at..at + 1;
         }
         range.step_by(step).chain(others)
+    }
+
+    /// Returns the distance between the keys that an argument counts. MSETEX has a value after each.
+    pub(crate) fn counted_step(&self) -> usize {
+        1 + usize::from(self.full_name == "msetex")
     }
 
     /// The keys of a request.

@@ -7,13 +7,20 @@ use super::{Command, Flag};
 use crate::acl::{Channel, Databases, KeyUse, Request};
 use crate::resp::{Args, parse_i64};
 
+/// The options with which SET reads the old string.
+const READS: [&str; 5] = ["get", "ifeq", "ifne", "ifdeq", "ifdne"];
+
 impl Command {
     /// Returns the key flags of the key at a position of a request.
     pub(crate) fn key_flags(&self, request: Args<'_>, position: usize) -> &'static str {
         let spec = self.spec;
         match self.full_name {
             // SET reads the key only with the option GET.
-            "set" if (3..request.len()).any(|i| request.is(i, "get")) => "RW access update",
+            "set" if (3..request.len()).any(|i| READS.iter().any(|word| request.is(i, word))) => {
+                "RW access update"
+            }
+            "delex" if request.len() > 2 => "RW access delete",
+            "delex" => "RM delete",
             "set" => "OW update",
             "bitfield" if bitfield_reads(request) => "RO access",
             "bitfield" => "RW access update",

@@ -191,6 +191,8 @@ for name, f in next, native.math do math[name] = f end
 for _, name in next, {'dofile', 'getfenv', 'loadfile', 'newproxy', 'print', 'setfenv'} do globals[name] = nil end
 globals.os = {clock = clock}
 globals.redis = native.redis
+-- Scripts and stored functions of Valkey use this name.
+globals.server = native.redis
 for _, name in next, {'bit', 'cjson', 'cmsgpack', 'struct'} do globals[name] = native[name] end
 for name, t in pairs(copy(globals)) do
   if type(t) == 'table' and t ~= globals then globals[name] = protect(t) end
@@ -202,7 +204,8 @@ local meta = {__index = globals, __newindex = refuse, __metatable = protect({__i
 hidden[outer], globals._G = globals, outer
 setmetatable(outer, meta)
 setmetatable(globals, {__index = missing})
-library = setmetatable({redis = protect(setmetatable(library, {__index = missing}))}, {__index = missing})
+library = protect(setmetatable(library, {__index = missing}))
+library = setmetatable({redis = library, server = library}, {__index = missing})
 
 -- Runs a compiled script. It reads its arguments from global variables.
 local function run_script(id, keys, argv)

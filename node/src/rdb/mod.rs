@@ -235,11 +235,13 @@ fn open(payload: &[u8]) -> Result<(&[u8], u16), BadPayload> {
     Ok((value, version))
 }
 
-/// Names the type of a payload if this server lacks it, for example `an array (type 28)`.
+/// Names the type of a payload if Redis or Valkey has it and this server lacks it, for example
+/// `an array (type 28)`.
 pub fn lacking_type(payload: &[u8]) -> Option<String> {
     let (value, version) = open(payload).ok()?;
     let (&form, rest) = value.split_first()?;
-    support::lacking(form, version).map(|name| support::describe(name, form, rest))
+    let name = support::lacking(form, version).filter(|name| *name != support::UNKNOWN)?;
+    Some(support::describe(name, form, rest))
 }
 
 /// Returns the value of a payload. `limits` decides its encoding.

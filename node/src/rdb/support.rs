@@ -44,6 +44,9 @@ pub(super) fn header(dialect: Option<Dialect>) -> Vec<u8> {
     }
 }
 
+/// Stands for the name of a type that no known server has.
+pub(super) const UNKNOWN: &str = "a value of an unknown type";
+
 /// Returns the name of a type of values if this server lacks it.
 pub(super) fn lacking(form: u8, version: u16) -> Option<&'static str> {
     Some(match (form, version == VALKEY_9) {
@@ -53,7 +56,7 @@ pub(super) fn lacking(form: u8, version: u16) -> Option<&'static str> {
         (22 | 23, false) => "a hash of a release candidate of Redis 7.4",
         (kind::ARRAY, false) => "an array",
         (opcode::KEY_METADATA, false) => "a key with metadata of a module",
-        _ => "a value of an unknown type",
+        _ => UNKNOWN,
     })
 }
 

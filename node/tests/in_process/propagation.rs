@@ -32,6 +32,12 @@ const SCRIPT: &str = "
     GEOADD ge 13.361389 38.115556 a 15.087269 37.502669 b; GEOADD ge XX CH 13.5 38 a; GEORADIUS ge 15 37 200 km COUNT 1 STORE gf
     GEORADIUSBYMEMBER ge a 200 km STOREDIST gg; GEOSEARCHSTORE gh ge FROMMEMBER a BYBOX 400 400 km ASC; GEORADIUS ge 0 0 1 m STORE gf
     PFADD hl a b c; PFCOUNT hl; PFADD hm d; PFMERGE hn hl hm; PFCOUNT hn hl; PFDEBUG TODENSE hm; PFADD hm e; PFCOUNT hm
+    HSETEX fe PX 100 FIELDS 3 a 1 b 2 c 3; HEXPIRE fe 50 GT FIELDS 2 a x; HINCRBYFLOAT fe a 0.5; HSETEX fe KEEPTTL FIELDS 2 a 7 d 8
+    HGETEX fe EX 9 FIELDS 1 d; HPERSIST fe FIELDS 1 d; HSETEX ff PX 50 FIELDS 1 a 1; @2500; HINCRBY fe b 1; HGET fe c; HGETALL ff
+    HGETDEL fe FIELDS 1 d; HSETEX fe FNX EX 0 FIELDS 1 e 1; MSETEX 2 ca 1 cb 2 NX EX 5; SET ca 2 IFEQ 1 KEEPTTL; DELEX cb IFNE 1; DELIFEQ ca 2
+    XADD sy 1 f v; XADD sy 2 f v; XADD sy 3 f v; XADD sy 4 f v; XADD sy 5 f v; XGROUP CREATE sy g 0; XREADGROUP GROUP g c STREAMS sy >
+    XNACK sy g SILENT IDS 1 1; XACK sy g 2; XTRIM sy MAXLEN 0 ACKED; XDELEX sy IDS 1 3; XNACK sy g FATAL IDS 1 3; XACKDEL sy g IDS 1 4
+    XDELEX sy DELREF IDS 1 3; XADD sy DELREF MAXLEN 1 * f v
     MULTI; SET ma 1 EX 9; SPOP s; INCR ma; EXEC; MULTI; SET mb 1; EXEC; MULTI; GET mb; EXEC; SELECT 3; FLUSHDB; SELECT 0; DEL aa none; UNLINK l
 ";
 
@@ -75,7 +81,9 @@ fn members(value: ValueRef<'_>) -> Vec<String> {
         ValueRef::Str(s) => return vec![text(&s.bytes())],
         ValueRef::List(list) => return list.iter().map(text).collect(),
         ValueRef::Set(set) => set.iter().map(|m| text(&m)).collect(),
-        ValueRef::Hash(hash) => hash.iter().map(|(f, v)| format!("{}={}", text(f), text(v))).collect(),
+        ValueRef::Hash(hash) => {
+            hash.iter().map(|(f, v)| format!("{}={} {:?}", text(f), text(v), hash.expiry(f))).collect()
+        }
         ValueRef::Zset(zset) => zset.iter().map(|(m, score)| format!("{}={score}", text(m))).collect(),
         ValueRef::Stream(stream) => return parts(stream),
     };

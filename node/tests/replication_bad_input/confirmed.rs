@@ -48,9 +48,9 @@ fn unapplied(replica: &mut TestClient) -> String {
 #[test]
 fn a_replica_that_lacks_a_write_confirms_nothing_and_is_neither_promoted_nor_copied() {
     let cases: [(&[&str], &str); 5] = [
-        (&["MSETEX 1 secret v"], "MSETEX: ERR unknown command 'MSETEX'"),
-        (&["SET k new IFEQ old"], "SET: ERR syntax error"),
-        (&["MULTI", "SET a 1", "SET k new IFEQ old", "EXEC"], "SET: ERR syntax error"),
+        (&["ARSET secret 0 v"], "ARSET: ERR unknown command 'ARSET'"),
+        (&["SET k new IFLATER old"], "SET: ERR syntax error"),
+        (&["MULTI", "SET a 1", "SET k new IFLATER old", "EXEC"], "SET: ERR syntax error"),
         (&["SELECT 99"], "SELECT: ERR DB index is out of range"),
         (&["\x1b[2J"], "?[2J: ERR unknown command '?[2J'"),
     ];
@@ -92,7 +92,7 @@ fn a_lacking_write_outlasts_a_restart_until_a_dump_replaces_the_data() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut server = start_in(dir.path(), &files);
         let (mut replica, master, mut connection) = linked(&server);
-        connection.write(&["MSETEX 1 k v", "SET last 1"]);
+        connection.write(&["ARSET k 0 v", "SET last 1"]);
         wait_for("the stream is repeated", || replica.run("GET last") == "\"1\"");
         replica.send(&[b"SHUTDOWN"]);
         assert!(server.child.wait().expect("it ends").success());
@@ -101,7 +101,7 @@ fn a_lacking_write_outlasts_a_restart_until_a_dump_replaces_the_data() {
         let server = start_in(dir.path(), &[&files[..], &["--replicaof", "127.0.0.1", &port]].concat());
         let mut replica = server.client();
         assert_eq!(replica.run("GET last"), "\"1\"");
-        assert!(unapplied(&mut replica).starts_with("MSETEX: "), "{files:?}");
+        assert!(unapplied(&mut replica).starts_with("ARSET: "), "{files:?}");
         assert!(replica.run("REPLICAOF NO ONE").starts_with("-ERR This replica lacks"));
         let (mut connection, request) = master.accept();
         assert_eq!(request[1..], ["?", "-1"]);

@@ -11,6 +11,7 @@ fn a_slot_goes_to_valkey_and_comes_back_while_replicas_follow() {
     replicas[1].follow(&valkey, &ours);
     fill(&ours);
     ours.run("SETRANGE {a}long 2000000 end");
+    ours.run("HPEXPIREAT {a}h 9999999999999 FIELDS 1 f");
     let (before, keys) = (content(&ours), KEYS.len() + 1);
     ours.migrate(&valkey);
     ours.succeeds("valkey");
@@ -24,6 +25,7 @@ fn a_slot_goes_to_valkey_and_comes_back_while_replicas_follow() {
     valkey.succeeds("");
     ours.succeeds("valkey");
     assert_eq!((content(&ours), ours.run("STRLEN {a}long")), (before, ":2000003".into()));
+    assert_eq!(ours.run("HPEXPIRETIME {a}h FIELDS 1 f"), "[:9999999999999]");
     replicas[0].shows("DBSIZE", &format!(":{}", keys + 1));
     replicas[1].has_in_slot(0);
     assert!(!replicas[1].run("INFO everything").contains("errorstat_ERR"));

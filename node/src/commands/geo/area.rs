@@ -13,6 +13,13 @@ pub(super) enum Shape {
         width: f64,
         height: f64,
     },
+    /// The longitudes and latitudes around a polygon, which itself decides what is inside.
+    Frame {
+        west: f64,
+        east: f64,
+        south: f64,
+        north: f64,
+    },
 }
 
 /// The area of a search.
@@ -53,6 +60,7 @@ impl Area {
                     || to.distance(beside) > width * unit / 2.0;
                 (!is_outside).then(|| centre.distance(to))
             }
+            Shape::Frame { .. } => Some(centre.distance(to)),
         }
     }
 
@@ -86,6 +94,7 @@ impl Area {
         let (width, height) = match self.shape {
             Shape::Circle { radius } => (radius, radius),
             Shape::Box { width, height } => (width / 2.0, height / 2.0),
+            Shape::Frame { west, east, south, north } => return Bounds { west, east, south, north },
         };
         let north = height * self.unit / EARTH / DEGREE;
         let side = if latitude < 0.0 { latitude - north } else { latitude + north };
@@ -107,6 +116,12 @@ impl Area {
             Shape::Box { width, height } => {
                 let (east, north) = (width / 2.0, height / 2.0);
                 (east * east + north * north).sqrt()
+            }
+            Shape::Frame { west, east, south, north } => {
+                let corners = [(west, south), (west, north), (east, south), (east, north)];
+                let distances = corners
+                    .map(|(longitude, latitude)| self.centre.distance(Position { longitude, latitude }));
+                distances.into_iter().fold(0.0, f64::max)
             }
         } * self.unit;
         if reach == 0.0 {

@@ -2,6 +2,7 @@
 //! `search.rs`.
 
 mod area;
+mod polygon;
 mod position;
 mod search;
 mod sort;

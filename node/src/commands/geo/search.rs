@@ -1,6 +1,7 @@
 //! Searches for members in an area (geo.c `georadiusGeneric`).
 
 use super::area::{Area, Shape};
+use super::polygon::Polygon;
 use super::position::Position;
 use super::sort::sort_first;
 use super::{position, position_of, reply_distance, reply_position, unit};
@@ -35,6 +36,8 @@ struct Request<'a> {
     centre: Option<(Position, bool)>,
     /// The shape of the area, and the length of its unit in metres.
     shape: Option<(Shape, f64)>,
+    /// The polygon, which gives the area its centre and its shape.
+    polygon: Option<Polygon>,
     /// How many members are wanted at most, or 0 for all.
     count: usize,
     /// Whether the first members that are found will do, and not only the nearest ones.
@@ -158,6 +161,12 @@ impl<'a> Request<'a> {
         let by_radius = !matches!(self.shape, Some((Shape::Box { .. }, _)));
         let by_box = !matches!(self.shape, Some((Shape::Circle { .. }, _)));
         match () {
+            () if self.polygon.is_some() => Err(text::SYNTAX.into()),
+            () if self.centre.is_none() && self.shape.is_none() && words > 2 && args.is(i, "bypolygon") => {
+                let polygon = self.polygon.insert(Polygon::parse(args, i + 1)?);
+                (self.centre, self.shape) = (Some((polygon.centre(), false)), Some((polygon.frame(), 1.0)));
+                Ok(polygon.words())
+            }
             () if by_member && words > 1 && args.is(i, "frommember") => {
                 self.centre = Some((centre(zset, &args[i + 1])?, true));
                 Ok(2)
@@ -204,7 +213,8 @@ impl<'a> Request<'a> {
 
     /// Finds the members in the area.
     fn find<'z>(&self, zset: &'z Zset, area: &Area) -> Vec<Found<'z>> {
-        let mut found = members_in(area, zset, if self.any { self.count } else { usize::MAX });
+        let mut found =
+            members_in(area, self.polygon.as_ref(), zset, if self.any { self.count } else { usize::MAX });
         let order = match self.order {
             // The nearest members are wanted, unless any will do.
             None if self.count > 0 && !self.any => Order::Nearest,
@@ -250,14 +260,16 @@ impl<'a> Request<'a> {
 
 /// Returns the members in an area, at most `most` of them. The cells of the area are ranges of
 /// scores.
-fn members_in<'z>(area: &Area, zset: &'z Zset, most: usize) -> Vec<Found<'z>> {
+fn members_in<'z>(area: &Area, polygon: Option<&Polygon>, zset: &'z Zset, most: usize) -> Vec<Found<'z>> {
     let mut found = Vec::new();
     for cell in area.cells() {
         let (from, to) = cell.scores();
         let first = zset.partition_point(|_, score| score < from);
         for (member, score) in zset.range(first, zset.len(), false).take_while(|(_, score)| *score < to) {
             let position = Position::from_score(score);
-            if let Some(distance) = area.distance(position) {
+            if let Some(distance) =
+                area.distance(position).filter(|_| polygon.is_none_or(|it| it.has(position)))
+            {
                 found.push(Found { member, score, position, distance });
                 if found.len() == most {
                     return found;

@@ -55,13 +55,20 @@ enum Aggregate {
     Sum,
     Min,
     Max,
+    /// Each score counts as 1, and the weights are added (Redis 8.8).
+    Count,
 }
 
 impl Aggregate {
+    /// Returns what a score of a source with this weight contributes.
+    fn weigh(self, score: f64, weight: f64) -> f64 {
+        if matches!(self, Self::Count) { weight } else { score * weight }
+    }
+
     /// Combines two scores. The sum of both infinities is zero.
     fn of(self, a: f64, b: f64) -> f64 {
         match self {
-            Self::Sum => number_or_zero(a + b),
+            Self::Sum | Self::Count => number_or_zero(a + b),
             Self::Min => {
                 if b < a {
                     b
@@ -183,6 +190,7 @@ impl<'a> Request<'a> {
                     () if args.is(i + 1, "sum") => Aggregate::Sum,
                     () if args.is(i + 1, "min") => Aggregate::Min,
                     () if args.is(i + 1, "max") => Aggregate::Max,
+                    () if args.is(i + 1, "count") => Aggregate::Count,
                     () => return Err(text::SYNTAX.into()),
                 };
                 i += 1;
@@ -219,10 +227,10 @@ fn intersect<'a>(
 ) {
     let Some((&(first, weight), others)) = all.split_first() else { return };
     for (member, score) in first.iter() {
-        let mut sum = number_or_zero(score * weight);
+        let mut sum = number_or_zero(aggregate.weigh(score, weight));
         let common = others.iter().all(|(source, weight)| match source.score(&member) {
             Some(score) => {
-                sum = aggregate.of(sum, score * weight);
+                sum = aggregate.of(sum, aggregate.weigh(score, *weight));
                 true
             }
             None => false,
@@ -237,7 +245,7 @@ fn union<'a>(all: &[(Source<'a>, f64)], aggregate: Aggregate) -> Members<'a> {
     let mut scores: HashMap<Cow<'a, [u8]>, f64, RandomState> = HashMap::default();
     for &(source, weight) in all {
         for (member, score) in source.iter() {
-            let score = number_or_zero(score * weight);
+            let score = number_or_zero(aggregate.weigh(score, weight));
             scores.entry(member).and_modify(|sum| *sum = aggregate.of(*sum, score)).or_insert(score);
         }
     }

@@ -37,12 +37,17 @@ impl<'a> Claims<'a> {
     }
 
     fn may_take(&self, pending: &Pending) -> bool {
-        self.min_idle == 0 || self.now.saturating_sub(pending.delivered_ms) >= self.min_idle
+        self.min_idle == 0
+            || pending.is_released()
+            || self.now.saturating_sub(pending.delivered_ms) >= self.min_idle
     }
 
     /// Takes an entry, and writes it to the reply.
     fn take(&mut self, group: &mut Group, entry: StreamEntry<'_>, delivered_ms: i64, count: i64) {
-        if self.claimed == 0 {
+        if self.propagation.is_none() && self.args[3].is_empty() && delivered_ms == 0 {
+            // This is how an XNACK is propagated.
+            group.release(entry.id, count);
+        } else if self.claimed == 0 {
             self.is_new = group.see_consumer(&self.args[3], self.now);
         }
         group.assign(entry.id, &self.args[3], delivered_ms, count);

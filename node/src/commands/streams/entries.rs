@@ -1,8 +1,10 @@
 //! The entries of streams: XADD, XDEL, XLEN, XRANGE, XREVRANGE, XSETID and XTRIM.
 
 use super::ids::{NewId, id, ids, new_id, range_end, range_start};
+use super::references::{References, acknowledge_everywhere};
 use super::reply_entries;
 use crate::commands::collections::{Outcome, Refusal, int};
+use crate::commands::of_masters::NO_PRODUCERS;
 use crate::commands::text;
 use crate::data::{Entries, EventKind, Keep, Stream, StreamId};
 use crate::engine::Call;
@@ -45,6 +47,9 @@ struct Options {
     /// Whether XADD may not create the stream (NOMKSTREAM).
     needs_stream: bool,
     id: NewId,
+    references: Option<References>,
+    /// Whether a master of Redis has named an idempotent producer (IDMP, IDMPAUTO).
+    has_producer: bool,
 }
 
 /// Parses a number that must not be negative. `text` is the error for a negative one.
@@ -57,7 +62,8 @@ impl Options {
     /// position of the id in XADD (t_stream.c `streamParseAddOrTrimArgsOrReply`).
     fn parse(call: &Call<'_>, adds: bool) -> Result<(Self, usize), Refusal> {
         let args = call.args;
-        let mut options = Self { trim: None, needs_stream: false, id: NewId::Any };
+        let mut options =
+            Self { trim: None, needs_stream: false, id: NewId::Any, references: None, has_producer: false };
         let (mut limit, mut i) = (None, 2);
         while i < args.len() {
             let (by_len, has_more) = (args.is(i, "maxlen"), i + 1 < args.len());
@@ -78,6 +84,14 @@ impl Options {
             } else if has_more && args.is(i, "limit") {
                 i += 1;
                 limit = Some(natural(&args[i], "The LIMIT argument must be >= 0.")?);
+            } else if let Some(option) = References::parse(args, i).filter(|_| options.references.is_none()) {
+                options.references = Some(option);
+            } else if adds && (args.is(i, "idmp") || args.is(i, "idmpauto")) {
+                if !call.session().repeats {
+                    return Err(NO_PRODUCERS.into());
+                }
+                options.has_producer = true;
+                i += 1 + usize::from(args.is(i, "idmp"));
             } else if adds && args.is(i, "nomkstream") {
                 options.needs_stream = true;
             } else if adds {
@@ -136,6 +150,30 @@ fn propagate(call: &mut Call<'_>, words: &[(usize, String)]) {
     }
 }
 
+/// Trims the stream of a request that has an option of Redis 8, and propagates that without the option
+/// where it can. Returns the number of removed entries.
+fn trim_with_references(call: &mut Call<'_>, options: &Options) -> Result<usize, Refusal> {
+    let (args, references) = (call.args, options.references.unwrap_or_default());
+    let (key, propagation) = (&args[1], &mut call.control.propagation);
+    let (Some(stream), Some(trim)) = (call.data.change_silently::<Stream>(key)?, options.trim) else {
+        return Ok(0);
+    };
+    let only_blocks = trim.is_rough && references == References::Keep;
+    let gone =
+        stream.entries.trimmable(trim.keep, only_blocks, trim.limit, |id| references.allow(stream, id));
+    let Some(last) = gone.last() else { return Ok(0) };
+    stream.entries.trim_these(&gone);
+    for id in gone.iter().filter(|_| references == References::Delete) {
+        acknowledge_everywhere(stream, key, *id, propagation);
+    }
+    match last.successor().filter(|_| !stream.entries.is_empty() && stream.entries.first_id() < *last) {
+        // Older entries have stayed. Only this option removes the others without counting them as deleted.
+        Some(next) => propagation.instead([b"XTRIM", key, b"MINID", next.to_text().as_bytes(), b"ACKED"]),
+        None => propagation.instead([b"XTRIM", key, b"MAXLEN", stream.entries.len().to_string().as_bytes()]),
+    }
+    Ok(gone.len())
+}
+
 pub(super) fn xadd(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let (options, at) = Options::parse(call, true)?;
@@ -145,6 +183,11 @@ pub(super) fn xadd(call: &mut Call<'_>) -> Outcome {
     }
     if options.id == NewId::Exactly(StreamId::MIN) {
         return Err("The ID specified in XADD must be greater than 0-0".into());
+    }
+    if options.has_producer && options.id == NewId::Any {
+        // Redis propagates a message that it has recognised as a duplicate without an id.
+        call.reply.null();
+        return Ok(());
     }
     let last = match call.data.find_to_change::<Stream>(key)? {
         Some(stream) => stream.entries.last_id(),
@@ -161,14 +204,20 @@ pub(super) fn xadd(call: &mut Call<'_>) -> Outcome {
     let limits = call.data.encoding_limits;
     let entries = &mut call.data.change_or_new::<Stream>(key)?.entries;
     entries.append(id, fields, &limits);
-    let removed = options.trim.map_or(0, |trim| trim.run(entries));
-    let mut words = options.trim.map_or_else(Vec::new, |trim| trim.exact(entries));
     let text = id.to_text();
     call.reply.bulk(&text);
-    if !matches!(options.id, NewId::Exactly(_)) {
-        words.push((at, text));
-    }
-    propagate(call, &words);
+    let removed = if options.references.is_some() || options.has_producer {
+        call.propagate_instead([b"XADD", key, text.as_bytes()].into_iter().chain(fields.iter()));
+        trim_with_references(call, &options)?
+    } else {
+        let removed = options.trim.map_or(0, |trim| trim.run(entries));
+        let mut words = options.trim.map_or_else(Vec::new, |trim| trim.exact(entries));
+        if !matches!(options.id, NewId::Exactly(_)) {
+            words.push((at, text));
+        }
+        propagate(call, &words);
+        removed
+    };
     call.data.note(EventKind::Stream, "xadd", key);
     if removed > 0 {
         call.data.note(EventKind::Stream, "xtrim", key);
@@ -181,7 +230,9 @@ pub(super) fn xtrim(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let (options, _) = Options::parse(call, false)?;
     let (mut removed, mut words) = (0, Vec::new());
-    if let Some(stream) = call.data.change_silently::<Stream>(&args[1])?
+    if options.references.is_some() {
+        removed = trim_with_references(call, &options)?;
+    } else if let Some(stream) = call.data.change_silently::<Stream>(&args[1])?
         && let Some(trim) = options.trim
     {
         removed = trim.run(&mut stream.entries);

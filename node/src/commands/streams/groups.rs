@@ -160,15 +160,15 @@ impl<'a> Filter<'a> {
             }
         };
         let idle = |pending: &Pending| now.saturating_sub(pending.delivered_ms);
-        let found = found
-            .take_while(|(id, _)| *id <= self.end)
-            .filter(|(_, pending)| self.min_idle == 0 || idle(pending) >= self.min_idle);
+        let found = found.take_while(|(id, _)| *id <= self.end).filter(|(_, pending)| {
+            self.min_idle == 0 || pending.is_released() || idle(pending) >= self.min_idle
+        });
         let (mark, mut count) = (reply.mark(), 0);
         for (id, pending) in found.take(self.count) {
             reply.array(4);
             reply_id(reply, id);
             reply.bulk(pending.consumer());
-            reply.int(idle(pending).max(0));
+            reply.int(if pending.is_released() { -1 } else { idle(pending).max(0) });
             reply.int(pending.count);
             count += 1;
         }
@@ -204,7 +204,7 @@ fn summary(reply: &mut Reply, group: &Group) {
     };
     reply_id(reply, first);
     reply_id(reply, last);
-    let busy = || group.consumers().filter(|(_, consumer)| consumer.pending_len() > 0);
+    let busy = || group.real_consumers().filter(|(_, consumer)| consumer.pending_len() > 0);
     reply.array(busy().count());
     for (name, consumer) in busy() {
         reply.array(2);

@@ -34,8 +34,8 @@ pub(super) fn consumers(call: &mut Call<'_>) -> Outcome {
     let (args, now) = (call.args, call.data.now_ms);
     let group = find(call.data, args)?.group(&args[3]).ok_or_else(|| no_group(&args[3], &args[2]))?;
     let reply = &mut *call.reply;
-    reply.array(group.consumers().len());
-    for (name, consumer) in group.consumers() {
+    reply.array(group.real_consumers().count());
+    for (name, consumer) in group.real_consumers() {
         reply.map(3);
         reply.bulk("name");
         reply.bulk(name);
@@ -54,7 +54,7 @@ pub(super) fn groups(call: &mut Call<'_>) -> Outcome {
         reply.map(6);
         reply.bulk("name");
         reply.bulk(name);
-        reply_int(reply, "consumers", group.consumers().len());
+        reply_int(reply, "consumers", group.real_consumers().count());
         reply_int(reply, "pending", group.pending_len());
         reply_named_id(reply, "last-delivered-id", group.last_id);
         reply_count(reply, "entries-read", group.entries_read);
@@ -131,8 +131,8 @@ fn full_group(reply: &mut Reply, stream: &Stream, name: &[u8], group: &Group, mo
         reply.int(pending.count);
     }
     reply.bulk("consumers");
-    reply.array(group.consumers().len());
-    group.consumers().for_each(|(name, consumer)| full_consumer(reply, group, name, consumer, most));
+    reply.array(group.real_consumers().count());
+    group.real_consumers().for_each(|(name, consumer)| full_consumer(reply, group, name, consumer, most));
 }
 
 fn full_consumer(reply: &mut Reply, group: &Group, name: &[u8], consumer: &Consumer, most: usize) {

@@ -6,6 +6,7 @@ mod groups;
 mod ids;
 mod info;
 mod read;
+mod references;
 
 use super::collections::Refusal;
 use super::{Spec, help};
@@ -18,6 +19,9 @@ pub(super) const SPECS: &[Spec] = &[
     Spec::new("xack", -4, "write fast", "write stream fast", checked!(groups::xack))
         .keys(1, 1, 1, "RW update")
         .about("stream", "5.0.0", "Marks entries as processed by a consumer group."),
+    Spec::new("xackdel", -6, "write fast", "write stream fast", checked!(references::xackdel))
+        .keys(1, 1, 1, "RW update delete")
+        .about("stream", "8.2.0", "Marks entries as processed by a consumer group, and deletes them."),
     Spec::new("xadd", -5, "write denyoom fast", "write stream fast", checked!(entries::xadd))
         .keys(1, 1, 1, "RW update")
         .tips("nondeterministic_output")
@@ -33,6 +37,9 @@ pub(super) const SPECS: &[Spec] = &[
     Spec::new("xdel", -3, "write fast", "write stream fast", checked!(entries::xdel))
         .keys(1, 1, 1, "RW delete")
         .about("stream", "5.0.0", "Deletes entries of a stream."),
+    Spec::new("xdelex", -5, "write fast", "write stream fast", checked!(references::xdelex))
+        .keys(1, 1, 1, "RW delete")
+        .about("stream", "8.2.0", "Deletes entries of a stream with regard to its consumer groups."),
     Spec::new("xgroup", -2, "", "slow", xgroup_help)
         .about("stream", "5.0.0", "Manages consumer groups.")
         .subs(XGROUP_SUBS),
@@ -42,6 +49,13 @@ pub(super) const SPECS: &[Spec] = &[
     Spec::new("xlen", 2, "readonly fast", "read stream fast", checked!(entries::xlen))
         .keys(1, 1, 1, "RO")
         .about("stream", "5.0.0", "Counts the entries of a stream."),
+    Spec::new("xnack", -7, "write fast", "write stream fast", checked!(references::xnack))
+        .keys(1, 1, 1, "RW update")
+        .about(
+            "stream",
+            "8.8.0",
+            "Takes pending entries from their consumers, so that others can claim them.",
+        ),
     Spec::new("xpending", -3, "readonly", "read stream slow", checked!(groups::xpending))
         .keys(1, 1, 1, "RO access")
         .tips("nondeterministic_output")

@@ -116,6 +116,8 @@ impl Adding {
                 let options: [&[u8]; 6] = [b"TIME", time, b"RETRYCOUNT", count, b"JUSTID", b"FORCE"];
                 write(&[head, options].concat());
             }
+            // The XCLAIM of a released entry has created this consumer if it is needed.
+            StreamPart::Consumer { name: [], seen_ms: 0, .. } => {}
             // Consumers may have nothing that is pending.
             StreamPart::Consumer { name, .. } => {
                 write(&[b"XGROUP", b"CREATECONSUMER", key, &self.group, name]);

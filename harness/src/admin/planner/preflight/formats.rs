@@ -45,6 +45,9 @@ impl Preflight<'_> {
                 let small = typed.iter().copied().take(keys.samples.len());
                 problem = self.encoding_problem(source, reader, small)?;
             }
+            if problem.is_none() && keys.count > 0 {
+                self.note_expiring_fields(source, reader)?;
+            }
             let Some(problem) = problem else { continue };
             let text = format!(
                 "{} ({}) cannot read the keys of {} ({}): {problem}. Upgrade it, or choose another target",
@@ -193,12 +196,25 @@ impl Preflight<'_> {
         let question = format!("whether {} reads all keys of {}", reader.address, source.address);
         if is_refused {
             self.notes.unchecked.push(format!("{question}, because that node refuses DUMP"));
-        } else if self.facts.field(&source.id, "db0").is_some_and(has_expiring_fields) {
-            self.notes.unchecked.push(format!(
-                "{question}: some hashes there have fields that expire, which Slotproof lacks"
-            ));
         }
         Ok(None)
+    }
+
+    /// Notes that the source has hashes with expiring fields, unless the reader has such fields too.
+    /// The version of the dumps does not show this: a Slotproof node raises it only for these hashes.
+    fn note_expiring_fields(&mut self, source: &Node, reader: &Node) -> io::Result<()> {
+        if !self.facts.field(&source.id, "db0").is_some_and(has_expiring_fields) {
+            return Ok(());
+        }
+        let reply = self.survey.peer(&reader.id)?.call(&["COMMAND", "INFO", "hpexpireat"])?;
+        if !matches!(&reply, Value::Array(commands) if matches!(commands[..], [Value::Array(_)])) {
+            self.notes.unchecked.push(format!(
+                "whether {} reads all keys of {}: some hashes there have fields that expire, and it does not \
+                 list the command HPEXPIREAT",
+                reader.address, source.address
+            ));
+        }
+        Ok(())
     }
 }
 

@@ -227,6 +227,47 @@ impl Entries {
         before - self.len
     }
 
+    /// Returns the entries that a trim removes if only those may go that `may_go` accepts. It goes
+    /// through the blocks that [`Entries::trim`] would remove, and through one more.
+    pub(crate) fn trimmable(
+        &self,
+        keep: Keep,
+        only_blocks: bool,
+        limit: usize,
+        may_go: impl Fn(StreamId) -> bool,
+    ) -> Vec<StreamId> {
+        let mut gone = Vec::new();
+        for (first, block) in self.blocks.from(StreamId::MIN) {
+            let is_whole = match keep {
+                Keep::Newest(most) => self.len - gone.len() - block.live() >= most,
+                Keep::From(least) => block.entries(first).next_back().is_none_or(|last| last.id < least),
+            };
+            if limit > 0 && gone.len() + block.live() > limit || only_blocks && !is_whole {
+                break;
+            }
+            for entry in block.entries(first).filter(|entry| !entry.is_deleted) {
+                let is_old = match keep {
+                    Keep::Newest(most) => self.len - gone.len() > most,
+                    Keep::From(least) => entry.id < least,
+                };
+                gone.extend((is_old && may_go(entry.id)).then_some(entry.id));
+            }
+            if !is_whole {
+                break;
+            }
+        }
+        gone
+    }
+
+    /// Removes entries as a trim does, which leaves the highest deleted id as it is.
+    pub(crate) fn trim_these(&mut self, ids: &[StreamId]) {
+        let max_deleted = self.max_deleted;
+        for id in ids {
+            self.delete(*id);
+        }
+        self.max_deleted = max_deleted;
+    }
+
     /// Returns an id for [`Keep::From`] that keeps exactly the entries that are there.
     pub fn lowest(&self) -> StreamId {
         self.blocks.first().map_or(StreamId::MAX, |(first, _)| first)

@@ -42,6 +42,11 @@ impl Pending {
     pub fn consumer(&self) -> &[u8] {
         &self.consumer
     }
+
+    /// Returns whether no consumer has the entry: see `Group::release`.
+    pub(crate) fn is_released(&self) -> bool {
+        self.consumer.is_empty() && self.delivered_ms == 0
+    }
 }
 
 impl Consumer {
@@ -147,6 +152,11 @@ impl Group {
     /// Returns the consumers, sorted by their names.
     pub fn consumers(&self) -> impl ExactSizeIterator<Item = (&[u8], &Consumer)> {
         self.consumers.iter().map(|(name, consumer)| (&**name, &**consumer))
+    }
+
+    /// Returns the consumers without the one that only holds the released entries.
+    pub(crate) fn real_consumers(&self) -> impl Iterator<Item = (&[u8], &Consumer)> {
+        self.consumers().filter(|(name, consumer)| !name.is_empty() || consumer.seen_ms != 0)
     }
 
     /// Returns the consumer with this name.

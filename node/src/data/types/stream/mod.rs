@@ -35,6 +35,11 @@ impl Stream {
         self.groups.iter().map(|(name, group)| (&**name, &**group))
     }
 
+    /// Returns the groups for changes.
+    pub(crate) fn groups_mut(&mut self) -> impl Iterator<Item = (&[u8], &mut Group)> {
+        self.groups.iter_mut().map(|(name, group)| (&**name, &mut **group))
+    }
+
     /// Returns the group with this name.
     pub fn group(&self, name: &[u8]) -> Option<&Group> {
         self.groups.get(name).map(|group| &**group)
