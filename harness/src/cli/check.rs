@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use slotproof::input::read_text;
 use slotproof::report::check::limits::{self, Limits};
-use slotproof::report::check::{Checked, News, check};
+use slotproof::report::check::{Checked, News, check_with};
 use slotproof::report::picture::picture;
 use slotproof_model::Rules;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
@@ -16,6 +16,7 @@ use slotproof_model::check::scenario::{BUILT_IN, Expect, PROPERTIES, Scenario, S
 use slotproof_model::check::world::{LEGEND, Story};
 use slotproof_model::check::{language, retrace};
 
+use super::storage::DiskOptions;
 use super::table::{self, Sweep};
 use super::{explain, interrupt, out, pages};
 
@@ -78,10 +79,13 @@ pub(crate) struct Check {
     /// Stop exploring a scenario after this time, for example `90s` or `5m`.
     #[arg(long, value_name = "DURATION", value_parser = limits::duration)]
     max_time: Option<Duration>,
-    /// Stop exploring a scenario when the process uses this amount of memory, for example `500M` or
-    /// `2G`.
+    /// Keep the process within this amount of memory, for example `500M` or `2G`. States that do not
+    /// fit go to the directory of --checkpoint, or else to $TMPDIR. The search stops if that is not
+    /// enough.
     #[arg(long, value_name = "SIZE", value_parser = limits::size)]
     max_memory: Option<u64>,
+    #[command(flatten)]
+    pub(super) disk: DiskOptions,
     /// Print JSON instead of text, one line for each scenario.
     #[arg(long)]
     pub(super) json: bool,
@@ -129,6 +133,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         args.scenarios.clone()
     };
     let wanted = names.len();
+    args.disk.fit(wanted)?;
     let (names, mut scenarios): (Vec<String>, Vec<Scenario>) = names.into_iter().filter_map(read).unzip();
     let mut mistaken = scenarios.len() < wanted;
     if scenarios.is_empty() {
@@ -188,9 +193,10 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
             out::aside(format_args!("{} and what comes after it are left out", scenario.name));
             break;
         }
-        let checked = check(scenario, &args.without, args.threads.max(1), &limits, |news| {
-            tell_news(args, scenario, news);
-        });
+        let checked =
+            check_with(scenario, &args.without, args.threads.max(1), &limits, &args.disk.on_disk(), |news| {
+                tell_news(args, scenario, news);
+            });
         out::passed();
         let checked = match checked {
             Ok(checked) => checked,
@@ -257,7 +263,9 @@ fn under_other_sets(
     let under = |set: &&str| {
         let other = Scenario { rules: (*set).into(), ..scenario.clone() };
         let checked =
-            check(&other, &args.without, args.threads.max(1), &limits, |news| progress(scenario, &news));
+            check_with(&other, &args.without, args.threads.max(1), &limits, &args.disk.on_disk(), |news| {
+                progress(scenario, &news)
+            });
         out::passed();
         checked
     };

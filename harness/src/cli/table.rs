@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use serde::Serialize;
 use slotproof::report::check::limits::Limits;
-use slotproof::report::check::{Checked, check};
+use slotproof::report::check::{Checked, check_with};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 
 use super::check::{Check, NOT_FINISHED, progress, text_of};
@@ -65,7 +65,14 @@ pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<Exi
                 break;
             }
             let told = |news: slotproof::report::check::News<'_>| progress(&scenario, &news);
-            let checked = check(&scenario, &args.without, args.threads.max(1), limits, told)?;
+            let checked = check_with(
+                &scenario,
+                &args.without,
+                args.threads.max(1),
+                limits,
+                &args.disk.on_disk(),
+                told,
+            )?;
             out::passed();
             if !checked.is_finished() {
                 worst = ExitCode::from(NOT_FINISHED);
@@ -191,6 +198,8 @@ fn text(name: &str, columns: &[Column]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use slotproof::report::check::check;
+
     use super::*;
 
     #[test]

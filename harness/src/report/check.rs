@@ -1,6 +1,7 @@
 //! Explores scenarios completely or up to a limit, and compares the results with the expectations.
 
 mod answers;
+mod disk;
 pub mod limits;
 mod spent;
 mod watch;
@@ -14,6 +15,7 @@ use slotproof_model::check::scenario::{Expect, Scenario, ScenarioError};
 use slotproof_model::check::world::{Story, World};
 
 pub use answers::Answer;
+pub use disk::OnDisk;
 use limits::{Limit, Limits};
 pub use watch::News;
 use watch::Watch;
@@ -129,6 +131,21 @@ pub fn check(
     limits: &Limits,
     tell: impl FnMut(News<'_>),
 ) -> Result<Checked, ScenarioError> {
+    check_with(scenario, without, threads, limits, &OnDisk::default(), tell)
+}
+
+/// Is like [`check`], for a search that may use the disk.
+///
+/// # Errors
+/// Also if a checkpoint is refused or cannot be written.
+pub fn check_with(
+    scenario: &Scenario,
+    without: &[String],
+    threads: usize,
+    limits: &Limits,
+    disk: &OnDisk,
+    tell: impl FnMut(News<'_>),
+) -> Result<Checked, ScenarioError> {
     if limits.memory.is_some() && memory("VmRSS:") == 0 {
         return Err(ScenarioError("this system does not tell how much memory a process has".into()));
     }
@@ -136,7 +153,8 @@ pub fn check(
     let world = World::new(scenario.clone())?.without(without.to_vec());
     // States that were asked for are all found at some moment. What must hold is known at the end.
     let only_reach = scenario.expect.is_empty() && scenario.never.is_empty() && !scenario.reach.is_empty();
-    let watch = Watch::new(limits, only_reach.then_some(scenario.reach.len()), tell);
+    let (storage, watched) = disk.divide(limits);
+    let watch = Watch::new(&watched, only_reach.then_some(scenario.reach.len()), tell);
     let properties = world.all_properties();
     let asked: BTreeSet<String> = properties.iter().map(|property| property.name().into()).collect();
     let mut explorer = Explorer::new(&world)
@@ -154,7 +172,8 @@ pub fn check(
     if limits.first_violation {
         explorer = explorer.stop_at_violation();
     }
-    let report = World::explored(explorer, threads);
+    let (report, shortage) =
+        World::explored_with(explorer, threads, &storage).map_err(|e| ScenarioError(e.to_string()))?;
     let mut checked = told(&world, &report, watch.took());
     if !without.is_empty() && report.complete() {
         checked.untried.push(format!("--without leaves nothing out: no step has the text {without:?}"));
@@ -163,7 +182,9 @@ pub fn check(
     if !report.finished() {
         let violated = limits.first_violation && !report.bounds.contains("states");
         let other = if violated { Limit::FirstViolation } else { Limit::States };
-        limits::correct(&mut checked, &report, watch.reached().unwrap_or(other));
+        let reached = shortage.as_ref().map(|_| Limit::Memory).or(watch.reached());
+        limits::correct(&mut checked, &report, reached.unwrap_or(other));
+        checked.beyond_bounds.extend(shortage.map(|why| format!("the other states, because {why}")));
     }
     checked.beyond_bounds.extend(world.advice_on_bounds(&report));
     spent::name_violations(&mut checked, &world, &report);

@@ -7,7 +7,7 @@ use std::iter::successors;
 use super::bottom::for_each_bottom;
 use super::property::Test;
 use super::report::{Bottoms, Counterexample, Finding, LargerBottom, Outcome, Path, PathStep, Report};
-use super::search::{NONE, Search, is_finished};
+use super::search::{Search, is_finished};
 use super::{Explorable, StepKind};
 
 /// The results for the bottom components, with states as numbers.
@@ -65,7 +65,7 @@ impl<M: Explorable> Search<'_, M> {
     /// Returns a state to which a fair step leads from this one.
     fn onward(&self, number: u32) -> Option<u32> {
         let expanded = number < self.expanded;
-        expanded.then(|| self.onward.get(number)).filter(|&target| target != NONE)
+        expanded.then(|| self.onward.get(number).halves()[0])?.checked_sub(1)
     }
 
     /// Returns the other states to which fair steps lead from this one, in ascending order. They

@@ -64,13 +64,19 @@
 mod batch;
 mod bottom;
 mod bridge;
+mod checkpoint;
+mod column;
 mod expand;
+mod journal;
 mod judge;
 mod parents;
 mod parts;
 mod property;
 mod report;
+mod runs;
+mod scratch;
 mod search;
+mod storage;
 mod store;
 mod table;
 
@@ -79,11 +85,14 @@ use std::fmt::Debug;
 use stateright::Model;
 
 pub use bridge::{Counts, spawn_bfs_counts};
+pub(super) use checkpoint::Tables;
+pub(super) use journal::Identity;
 pub use parts::{Pair, Parts};
 pub use property::Property;
 pub(super) use property::Test;
 pub use report::{Bottoms, Counterexample, Finding, LargerBottom, Outcome, Path, PathStep, Report, Verdict};
 pub use search::{Explorer, Progress};
+pub use storage::{Shortage, Storage, StorageError};
 
 /// The former name of [`Property`].
 #[deprecated = "use `Property`"]

@@ -26,6 +26,16 @@ impl Parents {
         self.push(0);
     }
 
+    /// Returns the number of bits.
+    pub(super) fn bits(&self) -> usize {
+        self.bits as usize
+    }
+
+    /// Returns whether a bit was added by [`Self::add_state`].
+    pub(super) fn bit(&self, at: usize) -> bool {
+        self.words[at / 64] >> (at % 64) & 1 == 1
+    }
+
     fn push(&mut self, bit: u64) {
         let at = self.bits % 64;
         if at == 0 {

@@ -73,6 +73,11 @@ impl Parts {
         self.0[part].id_of(bytes)
     }
 
+    /// Returns the numbers of first and of second parts.
+    pub(super) fn lens(&self) -> [usize; 2] {
+        [self.0[0].len(), self.0[1].len()]
+    }
+
     /// Returns the encoding with this number.
     pub fn get(&self, part: usize, number: u32) -> &[u8] {
         self.0[part].get(number).borrow()

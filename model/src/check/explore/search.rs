@@ -12,17 +12,21 @@ use std::rc::Rc;
 
 use super::Explorable;
 use super::batch::{Batch, Expand, expand_here, expand_in_threads};
+use super::checkpoint::{Checkpoint, Tables};
+use super::column::Column;
 use super::expand::{Context, Expanded, Failure, store_exactly};
 use super::parents::Parents;
 use super::parts::{Pair, Parts};
 use super::property::Property;
 use super::report::Report;
-use super::store::{Column, MAX_STATES, Store};
+use super::scratch::reading;
+use super::storage::{Budget, Shortage, Storage, StorageError};
+use super::store::{MAX_STATES, Store};
 
 /// The name of the bound that is reported when no further state may be stored.
 const STATES: &str = "states";
 /// The name of the bound that is reported when the caller or a violation ended the run.
-const STOPPED: &str = "stopped";
+pub(super) const STOPPED: &str = "stopped";
 
 /// Returns whether a run with these bounds came to its end.
 pub(super) fn is_finished(bounds: &BTreeSet<&'static str>) -> bool {
@@ -31,21 +35,21 @@ pub(super) fn is_finished(bounds: &BTreeSet<&'static str>) -> bool {
 
 /// The least and the greatest number of states in a batch, unless its level ends first.
 const BATCH: (u32, u32) = (256, 8192);
-/// Stands for no state, if no fair step leads to another one.
-pub(super) const NONE: u32 = u32::MAX;
 
 type OnProgress<'a> = Box<dyn FnMut(&Progress) -> ControlFlow<()> + 'a>;
+type Between<'b, 'a, M> =
+    dyn FnMut(&mut Search<'a, M>, &mut [<M as Explorable>::Memory]) -> ControlFlow<()> + 'b;
 type OnViolation<'a> = Box<dyn FnMut(&str, usize) + 'a>;
 
 /// The settings of a run.
 pub struct Explorer<'a, M: Explorable> {
     pub(super) model: &'a M,
     properties: Vec<Property<M>>,
-    max_states: usize,
+    pub(super) max_states: usize,
     pub(super) larger_bottoms: usize,
     stop_at_violation: bool,
     on_progress: OnProgress<'a>,
-    on_violation: OnViolation<'a>,
+    pub(super) on_violation: OnViolation<'a>,
 }
 
 /// The progress of a run.
@@ -157,8 +161,44 @@ impl<'a, M: Explorable> Explorer<'a, M> {
     fn search(self, threads: usize, expand: Expand<M>) -> Search<'a, M> {
         let mut search = Search::new(self);
         let mut memories: Vec<M::Memory> = (0..threads).map(|_| M::Memory::default()).collect();
-        search.explore(&mut memories, expand);
+        search.add_initial_states();
+        search.explore(&mut memories, expand, &mut |_, _| ControlFlow::Continue(()));
         search
+    }
+
+    pub(in crate::check) fn model(&self) -> &'a M {
+        self.model
+    }
+
+    /// Is like [`Explorer::run_threads`], for a search that uses the disk.
+    pub(in crate::check) fn run_stored(
+        self,
+        threads: usize,
+        storage: &Storage,
+    ) -> Result<(Report<M>, Option<Shortage>), StorageError>
+    where
+        M: Sync + Tables,
+    {
+        let (mut search, mut budget) = (Search::new(self), Budget::new(storage));
+        let expand: Expand<M> = if threads <= 1 { expand_here } else { expand_in_threads };
+        let result = reading(|| {
+            let mut checkpoint = search.start(storage, &mut budget)?;
+            let mut memories: Vec<M::Memory> = (0..threads.max(1)).map(|_| M::Memory::default()).collect();
+            let (mut saved, mut room) = (Ok(()), Ok(()));
+            search.explore(&mut memories, expand, &mut |search, memories| {
+                if let Some(checkpoint) = checkpoint.as_mut().filter(|it| search.is_due(it)) {
+                    saved = search.save(checkpoint);
+                }
+                room = search.make_room(&mut budget, memories);
+                if saved.is_ok() && room.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            });
+            drop(memories);
+            saved?;
+            checkpoint.as_mut().map_or(Ok(()), |checkpoint| search.save(checkpoint))?;
+            Ok((search.report(), room.err()))
+        });
+        let folder = budget.folder.display();
+        result.map_err(|e| StorageError(format!("the states in {folder} cannot be read: {e}")))?
     }
 }
 
@@ -171,17 +211,18 @@ pub(super) struct Search<'a, M: Explorable> {
     pub(super) parts: Rc<Parts>,
     /// The state from which each state was reached first.
     pub(super) parents: Parents,
-    /// For each expanded state, the greatest number of another state to which a fair step leads.
-    pub(super) onward: Column<u32>,
+    /// For each expanded state, the greatest number of another state to which a fair step leads, plus
+    /// one. It is 0 if there is none. The second numbers of the column are all 0, and take no room.
+    pub(super) onward: Column,
     /// States with a fair step to a state that is not stored, in ascending order. Besides, all
     /// states that are not expanded have unknown steps.
     pub(super) open: Vec<u32>,
     pub(super) expanded: u32,
     pub(super) depth: usize,
     /// The number of the first state behind the level `depth`.
-    level_end: u32,
+    pub(super) level_end: u32,
     /// Whether no state of this level is missing because the limit of states was reached.
-    level_is_whole: bool,
+    pub(super) level_is_whole: bool,
     pub(super) complete_depth: usize,
     pub(super) generated: u64,
     pub(super) bounds: BTreeSet<&'static str>,
@@ -198,7 +239,7 @@ impl<'a, M: Explorable> Search<'a, M> {
             store: Store::new(),
             parts: Rc::default(),
             parents: Parents::default(),
-            onward: Column::new(),
+            onward: Column::default(),
             open: Vec::new(),
             expanded: 0,
             depth: 0,
@@ -212,12 +253,45 @@ impl<'a, M: Explorable> Search<'a, M> {
         }
     }
 
-    fn explore(&mut self, memories: &mut [M::Memory], expand: Expand<M>) {
-        self.add_initial_states();
+    /// Adds the initial states, or those of a checkpoint.
+    fn start(
+        &mut self,
+        storage: &Storage,
+        budget: &mut Budget,
+    ) -> Result<Option<Checkpoint<'a>>, StorageError>
+    where
+        M: Tables,
+    {
+        let model = self.explorer.model;
+        match storage.checkpoint.as_deref() {
+            Some(folder) if storage.resume => {
+                let checkpoint = self.resume(folder, model, budget)?;
+                if self.report_progress().is_break() {
+                    self.bounds.insert(STOPPED);
+                }
+                Ok(Some(checkpoint))
+            }
+            None if storage.resume => {
+                Err(StorageError("no checkpoint is named that could be resumed".into()))
+            }
+            folder => {
+                self.add_initial_states();
+                folder.map(|folder| self.begin_checkpoint(folder, model)).transpose()
+            }
+        }
+    }
+
+    /// Expands all states. `between` is called ahead of each batch, while no other thread runs, and
+    /// may stop the search.
+    fn explore(&mut self, memories: &mut [M::Memory], expand: Expand<M>, between: &mut Between<'_, 'a, M>) {
         let (model, properties, parts) =
             (self.explorer.model, Rc::clone(&self.properties), Rc::clone(&self.parts));
         let mut unmerged: Option<(Batch, Vec<Expanded>)> = None;
         while (self.expanded as usize) < self.store.len() && !self.bounds.contains(STOPPED) {
+            if between(self, memories).is_break() {
+                self.bounds.insert(STOPPED);
+                break;
+            }
             if self.expanded == self.level_end {
                 self.depth += 1;
                 self.level_end = self.store.len() as u32;
@@ -336,7 +410,7 @@ impl<'a, M: Explorable> Search<'a, M> {
                     }
                 }
                 self.parents.end_parent();
-                self.onward.push(onward.unwrap_or(NONE));
+                self.onward.push(Pair::new(onward.map_or(0, |to| to + 1), 0));
                 self.expanded += 1;
             }
         }

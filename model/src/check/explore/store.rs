@@ -1,9 +1,13 @@
 //! The states of a run, numbered in the order in which they are found. Each is a pair of numbers of
-//! its parts. So it takes eight bytes, and is hashed and compared as one word.
+//! its parts. So it is hashed and compared as one word. The oldest states may be on the disk.
 
 use std::hint::black_box;
+use std::io;
+use std::path::Path;
 
+use super::column::Column;
 use super::parts::Pair;
+use super::runs::Runs;
 
 /// The greatest number of states. Numbers have 32 bits, and one value stands for "none".
 pub(super) const MAX_STATES: usize = u32::MAX as usize;
@@ -15,28 +19,78 @@ const PART_BITS: u32 = 6;
 const PLACES: usize = 12;
 
 impl Pair {
-    fn hash(self) -> u64 {
+    pub(super) fn hash(self) -> u64 {
         fold(fold(self.0 ^ 0x9e37_79b9_7f4a_7c15) ^ 0xd6e8_feb8_6659_fd93)
     }
 }
 
 /// Finds states by their numbers, and numbers by their states.
 pub(super) struct Store {
-    pairs: Column<u64>,
+    pairs: Column,
+    /// The numbers of the states from `on_disk` on.
     table: Vec<Part>,
+    /// The numbers of the states before it.
+    runs: Runs,
+    on_disk: u32,
 }
 
 impl Store {
     pub(super) fn new() -> Self {
-        Store { pairs: Column::new(), table: (0..1 << PART_BITS).map(|_| Part::new()).collect() }
+        Store { pairs: Column::default(), table: empty_table(0), runs: Runs::default(), on_disk: 0 }
+    }
+
+    /// Returns the number of states that are not on the disk.
+    pub(super) fn in_memory(&self) -> usize {
+        self.len() - self.on_disk as usize
+    }
+
+    /// Moves all states but the newest `keep` to the disk, and leaves room for `room` states. At least
+    /// one stays. No state is lost by an error.
+    pub(super) fn spill(&mut self, keep: usize, room: usize, folder: &Path) -> io::Result<()> {
+        let end = self.len().saturating_sub(keep.max(1)) as u32;
+        if end <= self.on_disk {
+            return Ok(());
+        }
+        let before = self.in_memory();
+        // The memory of the table is needed to sort the states.
+        self.table.clear();
+        let entry = |number| {
+            let [first, second] = self.pairs.get(number).halves();
+            [first, second, number]
+        };
+        let mut result = Ok(());
+        // Each part has at most half of the states, which is what fits into that memory.
+        while self.on_disk < end && result.is_ok() {
+            let next = end.min(self.on_disk.saturating_add((before / 2 + 1) as u32));
+            result = self.runs.add((self.on_disk..next).map(entry).collect(), folder);
+            self.on_disk = if result.is_ok() { next } else { self.on_disk };
+        }
+        let result = result.and_then(|()| self.pairs.spill(end as usize, folder));
+        let result = result.and_then(|()| self.runs.merge(folder));
+        self.table = empty_table(room.min(before).max(self.in_memory()));
+        (self.on_disk..self.len() as u32).for_each(|number| self.index(number));
+        result
+    }
+
+    /// Stores a state that is known to be new.
+    pub(super) fn add_new(&mut self, pair: Pair) {
+        self.pairs.push(pair);
+        self.index(self.len() as u32 - 1);
+    }
+
+    fn index(&mut self, number: u32) {
+        let hash = self.pairs.get(number).hash();
+        let part = &mut self.table[part_of(hash)];
+        part.add(hash, number, home(hash, part.buckets.len()), |number| self.pairs.get(number).hash());
     }
 
     pub(super) fn len(&self) -> usize {
         self.pairs.len()
     }
 
+    #[inline]
     pub(super) fn get(&self, number: u32) -> Pair {
-        Pair(self.pairs.get(number))
+        self.pairs.get(number)
     }
 
     /// Returns the number of a state, if it is stored.
@@ -61,14 +115,14 @@ impl Store {
             let bucket = &part.buckets[at];
             let mut equal = bucket.tagged(hash);
             while let Some(number) = bucket.first(equal) {
-                if self.pairs.get(number) == pair.0 {
+                if self.pairs.get(number) == pair {
                     return Ok(number);
                 }
                 // This clears the lowest bit.
                 equal &= equal - 1;
             }
             if !bucket.is_full() {
-                return Err(at);
+                return self.runs.find(pair, hash).ok_or(at);
             }
             at = if at + 1 == part.buckets.len() { 0 } else { at + 1 };
         }
@@ -92,7 +146,7 @@ impl Store {
             }
             black_box(buckets.iter().fold(0, |read, (_, bucket)| read ^ bucket.tags[0]));
             for (guess, (hash, bucket)) in guesses.iter_mut().zip(buckets) {
-                *guess = bucket.guess(*hash);
+                *guess = bucket.guess(*hash).max(self.on_disk);
             }
             let is_right = |(pair, &guess): (&Pair, &u32)| (self.get(guess) == *pair).then_some(guess);
             numbers.extend(pairs.iter().zip(&guesses).map(is_right));
@@ -119,13 +173,18 @@ impl Vacancy<'_> {
     /// Stores the state, and returns its number. The caller has checked that fewer than
     /// [`MAX_STATES`] are stored.
     pub(super) fn fill(self) -> u32 {
-        let Self { store: Store { pairs, table }, pair, hash, bucket } = self;
+        let Self { store: Store { pairs, table, .. }, pair, hash, bucket } = self;
         assert!(pairs.len() < MAX_STATES, "no state number is left");
         let number = pairs.len() as u32;
-        pairs.push(pair.0);
-        table[part_of(hash)].add(hash, number, bucket, |number| Pair(pairs.get(number)).hash());
+        pairs.push(pair);
+        table[part_of(hash)].add(hash, number, bucket, |number| pairs.get(number).hash());
         number
     }
+}
+
+/// Returns a table that takes about this number of states before it grows.
+fn empty_table(states: usize) -> Vec<Part> {
+    (0..1 << PART_BITS).map(|_| Part::new((states >> PART_BITS) / 9)).collect()
 }
 
 fn part_of(hash: u64) -> usize {
@@ -197,8 +256,8 @@ struct Part {
 }
 
 impl Part {
-    fn new() -> Self {
-        Part { buckets: vec![Bucket::default(); 4], taken: 0 }
+    fn new(buckets: usize) -> Self {
+        Part { buckets: vec![Bucket::default(); buckets.max(4)], taken: 0 }
     }
 
     /// Adds a state. Between the first bucket of its hash and this one, all places are taken.
@@ -232,39 +291,6 @@ impl Part {
     }
 }
 
-/// A value for each state. The values are in pieces that never move, because a growing vector would
-/// need its memory twice for a moment.
-pub(super) struct Column<T> {
-    pieces: Vec<Vec<T>>,
-    len: usize,
-}
-
-const PIECE: usize = 1 << 15;
-
-impl<T: Copy> Column<T> {
-    pub(super) fn new() -> Self {
-        Column { pieces: Vec::new(), len: 0 }
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.len
-    }
-
-    pub(super) fn get(&self, number: u32) -> T {
-        self.pieces[number as usize / PIECE][number as usize % PIECE]
-    }
-
-    pub(super) fn push(&mut self, value: T) {
-        if self.len.is_multiple_of(PIECE) {
-            self.pieces.push(Vec::with_capacity(PIECE));
-        }
-        if let Some(piece) = self.pieces.last_mut() {
-            piece.push(value);
-        }
-        self.len += 1;
-    }
-}
-
 /// Mixes all bits of a word. The quality of the mix affects only speed.
 pub(super) fn fold(word: u64) -> u64 {
     let wide = u128::from(word) * 0xa076_1d64_78bd_642f_u128;
@@ -294,8 +320,24 @@ mod tests {
     }
 
     #[test]
+    fn states_keep_their_numbers_on_the_disk_and_when_it_fails() {
+        let (mut store, folder) = (Store::new(), tempfile::tempdir().expect("a folder"));
+        let pair = |n: u32| Pair::new(n % 499, n / 499);
+        for number in 0..100_000 {
+            assert_eq!(store.entry(pair(number)).map_err(|vacancy| vacancy.fill()), Err(number));
+            if number % 9_000 == 8_999 {
+                assert!(store.spill(10, 100, &folder.path().join("missing")).is_err());
+                store.spill(number as usize % 7_000, 100, folder.path()).expect("room");
+            }
+        }
+        assert_eq!(store.in_memory(), 1_999);
+        assert!((0..100_000).all(|n| store.find(pair(n)) == Some(n) && store.get(n) == pair(n)));
+        assert!((100_000..200_000).all(|n| store.find(pair(n)).is_none()));
+    }
+
+    #[test]
     fn places_of_equal_hash_are_told_apart() {
-        let mut part = Part::new();
+        let mut part = Part::new(0);
         for number in 0..3_000 {
             let hash = |number: u32| u64::from(number % 7) << 29;
             part.add(hash(number), number, home(hash(number), part.buckets.len()), hash);

@@ -131,6 +131,11 @@ impl Own {
         self.properties.iter().any(|(_, test)| matches!(test, Test::EachStep(_)))
     }
 
+    /// Returns whether nodes run a rule of another crate.
+    pub(super) fn has_rule(&self) -> bool {
+        self.rule.is_some()
+    }
+
     fn test(&self, name: &str) -> Option<&Test> {
         self.properties.iter().find(|(own, _)| own == name).map(|(_, test)| test)
     }

@@ -1,6 +1,7 @@
 //! Storage and speed: interned nodes and messages, and memoised steps. Nothing here changes which
 //! states a world has.
 
+mod checkpoint;
 pub(super) mod contents;
 pub(super) mod data;
 pub(super) mod direct;

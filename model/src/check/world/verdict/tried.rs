@@ -1,9 +1,11 @@
 //! Records what has happened in a run. A world in which nothing happens satisfies every property,
 //! so a verdict must say what never happened.
 
+mod notes;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, OnceLock};
 
 use super::ballots::Ballot;
 use crate::check::explore::{Explorer, Report};
@@ -58,6 +60,8 @@ pub(crate) struct Tried {
     refused: Vec<OnceLock<String>>,
     /// Steps of scripts at which an operator has waited. They are numbered in the same way.
     waited: Vec<AtomicBool>,
+    /// How nodes have answered commands in other processes.
+    answers: Mutex<notes::OwnedAnswers>,
 }
 
 impl Tried {
@@ -254,7 +258,7 @@ impl World {
     /// Adds commands that were always refused, moves that never found a key, and conditions that
     /// operators wait for without end.
     fn untried_steps(&self, all: &mut BTreeMap<String, String>) {
-        let answers = self.contents.answers();
+        let answers = self.all_answers();
         let mut waits_in_vain = false;
         for (number, step) in self.scripts.iter().flatten().enumerate() {
             let Some(step) = step else {
@@ -275,7 +279,7 @@ impl World {
                 ScriptStep::Command { at, text, .. } => {
                     let Some((false, refusals)) = answers.get(&(number as u16)) else { continue };
                     let line = format!("{}: {text}", self.scenario.nodes[*at].name);
-                    let why = refusals.iter().copied().collect::<Vec<_>>().join("; or ");
+                    let why = refusals.iter().cloned().collect::<Vec<_>>().join("; or ");
                     let what = format!("the command `{line}` is refused in every run: {why}");
                     all.insert(line, what);
                 }
