@@ -22,6 +22,8 @@ pub(super) struct Schedule {
     slots: BTreeMap<Slot, SlotSchedule>,
     /// The index of the slot at which the next cycle begins.
     cursor: u16,
+    /// No field expires before this time. Until then a command does not look for expired fields.
+    not_before: i64,
 }
 
 /// The keys of such hashes in one slot, each with the earliest expiry of its fields.
@@ -52,9 +54,22 @@ impl Schedule {
             let key: Arc<[u8]> = key.into();
             keys.times.insert(Arc::clone(&key), next);
             keys.order.insert((next, key));
+            self.not_before = self.not_before.min(next);
         } else if keys.times.is_empty() {
             self.slots.remove(&slot);
         }
+    }
+
+    /// Returns whether a field may have expired.
+    #[inline]
+    fn may_be_due(&self, now: i64) -> bool {
+        !self.slots.is_empty() && self.not_before < now
+    }
+
+    /// Raises [`Schedule::not_before`] to the earliest expiry.
+    fn refresh(&mut self) {
+        let firsts = self.slots.values().filter_map(|keys| keys.order.first());
+        self.not_before = firsts.map(|(when, _)| *when).min().unwrap_or(i64::MAX);
     }
 
     /// Removes and returns the keys of one slot, or of all slots.
@@ -109,7 +124,7 @@ impl Keyspace {
         writes: bool,
         now: i64,
     ) {
-        if !self.schedule.slots.is_empty()
+        if self.schedule.may_be_due(now)
             && let Some(hash) = self.due_hash(key, writes, now)
         {
             let due: Vec<Box<[u8]>> = fields.filter(|field| hash.is_due(field, now)).map(Box::from).collect();
@@ -119,20 +134,23 @@ impl Keyspace {
 
     /// Deletes all expired fields of a hash, because a command reads the whole hash.
     pub(crate) fn expire_all_fields(&mut self, key: &[u8], now: i64) {
-        while !self.schedule.slots.is_empty() && self.expire_first_fields(key, now) > 0 {}
+        while self.schedule.may_be_due(now) && self.expire_first_fields(key, now) > 0 {}
     }
 
     /// Deletes about `limit` expired fields, and returns their number. It is less than `limit` if
     /// none are left. The next call continues where this one stopped.
     pub(crate) fn expire_fields_cycle(&mut self, now: i64, limit: usize) -> usize {
         let mut dropped = 0;
-        while dropped < limit && self.may_expire_actively() {
+        while dropped < limit && self.schedule.may_be_due(now) {
             let (slots, first) = (&self.schedule.slots, Slot::new(self.schedule.cursor));
             let due = slots.range(first..).chain(slots.range(..first)).find_map(|(slot, keys)| {
                 let (_, key) = keys.order.first().filter(|(when, _)| *when < now)?;
                 (!self.moving.keeps(*slot)).then(|| (*slot, Arc::clone(key)))
             });
-            let Some((slot, key)) = due else { break };
+            let Some((slot, key)) = due.filter(|_| self.may_expire_actively()) else {
+                self.schedule.refresh();
+                break;
+            };
             self.schedule.cursor = slot.index() as u16;
             // The key itself may have expired.
             self.get_or_expire(&key, now);
