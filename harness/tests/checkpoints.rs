@@ -154,12 +154,14 @@ fn a_search_says_when_the_disk_cannot_keep_it_within_its_memory() -> io::Result<
 #[test]
 #[ignore = "explores two million states"]
 fn a_search_that_does_not_fit_into_memory_goes_on_with_the_disk() -> io::Result<()> {
-    let words = "migration-resume --max-memory 48M --json";
     let json = |words: &str| -> io::Result<Value> {
         Ok(serde_json::from_str(&check(words, Path::new(""))?.stdout)?)
     };
+    // The search takes about 50 MB more than the program with a small world.
+    let program = json("gossip-2 --json")?["rss_bytes"].as_u64().expect("a number");
+    let words = format!("migration-resume --max-memory {}M --json", (program >> 20) + 32);
     assert_eq!(json(&format!("{words} --no-disk"))?["stopped_by"], "--max-memory");
-    let checked = json(words)?;
+    let checked = json(&words)?;
     assert_eq!(
         (&checked["states"], &checked["verdict"]),
         (&2_117_850.into(), &"as expected".into()),
