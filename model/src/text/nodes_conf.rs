@@ -1,5 +1,5 @@
-//! Reads and writes the text of nodes.conf. It writes the format of Redis 7.0, and reads those of
-//! 7.0 and later (cluster.c `clusterLoadConfig`, 7.0:138, `clusterSaveConfig`, 7.0:414).
+//! Reads and writes the text of nodes.conf. It writes the format of Redis 7.0, with the
+//! `tls-port` of 7.2, and reads those of 7.0 and later (cluster.c `clusterLoadConfig`, 7.0:138, `clusterSaveConfig`, 7.0:414).
 //!
 //! The shell reads, writes and locks the file.
 //! [`NodeState::from_saved`](crate::NodeState::from_saved) makes a node from what was read.
@@ -76,24 +76,22 @@ pub fn handovers(text: &[u8]) -> Vec<String> {
 /// - It is an error if a node is listed twice, is its own master, or is both master and replica.
 /// - A line of a node in handshake is checked and left out. Redis never writes such a line.
 /// - Addresses and hostnames must fit into a message.
-/// - Auxiliary values after the hostname, which versions since 7.2 write, are skipped.
+/// - Auxiliary values after the hostname, which versions since 7.2 write, are skipped, except for the
+///   ports.
 ///
 /// A slot that is listed twice belongs to the first line. A master that has no line of its own is
 /// created later, by `from_saved`.
 pub fn parse(text: &[u8]) -> Result<Option<Loaded>, LoadError> {
-    load(text, Loader::default())
+    parse_for(text, false)
 }
 
-/// Like [`parse`], for a node with this value of `tls-cluster`. It reads the auxiliary values `tls-port`
-/// and `tcp-port` too. Without them, an address has the kind of port that the cluster uses.
+/// Like [`parse`], for a node with this value of `tls-cluster`. Without the auxiliary value `tls-port`
+/// or `tcp-port`, an address has the kind of port that the cluster uses.
 pub fn parse_for(text: &[u8], tls_cluster: bool) -> Result<Option<Loaded>, LoadError> {
-    load(text, Loader { tls_cluster: Some(tls_cluster), ..Loader::default() })
-}
-
-fn load(text: &[u8], mut loader: Loader) -> Result<Option<Loaded>, LoadError> {
     if text.is_empty() {
         return Ok(None);
     }
+    let mut loader = Loader { tls_cluster, ..Loader::default() };
     for (i, line) in text.split(|&b| b == b'\n').enumerate() {
         loader.line(line).map_err(|problem| LoadError { line: Some(i + 1), problem })?;
     }
@@ -177,8 +175,7 @@ struct Loader {
     last_vote_epoch: Epoch,
     migrating: Open,
     importing: Open,
-    /// `None` if auxiliary values are skipped.
-    tls_cluster: Option<bool>,
+    tls_cluster: bool,
 }
 
 impl Default for Loader {
@@ -191,7 +188,7 @@ impl Default for Loader {
             last_vote_epoch: Epoch::ZERO,
             migrating: Open::new(),
             importing: Open::new(),
-            tls_cluster: None,
+            tls_cluster: false,
         }
     }
 }
@@ -299,7 +296,7 @@ impl Loader {
 }
 
 /// `IP:PORT[@CPORT][,HOSTNAME][,AUX=VALUE]...`
-fn parse_address(word: &[u8], tls_cluster: Option<bool>) -> Result<(Address, Option<Box<str>>), String> {
+fn parse_address(word: &[u8], tls_cluster: bool) -> Result<(Address, Option<Box<str>>), String> {
     let bad = || format!("bad address {}", shown(word));
     let mut parts = word.split(|&b| b == b',');
     let place = parts.next().ok_or_else(bad)?;
@@ -313,19 +310,13 @@ fn parse_address(word: &[u8], tls_cluster: Option<bool>) -> Result<(Address, Opt
         None => port.checked_add(10_000),
     };
     let mut address = Address { ip: ip.into(), port, pport: 0, cport: cport.ok_or_else(bad)? };
-    if let Some(tls_cluster) = tls_cluster {
-        let auxiliary = |name: &[u8]| {
-            let value = parts.clone().find_map(|part| part.strip_prefix(name));
-            value.map(|value| decimal::<u16>(value).ok_or_else(bad)).transpose()
-        };
-        let (plain, tls) = (auxiliary(b"tcp-port=")?, auxiliary(b"tls-port=")?);
-        if plain.or(tls).is_some() {
-            address = address.with_ports((plain.unwrap_or(port), tls.unwrap_or(port)), tls_cluster);
-        }
-        if address.port == 0 {
-            // `tls-cluster` has changed since the file was written. The bus will tell the new port.
-            address.port = core::mem::take(&mut address.pport);
-        }
+    let auxiliary = |name: &[u8]| {
+        let value = parts.clone().find_map(|part| part.strip_prefix(name));
+        value.map(|value| decimal::<u16>(value).ok_or_else(bad)).transpose()
+    };
+    let (plain, tls) = (auxiliary(b"tcp-port=")?, auxiliary(b"tls-port=")?);
+    if plain.or(tls).is_some() {
+        address = address.with_ports((plain.unwrap_or(port), tls.unwrap_or(port)), tls_cluster);
     }
     Ok((address, if hostname.is_empty() { None } else { Some(hostname.into()) }))
 }

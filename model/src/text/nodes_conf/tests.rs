@@ -103,6 +103,24 @@ fn an_address_field_of_redis_7_2_is_read() {
 }
 
 #[test]
+fn both_ports_are_read_and_written_as_in_redis_7_2() {
+    for (field, tls_cluster, ports, written) in [
+        ("h:0@3,,tls-port=2,shard-id=x", true, (2, 0), "h:0@3,,tls-port=2"),
+        ("h:1@3,a,tls-port=2", true, (2, 1), "h:1@3,a,tls-port=2"),
+        ("h:1@3,,tls-port=2", false, (1, 2), "h:1@3,,tls-port=2"),
+        ("h:2@3,,tcp-port=1", true, (2, 1), "h:1@3,,tls-port=2"),
+        ("h:2@3", true, (2, 0), "h:0@3,,tls-port=2"),
+        ("h:1@3,,tls-port=0", false, (1, 0), "h:1@3"),
+    ] {
+        let text = format!("{ME} {field} myself,master - 0 0 1 connected");
+        let saved = parse_for(text.as_bytes(), tls_cluster).unwrap().unwrap().saved;
+        assert_eq!((saved.nodes[0].address.port, saved.nodes[0].address.pport), ports, "{field}");
+        assert_eq!(render_for(&saved, &NoStamps, None, tls_cluster).split(' ').nth(1), Some(written));
+    }
+    assert!(parse(format!("{ME} h:1@3,,tls-port=x myself,master - 0 0 1 connected").as_bytes()).is_err());
+}
+
+#[test]
 fn the_first_line_keeps_a_slot() {
     let two =
         format!("{OTHER} :0@0 master - 0 0 1 connected 0-9\n{ME} :0@0 myself,master - 0 0 1 connected 5-12");
@@ -198,7 +216,7 @@ impl Arbitrary for AnySaved {
                     address: Address {
                         ip: (*g.choose(&["", "127.0.0.1", "fe80::1%eth0"]).expect("not empty")).into(),
                         port: u16::arbitrary(g),
-                        pport: 0,
+                        pport: if bool::arbitrary(g) { u16::arbitrary(g) } else { 0 },
                         cport: u16::arbitrary(g),
                     },
                     hostname: bool::arbitrary(g).then(|| "h.example.org".into()),
