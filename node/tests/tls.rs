@@ -3,10 +3,13 @@
 mod cluster;
 
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use rcgen::ExtendedKeyUsagePurpose;
+use rcgen::{ExtendedKeyUsagePurpose, SanType};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use slotproof_node::net::BlockingConnection;
 use slotproof_node::net::tls::{ClientOptions, Connector};
 
@@ -116,7 +119,7 @@ fn both_sides_name_a_certificate_that_is_refused() {
     server.wait_for("certificate \"CN=client\" is issued by \"CN=Another one\"");
 
     // The name of an authority is not enough.
-    let mut forged = Certificates::new();
+    let forged = Certificates::new();
     let mut options = forged.for_client("client");
     options.insecure = true;
     assert_has(&ping(port, &options), "does not trust its authority");
@@ -128,9 +131,30 @@ fn both_sides_name_a_certificate_that_is_refused() {
     plain.send(&[b"PING"]);
     server.wait_for("the peer does not speak TLS");
 
-    forged = Certificates::of_authority("Old", expired);
-    let (_old, port) = start(&forged, "");
-    assert_has(&ping(port, &forged.for_client("client")), "\"CN=Old\" expired on 01 Jan 2020 00:00:00 UTC");
+    let old = Certificates::of_authority("Old", expired);
+    let (_server, port) = start(&old, "");
+    assert_has(&ping(port, &old.for_client("client")), "\"CN=Old\" expired on 01 Jan 2020 00:00:00 UTC");
+}
+
+/// Our own client does not start with such a certificate, so this test uses rustls alone.
+#[test]
+fn a_certificate_of_a_client_that_has_expired_is_refused() {
+    let certificates = Certificates::new();
+    certificates.issue("old", expired);
+    certificates
+        .issue("node", |it| it.subject_alt_names = vec![SanType::IpAddress(Ipv4Addr::LOCALHOST.into())]);
+    let (mut server, port) = start(&certificates, "");
+    let read = |file| CertificateDer::from_pem_file(certificates.path(file)).expect("a certificate");
+    let mut roots = RootCertStore::empty();
+    roots.add(read("ca.crt")).expect("an authority");
+    let key = PrivateKeyDer::from_pem_file(certificates.path("old.key")).expect("a key");
+    let config = ClientConfig::builder()
+        .with_root_certificates(roots)
+        .with_client_auth_cert(vec![read("old.crt")], key);
+    let session = ClientConnection::new(config.expect("a client").into(), Ipv4Addr::LOCALHOST.into());
+    let mut stream = StreamOwned::new(session.expect("a session"), TestClient::connect(port).stream);
+    assert_has(&stream.read(&mut [0]).unwrap_err().to_string(), "CertificateExpired");
+    server.wait_for("the peer's certificate \"CN=old\" expired on 01 Jan 2020");
 }
 
 #[test]

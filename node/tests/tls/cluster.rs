@@ -129,3 +129,39 @@ fn only_a_peer_with_a_certificate_speaks_on_the_bus() {
     node.meet(&other);
     assert_has(&node.server.wait_for("cluster bus to 127.0.0.1"), "is issued by \"CN=Another one\"");
 }
+
+/// A node with data waits at its start until another node runs.
+#[test]
+fn only_a_peer_with_a_certificate_is_a_witness_of_a_start() {
+    let (certificates, folder) = (Certificates::new(), Folder::empty());
+    let (port, bus) = (free_port(), free_port());
+    let files = certificates.for_tls_only(port).join(" ");
+    let options = format!("--cluster-enabled yes --cluster-port {bus} {files}");
+    drop(folder.start(&format!("{files} --appendonly yes")));
+    let [me, peer] = [1, 2].map(NodeId::from_seed);
+    let (peer_port, peer_bus) = (free_port(), free_port());
+    folder.write(
+        "nodes.conf",
+        format!(
+            "{me} 127.0.0.1:0@{bus},,tls-port={port} myself,master - 0 0 1 connected 0-8000\n\
+             {peer} 127.0.0.1:0@{peer_bus},,tls-port={peer_port} master - 0 0 2 connected 8001-16383\n"
+        ),
+    );
+    let _server = folder.start(&format!("{options} --appendonly yes"));
+    let mut admin = TlsClient::of(&certificates, port);
+    let mut waits = || admin.run("INFO everything").contains("no-witness");
+    wait_for("it waits", &mut waits);
+
+    let mut stranger = TestClient::connect(bus);
+    stranger.send_raw(&meet_frame());
+    wait_for("the stranger is closed", || stranger.is_closed());
+    // The node has looked at its bus twice when it has closed a second connection.
+    let mut second = TestClient::connect(bus);
+    second.send_raw(&meet_frame());
+    wait_for("the second one is closed", || second.is_closed());
+    assert!(waits());
+
+    let mut peer = TlsClient::of(&certificates, bus);
+    peer.send(&meet_frame());
+    wait_for("it joins", || !waits());
+}
