@@ -136,18 +136,20 @@ fn only_a_peer_with_a_certificate_is_a_witness_of_a_start() {
     let (certificates, folder) = (Certificates::new(), Folder::empty());
     let (port, bus) = (free_port(), free_port());
     let files = certificates.for_tls_only(port).join(" ");
-    let options = format!("--cluster-enabled yes --cluster-port {bus} {files}");
-    drop(folder.start(&format!("{files} --appendonly yes")));
-    let [me, peer] = [1, 2].map(NodeId::from_seed);
-    let (peer_port, peer_bus) = (free_port(), free_port());
-    folder.write(
-        "nodes.conf",
-        format!(
-            "{me} 127.0.0.1:0@{bus},,tls-port={port} myself,master - 0 0 1 connected 0-8000\n\
-             {peer} 127.0.0.1:0@{peer_bus},,tls-port={peer_port} master - 0 0 2 connected 8001-16383\n"
-        ),
+    let options = format!(
+        "--cluster-enabled yes --cluster-port {bus} --cluster-require-full-coverage no --appendonly yes {files}"
     );
-    let _server = folder.start(&format!("{options} --appendonly yes"));
+    let mut first = folder.start(&options);
+    let mut admin = TlsClient::of(&certificates, port);
+    assert_eq!(admin.run("CLUSTER ADDSLOTSRANGE 0 8000"), "+OK");
+    wait_for("it serves", || admin.run("SET b 1") == "+OK");
+    admin.send(b"SHUTDOWN\r\n");
+    first.child.wait().expect("it ends");
+    let (peer, peer_port, peer_bus) = (NodeId::from_seed(2), free_port(), free_port());
+    let line =
+        format!("{peer} 127.0.0.1:0@{peer_bus},,tls-port={peer_port} master - 0 0 0 connected 8001-16383\n");
+    folder.write("nodes.conf", [line.into_bytes(), folder.read("nodes.conf")].concat());
+    let _server = folder.start(&options);
     let mut admin = TlsClient::of(&certificates, port);
     let mut waits = || admin.run("INFO everything").contains("no-witness");
     wait_for("it waits", &mut waits);
