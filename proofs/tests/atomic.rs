@@ -150,6 +150,6 @@ fn a_script_may_wait_in_a_world_whose_faults_depend_on_it() {
 fn faults_of_jobs_and_jobs_need_each_other() {
     let error = |name: &str, lines: &str| like(name, lines).map(drop).expect_err(lines);
     assert!(error("abort-during-ask", "[faults]\njob_losses = 1").contains("wants an atomic migration"));
-    assert!(error("atomic-valkey", "[faults]\nfull_disks = 1").contains("wants no `full_disks`"));
+    assert!(error("atomic-valkey", "[faults]\ntaken_addresses = 1").contains("wants no `taken_addresses`"));
     assert!(error("atomic-valkey", "[streams]").contains("wants no table [streams]"));
 }

@@ -19,6 +19,7 @@ mod manual;
 mod mixed;
 mod retrace;
 mod rules;
+mod schedules;
 mod sets;
 mod tables;
 mod walks;

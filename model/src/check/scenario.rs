@@ -387,6 +387,17 @@ pub struct Options {
     /// votes and broadcasts keep all their orders. This leaves races out, and makes a world with five nodes
     /// small. Only with an atomic migration.
     pub one_order: bool,
+    /// The number of schedules under which the world is explored, instead of all orders of its steps. A
+    /// schedule fixes the order of all that the nodes do by themselves, and lets other links and nodes be slow
+    /// than the next one does. Faults and their ends, commands and requests still come between any two steps.
+    /// This leaves races out, and makes worlds with several faults small. The default, 0, tries all orders.
+    pub schedules: u8,
+    /// Whether a schedule also decides when a fault ends and a node starts again. Every second schedule lets
+    /// that wait until nothing else can happen. Otherwise a fault ends at any step. Only with `schedules`.
+    pub scheduled_ends: bool,
+    /// The greatest number of faults in one run, of all kinds together. Each kind keeps its own budget too.
+    /// Repeated elections and lost replies of MIGRATE do not count. The default is no such limit.
+    pub most_faults: Option<u8>,
 }
 
 impl Default for Options {
@@ -426,6 +437,9 @@ impl Default for Options {
             migration_writes: 1,
             early_tidy: false,
             one_order: false,
+            schedules: 0,
+            scheduled_ends: false,
+            most_faults: None,
         }
     }
 }

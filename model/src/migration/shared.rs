@@ -134,7 +134,7 @@ impl NodeState {
         }
     }
 
-    fn waiting_job(&self) -> Option<JobName> {
+    pub(crate) fn waiting_job(&self) -> Option<JobName> {
         self.jobs().iter().find(|job| job.waits_for().is_some()).map(|job| job.name)
     }
 

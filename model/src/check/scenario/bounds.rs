@@ -97,6 +97,18 @@ impl Scenario {
                  world with `votes_split_again` can't try them"
             ));
         }
+        if let now @ 1.. = self.options.schedules {
+            all.push(format!(
+                "other orders of the steps of nodes than those of `schedules = {now}`; add `--sweep schedules={now},0` to try all"
+            ));
+        }
+        if self.options.schedules > 0 && self.options.scheduled_ends {
+            all.push("other moments at which a fault ends; remove `scheduled_ends` to try them".into());
+        }
+        if let Some(now) = self.options.most_faults {
+            let next = now.saturating_add(1);
+            all.push(format!("more faults in one run than {now}; add `--sweep most_faults={now}..{next}` to try another one"));
+        }
         // Files in version 1 of the language can set these options.
         let options = &self.options;
         let reductions = [

@@ -147,7 +147,6 @@ impl Scenario {
     pub(super) fn check_jobs(&self) -> Result<(), ScenarioError> {
         let what = match self.has_jobs() {
             true if self.streams.is_some() => "no table [streams]: its replicas have streams of their own",
-            true if self.faults.given().any(|kind| kind == FaultKind::FullDisk) => "no `full_disks`",
             true if self.faults.given().any(|kind| kind == FaultKind::TakenAddress) => "no `taken_addresses`",
             true if self.nodes.iter().flat_map(|node| &node.believes).any(|it| it.address_of.is_some()) => {
                 "no `address_of`"

@@ -94,6 +94,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         streams: scenario.streams.is_some(),
         jobs,
         aborts,
+        schedules: scenario.options.schedules > 0,
         pings: has(FaultKind::LostPing),
         ballots: scenario.expect.keys().any(|property| property == "S2" || property == "S3"),
     };
@@ -125,6 +126,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         recycled,
         symmetry,
         accounts: accounts.into_iter().map(|(account, _)| account).collect(),
+        full_budgets: budgets,
         clients,
         forgotten,
         excuses,
@@ -132,7 +134,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         initial: initial_worlds,
         identity,
     };
-    world.initial = initial(&world, budgets)?;
+    world.initial = initial(&world)?;
     let may_fail = world.initial.iter().fold(0, |m, s| m | may_fail(&world, s));
     for group in world.scenario.symmetric.iter().filter(|_| !world.scenario.options.fail_bits) {
         if (world.scenario.nodes_as_bits(group)? & may_fail).count_ones() > 1 {
@@ -176,9 +178,10 @@ fn config(scenario: &Scenario, i: usize) -> Result<Config, ScenarioError> {
     Ok(scenario.with_directives(i, config))
 }
 
-fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>, ScenarioError> {
+fn initial(world: &World) -> Result<Vec<WorldState>, ScenarioError> {
     let scenario = &world.scenario;
-    let rest = Rest { budgets, ..Rest::default() };
+    let mut rest = Rest { budgets: world.full_budgets, ..Rest::default() };
+    world.close_budgets(&mut rest);
     let mut first = WorldState { rest, ..WorldState::default() };
     for (i, spec) in scenario.nodes.iter().enumerate() {
         let mut node = believes(scenario, i, spec, &world.contents.configs[i], Place::Memory)?;
@@ -278,7 +281,10 @@ fn initial(world: &World, budgets: [u8; MAX_BUDGETS]) -> Result<Vec<WorldState>,
     if world.shape.jobs {
         worlds.iter_mut().for_each(|w| world.begin_feeds(w));
     }
-    Ok(worlds)
+    let under = |schedule: u8| {
+        worlds.iter().map(move |w| WorldState { rest: Rest { schedule, ..w.rest.clone() }, ..w.clone() })
+    };
+    Ok((0..scenario.options.schedules.max(1)).flat_map(under).collect())
 }
 
 /// Where a state of a node is kept.

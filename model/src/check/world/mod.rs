@@ -31,7 +31,9 @@ use stateright::{Model, Property};
 
 use super::explore::{Explorable, Interner, Pair, Parts, StepKind, Successor, Taken, Visit};
 use super::questions::Question;
-use super::scenario::{Account, Client, FaultKind, Incident, MAX_NODES, Scenario, ScenarioError, ScriptStep};
+use super::scenario::{
+    Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, Scenario, ScenarioError, ScriptStep,
+};
 use crate::input::Timer;
 
 pub use extension::{ClusterStep, Extension};
@@ -74,6 +76,8 @@ pub struct World {
     symmetry: Option<reduce::symmetry::Symmetry>,
     /// Where each fault budget may be spent.
     accounts: Vec<Account>,
+    /// The budgets before any fault.
+    full_budgets: [u8; MAX_BUDGETS],
     clients: Vec<Client>,
     /// Nodes that must stay out of the cluster after CLUSTER FORGET.
     forgotten: Vec<crate::NodeId>,
@@ -478,6 +482,9 @@ impl World {
     /// Lets a node handle an input. `next` is the world in which everything else of the step is
     /// done already.
     fn take_step(&self, next: Next, node: usize, input: In, doing: Doing, steps: &mut Events<'_>) {
+        if steps.is_outranked(doing) {
+            return;
+        }
         let outcome = self.contents.step(steps.from.actor(node), input);
         self.apply(next, node, outcome, doing, steps);
     }

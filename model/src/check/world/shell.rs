@@ -7,7 +7,7 @@ pub(super) mod jobs;
 use std::sync::Arc;
 
 use self::executed::{Executed, Version};
-use self::jobs::{ForJobs, Stepping};
+use self::jobs::{ForJobs, Stepping, save};
 use super::state::{Actor, FULL_DISK};
 use super::store::contents::{Contents, Facts};
 use super::verdict::ballots::{Ballot, ballot};
@@ -359,7 +359,6 @@ impl Contents {
         };
         shell.begin_step(&before, &input);
         let mut effects = Effects::new();
-        let mut unsaved = false;
         let mut job_effects = Vec::new();
         let mut step = Stepping {
             node: &mut after,
@@ -368,6 +367,8 @@ impl Contents {
             keys: &keys,
             effects: &mut effects,
             job_effects: &mut job_effects,
+            is_disk_full: mask & FULL_DISK != 0,
+            unsaved: false,
         };
         if let In::Restart(_) = key {
             step.load_files(&before);
@@ -375,11 +376,11 @@ impl Contents {
         match self.input_of_jobs(key) {
             Some(input) => step.handle(&input),
             None => step.node.step_and_save(config, input.clone(), &keys, step.effects, |_, _| {
-                unsaved = mask & FULL_DISK != 0;
-                if unsaved { Err("the disk is full".into()) } else { Ok(()) }
+                save(step.is_disk_full, &mut step.unsaved)
             }),
         }
         step.finish();
+        let unsaved = step.unsaved;
         let asked_by = match (&input, key) {
             (Input::Receive { message, .. }, In::HandshakeRequest(_, of)) => {
                 position_of(&message.header.sender).map(|from| (from, of))

@@ -45,6 +45,8 @@ pub struct Rest {
     /// The number of the connections of jobs and the streams ([`super::store::traffic`]). It is 0 in a world
     /// without an atomic migration.
     pub(crate) traffic: u32,
+    /// The schedule of this run ([`super::store::schedule`]). It is 0 in a world without the option `schedules`.
+    pub(crate) schedule: u8,
 }
 
 /// A node in a world.
@@ -269,6 +271,8 @@ pub(crate) struct Shape {
     pub(crate) jobs: bool,
     /// Whether a job may crash its node, which needs no budget.
     pub(crate) aborts: bool,
+    /// Whether runs follow schedules.
+    pub(crate) schedules: bool,
 }
 
 impl Deref for WorldState {
@@ -307,6 +311,7 @@ impl WorldState {
             streams: true,
             jobs: true,
             aborts: true,
+            schedules: true,
         };
         let mut bytes = Vec::with_capacity(128);
         self.rest.encode(shape, &mut bytes);
@@ -355,6 +360,9 @@ impl Rest {
         }
         if shape.jobs {
             number(self.traffic, out);
+        }
+        if shape.schedules {
+            out.push(self.schedule);
         }
         for key in &self.keys[..shape.keys] {
             let pack = |labels: &[Label]| labels.iter().fold(0u16, |w, l| w << 2 | *l as u16);
@@ -434,6 +442,9 @@ impl Rest {
         }
         if shape.jobs {
             state.traffic = r.number();
+        }
+        if shape.schedules {
+            state.schedule = r.byte();
         }
         const LABELS: [Label; 4] = [Label::None, Label::Latest, Label::Old, Label::Foreign];
         let unpack = |packed: u16, labels: &mut [Label]| {

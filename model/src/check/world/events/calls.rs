@@ -135,11 +135,11 @@ impl World {
 
     /// Returns the calls that a node may send now: its requests, and its answers to those of other nodes.
     fn calls_of(&self, s: &Rest, from: usize) -> Vec<Given> {
-        let mut all: Vec<Given> = self.requests(s, from).map(|(given, _)| given).collect();
+        let mut all: Vec<Given> = self.requests(s, from).collect();
         for asker in (0..self.shape.nodes).filter(|&node| s.runs(node)) {
-            let asked = self.requests(s, asker).filter(|(given, _)| usize::from(given.node) == from);
-            for (request, _) in asked.filter(|(request, _)| !self.is_news(s, *request)) {
-                all.extend(self.sent_after(s, request).map(|(answer, _)| answer));
+            let asked = self.requests(s, asker).filter(|given| usize::from(given.node) == from);
+            for request in asked.filter(|request| !self.is_news(s, *request)) {
+                all.extend(self.sent_after(s, request).map(|(answer, _)| *answer));
             }
         }
         all
@@ -150,7 +150,7 @@ impl World {
         for from in (0..self.shape.nodes).filter(|&node| s.runs(node) && !self.records(s, node).is_empty()) {
             due.tidying
                 .extend(Some(self.given(from, JobInput::Tidy)).filter(|given| self.is_news(s, *given)));
-            for (request, _) in self.requests(s, from) {
+            for request in self.requests(s, from) {
                 if self.is_news(s, request) {
                     due.repeated.push(request);
                     continue;
@@ -160,36 +160,51 @@ impl World {
                 {
                     let list =
                         if matches!(call, Call::Settled(_)) { &mut due.tidying } else { &mut due.repeated };
-                    list.push(answer);
+                    list.push(*answer);
                 }
             }
-            // Only a leader tells all voters. Here any node that knows the outcome may.
-            for record in self.records(s, from) {
-                let Some(outcome) = record.outcome() else { continue };
-                let call = Call::Decided { job: record.terms().job, outcome };
-                let voters = record.terms().voters().filter_map(|id| self.call_to(s, from, &id, &call));
-                due.once.extend(voters.filter(|given| self.is_news(s, *given)));
-            }
+            due.once.extend(self.outcomes(s, from).filter(|given| self.is_news(s, *given)));
         }
         due
     }
 
     /// Returns the requests of a node that can arrive now.
-    fn requests<'a>(&'a self, s: &'a Rest, from: usize) -> impl Iterator<Item = (Given, &'a Call)> {
+    fn requests<'a>(&'a self, s: &'a Rest, from: usize) -> impl Iterator<Item = Given> {
         let inputs = [JobInput::Repeat, JobInput::Tidy].into_iter();
-        inputs.flat_map(move |input| self.sent_after(s, self.given(from, input)))
+        inputs.flat_map(move |input| self.sent_after(s, self.given(from, input))).map(|(given, _)| *given)
     }
 
     /// Returns the calls that a node sends when it gets an input, as far as they can arrive now.
-    fn sent_after<'a>(&'a self, s: &'a Rest, given: Given) -> impl Iterator<Item = (Given, &'a Call)> {
-        self.outcome_of(s, given).jobs.iter().filter_map(move |effect| match effect {
-            JobEffect::Call { to, call } => Some((self.call_to(s, given.node.into(), to, call)?, call)),
-            _ => None,
-        })
+    fn sent_after<'a>(&'a self, s: &'a Rest, given: Given) -> impl Iterator<Item = &'a (Given, Call)> {
+        let from = usize::from(given.node);
+        let step = self.contents.step_number(s.actor(from), In::Job(given.input()));
+        let sent = self.contents.calls.answer(step, |_| {
+            let calls = self.contents.outcome(step).jobs.iter().filter_map(|effect| match effect {
+                JobEffect::Call { to, call } => Some((self.call_to(from, to, call)?, call.clone())),
+                _ => None,
+            });
+            calls.collect()
+        });
+        sent.iter().filter(move |(call, _)| self.reaches(s, from, call.node.into()))
     }
 
-    fn call_to(&self, s: &Rest, from: usize, to: &crate::NodeId, call: &Call) -> Option<Given> {
-        let to = position_of(to).map(usize::from).filter(|&to| to != from && self.reaches(s, from, to))?;
+    /// Returns the outcomes that a node may tell the voters, as far as they can arrive now. Only a leader
+    /// tells all voters. Here any node that knows the outcome may.
+    fn outcomes<'a>(&'a self, s: &'a Rest, from: usize) -> impl Iterator<Item = Given> {
+        let told = self.contents.outcomes.answer(s.nodes[from].state, |_| {
+            let mut all = Vec::new();
+            for record in self.records(s, from) {
+                let Some(outcome) = record.outcome() else { continue };
+                let call = Call::Decided { job: record.terms().job, outcome };
+                all.extend(record.terms().voters().filter_map(|id| self.call_to(from, &id, &call)));
+            }
+            all
+        });
+        told.iter().copied().filter(move |call| self.reaches(s, from, call.node.into()))
+    }
+
+    fn call_to(&self, from: usize, to: &crate::NodeId, call: &Call) -> Option<Given> {
+        let to = position_of(to).map(usize::from).filter(|&to| to != from)?;
         Some(self.given(to, JobInput::Called { from: node_id(from), call: call.clone() }))
     }
 

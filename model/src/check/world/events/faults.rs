@@ -103,8 +103,21 @@ impl World {
             let mut next = s.next();
             next.spent = Some(n as u8);
             next.budgets[n] -= 1;
+            self.close_budgets(&mut next);
             next
         })
+    }
+
+    /// Empties the budgets when a run has had all faults that the option `most_faults` allows.
+    pub(crate) fn close_budgets(&self, s: &mut Rest) {
+        let Some(most) = self.scenario.options.most_faults else { return };
+        let counts =
+            |&n: &usize| !matches!(self.accounts[n].kind, FaultKind::MoreElections | FaultKind::LostReply);
+        let counted = || (0..self.accounts.len()).filter(counts);
+        let spent: u32 = counted().map(|n| u32::from(self.full_budgets[n] - s.budgets[n])).sum();
+        if spent >= most.into() {
+            counted().for_each(|n| s.budgets[n] = 0);
+        }
     }
 
     fn others(&self, node: usize) -> u8 {

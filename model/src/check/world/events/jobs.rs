@@ -224,6 +224,9 @@ impl World {
         kind: StepKind,
         steps: &mut Events<'_>,
     ) {
+        if steps.is_outranked((Move::Job(step), kind)) {
+            return;
+        }
         let Some((node, input)) = self.input_of_job_step(steps.from, step) else {
             return steps.add(Move::Job(step), kind, &mut next);
         };

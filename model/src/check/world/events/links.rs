@@ -8,7 +8,7 @@
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::{MAX_NODES, link_bit};
-use crate::check::world::shell::{In, Sent};
+use crate::check::world::shell::{In, Pick, Sent};
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::{Next, Only, Removal};
 use crate::check::world::store::messages::{Item, What};
@@ -153,6 +153,9 @@ impl World {
         let header = self.contents.facts(s.nodes[from].state).header;
         let receiver = s.actor(to);
         let what = |pick, expired| Move::Heartbeat { from: from as u8, to: to as u8, reply, pick, expired };
+        if steps.is_outranked((what(Pick(0), false), StepKind::Fair)) {
+            return;
+        }
         let awake = s.nodes[to].suspectable_after_pause >> from & 1 == 0;
         if awake {
             for &(pick, expired, beat) in self.contents.beats(receiver, header, reply, from).iter() {

@@ -3,7 +3,7 @@
 
 use crate::check::world::node_id;
 use crate::config::{Config, Keyspace};
-use crate::effect::Effects;
+use crate::effect::{Effect, Effects};
 use crate::migration::{JobEffect, JobInput, JobName, JobTimer, Message, Notice, Wait};
 use crate::state::NodeState;
 
@@ -24,6 +24,15 @@ pub(super) struct Stepping<'a> {
     pub(super) keys: &'a dyn Keyspace,
     pub(super) effects: &'a mut Effects,
     pub(super) job_effects: &'a mut Vec<JobEffect>,
+    pub(super) is_disk_full: bool,
+    /// Whether its state had to be saved, and the disk was full.
+    pub(super) unsaved: bool,
+}
+
+/// Saves the state of a node, or notes that it could not.
+pub(super) fn save(is_disk_full: bool, unsaved: &mut bool) -> Result<(), Box<str>> {
+    *unsaved = is_disk_full;
+    if is_disk_full { Err("the disk is full".into()) } else { Ok(()) }
 }
 
 impl Stepping<'_> {
@@ -54,14 +63,28 @@ impl Stepping<'_> {
             let able = (0..self.configs.len()).filter(|&node| self.configs[node].rules.hands_over);
             self.give(JobInput::Voters { job: job.name, able: able.map(node_id).collect() });
         }
-        if self.node.jobs().iter().any(|job| job.waits_for().is_some()) {
+        if self.is_disk_full {
+            while let Some(job) = self.node.waiting_job() {
+                let before = self.node.job(&job).cloned();
+                self.give(JobInput::Proceed(job));
+                if self.node.job(&job) == before.as_ref() {
+                    break;
+                }
+            }
+        } else if self.node.jobs().iter().any(|job| job.waits_for().is_some()) {
             self.node.proceed_promptly(self.config, self.keys, self.effects);
             self.job_effects.append(&mut self.node.take_job_effects());
         }
     }
 
     fn give(&mut self, input: JobInput) {
-        self.node.job_step(self.config, input, self.keys, self.effects);
+        if self.is_disk_full {
+            let fails = |_: &NodeState, _| save(true, &mut self.unsaved);
+            self.node.job_step_and_save(self.config, input, self.keys, self.effects, fails);
+            self.effects.0.retain(|effect| !matches!(effect, Effect::Persist { .. }));
+        } else {
+            self.node.job_step(self.config, input, self.keys, self.effects);
+        }
         self.job_effects.append(&mut self.node.take_job_effects());
     }
 }

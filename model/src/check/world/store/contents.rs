@@ -9,6 +9,7 @@ use super::edit::Edit;
 use super::nodes_conf::NodesConf;
 use crate::check::explore::{Interner, Mix, Table};
 use crate::check::scenario::Scenario;
+use crate::check::world::events::calls::Given;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::{
     HeaderContent, In, Outcome, Pick, Shell, by_ip, placeholder_number, position_of,
@@ -18,7 +19,7 @@ use crate::check::world::verdict::tried::Answers;
 use crate::config::Config;
 use crate::input::{Input, Timer};
 use crate::message::Message;
-use crate::migration::JobCommand;
+use crate::migration::{Call, JobCommand};
 use crate::protocol::election::Validity;
 use crate::protocol::manual_failover::ManualFailover;
 use crate::protocol::own_slots::OwnSlots;
@@ -104,6 +105,10 @@ pub(crate) struct Contents {
     /// The commands of atomic migrations, by their numbers. `commands` has placeholders for them.
     pub(crate) job_commands: BTreeMap<u16, JobCommand>,
     pub(crate) job_inputs: Interner<ForJobs>,
+    /// The calls of hand-overs that a step sends, by its number.
+    pub(crate) calls: Table<u32, Vec<(Given, Call)>, Mix>,
+    /// The calls in which a node may tell the outcomes of its records, by the number of its state.
+    pub(crate) outcomes: Table<u32, Vec<Given>, Mix>,
     epoch_capacity: u64,
     /// For each node, whether it is no candidate if it has not reached its master since its start.
     pub(crate) starts_outdated: Vec<bool>,
@@ -139,6 +144,8 @@ impl Contents {
             commands: Vec::new(),
             job_commands: BTreeMap::new(),
             job_inputs: Interner::new(),
+            calls: Table::new(),
+            outcomes: Table::new(),
             epoch_capacity: scenario.options.epoch_capacity,
             // The age of its data has no bound, so the durations do not matter.
             starts_outdated: (0..scenario.nodes.len())

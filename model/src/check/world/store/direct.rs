@@ -1,7 +1,10 @@
 //! Finds the steps of one state without remembering them. This is faster for worlds whose states
 //! have little in common. The order is the same as that of the remembered steps (`events.rs`).
 
+use std::cell::Cell;
+
 use super::edit::{Bound, Next};
+use super::schedule::Rank;
 use super::successors::{Events, HeartbeatLink, Hop, Sink};
 use crate::check::explore::{StepKind, Taken};
 use crate::check::world::state::WorldState;
@@ -10,6 +13,8 @@ use crate::check::world::{LEFT_OUT, Move, World};
 /// A state whose steps are passed on as they are found.
 pub(crate) struct Direct<'a> {
     from: &'a WorldState,
+    /// The best rank among the steps that were found so far, under a schedule.
+    pub(super) first: &'a Cell<Option<Rank>>,
     visit: &'a mut dyn FnMut(Hop<&WorldState>),
 }
 
@@ -19,7 +24,21 @@ type Event = (Move, StepKind, u8);
 impl World {
     /// Finds all steps of a state, and remembers nothing.
     pub(crate) fn hops_directly(&self, from: &WorldState, visit: &mut dyn FnMut(Hop<&WorldState>)) {
-        let sink = Sink::State(Direct { from, visit });
+        if self.shape.schedules {
+            self.scheduled_hops(from, visit)
+        } else {
+            self.all_hops(from, &Cell::new(None), visit)
+        }
+    }
+
+    /// Like [`Self::hops_directly`], without regard to a schedule.
+    pub(super) fn all_hops(
+        &self,
+        from: &WorldState,
+        first: &Cell<Option<Rank>>,
+        visit: &mut dyn FnMut(Hop<&WorldState>),
+    ) {
+        let sink = Sink::State(Direct { from, first, visit });
         let (link, bytes) = (HeartbeatLink::NONE, Vec::new());
         let mut events = Events { world: self, from, sink, wrong: 0, needs_silence: false, link, bytes };
         let queues = self.scenario.options.queues.is_some();

@@ -326,7 +326,7 @@ impl World {
         from: Pair,
         visit: &mut impl FnMut(Hop<Pair>),
     ) {
-        if memory.is_no_help() {
+        if self.shape.schedules || memory.is_no_help() {
             let (state, [_, messages]) = (self.state_of(parts, from), from.halves());
             let mut bytes = Vec::with_capacity(64);
             return self.hops_directly(&state, &mut |hop| {

@@ -1,0 +1,198 @@
+//! Explores a world under a few schedules, instead of all orders of its steps (option `schedules`).
+//!
+//! This is a bound, and no reduction: it leaves races out, and the verdict says so. Each step that the
+//! nodes take by themselves has a *lane*, such as the calls from A to B or the timers of C. A schedule ranks
+//! the lanes, and only the first lane that has a step moves. So a lane with a bad rank is as slow as it can
+//! be. Faults and their ends, commands and the requests of clients are in no lane: they come between any
+//! two steps. Every run under a schedule is a run of the whole world, so each counterexample is real.
+//!
+//! Fixed priorities come from Burckhardt and others, "A Randomized Scheduler with Probabilistic Guarantees
+//! of Finding Bugs" (ASPLOS 2010). Here faults take the place of its changes of priority.
+
+use std::cell::Cell;
+
+use super::successors::{Events, Hop, Sink};
+use crate::check::explore::{StepKind, Taken};
+use crate::check::scenario::Incident;
+use crate::check::world::events::feeds::FeedStep;
+use crate::check::world::events::jobs::JobStep;
+use crate::check::world::events::links::{source, target};
+use crate::check::world::shell::jobs::ForJobs;
+use crate::check::world::shell::position_of;
+use crate::check::world::state::{Rest, WorldState};
+use crate::check::world::{Doing, Move, World};
+use crate::migration::JobInput;
+use crate::types::id::mix64;
+
+/// What moves in a lane, in the order of the first schedule.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Class {
+    Message,
+    Job,
+    Stream,
+    Call,
+    Outcome,
+    Heartbeat,
+    Disk,
+    Suspicion,
+    Timer,
+    Loss,
+    Doubt,
+    End,
+}
+
+/// The steps of one class that one node takes because of another, or by itself.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Lane {
+    class: Class,
+    node: u8,
+    peer: u8,
+}
+
+/// The place of a lane in a schedule. The least one moves.
+pub(super) type Rank = (u64, u64, Lane);
+
+/// The rank behind all others.
+const LAST: Rank = (u64::MAX, u64::MAX, Lane::new(Class::Heartbeat, 0, 0));
+
+impl Lane {
+    const fn new(class: Class, node: u8, peer: u8) -> Self {
+        Self { class, node, peer }
+    }
+
+    fn of_link(class: Class, link: u8) -> Self {
+        Self::new(class, target(link) as u8, source(link) as u8)
+    }
+
+    /// Returns its place in a schedule, or `None` if the schedule does without it. Schedule 0 keeps the
+    /// order of the classes. The others shuffle the lanes: by their receivers, by their senders, by their
+    /// classes, or one by one.
+    fn rank(self, schedule: u8) -> Option<Rank> {
+        if self.class == Class::End && schedule.is_multiple_of(2) {
+            return Some(LAST);
+        }
+        if schedule == 0 {
+            return (!self.is_optional()).then_some((0, 0, self));
+        }
+        let shuffled =
+            |bytes: [u8; 3]| mix64(u32::from_le_bytes([bytes[0], bytes[1], bytes[2], schedule]).into());
+        let own = shuffled([self.class as u8, self.node, self.peer]);
+        let group = match schedule % 4 {
+            1 => 0,
+            2 => shuffled([u8::MAX, self.node, 0]),
+            3 => shuffled([u8::MAX, self.peer, 0]),
+            _ => shuffled([self.class as u8, u8::MAX, 0]),
+        };
+        (!self.is_optional() || own & 1 == 1).then_some((group, own, self))
+    }
+
+    /// Whether its steps need not happen at all.
+    fn is_optional(self) -> bool {
+        matches!(self.class, Class::Outcome | Class::Loss | Class::Doubt)
+    }
+}
+
+impl Events<'_> {
+    /// Returns whether a step need not be computed, because the schedule prefers a fair one that was found.
+    #[inline]
+    pub(crate) fn is_outranked(&self, (what, kind): Doing) -> bool {
+        let Sink::State(state) = &self.sink else { return false };
+        state.first.get().filter(|(.., lane)| !lane.is_optional()).is_some_and(|first| {
+            let lane = self.world.lane_of(self.from, what, kind);
+            lane.is_some_and(|lane| lane.rank(self.from.schedule).is_none_or(|rank| rank > first))
+        })
+    }
+}
+
+impl World {
+    /// Passes on the steps that the schedule of a state allows.
+    pub(crate) fn scheduled_hops(&self, from: &WorldState, visit: &mut dyn FnMut(Hop<&WorldState>)) {
+        let first = Cell::new(None);
+        let mut chosen: Vec<Hop<WorldState>> = Vec::new();
+        let mut has_fair_step = false;
+        self.all_hops(from, &first, &mut |hop| {
+            has_fair_step |= hop.taken.kind == StepKind::Fair;
+            if matches!((hop.taken.kind, hop.what), (StepKind::Neither, Move::Timer { .. })) {
+                // A report that expires would be renewed, and expire again.
+                return;
+            }
+            let Some(lane) = self.lane_of(from, hop.what, hop.taken.kind) else { return visit(hop) };
+            // A heartbeat that only causes an answer can come again and again, and would starve other lanes.
+            let is_idle =
+                lane.class == Class::Heartbeat && hop.taken.to.is_some_and(|to| to.rest == from.rest);
+            let Some(rank) = (if is_idle { Some(LAST) } else { lane.rank(from.schedule) }) else { return };
+            if first.get().is_none_or(|first| rank < first) {
+                first.set(Some(rank));
+                chosen.clear();
+            }
+            // Heartbeats that differ in their gossip follow one another.
+            let is_first_of_lane = lane.class != Class::Heartbeat
+                || is_idle
+                || chosen.first().is_none_or(|it| it.what == hop.what);
+            if first.get() == Some(rank) && is_first_of_lane {
+                chosen.push(hop.map(Clone::clone));
+            }
+        });
+        for Hop { what, wrong, times, taken } in chosen {
+            // An optional step may stand in the place of a fair one, and the world is not at rest then.
+            let kind = if has_fair_step { StepKind::Fair } else { taken.kind };
+            let taken = Taken { to: taken.to.as_ref(), kind, cut_off: taken.cut_off };
+            visit(Hop { what, wrong, times, taken });
+        }
+    }
+
+    /// Returns the lane of a step, or `None` if it may come at any moment.
+    fn lane_of(&self, s: &Rest, what: Move, kind: StepKind) -> Option<Lane> {
+        match (kind, what) {
+            (StepKind::Neither, Move::Lose { link, .. }) => Some(Lane::of_link(Class::Loss, link)),
+            (StepKind::Neither, Move::Job(step @ JobStep::Gets(_))) => {
+                self.lane_of_job(s, step).map(|lane| Lane { class: Class::Outcome, ..lane })
+            }
+            (StepKind::Neither, Move::Pfail { node, peer }) => Some(Lane::new(Class::Doubt, node, peer)),
+            (StepKind::Fair, Move::Restart { node } | Move::Fault(Incident { node, .. })) => {
+                self.scenario.options.scheduled_ends.then_some(Lane::new(Class::End, node, node))
+            }
+            (StepKind::Fair, Move::Job(step)) => self.lane_of_job(s, step),
+            (StepKind::Fair, Move::Heartbeat { from, to, .. }) => Some(Lane::new(Class::Heartbeat, to, from)),
+            (StepKind::Fair, Move::Parked { link, .. } | Move::Message { link, .. }) => {
+                Some(Lane::of_link(Class::Message, link))
+            }
+            (StepKind::Fair, Move::Fail { node, subject: peer, .. } | Move::Pfail { node, peer }) => {
+                Some(Lane::new(Class::Suspicion, node, peer))
+            }
+            (StepKind::Fair, Move::Timer { node, .. } | Move::BeforeSleep { node }) => {
+                Some(Lane::new(Class::Timer, node, node))
+            }
+            (StepKind::Fair, Move::WriteBack { node }) => Some(Lane::new(Class::Disk, node, node)),
+            (StepKind::Fair, Move::Resync { node } | Move::HasAllData { node } | Move::Data { node, .. }) => {
+                Some(Lane::new(Class::Stream, node, node))
+            }
+            _ => None,
+        }
+    }
+
+    fn lane_of_job(&self, s: &Rest, step: JobStep) -> Option<Lane> {
+        match step {
+            JobStep::Delivers { connection, end, .. } | JobStep::HearsClose { connection, end } => {
+                let ends = &self.traffic(s).connections[usize::from(connection)].ends;
+                Some(Lane::new(Class::Job, ends[usize::from(end)].node, ends[usize::from(1 - end)].node))
+            }
+            JobStep::PauseEnds { node, .. } | JobStep::Retries { node, .. } => {
+                Some(Lane::new(Class::Timer, node, node))
+            }
+            JobStep::Feed { replica, step: FeedStep::Repeats | FeedStep::Syncs(_) } => {
+                Some(Lane::new(Class::Stream, replica, replica))
+            }
+            JobStep::Gets(given) => Some(match self.contents.job_inputs.get(given.input()) {
+                ForJobs::Input(JobInput::Called { from, .. }) => {
+                    Lane::new(Class::Call, given.node, position_of(from)?)
+                }
+                _ => Lane::new(Class::Timer, given.node, given.node),
+            }),
+            JobStep::Feed { step: FeedStep::Breaks, .. }
+            | JobStep::Breaks { .. }
+            | JobStep::IsHeldUp(_)
+            | JobStep::ArrivesLate(_) => None,
+        }
+    }
+}
