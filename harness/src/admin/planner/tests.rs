@@ -394,19 +394,36 @@ fn a_migration_that_never_runs_is_not_called_safe() {
     assert_eq!(tried.bounds, [trial::NEVER_MADE]);
 }
 
-/// A new master and its replica get slots.
+/// Returns the worlds in which the first master hands these many slots over to the last.
+fn hand_over(masters: &[(std::ops::Range<u16>, u64)], slots: u16) -> Vec<Trial> {
+    let snapshot = cluster(masters, &Vec::from_iter(0..masters.len()), "hardened");
+    let (from, to) = (snapshot.nodes[0].id, snapshot.nodes[masters.len() - 1].id);
+    let moves: Vec<Move> = (0..slots).map(|slot| Move { slot, from, to }).collect();
+    pairs(&moves)[0].trials(&snapshot, ONE_CRASH, &Way { atomic: Some(Atomic::HandOver), ..Way::default() })
+}
+
+/// A new master and its replica get slots, and an old one gives away its last.
 #[test]
-#[ignore = "takes a minute"]
-fn hand_overs_that_grow_a_cluster_are_safe() {
-    let snapshot = cluster(&[masters(3), vec![(0..0, 0)]].concat(), &[0, 1, 2, 3], "hardened");
-    let (from, to) = (snapshot.nodes[0].id, snapshot.nodes[3].id);
-    let moves: Vec<Move> = (0..10).map(|slot| Move { slot, from, to }).collect();
-    let way = Way { atomic: Some(Atomic::HandOver), ..Way::default() };
-    for trial in &pairs(&moves)[0].trials(&snapshot, ONE_CRASH, &way) {
-        let replicas = trial.text.matches("\nreplica_of").count();
-        assert!(trial.crashes.is_empty() || replicas >= 1, "{}", trial.text);
-        let tried = explored(std::slice::from_ref(trial)).remove(0);
-        assert!(tried.complete && tried.harm() == Harm::None, "{tried:?}");
+fn hand_overs_that_grow_and_shrink_a_cluster_are_safe() {
+    let grows = hand_over(&[masters(3), vec![(0..0, 0)]].concat(), 10);
+    for trials in [grows, hand_over(&masters(4), 300), hand_over(&masters(3), 300)] {
+        for (trial, tried) in trials.iter().zip(explored(&trials)) {
+            assert!(trial.crashes.is_empty() || trial.text.contains("\nreplica_of"), "{}", trial.text);
+            assert!(tried.complete && tried.harm() == Harm::None, "{tried:?}");
+        }
+    }
+}
+
+/// The few schedules of a plan must still be able to find a loss.
+#[test]
+fn the_plan_of_a_hand_over_notices_seeded_faults() {
+    let trials = hand_over(&[masters(3), vec![(0..0, 0)]].concat(), 10);
+    for mutation in ["skips_target_replicas", "successor_takes_no_slots", "target_decides_alone"] {
+        let is_harmful = |trial: &Trial| {
+            let text = format!("mutation = {mutation:?}\n{}", trial.text);
+            explored(&[Trial { text, ..trial.clone() }])[0].harm() >= Harm::Unreachable
+        };
+        assert!(trials.iter().filter(|trial| trial.has_schedules).any(is_harmful), "{mutation}");
     }
 }
 

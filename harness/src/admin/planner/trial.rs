@@ -3,6 +3,8 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
@@ -19,6 +21,9 @@ use crate::report::check::{Checked, check};
 
 /// The greatest number of states of one world. They take about a gigabyte.
 const MAX_STATES: usize = 8_000_000;
+
+/// The stack of a thread that explores a world, as large as that of the main thread.
+const STACK: usize = 8 << 20;
 
 /// The reason for a search that was not finished.
 const TIME_WAS_OVER: &str = "the time was over";
@@ -102,6 +107,8 @@ pub(super) struct Trial {
     pub(super) round: Round,
     /// Whether commands, requests and crashes wait until the nodes have dealt with the last one.
     pub(super) one_at_a_time: bool,
+    /// Whether it is explored under a few schedules.
+    pub(super) has_schedules: bool,
     /// The text of a scenario with the same crashes, in which the change is not made.
     pub(super) without_change: Option<String>,
     /// The rules that stand for its servers.
@@ -199,7 +206,7 @@ pub(super) struct Laboratory {
 }
 
 /// The result of a world, with the world's own names.
-type Result = std::rc::Rc<Checked>;
+type Result = Arc<Checked>;
 
 impl Trial {
     pub(super) fn new(fault: impl Into<String>, draft: &Draft<'_>) -> Self {
@@ -213,6 +220,7 @@ impl Trial {
             crashes: Vec::new(),
             round: Round::First,
             one_at_a_time: draft.options.contains(&ONE_AT_A_TIME),
+            has_schedules: draft.has_schedules(),
             without_change: None,
             rules: draft.rules_used(),
             spares_a_death: false,
@@ -260,6 +268,7 @@ impl Laboratory {
     /// # Errors
     /// When a scenario is invalid, which is a bug of the planner.
     pub(super) fn explore(&mut self, trials: &[Trial], keep: Duration) -> io::Result<Vec<Tried>> {
+        self.side_by_side(trials, self.left().saturating_sub(keep) / 2);
         let mut all = Vec::with_capacity(trials.len());
         for (n, trial) in trials.iter().enumerate() {
             let share = self.left().saturating_sub(keep) / (trials.len() - n) as u32;
@@ -279,6 +288,30 @@ impl Laboratory {
             }
         }
         Ok(all)
+    }
+
+    /// Explores the worlds with schedules within this time, one in each thread, and remembers the results.
+    /// Their levels are too narrow to keep several threads busy.
+    fn side_by_side(&mut self, trials: &[Trial], time: Duration) {
+        let (begun, next) = (Instant::now(), AtomicUsize::new(0));
+        let is_wanted = |trial: &&Trial| trial.has_schedules && !self.known.contains_key(&trial.text);
+        let texts: Vec<&String> = trials.iter().filter(is_wanted).map(|trial| &trial.text).collect();
+        let work = || {
+            let mine = std::iter::from_fn(|| texts.get(next.fetch_add(1, Ordering::Relaxed)));
+            let explore = |text: &&String| {
+                let checked = search(text, 1, time.checked_sub(begun.elapsed())?).ok()?;
+                Some(((*text).clone(), Result::new(checked)))
+            };
+            mine.filter_map(explore).collect::<Vec<_>>()
+        };
+        std::thread::scope(|scope| {
+            let others: Vec<_> = (1..self.threads.min(texts.len()))
+                .filter_map(|_| std::thread::Builder::new().stack_size(STACK).spawn_scoped(scope, work).ok())
+                .collect();
+            self.known.extend(work());
+            // A world without a result is explored again, and its error is reported then.
+            self.known.extend(others.into_iter().filter_map(|thread| thread.join().ok()).flatten());
+        });
     }
 
     /// Explores one trial within this time.
@@ -316,17 +349,20 @@ impl Laboratory {
         let checked = match known {
             Some(known) => known,
             None => {
-                let wrong = |e| io::Error::other(format!("the plan's scenario is wrong: {e}\n{text}"));
-                let scenario = Scenario::parse(text).map_err(wrong)?;
-                let limits = Limits { time: Some(time), states: Some(MAX_STATES), ..Limits::default() };
-                let checked =
-                    Result::new(check(&scenario, &[], self.threads, &limits, |_| ()).map_err(wrong)?);
+                let checked = Result::new(search(text, self.threads, time)?);
                 self.known.insert(text.into(), Result::clone(&checked));
                 checked
             }
         };
         Ok(tried(trial, text, &checked))
     }
+}
+
+fn search(text: &str, threads: usize, time: Duration) -> io::Result<Checked> {
+    let wrong = |e| io::Error::other(format!("the plan's scenario is wrong: {e}\n{text}"));
+    let scenario = Scenario::parse(text).map_err(wrong)?;
+    let limits = Limits { time: Some(time), states: Some(MAX_STATES), ..Limits::default() };
+    check(&scenario, &[], threads, &limits, |_| ()).map_err(wrong)
 }
 
 fn tried(trial: &Trial, text: &str, checked: &Checked) -> Tried {

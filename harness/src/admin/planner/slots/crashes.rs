@@ -100,10 +100,16 @@ impl<'a> Worlds<'a> {
                 .is_some_and(|n| n.server.all_rules().slotless_masters_are_replaced)
     }
 
+    /// Returns the least number of masters with slots among which this one can end.
+    fn voters_with(&self, master: &NodeId) -> usize {
+        self.voters
+            - usize::from(*master != self.pair.from && self.pair.loses_a_voter(self.snapshot, self.way))
+    }
+
     /// Whether a replica replaces this master by itself. Two masters have no majority without one.
     fn is_replaceable(&self, master: &NodeId) -> bool {
         let is_new = !self.has_slots(master) && self.may_have_successor(master);
-        self.followed.contains(master) && (self.voters > 2 || is_new)
+        self.followed.contains(master) && (self.voters_with(master) > 2 || is_new)
     }
 
     /// Whether the source or the target can end for good without the loss of all its keys. This does not
@@ -111,7 +117,7 @@ impl<'a> Worlds<'a> {
     fn may_die(&self, master: &NodeId) -> bool {
         [self.pair.from, self.pair.to].contains(master)
             && self.snapshot.replica_of(master).is_some()
-            && (self.voters > 2 || !self.has_slots(master))
+            && (self.voters_with(master) > 2 || !self.has_slots(master))
     }
 
     /// Whether a replica may replace this master when it is away in these crashes. If the master ends for
@@ -198,8 +204,12 @@ impl<'a> Worlds<'a> {
             let needed = needed.max(usize::from(takes_part));
             ids.extend(replicas.iter().take(needed).map(|n| n.id));
         }
-        let votes =
-            |id: &&NodeId| self.has_slots(id) && (voters != Voters::WithoutTarget || **id != self.pair.to);
+        let leaves = self.pair.loses_a_voter(self.snapshot, self.way) && masters_away != [self.pair.from];
+        let votes = |id: &&NodeId| {
+            self.has_slots(id)
+                && (voters != Voters::WithoutTarget || **id != self.pair.to)
+                && !(leaves && **id == self.pair.from)
+        };
         let needed = if voters == Voters::Five { MANY_VOTERS } else { 3 };
         let missing = match (masters_away.is_empty(), away.is_empty()) {
             (false, _) => needed.saturating_sub(ids.iter().filter(votes).count()),

@@ -8,7 +8,7 @@ use slotproof_model::NodeId;
 use super::{Pair, crashes};
 use crate::admin::planner::cast::Cast;
 use crate::admin::planner::cluster::Cluster;
-use crate::admin::planner::draft::Draft;
+use crate::admin::planner::draft::{Draft, SCHEDULES};
 use crate::admin::planner::snapshot::Node;
 use crate::admin::planner::trial::{Round, Trial};
 use crate::admin::planner::{Faults, Tool, Way};
@@ -60,6 +60,9 @@ impl Pair {
 
 /// Returns what no world of a hand-over has. `has_replicas` is about the masters of the moves.
 pub(super) fn not_in_worlds(tool: Tool, has_replicas: bool) -> Vec<String> {
+    let orders = format!(
+        "all orders of the steps in worlds with replicas: each is explored under {SCHEDULES} schedules, and faults strike between any two steps"
+    );
     let all = [
         (true, "more than one write of a client in a run"),
         (true, "a broken connection of the job or a cancel together with another fault"),
@@ -70,6 +73,7 @@ pub(super) fn not_in_worlds(tool: Tool, has_replicas: bool) -> Vec<String> {
             true,
             "all orders of the calls of a hand-over and of routine heartbeats: they arrive in one order, and faults strike between any two",
         ),
+        (has_replicas, orders.as_str()),
         (
             has_replicas,
             "the replicas of both shards together with a late heartbeat, or the replica of the other shard while a master is away",

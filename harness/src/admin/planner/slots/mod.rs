@@ -151,9 +151,7 @@ impl Part for Pair {
     fn delays_left_out(&self, snapshot: &Cluster, way: &Way) -> Vec<&'static str> {
         let masters = [self.from, self.to];
         let mut all = Vec::new();
-        let given = self.slots.len() + self.given_before.len();
-        if !self.given_before.is_empty() && snapshot.node(&self.from).is_some_and(|n| n.slots.len() == given)
-        {
+        if !self.given_before.is_empty() && self.empties_source(snapshot) {
             all.push("a late heartbeat when a source with several targets gives its last slot away");
         }
         // No job waits for a replica, and a replica is slow in each of its worlds.
@@ -192,7 +190,8 @@ impl Part for Pair {
         if snapshot.voters().all(|n| n.id != self.to) && !has_replica(&self.to) {
             all.push("the end of a new master without a replica, which loses the keys that have moved there");
         }
-        if snapshot.voters().count() <= 2 && (has_replica(&self.from) || has_replica(&self.to)) {
+        let voters = snapshot.voters().count() - usize::from(self.loses_a_voter(snapshot, way));
+        if voters <= 2 && (has_replica(&self.from) || has_replica(&self.to)) {
             all.push("the end of one of only two masters with slots, whose replica no majority can elect");
         }
         if snapshot
@@ -213,6 +212,16 @@ impl Part for Pair {
 }
 
 impl Pair {
+    /// Whether the source gives its last slot away.
+    fn empties_source(&self, snapshot: &Cluster) -> bool {
+        snapshot.node(&self.from).is_some_and(|n| n.slots.len() == self.slots.len() + self.given_before.len())
+    }
+
+    /// Whether the source is no voter any more when another master ends after a hand-over.
+    fn loses_a_voter(&self, snapshot: &Cluster, way: &Way) -> bool {
+        self.hands_over(snapshot, way) && self.empties_source(snapshot)
+    }
+
     /// Returns its worlds. Those in which no master is replaced include the first `present`
     /// observers.
     pub(super) fn worlds(
