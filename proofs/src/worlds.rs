@@ -129,7 +129,7 @@ fn has_files(world: &World) -> bool {
 }
 
 /// Returns the folder of `model/scenarios` that holds the file of a world.
-fn folder_of(name: &str) -> String {
+pub fn folder_of(name: &str) -> String {
     let scenarios = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../model/scenarios");
     let mut folders = scenarios.read_dir().expect("the folder of scenarios").flatten();
     let folder = folders.find(|folder| folder.path().join(format!("{name}.toml")).exists());

@@ -59,6 +59,10 @@ macro_rules! ledger {
 
 ledger! {
     every_day {
+        handover_twin_mistakes: ("handover-twin-mistakes", 0, 11_812, 28, ""),
+        handover_twin_late_client: ("handover-twin-late-client", 0, 798, 28, ""),
+        handover_replicas_same_slot: ("handover-replicas-same-slot", 0, 8_510, 57, ""),
+        handover_replicas_one_master: ("handover-replicas-one-master", 0, 9_407, 54, ""),
         atomic_valkey: ("atomic-valkey", 1, 12_454, 24, ""),
         atomic_redis: ("atomic-redis", 1, 12_450, 23, ""),
         atomic_valkey_clients: ("atomic-valkey-clients", 0, 1_132, 18, ""),
@@ -409,6 +413,15 @@ ledger! {
         handover: ("handover", 0, 647, 38, ""),
     }
     large {
+        handover_replicas_ring: ("handover-replicas-ring", 0, 72_948, 145, ""),
+        handover_twin_full_disk: ("handover-twin-full-disk", 0, 32_892, 33, ""),
+        handover_replicas_last_slot_death: ("handover-replicas-last-slot-death", 0, 28_036, 131, ""),
+        handover_replicas_last_slot: ("handover-replicas-last-slot", 0, 27_571, 75, ""),
+        handover_replicas_failover: ("handover-replicas-failover", 0, 75_844, 98, ""),
+        handover_long_cut: ("handover-long-cut", 0, 70_993, 103, ""),
+        handover_replicas_empty_target: ("handover-replicas-empty-target", 0, 16_418, 81, ""),
+        handover_replicas_chain: ("handover-replicas-chain", 0, 25_183, 105, ""),
+        handover_replicas_cancel: ("handover-replicas-cancel", 0, 15_980, 64, ""),
         handover_and_back: ("handover-and-back", 1, 25_570, 36, ""),
         handover_crash: ("handover-crash", 0, 21_011, 42, ""),
         handover_early_tidy: ("handover-early-tidy", 0, 51_690, 26, ""),
@@ -479,6 +492,10 @@ ledger! {
         fd_5_2_crashes: ("fd-5-2-crashes", 0, 2_039_340, 29, ""),
     }
     further {
+        handover_any_long_fault: ("handover-any-long-fault", 0, 356_535, 83, ""),
+        handover_any_short_fault: ("handover-any-short-fault", 0, 670_189, 64, ""),
+        handover_any_two_short_faults: ("handover-any-two-short-faults", 0, 1_446_805, 72, ""),
+        handover_long_and_short_fault: ("handover-long-and-short-fault", 0, 1_179_420, 101, ""),
         fd_5_crash_late: ("fd-5-crash-late", 1, 609_849, 24, ""),
         fd_5_death_pause: ("fd-5-death-pause", 0, 433_077, 30, ""),
         fd_5_death_cut_out: ("fd-5-death-cut-out", 0, 433_075, 30, ""),
@@ -690,6 +707,18 @@ const LEFT: &[(&str, &str)] = &[
     ("migration-power-2-slots-client", "S6 11, S7 8, S8 9"),
     ("gossip-3-restart", "L2 14"),
 ];
+
+#[test]
+fn each_move_that_fails_under_the_hardened_rules_has_a_twin() {
+    let twins = BUILT_IN.iter().filter(|(name, _)| name.starts_with("handover-twin"));
+    let abouts: Vec<String> = twins.map(|(name, _)| built_in(name).about).collect();
+    let is_named = |world: &str| abouts.iter().any(|it| it.split([' ', ',', ':']).any(|word| word == world));
+    let moves = LEFT
+        .iter()
+        .map(|(name, _)| *name)
+        .filter(|name| worlds::folder_of(name) == "migration" && !name.starts_with("liar"));
+    assert_eq!(moves.filter(|name| !is_named(name)).collect::<Vec<_>>(), [""; 0]);
+}
 
 /// Returns the names in a list of violated properties.
 fn names(violated: &str) -> impl Iterator<Item = &str> {
