@@ -36,6 +36,7 @@ mod replicas;
 mod reshard;
 mod restored;
 mod scripted;
+mod several_processes;
 mod streams;
 mod support;
 mod tls;

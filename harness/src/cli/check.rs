@@ -11,11 +11,13 @@ use slotproof::report::check::limits::{self, Limits};
 use slotproof::report::check::{Checked, News, check_with};
 use slotproof::report::picture::picture;
 use slotproof_model::Rules;
+use slotproof_model::check::explore::Spread;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
 use slotproof_model::check::scenario::{BUILT_IN, Expect, PROPERTIES, Scenario, ScenarioError};
 use slotproof_model::check::world::{LEGEND, Story};
 use slotproof_model::check::{language, retrace};
 
+use super::spread::{Divided, Json, Processes};
 use super::storage::DiskOptions;
 use super::table::{self, Sweep};
 use super::{explain, interrupt, out, pages};
@@ -70,6 +72,8 @@ pub(crate) struct Check {
     /// Number of threads that explore states.
     #[arg(long, default_value_t = 1)]
     pub(super) threads: usize,
+    #[command(flatten)]
+    processes: Processes,
     /// Stop exploring a scenario at its first violation.
     #[arg(long)]
     first: bool,
@@ -133,6 +137,9 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         args.scenarios.clone()
     };
     let wanted = names.len();
+    if args.processes.is_wanted() && args.scenarios.len() != 1 {
+        return Err(ScenarioError("several processes explore one scenario: name exactly one".into()));
+    }
     args.disk.fit(wanted)?;
     let (names, mut scenarios): (Vec<String>, Vec<Scenario>) = names.into_iter().filter_map(read).unzip();
     let mut mistaken = scenarios.len() < wanted;
@@ -193,12 +200,9 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
             out::aside(format_args!("{} and what comes after it are left out", scenario.name));
             break;
         }
-        let checked =
-            check_with(scenario, &args.without, args.threads.max(1), &limits, &args.disk.on_disk(), |news| {
-                tell_news(args, scenario, news);
-            });
+        let checked = explore(args, scenario, &limits);
         out::passed();
-        let checked = match checked {
+        let (checked, division) = match checked {
             Ok(checked) => checked,
             Err(e) => {
                 out::mistake(format_args!("{}: {e}", scenario.name));
@@ -209,12 +213,13 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         finished &= checked.is_finished();
         good &= checked.as_expected() || checked.verdict == "not finished";
         if args.json {
-            match serde_json::to_string(&checked) {
+            match serde_json::to_string(&Json { checked: &checked, division: division.as_ref() }) {
                 Ok(text) => out::line(text),
                 Err(e) => return Err(ScenarioError(e.to_string())),
             }
         } else {
             tell(scenario, &checked, args.quiet);
+            division.iter().for_each(Divided::tell);
             told_steps |= !args.quiet && stories(&checked).next().is_some();
         }
         if let Some(file) = &args.svg {
@@ -245,6 +250,23 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         (true, false) => ExitCode::from(NOT_FINISHED),
         (true, true) => ExitCode::SUCCESS,
     })
+}
+
+/// Explores one scenario, in this process alone or together with others.
+fn explore(
+    args: &Check,
+    scenario: &Scenario,
+    limits: &Limits,
+) -> Result<(Checked, Option<Divided>), ScenarioError> {
+    let mut tell = |news: News<'_>| tell_news(args, scenario, news);
+    let (threads, disk) = (args.threads.max(1), args.disk.on_disk());
+    if !args.processes.is_wanted() {
+        return Ok((check_with(scenario, &args.without, threads, limits, &disk, tell)?, None));
+    }
+    let mut settings = Spread::default();
+    (settings.threads, settings.checkpoint, settings.resume) = (threads, disk.checkpoint, disk.resume);
+    let (checked, division) = args.processes.check(scenario, &args.without, &settings, limits, &mut tell)?;
+    Ok((checked, Some(division)))
 }
 
 /// Explores a world under the other sets of rules too, for the report of `--all`. What the world expects

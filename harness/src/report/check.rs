@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
-use slotproof_model::check::explore::{Counterexample, Explorer, Report, Verdict};
+use slotproof_model::check::explore::{
+    Counterexample, Division, Explorer, Mesh, Report, Shortage, Spread, Verdict,
+};
 use slotproof_model::check::scenario::{Expect, Scenario, ScenarioError};
 use slotproof_model::check::world::{Story, World};
 
@@ -146,15 +148,60 @@ pub fn check_with(
     disk: &OnDisk,
     tell: impl FnMut(News<'_>),
 ) -> Result<Checked, ScenarioError> {
+    can_watch(limits)?;
+    let (storage, watched) = disk.divide(limits);
+    check_by(scenario, without, &watched, tell, |explorer| {
+        let (report, shortage) =
+            World::explored_with(explorer, threads, &storage).map_err(|e| ScenarioError(e.to_string()))?;
+        Ok((report, None, shortage))
+    })
+}
+
+/// Is like [`check`], for one of several processes that share the search. Each gets the result.
+///
+/// # Errors
+/// Like [`check`] and [`World::explored_together`].
+pub fn check_together(
+    scenario: &Scenario,
+    without: &[String],
+    mesh: &mut dyn Mesh,
+    settings: &Spread,
+    limits: &Limits,
+    tell: impl FnMut(News<'_>),
+) -> Result<(Checked, Division), ScenarioError> {
+    can_watch(limits)?;
+    let mut division = None;
+    let checked = check_by(scenario, without, limits, tell, |explorer| {
+        let result = World::explored_together(explorer, mesh, settings);
+        let (report, divided) = result.map_err(|e| ScenarioError(e.to_string()))?;
+        Ok((report, division.insert(divided).stopped_by.map(|_| Limit::Interrupted), None))
+    })?;
+    Ok((checked, division.expect("a search that has ended well was divided")))
+}
+
+fn can_watch(limits: &Limits) -> Result<(), ScenarioError> {
     if limits.memory.is_some() && memory("VmRSS:") == 0 {
         return Err(ScenarioError("this system does not tell how much memory a process has".into()));
     }
+    Ok(())
+}
+
+/// A report, the limit at which another process has ended the search, and what the search has lacked.
+type Searched = (Report<World>, Option<Limit>, Option<Shortage>);
+
+/// Explores a scenario with `search`.
+fn check_by(
+    scenario: &Scenario,
+    without: &[String],
+    limits: &Limits,
+    tell: impl FnMut(News<'_>),
+    search: impl FnOnce(Explorer<'_, World>) -> Result<Searched, ScenarioError>,
+) -> Result<Checked, ScenarioError> {
     forget_peak_memory();
     let world = World::new(scenario.clone())?.without(without.to_vec());
     // States that were asked for are all found at some moment. What must hold is known at the end.
     let only_reach = scenario.expect.is_empty() && scenario.never.is_empty() && !scenario.reach.is_empty();
-    let (storage, watched) = disk.divide(limits);
-    let watch = Watch::new(&watched, only_reach.then_some(scenario.reach.len()), tell);
+    let watch = Watch::new(limits, only_reach.then_some(scenario.reach.len()), tell);
     let properties = world.all_properties();
     let asked: BTreeSet<String> = properties.iter().map(|property| property.name().into()).collect();
     let mut explorer = Explorer::new(&world)
@@ -172,8 +219,7 @@ pub fn check_with(
     if limits.first_violation {
         explorer = explorer.stop_at_violation();
     }
-    let (report, shortage) =
-        World::explored_with(explorer, threads, &storage).map_err(|e| ScenarioError(e.to_string()))?;
+    let (report, elsewhere, shortage) = search(explorer)?;
     let mut checked = told(&world, &report, watch.took());
     if !without.is_empty() && report.complete() {
         checked.untried.push(format!("--without leaves nothing out: no step has the text {without:?}"));
@@ -182,7 +228,7 @@ pub fn check_with(
     if !report.finished() {
         let violated = limits.first_violation && !report.bounds.contains("states");
         let other = if violated { Limit::FirstViolation } else { Limit::States };
-        let reached = shortage.as_ref().map(|_| Limit::Memory).or(watch.reached());
+        let reached = shortage.as_ref().map(|_| Limit::Memory).or(watch.reached()).or(elsewhere);
         limits::correct(&mut checked, &report, reached.unwrap_or(other));
         checked.beyond_bounds.extend(shortage.map(|why| format!("the other states, because {why}")));
     }

@@ -216,7 +216,7 @@ fn checksum(mut from: impl Read) -> io::Result<(u64, Hasher)> {
 }
 
 /// Returns the length and the checksum of the program that runs.
-fn build() -> Result<[u8; 12], StorageError> {
+pub(super) fn build() -> Result<[u8; 12], StorageError> {
     static BUILD: OnceLock<Result<[u8; 12], StorageError>> = OnceLock::new();
     let read = || -> io::Result<[u8; 12]> {
         // The first is the program that runs even if its file was replaced.

@@ -76,6 +76,7 @@ mod report;
 mod runs;
 mod scratch;
 mod search;
+mod spread;
 mod storage;
 mod store;
 mod table;
@@ -92,6 +93,8 @@ pub use property::Property;
 pub(super) use property::Test;
 pub use report::{Bottoms, Counterexample, Finding, LargerBottom, Outcome, Path, PathStep, Report, Verdict};
 pub use search::{Explorer, Progress};
+pub use spread::{Division, Mesh, Spread, Travels, Work};
+pub(super) use spread::{read_number, write_number};
 pub use storage::{Shortage, Storage, StorageError};
 
 /// The former name of [`Property`].

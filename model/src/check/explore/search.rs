@@ -24,7 +24,7 @@ use super::storage::{Budget, Shortage, Storage, StorageError};
 use super::store::{MAX_STATES, Store};
 
 /// The name of the bound that is reported when no further state may be stored.
-const STATES: &str = "states";
+pub(super) const STATES: &str = "states";
 /// The name of the bound that is reported when the caller or a violation ended the run.
 pub(super) const STOPPED: &str = "stopped";
 
@@ -44,11 +44,11 @@ type OnViolation<'a> = Box<dyn FnMut(&str, usize) + 'a>;
 /// The settings of a run.
 pub struct Explorer<'a, M: Explorable> {
     pub(super) model: &'a M,
-    properties: Vec<Property<M>>,
+    pub(super) properties: Vec<Property<M>>,
     pub(super) max_states: usize,
     pub(super) larger_bottoms: usize,
-    stop_at_violation: bool,
-    on_progress: OnProgress<'a>,
+    pub(super) stop_at_violation: bool,
+    pub(super) on_progress: OnProgress<'a>,
     pub(super) on_violation: OnViolation<'a>,
 }
 

@@ -3,6 +3,7 @@
 mod counts;
 mod graphs;
 mod random;
+mod together;
 
 use slotproof_model::check::explore::{Explorable, Pair, Parts, StepKind, Taken};
 use stateright::{Model, Property};

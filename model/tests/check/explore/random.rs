@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use quickcheck::{Arbitrary, Gen};
 use slotproof_model::check::explore::{
-    Counterexample, Explorer, Path, Property, Report, StepKind, spawn_bfs_counts,
+    Counterexample, Explorer, Path, Property, Report, Spread, StepKind, spawn_bfs_counts,
 };
 
+use super::together::together;
 use super::{Drawn, Edge};
 
 /// A graph with a few nodes, some bad nodes and one bad edge.
@@ -144,17 +145,23 @@ fn check_path(graph: &Drawn, path: &Path<Drawn>) {
     }
 }
 
-fn agrees(case: Case) -> bool {
+fn explorer(case: &Case) -> Explorer<'_, Drawn> {
     let (bad, bad_at_end, bad_edge) = (case.bad.clone(), case.bad.clone(), case.bad_edge);
-    let report = Explorer::new(&case.graph)
+    Explorer::new(&case.graph)
         .property(Property::always("state", move |_, node| !bad.contains(node)))
         .property(Property::each_step("step", move |_, from, _, to| (*from, *to) != bad_edge))
         .property(Property::eventually_always("end", move |_, node| !bad_at_end.contains(node)))
-        .run();
+}
+
+fn check_report(case: &Case, report: &Report<Drawn>) {
     let reference = Reference::new(&case.graph);
-    check_counts(&case, &reference, &report);
-    check_shortest(&case, &reference, &report);
-    check_bottoms(&case, &reference, &report);
+    check_counts(case, &reference, report);
+    check_shortest(case, &reference, report);
+    check_bottoms(case, &reference, report);
+}
+
+fn agrees(case: Case) -> bool {
+    check_report(&case, &explorer(&case).run());
     true
 }
 
@@ -252,6 +259,18 @@ fn check_bottoms(case: &Case, reference: &Reference, report: &Report<Drawn>) {
 #[test]
 fn random_graphs_agree_with_a_naive_reference() {
     crate::seeded::quickcheck(20_000, 100, agrees as fn(Case) -> bool);
+}
+
+#[test]
+fn random_graphs_agree_when_several_processes_share_them() {
+    fn agrees(case: Case) -> bool {
+        let processes = case.bad_edge.0 as usize % 3 + 1;
+        for report in together(processes, |mesh| explorer(&case).run_together(mesh, &Spread::default())) {
+            check_report(&case, &report.expect("a report").0);
+        }
+        true
+    }
+    crate::seeded::quickcheck(1_000, 100, agrees as fn(Case) -> bool);
 }
 
 /// Stateright counts an initial state that is listed twice, and its steps, twice. So repeated ones

@@ -126,6 +126,10 @@ impl Default for Own {
 }
 
 impl Own {
+    pub(super) fn is_empty(&self) -> bool {
+        self.rule.is_none() && self.properties.is_empty()
+    }
+
     /// Returns whether a property has to see every step, also those with equal results.
     pub(super) fn judges_steps(&self) -> bool {
         self.properties.iter().any(|(_, test)| matches!(test, Test::EachStep(_)))

@@ -278,7 +278,8 @@ impl Symmetry {
         (0..self.nodes).fold(0, |m, i| m | (mask >> i & 1) << way.to[i])
     }
 
-    fn contents(&self, all: &Contents, id: u32) -> &[u32] {
+    /// Returns the numbers that a content has after each way.
+    pub(crate) fn contents(&self, all: &Contents, id: u32) -> &[u32] {
         let Facts { state, shell, .. } = all.facts(id);
         self.images(&self.contents, id, |way| {
             let differing = shell.differing.as_ref().map(|it| Arc::new(it.renamed(way)));

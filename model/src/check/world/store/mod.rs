@@ -14,3 +14,4 @@ pub(super) mod schedule;
 pub(super) mod successors;
 pub(super) mod tables;
 pub(super) mod traffic;
+mod travel;

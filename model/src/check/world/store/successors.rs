@@ -20,8 +20,8 @@ use crate::check::world::state::{Label, Rest, TransferCell, WorldState};
 use crate::check::world::{LEFT_OUT, Move, World};
 
 /// The parts of a state, as [`Parts`] numbers them.
-const REST: usize = 0;
-const MESSAGES: usize = 1;
+pub(super) const REST: usize = 0;
+pub(super) const MESSAGES: usize = 1;
 
 /// A step that is possible in all states with the same rest, or with the same rest and the same
 /// arriving message.

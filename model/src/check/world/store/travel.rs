@@ -1,0 +1,213 @@
+//! Lets the states of a world go to another process, in which its contents have other numbers.
+//!
+//! A writer numbers the contents in the order in which it first writes them. A part is written with
+//! these numbers, behind the contents that its reader lacks.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::io;
+
+use super::messages::Messages;
+use super::successors::{MESSAGES, REST};
+use super::tables::{Content, Kind, Renumber};
+use crate::check::explore::{
+    Division, Explorer, Identity, Mesh, Mix, Pair, Parts, Report, Spread, Tables, Travels, read_number,
+    write_number,
+};
+use crate::check::world::World;
+use crate::check::world::reduce::symmetry::Symmetry;
+use crate::check::world::state::Rest;
+
+type Map<K, V> = HashMap<K, V, BuildHasherDefault<Mix>>;
+
+/// For each table: the reader's number of a content by this process's number.
+#[derive(Default)]
+pub struct Written([Map<u32, u32>; Kind::ALL.len()]);
+
+/// For each table: this process's number of a content by the writer's number.
+#[derive(Default)]
+pub struct Read([Vec<u32>; Kind::ALL.len()]);
+
+/// What a process remembers of the states that it has sent or received.
+#[derive(Default)]
+pub struct Cache {
+    /// For each table, the digest of a content by its number.
+    digests: [Map<u32, u32>; Kind::ALL.len()],
+    /// Each rest with exchangeable nodes in order, and the ways that lead to this order.
+    ordered: Map<u32, (u32, u32)>,
+    /// The messages after these ways, by the numbers of the messages and of the ways.
+    renamed: Map<(u32, u32), u32>,
+}
+
+impl World {
+    /// Runs this process's share of a search, like [`Explorer::run_together`]. It is not generic for
+    /// the same reason as [`World::explored`].
+    ///
+    /// # Errors
+    /// Also if the world has a rule or properties of another crate.
+    pub fn explored_together(
+        search: Explorer<'_, Self>,
+        mesh: &mut dyn Mesh,
+        settings: &Spread,
+    ) -> io::Result<(Report<Self>, Division)> {
+        search.run_together(mesh, settings)
+    }
+
+    /// Returns the encoding of a part with other numbers for its contents.
+    fn renumbered(&self, part: usize, bytes: &[u8], new: Renumber<'_>) -> Vec<u8> {
+        let mut out = Vec::with_capacity(64);
+        if part == REST {
+            let mut rest = Rest::decode(bytes, self.shape);
+            self.renumber_rest(&mut rest, new);
+            rest.encode(self.shape, &mut out);
+        } else {
+            let mut messages = Messages::decode(bytes);
+            Self::renumber_messages(&mut messages, new);
+            messages.encode(&mut out);
+        }
+        out
+    }
+
+    /// Returns the bytes of a content with other numbers for the contents in it.
+    fn content_bytes(&self, kind: Kind, number: u32, new: Renumber<'_>) -> Vec<u8> {
+        let mut content = self.content(kind, number);
+        self.renumber_content(&mut content, new);
+        postcard::to_stdvec(&content).expect("each content can be written")
+    }
+
+    /// Returns the reader's number of a content, and appends the content if the reader lacks it.
+    fn write_content(&self, written: &mut Written, kind: Kind, number: u32, out: &mut Vec<u8>) -> u32 {
+        if let Some(&known) = written.0[kind as usize].get(&number) {
+            return known;
+        }
+        let bytes =
+            self.content_bytes(kind, number, &mut |kind, n| self.write_content(written, kind, n, out));
+        write_piece(&bytes, true, out);
+        let next = written.0[kind as usize].len() as u32;
+        written.0[kind as usize].insert(number, next);
+        next
+    }
+
+    /// Returns a digest of a content, in which each other content counts with its digest. It has
+    /// 24 bits, because some contents have no room for a longer number.
+    fn content_digest(&self, cache: &mut Cache, kind: Kind, number: u32) -> u32 {
+        if let Some(&known) = cache.digests[kind as usize].get(&number) {
+            return known;
+        }
+        let bytes = self.content_bytes(kind, number, &mut |kind, n| self.content_digest(cache, kind, n));
+        *cache.digests[kind as usize].entry(number).or_insert(digest_of(bytes) as u32 >> 8)
+    }
+
+    /// Returns a digest of a rest that stays the same when exchangeable nodes change places.
+    fn symmetric_digest(&self, cache: &mut Cache, symmetry: &Symmetry, rest: &Rest) -> u64 {
+        let of_node = |node: usize| {
+            let cell = rest.nodes[node];
+            let images = symmetry.contents(&self.contents, cell.state).iter();
+            let content = images.map(|&image| self.content_digest(cache, Kind::Node, image)).min();
+            let cuts = (rest.cut_in >> node & 1, rest.cut_out >> node & 1);
+            digest_of((content, cell.life as u8, cuts, cell.suspectable_after_pause.count_ones()))
+        };
+        digest_of((rest.budgets, (0..self.shape.nodes).map(of_node).fold(0, u64::wrapping_add)))
+    }
+}
+
+impl Travels for World {
+    type Written = Written;
+    type Read = Read;
+    type Cache = Cache;
+
+    fn world_digest(&self) -> io::Result<u64> {
+        if !self.own.is_empty() {
+            return Err(io::Error::other("a world with an extension can be explored only by one process"));
+        }
+        let Identity { model, options, .. } = Tables::identity(self);
+        Ok(digest_of((model, options)))
+    }
+
+    fn digest(&self, cache: &mut Cache, first: &[u8]) -> u64 {
+        match &self.symmetry {
+            Some(symmetry) => self.symmetric_digest(cache, symmetry, &Rest::decode(first, self.shape)),
+            None => {
+                digest_of(self.renumbered(REST, first, &mut |kind, n| self.content_digest(cache, kind, n)))
+            }
+        }
+    }
+
+    fn write_part(&self, written: &mut Written, part: usize, bytes: &[u8], out: &mut Vec<u8>) {
+        let bytes = self.renumbered(part, bytes, &mut |kind, n| self.write_content(written, kind, n, out));
+        write_piece(&bytes, false, out);
+    }
+
+    fn read_part(&self, read: &mut Read, part: usize, input: &mut &[u8]) -> io::Result<Vec<u8>> {
+        loop {
+            let (bytes, is_content) = read_piece(input)?;
+            let mut is_unknown = false;
+            let own = &mut |kind: Kind, number: u32| {
+                let own = read.0[kind as usize].get(number as usize).copied();
+                is_unknown |= own.is_none();
+                own.unwrap_or(0)
+            };
+            let unknown = || io::Error::other("a state has an unknown content");
+            if !is_content {
+                let bytes = self.renumbered(part, bytes, own);
+                return if is_unknown { Err(unknown()) } else { Ok(bytes) };
+            }
+            let mut content: Content = postcard::from_bytes(bytes).map_err(io::Error::other)?;
+            self.renumber_content(&mut content, own);
+            if is_unknown {
+                return Err(unknown());
+            }
+            read.0[content.kind() as usize].push(self.add_content(content));
+        }
+    }
+
+    /// The order of exchangeable nodes depends on the numbers of contents, so each process has its own.
+    #[inline]
+    fn representative(&self, cache: &mut Cache, parts: &Parts, state: Pair) -> Pair {
+        let Some(symmetry) = &self.symmetry else { return state };
+        let ([rest, messages], mut bytes) = (state.halves(), Vec::new());
+        let (rest, ways) = *cache.ordered.entry(rest).or_insert_with(|| {
+            let (ordered, ways) =
+                symmetry.rest_in_order(&self.contents, &Rest::decode(parts.get(REST, rest), self.shape));
+            ordered.encode(self.shape, &mut bytes);
+            (parts.number(REST, &bytes), ways)
+        });
+        if ways == Symmetry::NO_CHANGE {
+            return Pair::new(rest, messages);
+        }
+        let messages = *cache.renamed.entry((messages, ways)).or_insert_with(|| {
+            let before = Messages::decode(parts.get(MESSAGES, messages));
+            bytes.clear();
+            symmetry.messages_in_order(&self.contents, &before, ways).encode(&mut bytes);
+            parts.number(MESSAGES, &bytes)
+        });
+        Pair::new(rest, messages)
+    }
+
+    fn write_notes(&self) -> Vec<u8> {
+        postcard::to_stdvec(&self.notes()).expect("notes can be written")
+    }
+
+    fn read_notes(&self, notes: &[u8]) -> io::Result<()> {
+        self.add_notes(postcard::from_bytes(notes).map_err(io::Error::other)?);
+        Ok(())
+    }
+}
+
+/// Returns a digest that is equal in all processes of one build.
+fn digest_of(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+}
+
+/// Appends the bytes of a content or of a part, behind their length.
+fn write_piece(bytes: &[u8], is_content: bool, out: &mut Vec<u8>) {
+    write_number((bytes.len() as u64) << 1 | u64::from(is_content), out);
+    out.extend_from_slice(bytes);
+}
+
+fn read_piece<'a>(input: &mut &'a [u8]) -> io::Result<(&'a [u8], bool)> {
+    let word = read_number(input)?;
+    let bytes =
+        input.split_off(..(word >> 1) as usize).ok_or_else(|| io::Error::other("a state has no end"))?;
+    Ok((bytes, word & 1 == 1))
+}
