@@ -35,6 +35,7 @@ mod replay_servers;
 mod replicas;
 mod reshard;
 mod restored;
+mod rights;
 mod scripted;
 mod several_processes;
 mod streams;

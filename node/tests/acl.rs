@@ -180,4 +180,9 @@ fn a_replica_and_migrate_log_in_as_users() {
     assert_eq!(admin.run("ACL SETUSER copy +select +restore ~*"), "+OK");
     assert_eq!(mover.run(&migrate), "+OK");
     wait_for("the replica has the write", || reader.run("GET b") == "\"2\"");
+    // The connection that MIGRATE has kept does not lend its login to another request.
+    mover.run("SET c 3");
+    let reply = mover.run(&format!("MIGRATE 127.0.0.1 {port} c 0 60000"));
+    assert!(reply.contains("NOAUTH"), "{reply}");
+    assert_eq!([mover.run("EXISTS c"), admin.run("EXISTS c")], [":1", ":0"]);
 }

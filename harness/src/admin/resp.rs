@@ -40,6 +40,11 @@ impl Value {
         }
     }
 
+    /// Whether the reply says that the user lacks a right.
+    pub(crate) fn is_denied(&self) -> bool {
+        matches!(self, Self::Error(e) if e.starts_with("NOPERM"))
+    }
+
     /// Turns an error reply into an error, and returns any other reply.
     pub fn ok(self) -> io::Result<Self> {
         match self {

@@ -117,19 +117,20 @@ fn transfer(call: &mut Call<'_>, order: &Order<'_>) -> Result<(), Box<str>> {
     let mut transfer = Transfer::new(order.keys.len(), order.copy, !order.auth.is_empty());
     let dialer = Dialer::for_cluster(&call.control.config, &call.control.tls);
     loop {
-        let failure = match call.control.sockets.take(&dialer, &order.host, order.port, order.timeout) {
-            Err(_) => Failure::Connect,
-            Ok(mut socket) => match attempt(call, order, &mut transfer, &mut socket) {
-                Err(failure) => failure,
-                Ok(()) => {
-                    let result = transfer.finish();
-                    // After an error it is unknown which database the connection has selected.
-                    socket.db = result.is_ok().then_some(order.db);
-                    call.control.sockets.put(&order.host, order.port, socket);
-                    return result;
-                }
-            },
-        };
+        let failure =
+            match call.control.sockets.take(&dialer, &order.host, order.port, &order.auth, order.timeout) {
+                Err(_) => Failure::Connect,
+                Ok(mut socket) => match attempt(call, order, &mut transfer, &mut socket) {
+                    Err(failure) => failure,
+                    Ok(()) => {
+                        let result = transfer.finish();
+                        // After an error it is unknown which database the connection has selected.
+                        socket.db = result.is_ok().then_some(order.db);
+                        call.control.sockets.put(&order.host, order.port, socket);
+                        return result;
+                    }
+                },
+            };
         match transfer.on_failure(failure) {
             AfterFailure::Retry => {}
             AfterFailure::GiveUp(text) => return Err(text),

@@ -23,6 +23,8 @@ pub(crate) struct CachedSocket {
     pub(crate) stream: BlockingConnection,
     /// The database that the connection is on, if that is known.
     pub(crate) db: Option<i64>,
+    /// The arguments of AUTH that are sent on the connection. Empty if it does not log in.
+    login: Vec<Vec<u8>>,
     used: Instant,
 }
 
@@ -42,19 +44,22 @@ impl SocketCache {
         self.sockets.retain(|_, s| s.used.elapsed() <= MAX_IDLE);
     }
 
-    /// Returns a kept connection, or opens a new one.
+    /// Returns a kept connection, or opens a new one. A connection stays logged in, so only a
+    /// request with the same `login` gets it.
     pub(crate) fn take(
         &mut self,
         dialer: &Dialer,
         host: &str,
         port: u16,
+        login: &[&[u8]],
         timeout: Duration,
     ) -> io::Result<CachedSocket> {
-        if let Some(socket) = self.sockets.remove(&(host.to_owned(), port)) {
+        if let Some(socket) = self.sockets.remove(&(host.to_owned(), port)).filter(|it| it.login == login) {
             return Ok(socket);
         }
         let stream = dialer.dial_blocking(host, port, timeout)?;
-        Ok(CachedSocket { stream, db: None, used: Instant::now() })
+        let login = login.iter().map(|word| word.to_vec()).collect();
+        Ok(CachedSocket { stream, db: None, login, used: Instant::now() })
     }
 
     pub(crate) fn put(&mut self, host: &str, port: u16, mut socket: CachedSocket) {

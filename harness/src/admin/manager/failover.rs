@@ -48,6 +48,8 @@ const LIMIT: Duration = Duration::from_secs(7);
 pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Access) -> io::Result<()> {
     let mut survey = Survey::take(entry, access)?;
     let id = survey.members.first().map(|m| m.id).ok_or_else(|| failed("no node answers"))?;
+    // Without this answer, neither the data of the replica nor the result could be checked.
+    field(survey.peer(&id)?, &["INFO", "replication"], "role")?;
     // The master would stop its writes for a replica that cannot catch up with it.
     if way == Way::Agreed
         && let Some(why) = Candidate::ask(survey.peer(&id)?)?.unapplied
@@ -56,7 +58,7 @@ pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Acces
     }
     // A failover during a job can lose keys (H01, H02), and its pause can crash a Valkey target.
     if let Some(master) = survey.members.first().and_then(|m| m.master).filter(|_| way == Way::Agreed) {
-        super::jobs::none_at(&mut survey, master)?;
+        super::jobs::none_at(console, &mut survey, master)?;
     }
     let attempts = if way == Way::Agreed { 2 } else { 1 };
     for attempt in 1..=attempts {

@@ -173,7 +173,12 @@ fn is_undecided(operator: &mut Operator, it: &Move) -> io::Result<bool> {
 /// does not evict refuses them instead.
 fn would_evict(operator: &mut Operator, slot: u16, holder: &NodeId, receiver: &NodeId) -> io::Result<bool> {
     // A master that has ended gets no keys. The move waits for its replica.
-    let Ok(info) = operator.master(receiver).and_then(Info::read) else { return Ok(false) };
+    let Ok(master) = operator.master(receiver) else { return Ok(false) };
+    let info = match Info::read(master) {
+        Ok(info) => info,
+        Err(e) if master.is_connected() => return Err(e),
+        Err(_) => return Ok(false),
+    };
     let number = |info: &Info, name| info.field(name).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
     let limit = number(&info, "maxmemory");
     if limit == 0 || info.field("maxmemory_policy") == Some("noeviction") {

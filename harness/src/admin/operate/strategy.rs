@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use crate::admin::manager::{Console, MoveOptions, Survey, failed, jobs};
+use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, failed, jobs};
 use crate::admin::planner::Strategy;
 use crate::admin::reshard::Move;
 
@@ -63,7 +63,13 @@ impl MigrationOptions {
         if wanted == Strategy::KeyByKey {
             return Ok(wanted);
         }
-        match jobs::obstacle(survey, moves)? {
+        let mut doubts = Vec::new();
+        let obstacle = jobs::obstacle(survey, moves, &mut doubts)?;
+        // A plan has these warnings too.
+        if self.moves.plan_first == PlanFirst::Nothing {
+            doubts.iter().for_each(|doubt| console.say(format_args!("[WARNING] {doubt}.")));
+        }
+        match obstacle {
             None => Ok(wanted),
             Some(why) if wanted == Strategy::Atomic => {
                 Err(failed(format!("an atomic migration is not possible: {why}. No slot was moved")))

@@ -38,6 +38,10 @@ pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
         let text = unapplied(facts, &replica.id).map(|write| broken_replica(snapshot, replica, write));
         notes.warnings.extend(text);
     }
+    let unlisted = several(running().filter(|n| facts.unlisted_jobs.contains_key(&n.id)));
+    if let Some((nodes, why)) = unlisted.zip(facts.unlisted_jobs.values().next()) {
+        notes.unchecked.push(format!("whether an atomic migration is under way at {nodes} ({why})"));
+    }
     let mut assume = |is_unknown: &dyn Fn(&Node) -> bool, what: &str, assumed: &str| {
         let nodes = several(running().filter(|n| is_unknown(n)));
         notes

@@ -53,7 +53,7 @@ impl<'a> Moves<'a> {
         let mut atomic = tool.atomic(&cluster, moves);
         // Other programs start a job without these checks, and may have another login.
         if atomic.is_ok() && tool == Tool::Slotproof && wanted != Strategy::KeyByKey {
-            atomic = jobs::obstacle(survey, moves)?.map_or(atomic, Err);
+            atomic = jobs::obstacle(survey, moves, &mut notes.warnings)?.map_or(atomic, Err);
         }
         if let (Err(why), Strategy::Atomic, [_, ..]) = (&atomic, wanted, moves) {
             return Err(io::Error::other(format!("these slots cannot move by atomic migration: {why}")));
@@ -62,15 +62,17 @@ impl<'a> Moves<'a> {
     }
 
     /// Returns the atomic migration that is used without a plan. Unless it is chosen by hand, it is not used
-    /// where clients send writes that it loses.
+    /// where clients may send writes that it loses.
     ///
     /// # Errors
     /// When a source does not answer.
     pub(super) fn without_plan(self, survey: &mut Survey) -> io::Result<Option<Atomic>> {
         let Ok(atomic) = self.atomic else { return Ok(None) };
-        let is_used = self.wanted == Strategy::Atomic
-            || unforwarded::check(survey, &self.cluster, self.moves, atomic)?.losses.is_empty();
-        Ok(is_used.then_some(atomic))
+        if self.wanted == Strategy::Atomic {
+            return Ok(Some(atomic));
+        }
+        let notes = unforwarded::check(survey, &self.cluster, self.moves, atomic)?;
+        Ok((notes.losses.is_empty() && notes.unchecked.is_empty()).then_some(atomic))
     }
 
     /// Checks the real keys, and explores each way that is possible.

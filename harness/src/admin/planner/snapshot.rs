@@ -60,6 +60,8 @@ type Fields = [Info; 2];
 pub(super) struct Facts {
     fields: BTreeMap<NodeId, Fields>,
     pub(super) settings: BTreeMap<NodeId, Settings>,
+    /// The nodes that have not listed their jobs, with the reasons.
+    pub(super) unlisted_jobs: BTreeMap<NodeId, String>,
 }
 
 impl Facts {
@@ -147,14 +149,18 @@ impl Snapshot {
         let members = std::mem::take(&mut survey.members);
         let count = members.len();
         let answers = side_by_side(members, limit, |mut member| {
-            let node = Node::read(&mut member);
+            let node = Node::read(&mut member).and_then(|(node, fields, settings)| {
+                let unlisted = member.peer.jobs_given(member.id, Some(&fields[1]))?.err();
+                Ok((node, fields, settings, unlisted))
+            });
             (member, node)
         });
         let (mut nodes, mut facts) = (Vec::with_capacity(count), Facts::default());
         let read: Vec<_>;
         (survey.members, read) = answers.into_iter().flatten().unzip();
         for node in read {
-            let (node, fields, settings) = node?;
+            let (node, fields, settings, unlisted) = node?;
+            facts.unlisted_jobs.extend(unlisted.map(|why| (node.id, why)));
             facts.fields.insert(node.id, fields);
             facts.settings.insert(node.id, settings);
             nodes.push(node);

@@ -172,7 +172,10 @@ impl Operator {
         self.replicated.remove(&it.to);
         self.wait_until_replicated(it, observer)?;
         let holder = self.master(&it.from)?;
-        let delete: [Vec<&[u8]>; 4] = [vec![b"ASKING"], vec![b"MULTI"], vec![b"DEL", key], vec![b"EXEC"]];
+        // Outside of a transaction, DEL would also delete a value that a client has written meanwhile.
+        holder.command(&["ASKING"])?;
+        holder.command(&["MULTI"])?;
+        let delete: [Vec<&[u8]>; 2] = [vec![b"DEL", key], vec![b"EXEC"]];
         let replies = holder.call_all(&delete)?;
         match replies.iter().find(|reply| matches!(reply, Value::Error(_))) {
             Some(refusal) => Err(holder.unexpected(&words("DEL"), refusal)),

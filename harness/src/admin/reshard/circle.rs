@@ -18,10 +18,10 @@ fn leads_into_circle(view: &Saved) -> bool {
 }
 
 impl Peer {
-    /// Notes from the node's view whether it may be asked about its keys.
+    /// Notes from the node's view whether it may be asked about its keys. A node in a circle that refuses
+    /// INFO may be such a server, so that is an error.
     pub(super) fn note_circle(&mut self, view: &Saved) -> io::Result<()> {
-        self.shows_no_keys =
-            leads_into_circle(view) && Info::ask(self, &["INFO", "server"])?.is_ok_and(|it| it.hides_keys());
+        self.shows_no_keys = leads_into_circle(view) && Info::read(self)?.hides_keys();
         Ok(())
     }
 

@@ -167,6 +167,8 @@ impl Peer {
         connection.push(words);
         let replies = connection.flush().and_then(|()| Ok((connection.read()?, connection.read()?)));
         match replies {
+            // The request has been redirected then, which would hide the cause.
+            Ok((asked, _)) if asked.is_denied() => Err(self.unexpected(&["ASKING"], &asked)),
             Ok((_, reply)) => Ok(reply),
             Err(e) => {
                 self.connection = None;

@@ -9,6 +9,7 @@ use slotproof_model::{Flags, NodeId, SavedNode, Slot};
 
 use super::confirm::TARGET_REPLIED;
 use super::follow::{slots_of, unknown};
+use super::info::Info;
 use super::peer::error_reply;
 use super::waits::{is_stop, pause, tell};
 use super::{Move, MoveStep, Observer, Operator, Peer};
@@ -244,16 +245,12 @@ impl Operator {
 
     /// Whether a master answers, and has loaded its data.
     fn runs(&mut self, id: &NodeId) -> bool {
-        match self.master(id).and_then(|master| master.call(&["PING"])) {
-            Ok(Value::Error(e)) => !e.starts_with("LOADING"),
-            answer => answer.is_ok(),
-        }
+        self.master(id).and_then(is_loading).is_ok_and(|loads| !loads)
     }
 
     /// Whether a master answers that it is loading data.
     fn loads(&mut self, id: &NodeId) -> bool {
-        let answer = self.master(id).and_then(|master| master.call(&["PING"]));
-        matches!(answer, Ok(Value::Error(e)) if e.starts_with("LOADING"))
+        self.master(id).and_then(is_loading).unwrap_or(false)
     }
 
     /// Whether the source has become a replica of the target, because it has given away its last slot.
@@ -304,6 +301,14 @@ fn is_sign_of_replacement(reply: &str) -> bool {
     // MIGRATE quotes the reply of its target.
     let quoted = reply.strip_prefix(TARGET_REPLIED);
     quoted.unwrap_or(reply).starts_with("LOADING ") || reply == "ERR Target node is not a master"
+}
+
+/// Whether a node loads its data. A node tests the rights first, so a refused PING says nothing.
+fn is_loading(node: &mut Peer) -> io::Result<bool> {
+    Ok(match node.call(&["PING"])? {
+        reply if reply.is_denied() => Info::read(node)?.field("loading") == Some("1"),
+        reply => matches!(reply, Value::Error(e) if e.starts_with("LOADING")),
+    })
 }
 
 #[cfg(test)]

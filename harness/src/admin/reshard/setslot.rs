@@ -58,7 +58,7 @@ impl Peer {
     /// Sends a command for each of these slots. Returns the refusal, if it is the tolerated one.
     ///
     /// A Slotproof node does this in one step (SETSLOTSRANGE). Other nodes do not know this command,
-    /// and receive a SETSLOT for each slot.
+    /// and receive a SETSLOT for each slot. So does a node at which the user may not send it.
     ///
     /// # Errors
     /// When the node refuses a slot. A Slotproof node has changed no slot then. Another node may
@@ -72,7 +72,7 @@ impl Peer {
         let bounds: Vec<String> = slots.ranges().map(|(first, last)| format!("{first} {last}")).collect();
         let mut requests = vec![split(&command.text_for_ranges(&bounds.join(" "), &NodeId::to_string))];
         let mut replies = self.call_all(&requests)?;
-        if replies.iter().any(is_unknown_subcommand) {
+        if replies.iter().any(|reply| is_unknown_subcommand(reply) || reply.is_denied()) {
             requests = slots.iter().map(|slot| words(command, slot.into())).collect();
             // Valkey waits two seconds for a stalled replica at each SETSLOT, so one is sent first.
             let (first, others) = requests.split_at(requests.len().min(1));

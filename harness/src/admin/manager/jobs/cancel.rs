@@ -76,6 +76,12 @@ pub(crate) fn cancel(
     }
     // A target that deletes the keys of an import while its writes are paused ends with a failed assertion.
     let info = survey.peer(&to).and_then(|target| Info::ask(target, &["INFO", "clients"]));
+    if let Ok(Err(why)) = &info {
+        return Err(failed(format!(
+            "it is not known whether {} has paused its clients: {why}",
+            survey.called(&to)
+        )));
+    }
     if matches!(&info, Ok(Ok(info)) if info.field("paused_actions").is_some_and(|paused| paused != "none")) {
         return Err(failed(format!("{} has paused its clients, and would crash", survey.called(&to))));
     }

@@ -90,6 +90,10 @@ impl Jobs {
             let more = self.all.len() - MAX_SHOWN;
             console.say(format_args!("    and {more} more; slotproof audit --json shows them."));
         }
+        self.warn_of_unknown(console);
+    }
+
+    fn warn_of_unknown(&self, console: &mut dyn Console) {
         for why in self.unknown.iter().take(MAX_SHOWN) {
             console.say(format_args!("[WARNING] It is not known whether a node has jobs: {why}."));
         }
@@ -109,7 +113,8 @@ impl Jobs {
     }
 }
 
-/// Returns an error if a job is under way. The state of the cluster is about to change then.
+/// Returns an error if a job is under way. The state of the cluster is about to change then. The caller
+/// has to name the nodes that do not list their jobs.
 ///
 /// # Errors
 /// Also when a master does not answer.
@@ -117,7 +122,18 @@ pub(crate) fn none_under_way(survey: &mut Survey) -> io::Result<()> {
     Jobs::read_once(survey)?.refuse(survey, |_| true)
 }
 
-/// Like [`none_under_way`], for the jobs of one master.
-pub(crate) fn none_at(survey: &mut Survey, master: NodeId) -> io::Result<()> {
-    Jobs::read_once(survey)?.refuse(survey, |job| job.concerns(master))
+/// Like [`none_under_way`], and also returns an error if a master does not list its jobs.
+pub(crate) fn certainly_none(survey: &mut Survey) -> io::Result<()> {
+    for master in survey.members.iter_mut().filter(|member| member.is_master()) {
+        let unknown = |why| failed(format!("it is not known whether a node has jobs: {why}"));
+        master.peer.jobs(master.id)?.map_err(|why| unknown(format!("{}: {why}", master.address())))?;
+    }
+    none_under_way(survey)
+}
+
+/// Like [`none_under_way`], for the jobs of one master. Warns of nodes that do not list their jobs.
+pub(crate) fn none_at(console: &mut dyn Console, survey: &mut Survey, master: NodeId) -> io::Result<()> {
+    let jobs = Jobs::read_once(survey)?;
+    jobs.warn_of_unknown(console);
+    jobs.refuse(survey, |job| job.concerns(master))
 }

@@ -7,16 +7,22 @@ use slotproof_model::recipe::Atomic;
 use slotproof_model::{Flags, NodeId};
 
 use crate::admin::manager::Survey;
+use crate::admin::manager::info::{directive, refusal};
 use crate::admin::manager::shell::quote;
 use crate::admin::reshard::{Access, Move, Peer, short};
 use crate::admin::resp::Value;
 
 /// Returns why jobs for these moves would be refused, as a part of a sentence. Returns `None` if no
 /// reason is known, or if the masters have no common atomic migration. Nothing is changed.
+/// `doubts` gets a sentence, without its full stop, for each check that the user may not make.
 ///
 /// # Errors
 /// When a master does not answer.
-pub(crate) fn obstacle(survey: &mut Survey, moves: &[Move]) -> io::Result<Option<String>> {
+pub(crate) fn obstacle(
+    survey: &mut Survey,
+    moves: &[Move],
+    doubts: &mut Vec<String>,
+) -> io::Result<Option<String>> {
     let pairs: BTreeSet<(NodeId, NodeId)> = moves.iter().map(|it| (it.from, it.to)).collect();
     let mut masters = BTreeMap::new();
     for id in pairs.iter().flat_map(|(from, to)| [*from, *to]).collect::<BTreeSet<_>>() {
@@ -37,7 +43,7 @@ pub(crate) fn obstacle(survey: &mut Survey, moves: &[Move]) -> io::Result<Option
         if let Some(why) = missing_replica(survey, [*from, *to]).filter(|_| is_handover) {
             return Ok(Some(why));
         }
-        if let Some(why) = refused_login(survey, from, to, masters[from])? {
+        if let Some(why) = refused_login(survey, from, to, masters[from], doubts)? {
             return Ok(Some(why));
         }
     }
@@ -68,6 +74,7 @@ fn refused_login(
     from: &NodeId,
     to: &NodeId,
     atomic: Atomic,
+    doubts: &mut Vec<String>,
 ) -> io::Result<Option<String>> {
     let [auth, user] = match atomic {
         Atomic::HandOver => ["masterauth", "masteruser"],
@@ -81,7 +88,14 @@ fn refused_login(
     {
         return Ok(Some(format!("{name} refuses CLUSTER MIGRATESLOTS ({})", short(&e))));
     }
-    let Some(password) = source.directive(auth)? else { return Ok(None) };
+    let mut doubt = |why: String| {
+        doubts.push(format!("It is not known whether {name} has the rights for a job at {other} ({why})"));
+        Ok(None)
+    };
+    let password = match directive(source, auth)? {
+        Ok(password) => password,
+        Err(why) => return doubt(why),
+    };
     let user = source.directive(user)?.filter(|user| !user.is_empty() && !password.is_empty());
     let target = survey.peer(to)?;
     if password.is_empty() {
@@ -91,11 +105,21 @@ fn refused_login(
         }
     }
     let user = user.as_deref().unwrap_or("default");
-    for command in [["CLUSTER", "SYNCSLOTS", "ACK"], ["SET", "key", "value"]] {
-        if let Value::Bulk(why) = target.call(&[&["ACL", "DRYRUN", user][..], &command].concat())? {
-            let why = short(&String::from_utf8_lossy(&why));
-            return Ok(Some(format!("{name} logs in at {other} without the rights for a job ({why})")));
-        }
+    // A job also carries the writes of clients, whichever these are.
+    let requests: [&[&str]; 4] = [
+        &["CLUSTER", "SYNCSLOTS", "ACK"],
+        &["SET", "key", "value"],
+        &["RESTORE", "key", "0", "dump"],
+        &["DEL", "key"],
+    ];
+    for request in requests.into_iter().filter(|words| words[0] != "RESTORE" || atomic == Atomic::HandOver) {
+        let why = match target.call(&[&["ACL", "DRYRUN", user], request].concat())? {
+            Value::Bulk(why) => short(&String::from_utf8_lossy(&why)),
+            Value::Error(e) if e.starts_with("ERR User ") => short(&e),
+            reply if reply.is_denied() => return doubt(format!("ACL DRYRUN: {}", refusal(&reply))),
+            _ => continue,
+        };
+        return Ok(Some(format!("{name} logs in at {other} without the rights for a job ({why})")));
     }
     Ok(None)
 }

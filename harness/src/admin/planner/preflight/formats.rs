@@ -56,7 +56,8 @@ impl Preflight<'_> {
             // Slots without keys can move, unless a client writes meanwhile.
             if keys.count > 0 { &mut self.notes.obstacles } else { &mut self.notes.warnings }.push(text);
         }
-        if typed.len() < names.len() && is_mixed {
+        // Servers of one program may have different modules.
+        if typed.len() < names.len() && (is_mixed || !source.server.is_slotproof()) {
             self.notes
                 .unchecked
                 .push(format!("which types the keys of {} have, because it refuses TYPE", source.address));

@@ -20,11 +20,13 @@ impl Preflight<'_> {
         let Transfer { source, target, keys, node_timeout } = transfer;
         let (from, to) = (&source.address, &target.address);
         if keys.refused > 0 {
-            notes.unchecked.push(format!(
-                "how large {} at {from} are, because it refuses to measure them (MEMORY USAGE). A large key can cost \
-                 it its role",
+            let question = format!(
+                "how large {} at {from} are, because it refuses to measure them (MEMORY USAGE, or TYPE and the \
+                 commands for lengths). A large key can cost it its role",
                 counted(keys.refused, "key")
-            ));
+            );
+            by_way.atomic.unchecked.push(question.clone());
+            notes.unchecked.push(question);
         }
         let time = |bytes: u64| Duration::from_millis(bytes / BYTES_PER_MS);
         // The speed is an estimate, so half of the node timeout is too long already.

@@ -195,7 +195,11 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
         promote(&mut repair, &mut survey, &health)?;
         return Ok((survey, repair));
     }
-    manager::jobs::none_under_way(&mut survey)?;
+    match sight {
+        // `fix` has warned of the nodes that do not list their jobs.
+        Sight::MayOpenSlots => manager::jobs::none_under_way(&mut survey)?,
+        Sight::ReadOnly => manager::jobs::certainly_none(&mut survey)?,
+    }
     let hidden = match sight {
         Sight::MayOpenSlots => Hidden::locate(&mut survey)?,
         Sight::ReadOnly => {
