@@ -1,14 +1,16 @@
 //! Tests of `slotproof cluster replace` and its plan.
 
 mod data;
+mod link;
+mod production;
 
 use std::io::{self, BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use crate::support::{LIMIT, done, refused, says, slotproof, tool};
-use data::{Client, TAGS, assert_written, open};
-use slotproof::admin::reshard::Access;
-use slotproof::lab::cluster::{Cluster, Node, Process, Program};
+use data::{Client, TAGS, assert_written};
+use link::Login;
+use slotproof::lab::cluster::{Cluster, Node, Process, Program, wait_for};
 use slotproof::lab::tools::run;
 
 /// The positions of the nodes of [`cluster`]. The masters 1 and 2 have no replica.
@@ -31,12 +33,12 @@ fn cluster(program: &Program) -> io::Result<(Cluster, Vec<String>)> {
 }
 
 fn client(cluster: &Cluster) -> Client {
-    Client::new(&[cluster.nodes[1].address()], &Access::default())
+    Client::new(&[cluster.nodes[1].address()], &Login::default())
 }
 
 fn follow(replica: &Node, master: &Node) -> io::Result<()> {
     replica.ask(&format!("CLUSTER REPLICATE {}", master.id()?))?;
-    slotproof::lab::cluster::wait_for("the replica has the data", || {
+    wait_for("the replica has the data", || {
         Ok(replica.ask("INFO replication")?.text().is_some_and(|info| info.contains("link_status:up")))
     })
 }
@@ -51,9 +53,9 @@ fn assert_replaced(cluster: &mut Cluster, old: usize, writes: &[String]) -> io::
     let reference = cluster.add(&slotproof())?;
     let reference = &cluster.nodes[reference];
     reference.ask("CLUSTER ADDSLOTSRANGE 0 16383")?;
-    slotproof::lab::cluster::wait_for("it serves", || Ok(reference.info("cluster_state")? == "ok"))?;
-    let access = Access::default();
-    assert_written(&entry, &access, writes, &mut open(&reference.address(), &access)?)
+    wait_for("it serves", || Ok(reference.info("cluster_state")? == "ok"))?;
+    let login = Login::default();
+    assert_written(&entry, &login, writes, &mut login.open(&reference.address())?)
 }
 
 /// Returns the master of a node in the view of another one.

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use slotproof::admin::manager::Survey;
-use slotproof::admin::reshard::{Access, Peer};
-use slotproof::admin::resp::{Value, split_address};
-use slotproof::lab::cluster::{PATIENCE, wait_for};
+use super::link::{Link, Login};
+use slotproof::admin::reshard::ranges;
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{PATIENCE, Seen, wait_for};
 use slotproof_model::key_slot;
 
 /// A time of expiry that no test reaches, in milliseconds.
@@ -23,30 +23,20 @@ const MANY: usize = 600;
 /// The pause between two writes of a client, which leaves processor time to the nodes.
 const PACE: Duration = Duration::from_millis(2);
 
-pub(super) fn open(address: &str, access: &Access) -> io::Result<Peer> {
-    let (host, port) = split_address(address).ok_or_else(|| io::Error::other("no address"))?;
-    Peer::open(host, port, access)
-}
-
-pub(super) fn ask(node: &mut Peer, line: &str) -> io::Result<Value> {
-    let reply = node.call(&line.split(' ').collect::<Vec<_>>())?;
-    reply.ok().map_err(|e| io::Error::other(format!("{}: {line:.80}: {e}", node.address())))
-}
-
 /// A client that follows redirections, and records each write that was acknowledged.
 pub(super) struct Client {
     seeds: Vec<String>,
-    access: Access,
-    nodes: BTreeMap<String, Peer>,
+    login: Login,
+    nodes: BTreeMap<String, Link>,
     /// The node that has served each tag last.
     homes: BTreeMap<String, String>,
     written: Vec<String>,
 }
 
 impl Client {
-    pub(super) fn new(seeds: &[String], access: &Access) -> Self {
+    pub(super) fn new(seeds: &[String], login: &Login) -> Self {
         let (nodes, homes) = (BTreeMap::new(), BTreeMap::new());
-        Self { seeds: seeds.to_vec(), access: access.clone(), nodes, homes, written: Vec::new() }
+        Self { seeds: seeds.to_vec(), login: login.clone(), nodes, homes, written: Vec::new() }
     }
 
     /// Sends a write whose key has this tag. A lost connection is an error, because its result is unknown.
@@ -55,13 +45,13 @@ impl Client {
         let (until, mut is_asking, mut seeds) = (Instant::now() + PATIENCE, false, self.seeds.iter().cycle());
         loop {
             if !self.nodes.contains_key(&at) {
-                self.nodes.insert(at.clone(), open(&at, &self.access)?);
+                self.nodes.insert(at.clone(), self.login.open(&at)?);
             }
             let node = self.nodes.get_mut(&at).expect("it was opened");
             if is_asking {
-                ask(node, "ASKING")?;
+                node.ask("ASKING")?;
             }
-            let Value::Error(error) = node.call(&line.split(' ').collect::<Vec<_>>())? else { break };
+            let Value::Error(error) = node.call(&line)? else { break };
             let words: Vec<&str> = error.split(' ').collect();
             is_asking = words[0] == "ASK";
             at = match words[..] {
@@ -206,40 +196,43 @@ impl Drop for Writer {
 /// `reference` is an empty server that serves all slots.
 pub(super) fn assert_written(
     entry: &str,
-    access: &Access,
+    login: &Login,
     writes: &[String],
-    reference: &mut Peer,
+    reference: &mut Link,
 ) -> io::Result<()> {
-    writes.iter().try_for_each(|line| ask(reference, line).map(drop))?;
+    writes.iter().try_for_each(|line| reference.ask(line).map(drop))?;
     let all = keys(reference)?;
     assert!(all.len() > 12 * TAGS.len(), "{all:?}");
-    let survey = Survey::take(entry, access)?;
-    for member in &survey.members {
-        let master = survey.member(&member.master.unwrap_or(member.id)).expect("its master answers");
-        let wanted: BTreeSet<String> =
-            all.iter().filter(|key| master.slots.contains(key_slot(key.as_bytes()))).cloned().collect();
-        let mut node = open(&member.address(), access)?;
-        let offset = number(&mut open(&master.address(), access)?, "master_repl_offset")?;
-        if member.master.is_some() {
-            wait_for("the replica catches up", || Ok(number(&mut node, "slave_repl_offset")? >= offset))?;
+    let view = login.open(entry)?.view()?;
+    let open = |seen: &Seen| login.open(seen.address.split('@').next().unwrap_or_default());
+    for seen in &view {
+        let master = view.iter().find(|master| master.id == seen.master).unwrap_or(seen);
+        let wanted: BTreeSet<String> = all.iter().filter(|key| owns(master, key)).cloned().collect();
+        let mut node = open(seen)?;
+        if master != seen {
+            let wanted = offset(&mut open(master)?, "master_repl_offset")?;
+            wait_for("the replica catches up", || Ok(offset(&mut node, "slave_repl_offset")? >= wanted))?;
         }
-        ask(&mut node, "READONLY")?;
-        assert_eq!(keys(&mut node)?, wanted, "the keys of {}", node.address());
+        node.ask("READONLY")?;
+        assert_eq!(keys(&mut node)?, wanted, "the keys of {}", node.address);
         for key in &wanted {
-            assert_eq!(value(&mut node, key)?, value(reference, key)?, "{key} at {}", node.address());
+            assert_eq!(value(&mut node, key)?, value(reference, key)?, "{key} at {}", node.address);
         }
     }
     Ok(())
 }
 
-fn number(node: &mut Peer, name: &str) -> io::Result<u64> {
-    let info = node.text(&["INFO", "replication"])?;
-    let found = slotproof::admin::resp::info_field(&info, name).and_then(|text| text.parse().ok());
-    found.ok_or_else(|| io::Error::other(format!("no {name} in {info}")))
+fn owns(master: &Seen, key: &str) -> bool {
+    let slots = ranges(&master.slots.join(",")).unwrap_or_default();
+    slots.contains(&key_slot(key.as_bytes()).into())
 }
 
-fn keys(node: &mut Peer) -> io::Result<BTreeSet<String>> {
-    Ok(flat(&ask(node, "KEYS *")?).into_iter().collect())
+fn offset(node: &mut Link, name: &str) -> io::Result<u64> {
+    node.field("INFO replication", name)?.parse().map_err(io::Error::other)
+}
+
+fn keys(node: &mut Link) -> io::Result<BTreeSet<String>> {
+    Ok(flat(&node.ask("KEYS *")?).into_iter().collect())
 }
 
 /// Returns the strings and numbers of a reply in their order.
@@ -253,8 +246,8 @@ fn flat(reply: &Value) -> Vec<String> {
 }
 
 /// Returns all that clients can read of a key, in a form that is equal for all servers.
-fn value(node: &mut Peer, key: &str) -> io::Result<Vec<String>> {
-    let mut read = |line: &str| ask(node, &line.replace("KEY", key)).map(|reply| flat(&reply));
+fn value(node: &mut Link, key: &str) -> io::Result<Vec<String>> {
+    let mut read = |line: &str| node.ask(&line.replace("KEY", key)).map(|reply| flat(&reply));
     let mut all = [read("TYPE KEY")?, read("PEXPIRETIME KEY")?].concat();
     match all[0].clone().as_str() {
         "string" => all.extend(read("GET KEY")?),
