@@ -2,10 +2,12 @@
 
 mod data;
 mod link;
+mod peers;
 mod production;
 
 use std::io::{self, BufRead, BufReader};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::support::{LIMIT, done, refused, says, slotproof, tool};
 use data::{Client, TAGS, assert_written};
@@ -169,6 +171,41 @@ fn data_that_differs_stops_the_replacement() -> io::Result<()> {
     assert_eq!(master_of(&cluster, REPLICA)?, master.id()?);
     // The pause has ended: it would outlast this request.
     master.ask("SET {b}:after 1")?;
+    Ok(())
+}
+
+#[test]
+fn a_key_that_changes_all_the_time_is_found_equal() -> io::Result<()> {
+    let (cluster, _) = cluster(&slotproof())?;
+    let [master, replica] = [MASTER, REPLICA].map(|n| &cluster.nodes[n]);
+    let (mut client, is_done) = (master.connect()?, AtomicBool::new(false));
+    let out = std::thread::scope(|scope| {
+        // The client ends at the first redirection.
+        scope.spawn(|| {
+            while !is_done.load(Ordering::SeqCst)
+                && client.ask(&["HINCRBY", "{b}:hashes", "f1x", "1"]).is_ok()
+            {}
+        });
+        let out =
+            done(&[&["replace", &master.address(), &replica.address(), "--no-plan"], &PAUSE[..]].concat());
+        is_done.store(true, Ordering::SeqCst);
+        out
+    })?;
+    says(&out, &["[OK] The data is equal: 30 keys compared."]);
+    Ok(())
+}
+
+#[test]
+fn a_node_without_the_users_or_the_login_is_refused() -> io::Result<()> {
+    let mut cluster = Cluster::start(1, &slotproof(), &[], false)?;
+    cluster.form(1)?;
+    cluster.add(&slotproof())?;
+    cluster.nodes[0].ask("ACL SETUSER shop on >secret")?;
+    cluster.nodes.iter().try_for_each(|node| node.ask("CONFIG SET requirepass secret").map(drop))?;
+    let [old, new] = [0, 1].map(|n| cluster.nodes[n].address());
+    let out =
+        refused(&["replace", &old, &new, "-a", "secret"], &format!("lacks these users of {old}: shop."));
+    assert!(out.stderr.contains(&format!("{new} has no masterauth")), "{}", out.text());
     Ok(())
 }
 
