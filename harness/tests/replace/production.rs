@@ -1,6 +1,7 @@
 //! Audits and reshards a cluster as it runs in production, and replaces each of its nodes by a Slotproof
 //! node while a client writes. The nodes have TLS alone, and a user for each purpose.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -18,25 +19,52 @@ use slotproof::lab::tools::{Output, run};
 #[test]
 #[ignore = "needs Valkey 9.1"]
 fn a_cluster_of_valkey_becomes_one_of_slotproof() -> io::Result<()> {
-    becomes_slotproof(&valkey())
+    becomes_slotproof(&valkey(), "valkey")
 }
 
 #[test]
 #[ignore = "needs Redis 8.8"]
 fn a_cluster_of_redis_8_becomes_one_of_slotproof() -> io::Result<()> {
-    becomes_slotproof(&redis_8())
+    becomes_slotproof(&redis_8(), "redis")
+}
+
+const USERS_PAGE: &str = include_str!("../../../docs/users.md");
+const REPLACING_PAGE: &str = include_str!("../../../docs/replacing.md");
+/// The risks of nodes on one machine, and of the old servers.
+const RISKS: &str = "shard-on-one-host,majority-on-one-host,known-bug";
+
+/// Returns the rules that the manual lists below these headings, in the lines for these servers.
+fn rights(page: &str, headings: &[&str], servers: &[&str]) -> String {
+    let block =
+        |heading: &&str| page.split_once(&format!("# {heading}\n")).expect(heading).1.split("```").nth(1);
+    let lines = headings.iter().flat_map(|heading| block(heading).expect("a block").lines());
+    let lines = lines.filter_map(|line| line.split_once(':'));
+    let wanted = lines.filter(|(label, _)| ["all", "at times"].contains(label) || servers.contains(label));
+    // Redis refuses a second rule for all keys.
+    let rules: BTreeSet<&str> = wanted.flat_map(|(_, rules)| rules.split_whitespace()).collect();
+    Vec::from_iter(rules).join(" ")
 }
 
 /// Returns the lines of a configuration file for the users. The password of each user is its name.
-fn users() -> String {
-    "user default off\nuser admin on >admin ~* &* +@all\nuser app on >app ~{*}:* +@all -@dangerous\n\
-    user auditor on >auditor ~* &* +@all\nuser resharder on >resharder ~* &* +@all\nuser replacer on >replacer ~* &* +@all\nuser replica on >replica ~* &* +@all\n\
-    masteruser replica\nmasterauth replica\n".into()
+fn users(servers: &[&str]) -> String {
+    let listed = |headings: &[&str]| rights(USERS_PAGE, headings, servers);
+    let users = [
+        ("admin", "~* &* +@all".to_string()),
+        ("app", "~{*}:* +@all -@dangerous".into()),
+        ("auditor", listed(&["audit"])),
+        ("resharder", listed(&["plan", "reshard by hand-over", "reshard key by key"])),
+        ("replacer", rights(REPLACING_PAGE, &["Rights"], servers)),
+        ("replica", listed(&["replica", "migration"])),
+    ];
+    let lines = users.map(|(name, rights)| format!("user {name} on >{name} {rights}\n"));
+    format!("user default off\n{}masteruser replica\nmasterauth replica\n", lines.concat())
 }
 
 /// Servers with equal configurations.
 struct Site {
     servers: Vec<(Process, [ReservedPort; 2])>,
+    /// The label of the old server in the lists of rights.
+    label: &'static str,
     certificates: Certificates,
     dir: tempfile::TempDir,
 }
@@ -55,7 +83,8 @@ impl Site {
         fs::create_dir(&dir)?;
         let mode = if is_clustered { "cluster-enabled yes\n" } else { "" };
         let common = "bind 127.0.0.1\nsave \"\"\nappendonly yes\nrepl-diskless-sync-delay 0\n";
-        fs::write(dir.join("server.conf"), [common, mode, &users()].concat())?;
+        let servers = if program == tool() { vec![self.label, "slotproof"] } else { vec![self.label] };
+        fs::write(dir.join("server.conf"), [common, mode, &users(&servers)].concat())?;
         let (mut command, log) = (Command::new(program), File::create(dir.join("log"))?);
         command.args(leading).arg(dir.join("server.conf")).args(self.certificates.for_tls_only(port));
         command.current_dir(&dir).stdout(log.try_clone()?).stderr(log);
@@ -74,7 +103,9 @@ impl Site {
         let out = out.map_err(|e| io::Error::other(format!("{line}: {e}")))?;
         eprintln!("{line}: {}", out.text());
         // Only the time of a plan may be too short. No check may lack a right.
-        let doubts = out.stdout.lines().filter(|line| line.contains("NOPERM") || line.contains("not known"));
+        let doubts = out.stdout.lines().filter(|line| line.starts_with("[WARNING]"));
+        let doubts =
+            doubts.filter(|line| ["NOPERM", "not known", "does not show"].iter().any(|it| line.contains(it)));
         let doubts: Vec<&str> = doubts.filter(|line| !line.contains("--plan-time")).collect();
         assert!(doubts.is_empty(), "{line}: {doubts:?}");
         Ok(out)
@@ -92,9 +123,11 @@ impl Drop for Site {
     }
 }
 
-fn becomes_slotproof(program: &Program) -> io::Result<()> {
+/// `label` marks the rights for this server in the manual.
+fn becomes_slotproof(program: &Program, label: &'static str) -> io::Result<()> {
     let Program::Compatible(server) = program else { panic!("the server has no path") };
-    let mut site = Site { servers: Vec::new(), certificates: Certificates::new(), dir: tempfile::tempdir()? };
+    let mut site =
+        Site { servers: Vec::new(), label, certificates: Certificates::new(), dir: tempfile::tempdir()? };
     let old: Vec<String> = (0..6).map(|_| site.start(server, &[], true)).collect::<Result<_, _>>()?;
     let new: Vec<String> = (0..6).map(|_| site.start(tool(), &["node"], true)).collect::<Result<_, _>>()?;
     let (admin, app) = (site.login("admin")?, site.login("app")?);
@@ -111,7 +144,10 @@ fn becomes_slotproof(program: &Program) -> io::Result<()> {
     let mut writer = Client::new(&seeds, &app).start(true);
     writer.goes_on()?;
 
-    says(&site.tool("auditor", &format!("audit {}", old[0]))?, &["Kinds of faults: 0."]);
+    says(
+        &site.tool("auditor", &format!("audit {} --timeout 60s --ignore {RISKS}", old[0]))?,
+        &["Nothing was found."],
+    );
     // These slots have the keys of one tag.
     let plan = "--accept-crashes --plan-time 1s";
     site.tool(
@@ -130,7 +166,10 @@ fn becomes_slotproof(program: &Program) -> io::Result<()> {
     }
     writes.extend(writer.finish()?);
 
-    says(&site.tool("auditor", &format!("audit {}", new[0]))?, &["Kinds of faults: 0."]);
+    says(
+        &site.tool("auditor", &format!("audit {} --timeout 60s --ignore {RISKS}", new[0]))?,
+        &["Nothing was found."],
+    );
     let view = admin.open(&new[0])?.view()?;
     assert!(
         view.iter().all(|seen| new.iter().any(|new| seen.address.starts_with(&format!("{new}@")))),
