@@ -21,7 +21,7 @@ pub(super) const TAGS: [&str; 4] = ["b", "c", "a", "f"];
 /// More elements than one request of the comparison reads.
 const MANY: usize = 600;
 /// The pause between two writes of a client, which leaves processor time to the nodes.
-const PACE: Duration = Duration::from_millis(2);
+const PACE: Duration = Duration::from_millis(5);
 
 /// A client that follows redirections, and records each write that was acknowledged.
 pub(super) struct Client {
@@ -200,7 +200,7 @@ pub(super) fn assert_written(
     writes: &[String],
     reference: &mut Link,
 ) -> io::Result<()> {
-    writes.iter().try_for_each(|line| reference.ask(line).map(drop))?;
+    reference.ask_all(writes)?;
     let all = keys(reference)?;
     assert!(all.len() > 12 * TAGS.len(), "{all:?}");
     let view = login.open(entry)?.view()?;

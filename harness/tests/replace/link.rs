@@ -41,6 +41,16 @@ impl Link {
         self.call(line)?.ok().map_err(|e| io::Error::other(format!("{}: {line:.80}: {e}", self.address)))
     }
 
+    /// Like [`Self::ask`] for each line, in pipelines.
+    pub(super) fn ask_all(&mut self, lines: &[String]) -> io::Result<()> {
+        for lines in lines.chunks(500) {
+            lines.iter().for_each(|line| self.connection.push(&line.split(' ').collect::<Vec<_>>()));
+            self.connection.flush()?;
+            self.connection.read_all(lines.len())?.into_iter().try_for_each(|reply| reply.ok().map(drop))?;
+        }
+        Ok(())
+    }
+
     /// Returns a field of the reply to INFO or CLUSTER INFO, or an empty text.
     pub(super) fn field(&mut self, line: &str, name: &str) -> io::Result<String> {
         Ok(info_field(&self.ask(line)?.text().unwrap_or_default(), name).unwrap_or_default().into())
