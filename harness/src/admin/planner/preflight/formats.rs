@@ -45,7 +45,8 @@ impl Preflight<'_> {
                 let small = typed.iter().copied().take(keys.samples.len());
                 problem = self.encoding_problem(source, reader, small)?;
             }
-            if problem.is_none() && keys.count > 0 {
+            // Two Slotproof nodes may be of different releases.
+            if problem.is_none() && keys.count > 0 && (!is_alike || reader.server.is_slotproof()) {
                 self.note_expiring_fields(source, reader)?;
             }
             let Some(problem) = problem else { continue };
