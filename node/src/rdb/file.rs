@@ -33,7 +33,8 @@ pub struct RdbFile {
 }
 
 impl RdbFile {
-    /// Starts a file. `compress` is `rdbcompression`, `checksum` is `rdbchecksum`.
+    /// Starts a file. `compress` is `rdbcompression`, `checksum` is `rdbchecksum`. The file has version
+    /// 10, so Redis cannot read it if it gets a hash with expiring fields.
     pub fn new(compress: bool, checksum: bool, limits: EncodingLimits) -> Self {
         Self::in_dialect(None, compress, checksum, limits)
     }

@@ -437,7 +437,7 @@ impl RdbReader {
         let has_key = matches!(form, kind::MODULE_OLD | kind::MODULE | kind::ARRAY);
         match part(entry, Part::Text) {
             Ok(None) if has_key && entry.len() < SLICE => Ok(Progress::Cut),
-            Ok(Some(len)) if has_key => {
+            Ok(Some(len)) if has_key && len <= SLICE => {
                 let key = read::Reader::new(&entry[..len], &self.limits, SLICE).bytes();
                 refusal(name, form, key.as_deref(), &entry[len..])
             }
@@ -651,7 +651,10 @@ fn refusal(name: &str, form: u8, key: Option<&[u8]>, value: &[u8]) -> Result<Pro
     if matches!(length(value), Ok(None)) {
         return Ok(Progress::Cut);
     }
-    let place = key.map(|key| format!(" in the key '{}'", key[..key.len().min(128)].escape_ascii()));
+    /// The error shows this number of characters of the key.
+    const SHOWN: usize = 64;
+    let shown = |key: &[u8]| key.escape_ascii().take(SHOWN).map(char::from).collect::<String>();
+    let place = key.map(|key| format!(" in the key '{}'", shown(key)));
     let (what, place) = (describe(name, form, value), place.unwrap_or_default());
     Err(format!("The file has {what}{place}, which this server does not know"))
 }
