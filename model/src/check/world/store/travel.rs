@@ -44,7 +44,7 @@ impl World {
     /// the same reason as [`World::explored`].
     ///
     /// # Errors
-    /// Also if the world has a rule or properties of another crate.
+    /// Also if the world has a rule or properties of another crate, or exchangeable nodes and schedules.
     pub fn explored_together(
         search: Explorer<'_, Self>,
         mesh: &mut dyn Mesh,
@@ -119,6 +119,10 @@ impl Travels for World {
     fn world_digest(&self) -> io::Result<u64> {
         if !self.own.is_empty() {
             return Err(io::Error::other("a world with an extension can be explored only by one process"));
+        }
+        // A schedule ranks nodes by their places, and each process gives them other places.
+        if self.shape.schedules && self.symmetry.is_some() {
+            return Err(io::Error::other("only one process can explore `symmetric` with `schedules`"));
         }
         let Identity { model, options, .. } = Tables::identity(self);
         Ok(digest_of((model, options)))
