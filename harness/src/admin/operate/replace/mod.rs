@@ -97,7 +97,14 @@ fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOption
             copy(console, it, master, options)?;
             console.say(format_args!(">>> {new} replaces its master {old}"));
             manager::failover(console, &new, Way::Agreed, &access)?;
-            agree(&it.survey, |survey| survey.member(&it.old).is_some_and(|old| old.master == Some(it.new)))
+            let follows =
+                |survey: &Survey| survey.member(&it.old).is_some_and(|old| old.master == Some(it.new));
+            agree(&it.survey, follows).map_err(|e| {
+                let remove = format!("slotproof cluster del-node {} {}", quote(&new), it.old);
+                failed(format!(
+                    "{e}\n{new} is the master. If {old} does not answer again, end it and run {remove}"
+                ))
+            })
         }
         (Stage::Compare, Some(master)) => {
             copy(console, it, master, options)?;

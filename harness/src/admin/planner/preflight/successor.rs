@@ -47,6 +47,9 @@ pub(in crate::admin::planner) fn replacement(
         }
         if source.id == old.id {
             preflight.replicas_read_dumps(old, new)?;
+            preflight.notes.warnings.extend((old.server.rules == "redis_8").then(|| {
+                format!("A node of Redis 8.6 or 8.8 can hang after a failover, also {} (H84)", old.address)
+            }));
         }
     }
     refuse_because(&format!("{} cannot take the place of {}:", new.address, old.address), &notes.obstacles)
