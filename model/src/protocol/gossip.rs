@@ -169,13 +169,23 @@ impl NodeState {
         receipt: &Receipt,
         cx: &mut StepContext<'_>,
     ) {
+        let mut counted = self.reporter(sender, &cx.config.rules);
         for (n, e) in entries.iter().enumerate() {
             let news = receipt.pong_news.get(n).copied().unwrap_or(false);
             match self.index(&e.node) {
-                Some(i) => self.gossip_of_known(i, e, sender, news, cx),
-                None => self.gossip_of_unknown(e, sender, cx),
+                Some(i) => self.gossip_of_known(i, e, (sender, counted), news, cx),
+                None => {
+                    self.gossip_of_unknown(e, sender, cx);
+                    counted = self.reporter(sender, &cx.config.rules);
+                }
             }
         }
+    }
+
+    /// Returns the sender of a heartbeat, if its failure reports count.
+    fn reporter(&self, sender: Option<NodeId>, rules: &Rules) -> Option<NodeId> {
+        let master = sender.and_then(|s| self.peer(&s)).filter(|s| s.is_master());
+        master.filter(|s| rules.slotless_masters_report || s.is_voting()).map(|s| s.id)
     }
 
     /// Reads what a heartbeat says about a node that I know: a failure report, a time at which it
@@ -188,7 +198,7 @@ impl NodeState {
         &mut self,
         i: usize,
         e: &GossipEntry,
-        sender: Option<NodeId>,
+        (sender, counted): (Option<NodeId>, Option<NodeId>),
         news: bool,
         cx: &mut StepContext<'_>,
     ) {
@@ -198,14 +208,12 @@ impl NodeState {
         if myself && rules.gossip_ignores_myself {
             return;
         }
-        let reporter = sender.and_then(|s| self.peer(&s)).filter(|s| s.is_master());
-        let counted = reporter.filter(|s| rules.slotless_masters_report || s.is_voting()).map(|s| s.id);
         if let Some(reporter) = counted.or(sender.filter(|_| rules.any_gossip_recounts)).filter(|_| !myself) {
             if e.flags.any(down) && counted.is_some() {
                 self.add_report(i, reporter, cx);
             } else if e.flags.any(down) {
                 self.mark_failing_if_needed(i, cx);
-            } else if self.remove_report(&e.node, &reporter) {
+            } else if !self.peers[i].reports.is_empty() && self.remove_report(&e.node, &reporter) {
                 cx.out.push(Effect::Cancel(crate::input::Timer::ReportExpires { subject: e.node, reporter }));
             }
         }
