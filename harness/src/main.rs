@@ -37,6 +37,7 @@ enum Command {
     Plan(cli::plan::Plan),
     #[command(hide = true)]
     Reshard(cli::reshard::Reshard),
+    Simulate(cli::simulate::Simulate),
     Torture(cli::torture::Torture),
     /// Run a server. It takes the arguments of redis-server.
     #[command(disable_help_flag = true)]
@@ -73,6 +74,7 @@ fn main() -> ExitCode {
         Command::Replay(args) => cli::replay::run(&args),
         Command::Plan(args) => cli::plan::run(&args),
         Command::Reshard(args) => cli::reshard::run(&args),
+        Command::Simulate(args) => cli::simulate::run(&args),
         Command::Torture(args) => cli::torture::run(&args),
         Command::Node { args } => slotproof_node::run(&args),
         Command::VariantNode { variant, args } => variant.run(&args),

@@ -38,6 +38,7 @@ mod restored;
 mod rights;
 mod scripted;
 mod several_processes;
+mod simulate;
 mod streams;
 mod support;
 mod tls;

@@ -17,6 +17,7 @@
 //! | [`migrate::Transfer`] | which keys MIGRATE deletes, when it does so, and what it answers | the shell, one for each MIGRATE |
 //! | [`migration`] | the jobs of atomic slot migration, as Valkey and Redis run them | [`NodeState::job_step`] |
 //! | [`shard`] | whose data is newer, who copies whom, and who may join after a start | the shell, which moves the data |
+//! | [`pace`] | time stamps, armed timers, and when a heartbeat is due | the shell, which passes its clock in |
 //! | [`OwnRule`] | a rule of your own, which stands between the input and the built-in rules | you; [`NodeState::follow_own_rule`] sets it |
 //! | [`wire`], [`nodes_conf`], [`view`] | messages as bytes, nodes.conf as text, what CLUSTER NODES, SLOTS, SHARDS and INFO show | |
 //!
@@ -144,6 +145,7 @@ mod message;
 pub mod migrate;
 pub mod migration;
 mod note;
+pub mod pace;
 mod protocol;
 pub mod recipe;
 mod route;

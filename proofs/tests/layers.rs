@@ -21,7 +21,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "model",
         folder: "",
-        order: "clone_in_place < types < mutation < rules < config < message < note < wire < input < effect \
+        order: "clone_in_place < types < mutation < rules < config < message < note < wire < input < effect < pace \
                 < state < text < route < protocol < migration < shard < migrate < recipe < check",
         // An input holds a command or a report, which stand beside their rules. Seeded faults name the
         // effects that they drop. The state holds the jobs of migrations.
@@ -36,7 +36,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "model",
         folder: "check",
-        order: "limits < cards < explore < properties < language questions scenario < world < renamed < retrace",
+        order: "limits < cards < explore < properties < language questions scenario < world < renamed < retrace < simulate",
         // A scenario is checked by building its world, and its scripts name the nodes of that world.
         exceptions: &["check/scenario.rs -> world", "check/scenario/script.rs -> world"],
     },
@@ -69,7 +69,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "node",
         folder: "cluster",
-        order: "settings < recorded < files < admission < bus handover < timers < step < migration < show < hook",
+        order: "settings < recorded < files < admission < bus handover < step < migration < show < hook",
         exceptions: &[],
     },
     Layers {
@@ -87,7 +87,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "harness",
         folder: "lab",
-        order: "ports < watchdog < launcher < proxy < random < client < cluster < gate < tools < history < load < roles < takeover \
+        order: "ports < watchdog < launcher < proxy < random < client < cluster < gate < tools < history < load < roles < takeover < timings \
                 < conform < replay < bench < demo < torture",
         exceptions: &[],
     },

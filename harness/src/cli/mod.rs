@@ -18,6 +18,7 @@ mod replace;
 pub(crate) mod replay;
 pub(crate) mod reshard;
 pub(crate) mod shell;
+pub(crate) mod simulate;
 mod spread;
 mod storage;
 mod table;

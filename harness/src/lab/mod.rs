@@ -16,6 +16,7 @@ pub mod random;
 pub mod replay;
 pub mod roles;
 pub mod takeover;
+pub mod timings;
 pub mod tools;
 pub mod torture;
 mod watchdog;

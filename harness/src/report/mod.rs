@@ -3,3 +3,4 @@
 pub mod browse;
 pub mod check;
 pub mod picture;
+pub mod simulate;

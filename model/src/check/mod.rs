@@ -9,4 +9,5 @@ pub mod questions;
 mod renamed;
 pub mod retrace;
 pub mod scenario;
+pub mod simulate;
 pub mod world;

@@ -138,10 +138,7 @@ impl Lineage {
     /// - **Worlds**: `shard-manual-failover`, `shard-manual-failover-restart`
     /// - **Seeded faults**: `TakesOverWithoutLink` (S6)
     pub fn waits_for_link(&self, node: &NodeState, rules: &Rules) -> bool {
-        let master = node.myself().master.and_then(|id| node.peer(&id));
-        rules.new_shard_needs_data
-            && matches!(node.manual_failover(), ManualFailover::Asked | ManualFailover::CatchingUp(_))
-            && master.is_some_and(|master| !master.is_fail())
+        node.failover_needs_link(rules)
             && self.following.is_some_and(|it| it.link != Link::Up)
             && !mutation!(self, TakesOverWithoutLink)
     }
@@ -189,5 +186,16 @@ impl Lineage {
     pub fn saves_before_dump(&self, offset: u64, has_keys: bool, start: &Start) -> bool {
         self.replica_data(offset, has_keys).is_some_and(|data| start.lacks(&data))
             && !mutation!(self, OverwritesLostWrites)
+    }
+}
+
+impl NodeState {
+    /// Whether this replica is in a manual failover that waits for a connection to its master
+    /// ([`Lineage::waits_for_link`]).
+    pub(crate) fn failover_needs_link(&self, rules: &Rules) -> bool {
+        let master = self.myself().master.and_then(|id| self.peer(&id));
+        rules.new_shard_needs_data
+            && matches!(self.manual_failover(), ManualFailover::Asked | ManualFailover::CatchingUp(_))
+            && master.is_some_and(|master| !master.is_fail())
     }
 }

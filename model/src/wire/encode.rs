@@ -20,6 +20,12 @@ pub fn encode(message: &Message) -> Vec<u8> {
     out
 }
 
+/// Returns the length of [`encode`], or a few bytes more for a heartbeat with a hostname.
+#[cfg(feature = "check")]
+pub(crate) fn encoded_len(message: &Message) -> usize {
+    HEADER_LEN + body_room(&message.body)
+}
+
 /// Appends the bytes of `message` to `out`. It writes at most 65535 gossip entries, and at most 45
 /// bytes of an `ip`, because the format has no room for more.
 ///

@@ -23,6 +23,8 @@ mod tests;
 use core::fmt;
 
 pub use decode::{PacketError, decode};
+#[cfg(feature = "check")]
+pub(crate) use encode::encoded_len;
 pub use encode::{encode, encode_into};
 pub use files::{FILE_REPORT, file_report, put_file_report};
 pub use greeting::{PeerProgram, REPORT_VERSION, add_greeting, drop_foreign_flags, without_greeting};

@@ -15,13 +15,13 @@ mod recorded;
 mod settings;
 mod show;
 mod step;
-mod timers;
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use slotproof_model::migration::Call;
+use slotproof_model::pace::Timers;
 use slotproof_model::shard::conf;
 use slotproof_model::view::Statistics;
 use slotproof_model::{
@@ -46,7 +46,6 @@ use files::reports::Reports;
 use hook::Hook;
 use settings::{Adjust, announces_address, bus_port, core_config};
 use step::JobQueue;
-use timers::Timers;
 
 /// What nodes.conf holds: the state of the bus, and the records of hand-overs.
 type Written = (Saved, Option<String>);
@@ -350,16 +349,7 @@ impl Cluster {
 
     fn stamp(&mut self, node: NodeId, stamp: Stamp) {
         let now = self.now();
-        let clock = self.clocks.at(node);
-        match stamp {
-            Stamp::PongReceived => {
-                clock.pong_received = now;
-                clock.ping_sent = 0;
-            }
-            Stamp::PongAdopted(seconds) => clock.pong_received = u64::from(seconds) * 1000,
-            Stamp::Failed => clock.failed = now,
-            Stamp::TookOver => clock.took_over = now,
-        }
+        self.clocks.at(node).stamp(stamp, now);
     }
 
     /// Notes the result of an attempt to write nodes.conf. The log says when this begins to fail,
@@ -407,10 +397,7 @@ impl Cluster {
         let mut pings = false;
         if let Body::Heartbeat { kind, gossip, .. } = &mut message.body {
             for entry in gossip {
-                let clock = self.clocks.of(&entry.node);
-                let seconds = |ms: Millis| u32::try_from(ms / 1000).unwrap_or(u32::MAX);
-                entry.ping_sent = seconds(clock.ping_sent);
-                entry.pong_received = seconds(clock.pong_received);
+                self.clocks.of(&entry.node).fill_in(entry);
                 stamps.push((entry.ping_sent, entry.pong_received));
             }
             pings = *kind == slotproof_model::Heartbeat::Ping;
@@ -500,23 +487,18 @@ impl Cluster {
         let speaker = self.core.speaker(at, &message.header.sender, &self.config.rules);
         let pong_news = match &message.body {
             Body::Heartbeat { gossip, .. } => {
-                gossip.iter().map(|e| self.clocks.pong_is_news(e, now)).collect()
+                gossip.iter().map(|e| self.clocks.of(&e.node).pong_is_news(e, now)).collect()
             }
             _ => Vec::new(),
         };
-        // If a replica has replaced its master, an import from that master counts as one from the
-        // replica.
-        let took_over = message.tells_slots_of(speaker).map_or(0, |id| {
-            let master = self.core.peer(&id).and_then(|p| p.master);
-            let of_master = master.map_or(0, |master| self.clocks.of(&master).took_over);
-            self.clocks.of(&id).took_over.max(of_master)
-        });
-        let failed = speaker.map_or(0, |id| self.clocks.of(&id).failed);
+        let claimer = message.tells_slots_of(speaker);
+        let its_master = claimer.and_then(|id| self.core.peer(&id)?.master);
+        let clock = |id: Option<NodeId>| id.map(|id| self.clocks.of(&id)).unwrap_or_default();
         let receipt = Receipt {
             from_ip: link.from_ip.clone(),
             local_ip: link.local_ip.clone(),
-            fail_expired: now.saturating_sub(failed) > self.node_timeout.saturating_mul(2),
-            import_is_old: now.saturating_sub(took_over) > self.node_timeout,
+            fail_expired: clock(speaker).fail_expired(now, self.node_timeout),
+            import_is_old: clock(claimer).import_is_old(&clock(its_master), now, self.node_timeout),
             name_is_in_use: self.is_in_use(&message.header.sender, now),
             pong_news,
         };
@@ -525,8 +507,7 @@ impl Cluster {
 
     /// Whether both connections with a node are open, and it answers.
     fn is_in_use(&self, id: &NodeId, now: Millis) -> bool {
-        let sent = self.clocks.of(id).ping_sent;
-        let answers = sent == 0 || now.saturating_sub(sent) < Receipt::answer_millis(self.node_timeout);
+        let answers = self.clocks.of(id).answers(now, self.node_timeout);
         answers && self.links.inbound(id).is_some() && self.links.outbound(id).is_some()
     }
 

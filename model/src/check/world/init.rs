@@ -154,6 +154,16 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
     Ok(world)
 }
 
+impl World {
+    /// Returns the configuration of a node, and the state on its disk if that is older than its memory.
+    pub(crate) fn config_and_disk(&self, node: usize) -> Result<(Config, Option<NodeState>), ScenarioError> {
+        let config = &self.contents.configs[node];
+        let older = self.scenario.nodes[node].on_disk();
+        let disk = older.map(|older| believes(&self.scenario, node, &older, config, Place::Disk));
+        Ok((config.clone(), disk.transpose()?))
+    }
+}
+
 /// Returns the nodes that may become FAIL, because enough nodes for a majority may suspect them, as
 /// bits.
 fn may_fail(world: &World, s: &WorldState) -> u8 {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use slotproof_model::{Delay, Input, NodeId, Timer};
+use slotproof_model::pace::{self, LinkAge};
+use slotproof_model::{Input, NodeId, Timer};
 
-use super::pace::{self, LinkAge};
 use crate::cluster::{Cluster, roll};
 use crate::engine::Server;
 use crate::trace::{Event, TraceWriter};
@@ -111,13 +111,8 @@ impl Cluster {
         let mut overdue = Vec::new();
         for peer in self.core.peers().iter().filter(|p| p.id != me && !p.in_handshake()) {
             let answers = !peer.is_pfail() && !peer.is_fail() && self.links.outbound(&peer.id).is_some();
-            let since = &mut self.clocks.at(peer.id).one_sided;
-            if !answers || self.links.inbound(&peer.id).is_some() {
-                *since = 0;
-            } else if *since == 0 {
-                *since = now;
-            } else if now.saturating_sub(*since) > Delay::Handshake.millis(self.node_timeout) {
-                *since = now;
+            let is_one_sided = answers && self.links.inbound(&peer.id).is_none();
+            if self.clocks.at(peer.id).watch_one_sided(is_one_sided, now, self.node_timeout) {
                 overdue.push(peer.id);
             }
         }

@@ -5,5 +5,4 @@ pub(super) mod clocks;
 pub(super) mod cron;
 pub(super) mod during_script;
 pub(super) mod links;
-pub(super) mod pace;
 pub(super) mod tasks;

@@ -33,7 +33,7 @@ const ANNOUNCEMENT_DELAY: Duration = Duration::from_millis(10);
 /// How often a replica checks its offset after its master has stopped all writes for it.
 const CATCH_UP: Duration = Duration::from_millis(2);
 /// The cron runs ten times a second.
-pub(crate) const CRON: Duration = Duration::from_millis(100);
+pub(crate) const CRON: Duration = Duration::from_millis(slotproof_model::pace::CRON_MS);
 
 /// The node, which its tasks share.
 pub(crate) type Node = Rc<RefCell<Cluster>>;

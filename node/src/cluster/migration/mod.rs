@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
 
 use slotproof_model::migration::{End, Job, JobEffect, JobInput, JobName, JobTimer, Message, Role, Stage};
+use slotproof_model::pace::{GRANTED_MS, PAUSE_MS};
 use slotproof_model::{NodeId, SLOTS, Slot, SlotSet};
 use tokio::task::{AbortHandle, spawn_local};
 
@@ -33,9 +34,6 @@ use commands::Entry;
 pub(super) use commands::command;
 use snapshot::SlotSnapshot;
 
-/// How long Valkey's protocol pauses all writes at most, and how long after the grant at least.
-const PAUSE_MS: Millis = 10_000;
-const GRANTED_MS: Millis = 2_000;
 /// How many ended jobs CLUSTER GETSLOTMIGRATIONS shows.
 const MOST_ENDED: usize = 1000;
 

@@ -2,40 +2,39 @@
 
 use std::collections::BTreeMap;
 
-use slotproof_model::{Delay, Timer};
-
-use super::bus::clocks::Millis;
+use super::Millis;
+use crate::input::{Delay, Timer};
 
 /// Armed timers, each with its end and the delay that it was armed with.
 #[derive(Debug, Default)]
-pub(super) struct Timers(BTreeMap<Timer, (Millis, Delay)>);
+pub struct Timers(BTreeMap<Timer, (Millis, Delay)>);
 
 impl Timers {
     /// Starts a timer, or starts it again.
-    pub(super) fn arm(&mut self, timer: Timer, deadline: Millis, delay: Delay) {
+    pub fn arm(&mut self, timer: Timer, deadline: Millis, delay: Delay) {
         self.0.insert(timer, (deadline, delay));
     }
 
     /// Lets all timers end as if they had been armed with the new node timeout. Redis does so too,
     /// because it compares time stamps with the current value.
-    pub(super) fn change_node_timeout(&mut self, old: Millis, new: Millis) {
+    pub fn change_node_timeout(&mut self, old: Millis, new: Millis) {
         for (deadline, delay) in self.0.values_mut() {
             *deadline = deadline.saturating_sub(delay.millis(old)).saturating_add(delay.millis(new));
         }
     }
 
     /// Stops a timer.
-    pub(super) fn cancel(&mut self, timer: Timer) {
+    pub fn cancel(&mut self, timer: Timer) {
         self.0.remove(&timer);
     }
 
     /// Returns when the first timer ends.
-    pub(super) fn first_end(&self) -> Option<Millis> {
+    pub fn first_end(&self) -> Option<Millis> {
         self.0.values().map(|(at, _)| *at).min()
     }
 
     /// Returns the timers whose time has come, the earliest first.
-    pub(super) fn due(&self, now: Millis) -> Vec<Timer> {
+    pub fn due(&self, now: Millis) -> Vec<Timer> {
         let mut due: Vec<_> =
             self.0.iter().filter(|(_, (at, _))| *at <= now).map(|(timer, (at, _))| (*at, *timer)).collect();
         due.sort_unstable();
@@ -43,7 +42,7 @@ impl Timers {
     }
 
     /// Removes a timer if it is still armed and its time has come. Returns whether it was removed.
-    pub(super) fn take(&mut self, timer: Timer, now: Millis) -> bool {
+    pub fn take(&mut self, timer: Timer, now: Millis) -> bool {
         let over = self.0.get(&timer).is_some_and(|(at, _)| *at <= now);
         if over {
             self.0.remove(&timer);

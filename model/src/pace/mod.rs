@@ -1,40 +1,49 @@
 //! The pace of heartbeats: which peer has to be pinged, which connection has to be closed, and
 //! which pong is overdue (cluster.c `clusterCron`, steps 2 and 3). All of this is arithmetic on
-//! milliseconds.
+//! milliseconds, which the shell passes in. Real nodes and simulated nodes both use it.
 
-use slotproof_model::Rules;
+mod clock;
+mod timers;
 
-use super::clocks::{Millis, PeerClock};
+use crate::rules::Rules;
+
+pub use clock::PeerClock;
+pub use timers::Timers;
+
+/// Milliseconds of a clock that never goes back.
+pub type Millis = u64;
+
+/// The time between two crons.
+pub const CRON_MS: Millis = 100;
+/// How long an atomic migration pauses all writes at most.
+pub const PAUSE_MS: Millis = 10_000;
+/// How long that pause lasts at least after the source has granted the slots.
+pub const GRANTED_MS: Millis = 2_000;
 
 /// Once a second, this number of nodes is drawn at random, with repetition. One of them is pinged.
-pub(crate) const DRAWN: usize = 5;
+pub const DRAWN: usize = 5;
 
 /// The age of the connection to a peer.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct LinkAge {
+pub struct LinkAge {
     /// When it was opened.
-    pub(crate) opened: Millis,
+    pub opened: Millis,
 }
 
 /// What is due for a peer at a cron.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Due {
+#[non_exhaustive]
+pub struct Due {
     /// Its connection is stuck and has to be closed. Another one is opened after that.
-    pub(crate) drop_link: bool,
+    pub drop_link: bool,
     /// It has to be pinged.
-    pub(crate) ping: bool,
+    pub ping: bool,
     /// Its pong is overdue.
-    pub(crate) overdue: bool,
+    pub overdue: bool,
 }
 
 /// Says what is due for a peer. The peer must be one that owes answers.
-pub(crate) fn due(
-    peer: PeerClock,
-    link: Option<LinkAge>,
-    now: Millis,
-    node_timeout: Millis,
-    rules: &Rules,
-) -> Due {
+pub fn due(peer: PeerClock, link: Option<LinkAge>, now: Millis, node_timeout: Millis, rules: &Rules) -> Due {
     let since = |t: Millis| now.saturating_sub(t);
     let half = node_timeout / 2;
     let waiting = peer.ping_sent != 0;
@@ -50,8 +59,14 @@ pub(crate) fn due(
     Due { drop_link, ping: false, overdue: waiting && silent > node_timeout }
 }
 
+/// Returns a time before which nothing is due for a peer that has a connection, and of which no pong is
+/// awaited now.
+pub fn idle_until(peer: PeerClock, node_timeout: Millis) -> Millis {
+    peer.pong_received + node_timeout / 2
+}
+
 /// Returns the drawn peer with the oldest pong, among those that can be pinged.
-pub(crate) fn oldest<K: Copy>(drawn: impl IntoIterator<Item = (K, PeerClock, bool)>) -> Option<K> {
+pub fn oldest<K: Copy>(drawn: impl IntoIterator<Item = (K, PeerClock, bool)>) -> Option<K> {
     let ready = drawn.into_iter().filter(|(_, clock, linked)| *linked && clock.ping_sent == 0);
     ready.min_by_key(|(_, clock, _)| clock.pong_received).map(|(k, _, _)| k)
 }

@@ -1,0 +1,179 @@
+//! `slotproof simulate`, as a user runs it.
+
+use std::process::{Command, Output};
+
+use serde_json::Value;
+use slotproof::lab::cluster::{Cluster, Program};
+
+const TOOL: &str = env!("CARGO_BIN_EXE_slotproof");
+const SMALL: &str = "--nodes 6 --slots 64 --node-timeout 2000";
+
+fn tool(args: &str) -> Output {
+    Command::new(TOOL).arg("simulate").args(args.split_whitespace()).output().expect("the tool runs")
+}
+
+/// Returns the report without its processor times, which are all that may differ between two calls.
+fn report(args: &str, status: i32) -> Value {
+    let output = tool(&format!("{args} --json"));
+    assert_eq!(output.status.code(), Some(status), "{args}: {output:?}");
+    let mut report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    for study in report["studies"].as_array_mut().expect("studies") {
+        study["processor_seconds"] = Value::Null;
+    }
+    report
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().expect("a list")
+}
+
+fn samples(study: &Value, name: &str) -> Vec<f64> {
+    let figure = list(&study["figures"]).iter().find(|it| it["name"] == name).expect("the figure");
+    assert_eq!(figure["missing"], 0, "{figure}");
+    list(&figure["samples"]).iter().map(|it| it.as_f64().expect("a number")).collect()
+}
+
+fn violation<'a>(report: &'a Value, property: &str) -> &'a Value {
+    let found = list(&report["studies"][0]["violations"]).iter().find(|it| it["property"] == property);
+    found.unwrap_or_else(|| panic!("{property} is not violated: {report}"))
+}
+
+#[test]
+fn a_seed_repeats_its_run() {
+    let args = |seed: u64, runs: u64| format!("{SMALL} --loss 1 --seed {seed} --runs {runs}");
+    let (both, second) = (report(&args(7, 2), 0), report(&args(8, 1), 0));
+    assert_eq!(list(&both["studies"]).len(), 6);
+    assert_eq!(both, report(&args(7, 2), 0));
+    let [both, second] = [&both, &second].map(|it| samples(&it["studies"][1], "first_write"));
+    assert_eq!(both[1], second[0]);
+    assert_ne!(both[0], both[1]);
+}
+
+#[test]
+fn a_failover_takes_what_the_timers_of_its_rules_say() {
+    for (rules, election) in [("hardened", 10.0..150.0), ("redis_7_0", 500.0..1_250.0)] {
+        let report = report(&format!("{SMALL} --experiment failover --runs 5 --rules {rules}"), 0);
+        let study = &report["studies"][0];
+        for (fail, write) in samples(study, "time_to_fail").into_iter().zip(samples(study, "first_write")) {
+            assert!((2_000.0..4_300.0).contains(&fail), "{rules}: FAIL after {fail} ms");
+            assert!(
+                election.contains(&(write - fail)),
+                "{rules}: FAIL after {fail} ms, a write after {write}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_lost_zone_has_a_third_of_the_masters_and_each_is_replaced() {
+    let report = report("--nodes 18 --slots 64 --node-timeout 2000 --experiment zone --runs 2", 0);
+    let study = &report["studies"][0];
+    assert_eq!(samples(study, "lost_masters"), [3.0; 2]);
+    assert_eq!(samples(study, "first_write").len(), 2);
+    assert_eq!(list(&study["timeline"]).iter().filter_map(|it| it["victories"].as_u64()).sum::<u64>(), 3);
+}
+
+#[test]
+fn a_rebalance_takes_at_least_the_time_of_its_bytes() {
+    for (experiment, rules) in [("rebalance", "redis_7_0"), ("handover", "hardened"), ("handover", "redis_8")]
+    {
+        let args = format!("{SMALL} --experiment {experiment} --rules {rules} --runs 1 --bandwidth 100");
+        // A sixth of a million keys of 100 bytes takes 1.33 s.
+        let duration = samples(&report(&args, 0)["studies"][0], "duration")[0];
+        assert!((1_333.0..4_000.0).contains(&duration), "{args}: {duration} ms");
+    }
+}
+
+#[test]
+fn seeded_faults_are_caught() {
+    // With equal delays all masters have voted before the first vote arrives, so S3 would hold.
+    for (fault, experiment, property) in [
+        ("quorum_one_less", "failover", "S5"),
+        ("one_vote_is_enough", "failover", "S3"),
+        ("never_asks_for_votes", "failover", "L4"),
+    ] {
+        let report = report(
+            &format!("{SMALL} --experiment {experiment} --runs 3 --zone-delay 10 --mutation {fault}"),
+            1,
+        );
+        assert_eq!(violation(&report, property)["is_expected"], false);
+    }
+}
+
+#[test]
+fn a_violation_is_shrunk_to_a_short_story() {
+    let args =
+        "--nodes 14 --slots 64 --node-timeout 2000 --experiment faults --faults 8 --mutation fail_forever";
+    let report = report(&format!("{args} --runs 2"), 1);
+    let story = &violation(&report, "L6")["story"];
+    let parts =
+        |name: &str| ["nodes", "faults", "clients"].map(|part| story[name][part].as_u64().expect("a count"));
+    assert_eq!((parts("found_with"), parts("shrunk_to")), ([14, 8, 4], [6, 1, 0]), "{story}");
+    let lines: Vec<&str> = list(&story["lines"]).iter().filter_map(|line| line["text"].as_str()).collect();
+    assert!(lines.len() <= 15 && lines.iter().any(|line| line.ends_with(" FAIL")), "{lines:#?}");
+    assert!(lines[lines.len() - 1].starts_with("L6 is violated: "), "{lines:#?}");
+}
+
+#[test]
+fn a_world_brings_its_scripts_and_its_budgets() {
+    let of_script = report("abort-during-ask --node-timeout 500 --runs 40", 0);
+    let found = violation(&of_script, "S6");
+    assert!(found["is_expected"] == true && found["story"].to_string().contains("SETSLOT"), "{found}");
+    let of_budget = report("fd-3-crash --node-timeout 500 --runs 20 --mutation fail_forever", 1);
+    assert!(violation(&of_budget, "L6")["story"].to_string().contains("crashes"));
+}
+
+#[test]
+fn a_live_cluster_brings_its_nodes_and_its_node_timeout() -> std::io::Result<()> {
+    let program = Program::Slotproof(TOOL.into(), vec!["node".into()]);
+    let cluster = Cluster::start(4, &program, &["--cluster-node-timeout", "9000"], false)?;
+    cluster.form(3)?;
+    cluster.nodes[3].ask(&format!("CLUSTER REPLICATE {}", cluster.nodes[0].id()?))?;
+    let knows_it =
+        |node: &slotproof::lab::cluster::Node| Ok(node.view()?.iter().any(|it| it.flags.contains("slave")));
+    cluster.wait("all know the replica", |it| it.all(knows_it))?;
+    let report = report(&format!("--live {} --experiment failover --runs 1", cluster.nodes[1].address()), 0);
+    assert_eq!([&report["nodes"], &report["masters"], &report["settings"]["node_timeout_ms"]], [4, 3, 9_000]);
+    assert!((9_000.0..9_500.0).contains(&samples(&report["studies"][0], "first_write")[0]), "{report}");
+    Ok(())
+}
+
+#[test]
+fn text_and_plots_show_the_figures_and_the_text_says_what_is_left_out() -> std::io::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("plots.svg");
+    let output = tool(&format!("{SMALL} --rules redis_7_0 --faults 0 --runs 2 --svg {}", file.display()));
+    let (text, svg) = (String::from_utf8_lossy(&output.stdout), std::fs::read_to_string(file)?);
+    for title in
+        ["time to FAIL (ms)", "time to the first write (ms)", "elections begun", "time of the rebalance"]
+    {
+        assert!(text.contains(title) && svg.contains(title), "{title}: {text}");
+    }
+    assert!(text.contains("SKIPPED handover") && text.contains("The simulation leaves out:"), "{text}");
+    assert!(svg.contains("<polyline") && !svg.contains("NaN"));
+    Ok(())
+}
+
+#[test]
+fn bad_input_gets_a_clear_error() {
+    for (args, error) in [
+        ("", "required"),
+        ("no-such-world", "no-such-world"),
+        ("--nodes 1025", "from 2 to 1024"),
+        ("--nodes 6 --replicas 18446744073709551615", "from 0 to 5"),
+        ("--nodes 6 --zones 0", "from 1 to 64"),
+        ("--nodes 6 --slots 2", "from 3 to 16384"),
+        ("--nodes 6 --runs 0", "from 1 to 100000"),
+        ("--nodes 6 --loss 100", "from 0 to 500000"),
+        ("--nodes 6 --delay nan", "a number like"),
+        ("--nodes 6 --rules mine", "no rules \"mine\""),
+        ("--nodes 6 --switch mine=on", "no switch \"mine\""),
+        ("--nodes 6 --replicas 0 --experiment failover", "no master has a replica"),
+        ("--nodes 302 --experiment zone", "limited to 300 nodes"),
+        ("--nodes 7 --real 1", "an even number"),
+    ] {
+        let output = tool(args);
+        let told = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && told.contains(error), "{args}: {told}");
+    }
+}

@@ -1,0 +1,194 @@
+//! What the simulated shell keeps for one node, and the numbers of all names in a run.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasherDefault, Hasher};
+
+use super::bus::ConnectionId;
+use super::data::Data;
+use super::random::Random;
+use super::settings::Micros;
+use super::setup::Member;
+use crate::config::Config;
+use crate::input::{Delay, Timer};
+use crate::migration::{JobName, JobTimer};
+use crate::pace::{Millis, PeerClock, Timers};
+use crate::route::RouteTable;
+use crate::state::NodeState;
+use crate::types::id::NodeId;
+
+/// Whether a node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Life {
+    Up,
+    Paused,
+    /// Its process has ended. Its machine refuses connections.
+    Ended,
+    /// Its machine answers nothing.
+    Silent,
+}
+
+impl Life {
+    pub(super) fn has_ended(self) -> bool {
+        matches!(self, Self::Ended | Self::Silent)
+    }
+}
+
+/// What a node keeps about one name.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Contact {
+    pub(super) clock: PeerClock,
+    pub(super) outbound: Option<ConnectionId>,
+    pub(super) inbound: Option<ConnectionId>,
+}
+
+pub(super) struct Node {
+    pub(super) config: Config,
+    pub(super) core: NodeState,
+    /// The state after the last step that has asked for nodes.conf to be written.
+    pub(super) written: NodeState,
+    /// The state in nodes.conf until the first such step, if a world says that it is older.
+    pub(super) older: Option<NodeState>,
+    /// The state after the last fsync. It is kept only if the power of the node is going to fail.
+    pub(super) durable: Option<NodeState>,
+    /// The routing table, unless [`Effect::RoutesChanged`](crate::Effect) has come since it was built.
+    pub(super) routes: Option<RouteTable>,
+    pub(super) life: Life,
+    pub(super) is_dead: bool,
+    /// The position of the first master of its shard.
+    pub(super) shard: usize,
+    /// By the numbers of [`Names`].
+    pub(super) contacts: Vec<Contact>,
+    /// For each name, the time before which the cron has nothing to do for it.
+    pub(super) idle_until: Vec<Millis>,
+    /// Whether the table of nodes may have changed since the last cron.
+    pub(super) table_changed: bool,
+    pub(super) timers: Timers,
+    pub(super) job_timers: BTreeMap<(JobName, JobTimer), Millis>,
+    /// When each undecided hand-over is overdue.
+    pub(super) undecided: BTreeMap<JobName, Millis>,
+    pub(super) crons: u64,
+    /// When its last fsync ends.
+    pub(super) busy_until: Micros,
+    pub(super) writes_stopped: bool,
+    pub(super) writes_paused: bool,
+    pub(super) data: Data,
+    pub(super) random: Random,
+}
+
+impl Node {
+    pub(super) fn new(member: &Member, data: Data, shard: usize, random: Random) -> Self {
+        let core = member.state();
+        Self {
+            config: member.config.clone(),
+            written: core.clone(),
+            older: member.older.clone(),
+            durable: None,
+            routes: None,
+            life: if member.is_down { Life::Ended } else { Life::Up },
+            is_dead: member.is_down,
+            shard,
+            contacts: Vec::new(),
+            idle_until: Vec::new(),
+            table_changed: true,
+            timers: Timers::default(),
+            job_timers: BTreeMap::new(),
+            undecided: BTreeMap::new(),
+            crons: 0,
+            busy_until: 0,
+            writes_stopped: core.successor().is_some(),
+            writes_paused: false,
+            data,
+            random,
+            core,
+        }
+    }
+
+    pub(super) fn runs(&self) -> bool {
+        self.life == Life::Up
+    }
+
+    pub(super) fn holds_writes(&self) -> bool {
+        self.writes_stopped || self.writes_paused
+    }
+
+    pub(super) fn contact(&self, name: usize) -> &Contact {
+        const NONE: &Contact = &Contact { clock: PeerClock::NEVER, outbound: None, inbound: None };
+        self.contacts.get(name).unwrap_or(NONE)
+    }
+
+    pub(super) fn contact_mut(&mut self, name: usize) -> &mut Contact {
+        if name >= self.contacts.len() {
+            self.contacts.resize(name + 1, Contact::default());
+            self.idle_until.resize(name + 1, 0);
+        }
+        &mut self.contacts[name]
+    }
+
+    /// Makes the next cron look at a name.
+    pub(super) fn watch(&mut self, name: usize) {
+        self.contact_mut(name);
+        self.idle_until[name] = 0;
+    }
+
+    pub(super) fn routes(&mut self) -> &RouteTable {
+        self.routes.get_or_insert_with(|| self.core.route_table(&self.config))
+    }
+
+    /// Returns the timers that run in the state of the start, each with its whole delay.
+    pub(super) fn first_timers(&self) -> Vec<(Timer, Delay)> {
+        let delay = |timer: Timer| match timer {
+            Timer::PongOverdue(_) | Timer::HandshakeExpires(_) => Delay::Handshake,
+            Timer::ReportExpires { .. } => Delay::ReportValidity,
+            Timer::BlacklistExpires(_) => Delay::Blacklist,
+            Timer::StartupDelay => Delay::Startup,
+            Timer::RejoinDelay => Delay::Rejoin,
+            Timer::ElectionDelay => self.core.election().delay(&self.config.rules),
+            Timer::ElectionTimeout | Timer::ElectionRetry => Delay::ElectionTimeout,
+            Timer::AskForVotesAgain => Delay::AskAgain,
+            Timer::ManualFailoverEnds => Delay::ManualFailover,
+            Timer::ReplicaMigration => Delay::ReplicaMigration,
+            Timer::VoteExpires(_) => Delay::VoteValidity,
+        };
+        self.core.armed_timers().map(|timer| (timer, delay(timer))).collect()
+    }
+}
+
+/// Gives each name of a node a number, also the placeholders of handshakes. The first numbers are the
+/// positions of the nodes.
+#[derive(Default)]
+pub(super) struct Names {
+    numbers: HashMap<NodeId, u32, BuildHasherDefault<WordHasher>>,
+    ids: Vec<NodeId>,
+}
+
+impl Names {
+    pub(super) fn number(&mut self, id: &NodeId) -> usize {
+        if let Some(number) = self.numbers.get(id) {
+            return *number as usize;
+        }
+        self.numbers.insert(*id, self.ids.len() as u32);
+        self.ids.push(*id);
+        self.ids.len() - 1
+    }
+
+    pub(super) fn id(&self, number: usize) -> NodeId {
+        self.ids[number]
+    }
+}
+
+/// Hashes eight bytes at a time. A run looks up each name in each gossip section twice, and has at most
+/// some thousand names, so it needs speed and no protection against collisions.
+#[derive(Default)]
+struct WordHasher(u64);
+
+impl Hasher for WordHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        for word in bytes.as_chunks::<8>().0 {
+            self.0 = (self.0 ^ u64::from_be_bytes(*word)).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(26);
+        }
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
