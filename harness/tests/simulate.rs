@@ -119,8 +119,8 @@ fn a_world_brings_its_scripts_and_its_budgets() {
     let of_script = report("abort-during-ask --node-timeout 500 --runs 40", 0);
     let found = violation(&of_script, "S6");
     assert!(found["is_expected"] == true && found["story"].to_string().contains("SETSLOT"), "{found}");
-    let of_budget = report("fd-3-crash --node-timeout 500 --runs 20 --mutation fail_forever", 1);
-    assert!(violation(&of_budget, "L6")["story"].to_string().contains("crashes"));
+    let of_budget = report("fd-3-pause --node-timeout 500 --runs 20 --mutation fail_forever", 1);
+    assert!(violation(&of_budget, "L6")["story"].to_string().contains("is paused"));
 }
 
 #[test]
