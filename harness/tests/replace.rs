@@ -182,9 +182,11 @@ fn a_key_that_changes_all_the_time_is_found_equal() -> io::Result<()> {
     let out = std::thread::scope(|scope| {
         // The client ends at the first redirection.
         scope.spawn(|| {
-            while !is_done.load(Ordering::SeqCst)
-                && client.ask(&["HINCRBY", "{b}:hashes", "f1x", "1"]).is_ok()
-            {}
+            while !is_done.load(Ordering::SeqCst) {
+                if client.ask(&["HINCRBY", "{b}:hashes", "f1x", "1"]).is_err() {
+                    break;
+                }
+            }
         });
         let out =
             done(&[&["replace", &master.address(), &replica.address(), "--no-plan"], &PAUSE[..]].concat());

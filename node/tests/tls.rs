@@ -148,6 +148,7 @@ fn a_certificate_of_a_client_that_has_expired_is_refused() {
     let mut roots = RootCertStore::empty();
     roots.add(read("ca.crt")).expect("an authority");
     let key = PrivateKeyDer::from_pem_file(certificates.path("old.key")).expect("a key");
+    #[allow(deprecated, reason = "ring is the only provider in this build")]
     let config = ClientConfig::builder()
         .with_root_certificates(roots)
         .with_client_auth_cert(vec![read("old.crt")], key);

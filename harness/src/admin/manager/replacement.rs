@@ -62,7 +62,8 @@ impl Replacement {
         let is_of_cluster = |id: NodeId| id == newcomer.id || leaver.seen(&id).is_some();
         let is_known = leaver.seen(&newcomer.id).is_some();
         let mut others = newcomer.view.iter().filter(|n| !n.flags.any(Flags::HANDSHAKE));
-        if !is_known && !(others.all(|n| is_of_cluster(n.id)) && newcomer.me.slots.is_empty()) {
+        let is_empty = others.all(|n| is_of_cluster(n.id)) && newcomer.me.slots.is_empty();
+        if !is_known && !is_empty {
             return Err(newcomer.is_not_empty(""));
         }
         let mut survey = settled(old, (leaver.id, newcomer.id), !newcomer.is_fresh(), access)?;

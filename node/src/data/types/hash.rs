@@ -7,6 +7,9 @@ use crate::data::containers::dict::{Dict, Entry};
 use crate::data::containers::row::{Pairs, Row, place};
 use crate::data::snapshot::rest::Rests;
 
+/// Fields with their times of expiry, the earliest one first.
+type ByExpiry = BTreeSet<(i64, Box<[u8]>)>;
+
 /// A hash. OBJECT ENCODING calls it `listpack` until it exceeds the limits, then `hashtable`.
 #[derive(Clone, Debug)]
 pub struct Hash(Form);
@@ -28,7 +31,7 @@ struct Table {
 
 /// The names of the fields that have an expiry, the earliest one first.
 #[derive(Clone, Debug, Default)]
-struct Expiring(BTreeSet<(i64, Box<[u8]>)>);
+struct Expiring(ByExpiry);
 
 impl Table {
     /// Notes that the expiry of a field has changed.
@@ -202,7 +205,7 @@ impl Hash {
         self.order().into_iter().flatten().map(|(when, field)| (&**field, *when))
     }
 
-    fn order(&self) -> Option<&BTreeSet<(i64, Box<[u8]>)>> {
+    fn order(&self) -> Option<&ByExpiry> {
         match &self.0 {
             Form::Packed(_) => None,
             Form::Table(table) => table.expiring.as_ref().map(|expiring| &expiring.0),
