@@ -314,6 +314,10 @@ impl<'a> Worlds<'a> {
         if self.is_handover() && crashes.count() == 1 && draft.cast.nodes.iter().any(|n| !n.is_master()) {
             draft.options.push(ONE_AT_A_TIME);
         }
+        if self.voters_with(&self.pair.to) <= 2 && self.pair.loses_a_voter(self.snapshot, self.way) {
+            // The source becomes a replica of the target. Without a majority it would ask for votes for ever.
+            draft.faults.push("more_elections = 1".into());
+        }
         let trials = match *replaced {
             _ if self.is_handover() => Trial::of_crashes(crashes, &draft, &[self.pair.from, self.pair.to]),
             [master] if crashes.count() == 1 && crashes.has(End::Death) => {
