@@ -410,7 +410,8 @@ impl Input {
         let kept = self.end - self.start;
         // A buffer that has grown is not copied with each piece of its request.
         let is_needed = kept >= READ_CHUNK && kept > self.data.len() / 8;
-        if self.data.len() < READ_CHUNK || is_needed {
+        let is_own = self.data.len() < READ_CHUNK && (kept > 0 || self.data.is_empty());
+        if is_own || is_needed {
             return;
         }
         let own = self.data[self.start..self.end].to_vec();
