@@ -255,6 +255,11 @@ fn no_command_passes_over_jobs_that_it_may_not_list() -> io::Result<()> {
     let stage = Stage::new(&slotproof(), "slotproof")?;
     stage.grant("tool", &["~*", "+@all", "-cluster|getslotmigrations"])?;
     let replica = stage.cluster.nodes[3].address();
+    let says = |line: &str, text: &str| -> io::Result<()> {
+        let out = stage.tool(line)?;
+        assert!(out.text().contains(text) && out.text().contains("NOPERM"), "{line}: {}", out.text());
+        Ok(())
+    };
     for (line, text) in [
         ("plan FROM fix".to_string(), "not known whether a node has jobs"),
         (
@@ -262,13 +267,13 @@ fn no_command_passes_over_jobs_that_it_may_not_list() -> io::Result<()> {
             "not known whether an atomic migration is under way",
         ),
         (format!("cluster failover {replica}"), "not known whether a node has jobs"),
-        (
-            format!("cluster del-node TO {}", stage.cluster.nodes[0].id()?),
-            "not known whether a node has jobs",
-        ),
     ] {
-        let out = stage.tool(&line)?;
-        assert!(out.text().contains(text) && out.text().contains("NOPERM"), "{line}: {}", out.text());
+        says(&line, text)?;
     }
-    Ok(())
+    // The failover has gone on after its warning.
+    let former = stage.cluster.nodes[0].id()?;
+    stage.cluster.wait("all nodes know that the master has become a replica", |c| {
+        c.all(|node| Ok(node.view()?.iter().any(|seen| seen.id == former && seen.flags.contains("slave"))))
+    })?;
+    says(&format!("cluster del-node TO {former}"), "not known whether a node has jobs")
 }

@@ -197,7 +197,7 @@ fn requests_of_connecting_clients_are_answered() {
         "[\"a\", \"b\"]"
     );
     assert!(c.run("CLIENT LIST").contains("name=abc"));
-    assert!(c.run("COMMAND").starts_with("[[\"append\""));
+    assert!(c.run("COMMAND").starts_with("[[\"acl\""));
     assert!(c.run("COMMAND DOCS get").contains("\"summary\""));
     let info = c.run("INFO");
     for field in [

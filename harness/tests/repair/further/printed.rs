@@ -11,7 +11,7 @@ use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{LIMIT, PLAN_LIMIT, key_of, ours};
 
 #[test]
-fn an_announced_address_is_quoted() -> io::Result<()> {
+fn a_printed_command_quotes_the_user_and_has_no_announced_name() -> io::Result<()> {
     let listeners = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
     let [first, second] = [listeners[0].local_addr()?.port(), listeners[1].local_addr()?.port()];
     let [a, b] = ["a", "b"].map(|letter| letter.repeat(40));
@@ -27,7 +27,9 @@ fn an_announced_address_is_quoted() -> io::Result<()> {
         });
     }
     let out = slotproof_says(&["plan", &format!("127.0.0.1:{first}"), "fix", "--user", "a b"])?;
-    has(&out, &format!("-p {second} --user 'a b' cluster meet '$(true)' {first} 1"));
+    // CLUSTER MEET takes no name, so the command has the address at which the node has answered.
+    has(&out, &format!("-p {second} --user 'a b' cluster meet 127.0.0.1 {first} 1"));
+    assert!(!out.stdout.contains("$(true)"), "{}", out.stdout);
     Ok(())
 }
 
