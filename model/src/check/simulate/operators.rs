@@ -451,7 +451,8 @@ impl Run<'_> {
         let is_broken =
             [from, to].iter().any(|at| self.nodes[*at].life.has_ended() || !self.nodes[*at].core.is_master());
         let mark = self.operators[number].mark.unwrap_or(0);
-        if !is_broken && !(self.nodes[from].runs() && self.is_confirmed(to, mark)) {
+        let is_over = is_broken || self.nodes[from].runs() && self.is_confirmed(to, mark);
+        if !is_over {
             return Turn::Waits;
         }
         self.operators[number].transfer = None;
