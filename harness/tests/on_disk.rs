@@ -17,7 +17,25 @@ struct Found {
 }
 
 /// Explores a new world until its progress was reported this number of times.
-fn search(scenario: &Scenario, storage: &Storage, threads: usize, most: usize, mut reports: usize) -> Found {
+fn search(scenario: &Scenario, storage: &Storage, threads: usize, most: usize, reports: usize) -> Found {
+    let until = std::time::Instant::now() + crate::support::LIMIT;
+    loop {
+        match attempt(scenario, storage, threads, most, reports) {
+            Ok(found) => return found,
+            // A child of another test holds the lock of the last search until it has started its program.
+            Err(e) if e.contains("in use by another search") && std::time::Instant::now() < until => {}
+            Err(e) => panic!("{}: {e}", scenario.name),
+        }
+    }
+}
+
+fn attempt(
+    scenario: &Scenario,
+    storage: &Storage,
+    threads: usize,
+    most: usize,
+    mut reports: usize,
+) -> Result<Found, String> {
     let world = World::new(scenario.clone()).expect("a world");
     let explorer =
         Explorer::new(&world).properties(world.all_properties()).max_states(most).on_progress(|_| {
@@ -25,14 +43,14 @@ fn search(scenario: &Scenario, storage: &Storage, threads: usize, most: usize, m
             if reports == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
     let result = World::explored_with(explorer, threads, storage);
-    let (report, shortage) = result.unwrap_or_else(|e| panic!("{}: {e}", scenario.name));
+    let (report, shortage) = result.map_err(|e| e.to_string())?;
     let notes =
         (world.untried(), world.excused_writes(), world.elections_fail(), world.assumed_connections());
     let bottoms = &report.bottoms;
     let counts =
         (report.generated, report.complete_depth, bottoms.quiescent, bottoms.stuck, bottoms.unjudged);
     let text = format!("{}\n{notes:?}\n{counts:?}", report.display(&world));
-    Found { text, states: report.states, is_finished: report.finished(), shortage }
+    Ok(Found { text, states: report.states, is_finished: report.finished(), shortage })
 }
 
 const ALL: usize = usize::MAX;

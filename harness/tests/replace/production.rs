@@ -7,7 +7,7 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-use super::data::{Client, assert_written};
+use super::data::{Client, assert_moved};
 use super::link::Login;
 use crate::support::certificates::Certificates;
 use crate::support::{LIMIT, redis_8, says, tool, valkey};
@@ -177,5 +177,5 @@ fn becomes_slotproof(program: &Program, label: &'static str) -> io::Result<()> {
     );
     assert_eq!((view.len(), view.iter().filter(|seen| seen.master == "-").count()), (6, 3), "{view:?}");
     let reference = site.start(server, &[], false)?;
-    assert_written(&new[0], &admin, &writes, &mut admin.open(&reference)?)
+    assert_moved(&new[0], &admin, &writes, &mut admin.open(&reference)?, Some("{b}"))
 }
