@@ -200,18 +200,6 @@ pub(super) fn assert_written(
     writes: &[String],
     reference: &mut Link,
 ) -> io::Result<()> {
-    assert_moved(entry, login, writes, reference, None)
-}
-
-/// Like [`assert_written`], if the keys with the tag `moved` may have moved by MIGRATE. That command sends the
-/// time that a key has left, so the key expires later by the time of its journey.
-pub(super) fn assert_moved(
-    entry: &str,
-    login: &Login,
-    writes: &[String],
-    reference: &mut Link,
-    moved: Option<&str>,
-) -> io::Result<()> {
     reference.ask_all(writes)?;
     let all = keys(reference)?;
     assert!(all.len() > 12 * TAGS.len(), "{all:?}");
@@ -228,15 +216,7 @@ pub(super) fn assert_moved(
         node.ask("READONLY")?;
         assert_eq!(keys(&mut node)?, wanted, "the keys of {}", node.address);
         for key in &wanted {
-            let (mut found, right) = (value(&mut node, key)?, value(reference, key)?);
-            let expiry = |value: &[String]| value[1].parse::<u128>().ok();
-            let delay = expiry(&found).zip(expiry(&right)).and_then(|(late, due)| late.checked_sub(due));
-            if moved.is_some_and(|tag| key.starts_with(tag))
-                && delay.is_some_and(|ms| ms < PATIENCE.as_millis())
-            {
-                found[1].clone_from(&right[1]);
-            }
-            assert_eq!(found, right, "{key} at {}", node.address);
+            assert_eq!(value(&mut node, key)?, value(reference, key)?, "{key} at {}", node.address);
         }
     }
     Ok(())

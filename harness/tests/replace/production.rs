@@ -7,7 +7,7 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-use super::data::{Client, assert_moved};
+use super::data::{Client, assert_written};
 use super::link::Login;
 use crate::support::certificates::Certificates;
 use crate::support::{LIMIT, redis_8, says, tool, valkey};
@@ -152,7 +152,10 @@ fn becomes_slotproof(program: &Program, label: &'static str) -> io::Result<()> {
     let plan = "--accept-crashes --plan-time 1s";
     site.tool(
         "resharder",
-        &format!("cluster reshard {} --to {} --ranges 3298-3302 --yes {plan}", old[0], old[1]),
+        &format!(
+            "cluster reshard {} --to {} --ranges 3298-3302 --migration atomic --yes {plan}",
+            old[0], old[1]
+        ),
     )?;
     writer.goes_on()?;
 
@@ -177,5 +180,5 @@ fn becomes_slotproof(program: &Program, label: &'static str) -> io::Result<()> {
     );
     assert_eq!((view.len(), view.iter().filter(|seen| seen.master == "-").count()), (6, 3), "{view:?}");
     let reference = site.start(server, &[], false)?;
-    assert_moved(&new[0], &admin, &writes, &mut admin.open(&reference)?, Some("{b}"))
+    assert_written(&new[0], &admin, &writes, &mut admin.open(&reference)?)
 }
