@@ -13,6 +13,8 @@ use super::table::Mix;
 
 /// This number of stored steps is followed before a search for a cycle begins.
 const FEW_STEPS: usize = 16;
+/// Another sweep follows if the last one has finished more than one of this number of states.
+const WORTH_A_SWEEP: usize = 256;
 
 /// The states that belong to a bottom that was found, or reach one. Each state has one bit.
 struct Finished(Vec<u64>);
@@ -46,7 +48,17 @@ pub(super) fn for_each_bottom(
         }
         finished.insert(state);
     }
-    for root in 0..states as u32 {
+    // Further sweeps read the stored steps in their order, which is quick even if they are on the disk.
+    let mut sweep = |state: &u32| {
+        let is_new = !finished.contains(*state) && onward(*state).is_some_and(|to| finished.contains(to));
+        if is_new {
+            finished.insert(*state);
+        }
+        is_new
+    };
+    let all = 0..states as u32;
+    while all.clone().chain(all.clone().rev()).filter(&mut sweep).count() > states / WORTH_A_SWEEP {}
+    for root in all {
         // Most of the others reach a finished state by a few stored steps, and need no search.
         let mut ahead = root;
         for _ in 0..FEW_STEPS {

@@ -100,8 +100,13 @@ impl<M: Explorable> Search<'_, M> {
         budget: &mut Budget,
         memories: &mut [M::Memory],
     ) -> Result<(), Shortage> {
-        let states = self.store.in_memory();
-        let Some((most, resident)) = budget.memory.filter(|(_, resident)| resident() >= budget.alarm) else {
+        let (states, used) = (self.store.in_memory(), budget.memory.map_or(0, |(_, resident)| resident()));
+        if budget.memory.is_some_and(|(most, _)| used >= most / 4) {
+            // The fair steps are read only at the end, so they go first. An error loses none of them, and
+            // is reported when the disk is needed.
+            let _ = self.onward.spill(usize::MAX, &budget.folder);
+        }
+        let Some((most, resident)) = budget.memory.filter(|_| used >= budget.alarm) else {
             return if states >= budget.states { self.spill(states / 2, budget) } else { Ok(()) };
         };
         if states >= FEW_STATES {

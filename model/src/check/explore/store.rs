@@ -17,6 +17,8 @@ pub(super) const MAX_STATES: usize = u32::MAX as usize;
 const PART_BITS: u32 = 6;
 /// The number of places in a [`Bucket`].
 const PLACES: usize = 12;
+/// A part with this number of buckets belongs to a table of a gigabyte.
+const LARGE_PART: usize = 1 << 18;
 
 impl Pair {
     pub(super) fn hash(self) -> u64 {
@@ -264,9 +266,10 @@ impl Part {
     /// `hash_of` returns the hash of a state in this part, which a part that grows needs again.
     fn add(&mut self, hash: u64, number: u32, mut bucket: usize, hash_of: impl Fn(u32) -> u64) {
         // At most ten of twelve places are used. A part that grows has to read all its states, so
-        // it grows by half.
+        // it grows by half, unless it is large enough for its free places to matter.
         if self.taken + 1 > self.buckets.len() * 10 {
-            let len = self.buckets.len() + self.buckets.len() / 2;
+            let len = self.buckets.len();
+            let len = len + len / if len < LARGE_PART { 2 } else { 5 };
             let old = std::mem::replace(&mut self.buckets, vec![Bucket::default(); len]);
             let numbers: Vec<u32> = old.iter().flat_map(Bucket::taken).collect();
             // In a loop of its own, the processor waits for many states together.
