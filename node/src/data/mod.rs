@@ -263,8 +263,8 @@ impl Keyspace {
         record.is_due(now) && self.overdue != Overdue::Kept
     }
 
-    /// Returns the memory that a key takes with its value, in bytes. It measures a copy and
-    /// estimates nothing.
+    /// Returns the memory that a key takes with its value, in bytes. It estimates nothing: what
+    /// cannot count its own memory is copied and measured.
     pub fn size(&self, key: &[u8], now: i64) -> Option<usize> {
         let record = self.record(key).filter(|r| !self.is_expired(r, now))?;
         let before = memory::balance();
@@ -273,6 +273,10 @@ impl Keyspace {
             ValueRef::Stream(stream) => {
                 let content = Content::Value(stream.share().into_value());
                 (Record::new(record.key(), content, record.expiry(), record.used()), stream.shared())
+            }
+            ValueRef::Hash(hash) if !hash.is_packed() => {
+                let content = Content::Value(Hash::default().into_value());
+                (Record::new(record.key(), content, record.expiry(), record.used()), hash.table_memory()?)
             }
             _ => (record.clone(), 0),
         };

@@ -4,9 +4,11 @@
 //! from the last place down to the first. When a member is removed, the last one takes its place.
 //! So a member never moves to a place that a running scan has left behind before visiting it.
 
+use std::marker::PhantomData;
 use std::sync::LazyLock;
 
 use super::index::Index;
+use super::packed_vec::PackedVec;
 use crate::data::snapshot::rest::Rests;
 use ahash::RandomState;
 
@@ -18,44 +20,73 @@ pub(crate) fn hash(member: &[u8]) -> u32 {
     (HASHER.hash_one(member) >> 32) as u32
 }
 
-/// An entry of a [`Dict`]: a member, and the data that belongs to it.
-pub(crate) trait Entry {
-    /// Returns the member, which identifies the entry.
-    fn member(&self) -> &[u8];
+/// A member of a [`Dict`], and the data that belongs to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Entry<'a> {
+    pub(crate) member: &'a [u8],
+    pub(crate) value: &'a [u8],
+    /// When the member expires, as Unix time in milliseconds.
+    pub(crate) expiry: Option<i64>,
+}
 
-    /// Returns the value that belongs to the member. It is empty if there is none.
-    fn value(&self) -> &[u8] {
-        &[]
-    }
-
-    /// Returns when the member expires, as Unix time in milliseconds.
-    fn expiry(&self) -> Option<i64> {
-        None
+impl<'a> Entry<'a> {
+    /// Returns an entry that never expires.
+    pub(crate) fn new(member: &'a [u8], value: &'a [u8]) -> Self {
+        Self { member, value, expiry: None }
     }
 }
 
-/// A member without further data.
-impl Entry for Box<[u8]> {
-    fn member(&self) -> &[u8] {
-        self
+/// How a [`Dict`] stores an entry as bytes.
+pub(crate) trait Encoding {
+    /// Passes the bytes of an entry to `store`, in parts.
+    fn encode(entry: Entry<'_>, store: impl FnOnce(&[&[u8]]));
+
+    /// Reads the bytes that [`Self::encode`] has made.
+    fn decode(bytes: &[u8]) -> Entry<'_>;
+}
+
+/// The encoding of members without further data.
+#[derive(Clone, Debug)]
+pub(crate) struct Bare;
+
+impl Encoding for Bare {
+    fn encode(entry: Entry<'_>, store: impl FnOnce(&[&[u8]])) {
+        store(&[entry.member]);
+    }
+
+    fn decode(bytes: &[u8]) -> Entry<'_> {
+        Entry::new(bytes, &[])
     }
 }
 
 /// A table of entries whose members are all different.
 #[derive(Clone, Debug)]
 pub(crate) struct Dict<E> {
-    entries: Vec<E>,
+    entries: PackedVec,
     index: Index,
     pub(crate) rests: Rests,
+    encoding: PhantomData<E>,
 }
 
 impl<E> Default for Dict<E> {
     fn default() -> Self {
-        Self { entries: Vec::new(), index: Index::default(), rests: Rests::default() }
+        Self {
+            entries: PackedVec::default(),
+            index: Index::default(),
+            rests: Rests::default(),
+            encoding: PhantomData,
+        }
     }
 }
 
-impl<E: Entry> Dict<E> {
+impl Dict<Bare> {
+    /// Adds a member. Returns whether it is new.
+    pub(crate) fn add(&mut self, member: &[u8]) -> bool {
+        self.insert(Entry::new(member, &[])).is_none()
+    }
+}
+
+impl<E: Encoding> Dict<E> {
     /// Returns the number of members.
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
@@ -67,79 +98,86 @@ impl<E: Entry> Dict<E> {
         self.index.reserve(members);
     }
 
+    /// Returns the memory that the table has allocated, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        self.entries.memory() + self.index.memory()
+    }
+
+    fn entry(&self, at: usize) -> Entry<'_> {
+        E::decode(self.entries.at(at))
+    }
+
     fn find(&self, hash: u32, member: &[u8]) -> Option<usize> {
-        self.index.find(hash, |at| self.entries[at as usize].member() == member).map(|at| at as usize)
+        self.index.find(hash, |at| self.entry(at as usize).member == member).map(|at| at as usize)
     }
 
     /// Returns the entry of a member.
-    pub(crate) fn get(&self, member: &[u8]) -> Option<&E> {
-        self.find(hash(member), member).map(|at| &self.entries[at])
+    pub(crate) fn get(&self, member: &[u8]) -> Option<Entry<'_>> {
+        self.find(hash(member), member).map(|at| self.entry(at))
     }
 
     /// Returns the entry at a place.
-    pub(crate) fn at(&self, place: usize) -> Option<&E> {
-        self.entries.get(place)
+    pub(crate) fn at(&self, place: usize) -> Option<Entry<'_>> {
+        self.entries.get(place).map(E::decode)
     }
 
     /// Returns all entries.
-    pub(crate) fn iter(&self) -> std::slice::Iter<'_, E> {
-        self.entries.iter()
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Entry<'_>> {
+        (0..self.len()).map(|at| self.entry(at))
     }
 
-    /// Returns the entry of a member. The caller may change the entry, but not its member. If there
-    /// is none, adds the result of `new` and returns `None`.
-    pub(crate) fn entry(&mut self, member: &[u8], new: impl FnOnce() -> E) -> Option<&mut E> {
-        let hash = hash(member);
-        if let Some(at) = self.find(hash, member) {
-            let entry = &self.entries[at];
+    /// Adds an entry, or replaces that of its member. Returns the expiry of the old entry, if there
+    /// was one.
+    pub(crate) fn insert(&mut self, new: Entry<'_>) -> Option<Option<i64>> {
+        let hash = hash(new.member);
+        if let Some(at) = self.find(hash, new.member) {
+            let Entry { member, value, expiry } = E::decode(self.entries.at(at));
             self.rests.each(|rest| {
-                rest.keep_expiry(at, entry.member(), entry.expiry());
-                rest.leave(at, entry.member(), entry.value());
-                rest.enter(at, entry.member());
+                rest.keep_expiry(at, member, expiry);
+                rest.leave(at, member, value);
+                rest.enter(at, member);
             });
-            return Some(&mut self.entries[at]);
+            E::encode(new, |parts| self.entries.set(at, parts));
+            return Some(expiry);
         }
         let at = self.entries.len();
         assert!(at < u32::MAX as usize, "a collection holds less than 2^32 members");
-        self.entries.push(new());
+        E::encode(new, |parts| self.entries.push(parts));
         self.index.insert(hash, at as u32);
         None
     }
 
-    /// Removes a member and returns its entry.
-    pub(crate) fn remove(&mut self, member: &[u8]) -> Option<E> {
+    /// Removes a member. Returns its expiry, if the table had the member.
+    pub(crate) fn remove(&mut self, member: &[u8]) -> Option<Option<i64>> {
         let at = self.find(hash(member), member)?;
-        Some(self.remove_at(at))
+        Some(self.remove_at(at, |entry| entry.expiry))
     }
 
-    /// Removes the entry at a place.
+    /// Removes the entry at a place, and returns what `keep` takes from it.
     ///
     /// # Panics
     /// If there is no entry at this place.
-    pub(crate) fn remove_at(&mut self, at: usize) -> E {
+    pub(crate) fn remove_at<T>(&mut self, at: usize, keep: impl FnOnce(Entry<'_>) -> T) -> T {
         let last = self.entries.len() - 1;
-        let (entry, taker) = (&self.entries[at], &self.entries[last]);
+        let (entry, taker) = (E::decode(self.entries.at(at)), E::decode(self.entries.at(last)));
         self.rests.each(|rest| {
-            rest.keep_expiry(at, entry.member(), entry.expiry());
-            rest.swap(at, entry.member(), entry.value(), last, taker.member());
+            rest.keep_expiry(at, entry.member, entry.expiry);
+            rest.swap(at, entry.member, entry.value, last, taker.member);
         });
-        self.index.remove(hash(self.entries[at].member()), at as u32);
+        self.index.remove(hash(entry.member), at as u32);
         if at != last {
-            self.index.relocate(hash(self.entries[last].member()), last as u32, at as u32);
+            self.index.relocate(hash(taker.member), last as u32, at as u32);
         }
-        let removed = self.entries.swap_remove(at);
-        let entries = &mut self.entries;
-        if entries.capacity() > 1024 && entries.len() < entries.capacity() / 8 {
-            entries.shrink_to(entries.len() * 2);
-        }
-        removed
+        let kept = keep(entry);
+        self.entries.swap_remove(at);
+        kept
     }
 
     /// Continues a scan at `cursor` (0 starts one). Visits at most `count` members and returns the
     /// next cursor, or 0 at the end.
-    pub(crate) fn scan(&self, cursor: u64, count: usize, visit: impl FnMut(&E)) -> u64 {
+    pub(crate) fn scan(&self, cursor: u64, count: usize, visit: impl FnMut(Entry<'_>)) -> u64 {
         let (from, to) = scan_places(self.len(), cursor, count);
-        self.entries[to..from].iter().rev().for_each(visit);
+        (to..from).rev().map(|at| self.entry(at)).for_each(visit);
         to as u64
     }
 }
@@ -162,28 +200,28 @@ mod tests {
 
     crate::seeded::quickcheck! {
         fn a_dict_behaves_like_a_set(steps: Vec<(bool, u8)>) -> bool {
-            let (mut dict, mut set) = (Dict::<Box<[u8]>>::default(), BTreeSet::new());
+            let (mut dict, mut set) = (Dict::<Bare>::default(), BTreeSet::new());
             for (add, member) in steps {
                 let member = [b'm', member % 32];
                 let same = match add {
-                    true => dict.entry(&member, || member.into()).is_none() == set.insert(member),
+                    true => dict.add(&member) == set.insert(member),
                     false => dict.remove(&member).is_some() == set.remove(&member),
                 };
                 assert!(same && dict.len() == set.len());
             }
-            set.iter().all(|m| dict.get(m).is_some()) && dict.iter().all(|m| set.contains(&**m))
+            set.iter().all(|m| dict.get(m).is_some()) && dict.iter().all(|m| set.contains(m.member))
         }
 
         /// A scan meets all members that exist all the time, whatever else is added and removed.
         fn a_scan_misses_nothing(steps: Vec<(bool, u8)>, count: usize) -> bool {
-            let mut dict = Dict::<Box<[u8]>>::default();
+            let mut dict = Dict::<Bare>::default();
             for i in 0..100u8 {
-                dict.entry(&[i], || [i].into());
+                dict.add(&[i]);
             }
             let (mut met, mut cursor, mut steps) = (BTreeSet::new(), 0, steps.into_iter());
             loop {
                 cursor = dict.scan(cursor, count % 7, |m| {
-                    met.insert(m[0]);
+                    met.insert(m.member[0]);
                 });
                 if cursor == 0 {
                     break;
@@ -192,7 +230,7 @@ mod tests {
                 for (add, member) in steps.by_ref().take(5) {
                     let member = [member | 128];
                     match add {
-                        true => drop(dict.entry(&member, || member.into())),
+                        true => drop(dict.add(&member)),
                         false => drop(dict.remove(&member)),
                     }
                     dict.remove(&[50 + member[0] % 50]);

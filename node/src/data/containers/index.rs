@@ -10,6 +10,8 @@
 
 use hashbrown::HashTable;
 
+use crate::memory::taken;
+
 /// The average number of entries of a table above which a table is added.
 const MEAN: usize = 96;
 
@@ -71,6 +73,12 @@ impl Index {
             self.tables =
                 (0..entries.div_ceil(MEAN).max(1)).map(|_| HashTable::with_capacity(MEAN)).collect();
         }
+    }
+
+    /// Returns the memory that the index has allocated, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        let tables = self.tables.iter().map(HashTable::allocation_size).filter(|size| *size > 0);
+        tables.chain([self.tables.capacity() * size_of::<HashTable<Entry>>()]).map(taken).sum()
     }
 
     /// Returns the place with this hash for which `is_it` holds.

@@ -5,6 +5,7 @@ pub(super) mod dict;
 pub(super) mod index;
 pub(super) mod ints;
 pub(crate) mod listpack;
+mod packed_vec;
 pub(super) mod rank_list;
 pub(super) mod record;
 pub(super) mod row;

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::value::EncodingLimits;
-use crate::data::containers::dict::{Dict, Entry};
+use crate::data::containers::dict::{Dict, Encoding, Entry};
 use crate::data::containers::row::{Pairs, Row, place};
 use crate::data::snapshot::rest::Rests;
+use crate::memory;
 
 /// Fields with their times of expiry, the earliest one first.
 type ByExpiry = BTreeSet<(i64, Box<[u8]>)>;
@@ -51,98 +52,49 @@ impl Table {
     }
 }
 
-/// A field with its value, as one row of bytes: the length of the field, the field, and the value. A
-/// length below 255 takes one byte. Others take nine: 255 itself and a number of 8 bytes.
+/// The encoding of a field with its value: the length of the field, the field, and the value. A length
+/// below 254 takes one byte. Others take nine: [`Field::LONG`] and a number of 8 bytes. If the field
+/// expires, [`Field::EXPIRING`] and the time in 8 bytes come first.
 #[derive(Clone, Debug)]
-enum Field {
-    /// The number of bytes, and the bytes. They need no allocation, which would take more memory than
-    /// they do.
-    Short(u8, [u8; SHORT]),
-    Allocated(Box<[u8]>),
-    /// The expiry as Unix time in milliseconds in 8 bytes, and then the row.
-    Expiring(Box<[u8]>),
-}
+struct Field;
 
 // A hash without expiring fields pays nothing for them.
-const _: () = assert!(size_of::<Field>() <= 24 && size_of::<Hash>() == 2 * size_of::<usize>());
-
-/// The number of bytes that fit into a [`Field`] of three words.
-const SHORT: usize = 22;
+const _: () = assert!(size_of::<Hash>() == 2 * size_of::<usize>());
 
 impl Field {
+    const EXPIRING: u8 = 254;
     const LONG: u8 = 255;
+}
 
-    fn new(field: &[u8], value: &[u8]) -> Self {
-        let len = field.len().to_le_bytes();
-        let head = match field.len() < usize::from(Self::LONG) {
-            true => &len[..1],
-            false => &[&[Self::LONG], &len[..]].concat(),
+impl Encoding for Field {
+    fn encode(Entry { member, value, expiry }: Entry<'_>, store: impl FnOnce(&[&[u8]])) {
+        let mut long = [Self::LONG; 9];
+        long[1..].copy_from_slice(&(member.len() as u64).to_le_bytes());
+        let len = if member.len() < usize::from(Self::EXPIRING) { &long[1..2] } else { &long[..] };
+        match expiry {
+            Some(when) => store(&[&[Self::EXPIRING], &when.to_le_bytes(), len, member, value]),
+            None => store(&[len, member, value]),
+        }
+    }
+
+    #[inline]
+    fn decode(mut bytes: &[u8]) -> Entry<'_> {
+        let mut number_after = |mark: u8| {
+            let (number, rest) = bytes.strip_prefix(&[mark])?.split_first_chunk()?;
+            bytes = rest;
+            Some(i64::from_le_bytes(*number))
         };
-        let parts = [head, field, value];
-        if parts.iter().map(|part| part.len()).sum::<usize>() > SHORT {
-            return Self::Allocated(parts.concat().into());
-        }
-        let (mut bytes, mut end) = ([0; SHORT], 0);
-        for part in parts {
-            bytes[end..end + part.len()].copy_from_slice(part);
-            end += part.len();
-        }
-        Self::Short(end as u8, bytes)
-    }
-
-    fn bytes(&self) -> &[u8] {
-        match self {
-            Self::Short(len, bytes) => &bytes[..usize::from(*len)],
-            Self::Allocated(bytes) => bytes,
-            Self::Expiring(bytes) => &bytes[size_of::<i64>()..],
-        }
-    }
-
-    /// Returns the field and its value.
-    fn split(&self) -> (&[u8], &[u8]) {
-        match self.bytes() {
-            [Self::LONG, rest @ ..] => {
-                let (len, rest) = rest.split_first_chunk().unwrap_or((&[0; 8], rest));
-                rest.split_at(usize::from_le_bytes(*len))
-            }
-            [len, rest @ ..] => rest.split_at(usize::from(*len)),
-            [] => (&[], &[]),
-        }
-    }
-
-    fn set_expiry(&mut self, expiry: Option<i64>) {
-        let (field, value) = self.split();
-        *self = match expiry {
-            Some(when) => Self::Expiring([&when.to_le_bytes(), self.bytes()].concat().into()),
-            None => Self::new(field, value),
+        let expiry = number_after(Self::EXPIRING);
+        let (member, value) = match number_after(Self::LONG) {
+            Some(len) => bytes.split_at(len as usize),
+            None => bytes[1..].split_at(bytes[0].into()),
         };
-    }
-
-    /// Sets the value, and removes the expiry.
-    fn set(&mut self, value: &[u8]) {
-        let (field, old) = self.split();
-        if old.len() != value.len() || !matches!(self, Self::Allocated(_)) {
-            *self = Self::new(field, value);
-        } else if let Self::Allocated(bytes) = self {
-            let start = bytes.len() - value.len();
-            bytes[start..].copy_from_slice(value);
-        }
+        Entry { member, value, expiry }
     }
 }
 
-impl Entry for Field {
-    fn member(&self) -> &[u8] {
-        self.split().0
-    }
-
-    fn value(&self) -> &[u8] {
-        self.split().1
-    }
-
-    fn expiry(&self) -> Option<i64> {
-        let Self::Expiring(bytes) = self else { return None };
-        bytes.first_chunk().copied().map(i64::from_le_bytes)
-    }
+fn pair(entry: Entry<'_>) -> (&[u8], &[u8]) {
+    (entry.member, entry.value)
 }
 
 impl Default for Hash {
@@ -178,11 +130,21 @@ impl Hash {
         }
     }
 
+    /// Returns the memory of the table in bytes, or `None` for the compact form. Only the names of
+    /// expiring fields are copied to measure them.
+    pub(crate) fn table_memory(&self) -> Option<usize> {
+        let Form::Table(table) = &self.0 else { return None };
+        let before = memory::balance();
+        let _copy = std::hint::black_box(table.expiring.clone());
+        let expiring = usize::try_from(memory::balance() - before).unwrap_or(0);
+        Some(memory::taken(size_of::<Table>()) + table.dict.memory() + expiring)
+    }
+
     /// Returns the value of a field.
     pub fn get(&self, field: &[u8]) -> Option<&[u8]> {
         match &self.0 {
             Form::Packed(row) => Pairs(row.iter()).find(|(f, _)| f.bytes == field).map(|(_, v)| v.bytes),
-            Form::Table(table) => table.dict.get(field).map(|f| f.split().1),
+            Form::Table(table) => table.dict.get(field).map(|entry| entry.value),
         }
     }
 
@@ -196,7 +158,7 @@ impl Hash {
     pub fn expiry(&self, field: &[u8]) -> Option<Option<i64>> {
         match &self.0 {
             Form::Packed(_) => self.get(field).map(|_| None),
-            Form::Table(table) => table.dict.get(field).map(Field::expiry),
+            Form::Table(table) => table.dict.get(field).map(|entry| entry.expiry),
         }
     }
 
@@ -236,9 +198,9 @@ impl Hash {
         let Some(before) = self.expiry(field).filter(|before| *before != expiry) else { return };
         self.convert_to_hashtable();
         if let Form::Table(table) = &mut self.0
-            && let Some(entry) = table.dict.entry(field, || Field::new(field, b""))
+            && let Some(value) = table.dict.get(field).map(|entry| entry.value.to_vec())
         {
-            entry.set_expiry(expiry);
+            table.dict.insert(Entry { member: field, value: &value, expiry });
             table.reorder(field, before, expiry);
         }
     }
@@ -259,7 +221,7 @@ impl Hash {
     pub(crate) fn iter_with_expiry(&self) -> impl Iterator<Item = (&[u8], &[u8], Option<i64>)> {
         self.iter().enumerate().map(|(place, (field, value))| match &self.0 {
             Form::Packed(_) => (field, value, None),
-            Form::Table(table) => (field, value, table.dict.at(place).and_then(Field::expiry)),
+            Form::Table(table) => (field, value, table.dict.at(place).and_then(|entry| entry.expiry)),
         })
     }
 
@@ -267,7 +229,7 @@ impl Hash {
     pub fn at(&self, place: usize) -> Option<(&[u8], &[u8])> {
         match &self.0 {
             Form::Packed(row) => Pairs(row.iter()).nth(place).map(|(f, v)| (f.bytes, v.bytes)),
-            Form::Table(table) => table.dict.at(place).map(Field::split),
+            Form::Table(table) => table.dict.at(place).map(pair),
         }
     }
 
@@ -289,7 +251,7 @@ impl Hash {
             Form::Table(table) => (None, Some(table.dict.iter())),
         };
         let packed = packed.into_iter().flatten().map(|(f, v)| (f.bytes, v.bytes));
-        packed.chain(table.into_iter().flatten().map(Field::split))
+        packed.chain(table.into_iter().flatten().map(pair))
     }
 
     /// Converts the compact form to a table.
@@ -297,7 +259,7 @@ impl Hash {
         if let Form::Packed(row) = &self.0 {
             let mut dict = Dict::default();
             for (field, value) in Pairs(row.iter()) {
-                dict.entry(field.bytes, || Field::new(field.bytes, value.bytes));
+                dict.insert(Entry::new(field.bytes, value.bytes));
             }
             self.0 = Form::Table(Box::new(Table { dict, expiring: None }));
         }
@@ -335,10 +297,8 @@ impl Hash {
                 }
                 true
             }
-            Form::Table(table) => match table.dict.entry(field, || Field::new(field, value)) {
-                Some(old) => {
-                    let before = old.expiry();
-                    old.set(value);
+            Form::Table(table) => match table.dict.insert(Entry::new(field, value)) {
+                Some(before) => {
                     table.reorder(field, before, None);
                     false
                 }
@@ -359,7 +319,7 @@ impl Hash {
                 true
             }
             Form::Table(table) => {
-                table.dict.remove(field).inspect(|old| table.reorder(field, old.expiry(), None)).is_some()
+                table.dict.remove(field).inspect(|before| table.reorder(field, *before, None)).is_some()
             }
         }
     }
@@ -371,10 +331,7 @@ impl Hash {
                 self.iter().for_each(|(f, v)| visit(f, v));
                 0
             }
-            Form::Table(table) => table.dict.scan(cursor, count, |entry| {
-                let (field, value) = entry.split();
-                visit(field, value);
-            }),
+            Form::Table(table) => table.dict.scan(cursor, count, |entry| visit(entry.member, entry.value)),
         }
     }
 }
@@ -398,22 +355,39 @@ mod tests {
 
     #[test]
     fn short_and_long_values_replace_each_other() {
-        let mut entry = Field::new(b"field", b"");
-        for (n, len) in [0, 16, 16, 17, 17, 16, 1].into_iter().enumerate() {
-            let value = vec![n as u8; len];
-            entry.set(&value);
-            assert_eq!(entry.split(), (&b"field"[..], &*value));
-            assert_eq!(matches!(entry, Field::Short(..)), len <= 16);
+        let mut dict = Dict::<Field>::default();
+        for field in [0, 5, 253, 254, 255, 256].map(|len| vec![Field::LONG; len]) {
+            for (n, len) in [0, 249, 249, 250, 250, 249, 1].into_iter().enumerate() {
+                for expiry in [None, Some(-1), None] {
+                    let entry = Entry { member: &field, value: &vec![n as u8; len], expiry };
+                    dict.insert(entry);
+                    assert_eq!(dict.get(&field), Some(entry));
+                }
+            }
         }
+    }
+
+    #[test]
+    fn a_field_of_a_large_hash_takes_few_bytes_beyond_its_own() {
+        const FIELDS: usize = 32_000;
+        // The first use of the hash function allocates its keys.
+        crate::data::containers::dict::hash(b"");
+        let (before, mut hash) = (memory::balance(), Hash::default());
+        for i in 0..FIELDS {
+            hash.set(format!("{i:016}").as_bytes(), &[0; 40], &EncodingLimits::default());
+        }
+        let used = (memory::balance() - before) as usize;
+        assert_eq!(hash.table_memory(), Some(used));
+        assert!(used < FIELDS * (56 + 28), "{} bytes", used / FIELDS);
     }
 
     crate::seeded::quickcheck! {
         fn a_field_keeps_its_value(field: Vec<u8>, times: u16, first: Vec<u8>, second: Vec<u8>) -> bool {
-            let field = field.repeat(usize::from(times % 300));
-            let mut entry = Field::new(&field, &first);
-            assert_eq!(entry.split(), (&*field, &*first));
-            entry.set(&second);
-            entry.split() == (&*field, &*second)
+            let (mut dict, field) = (Dict::<Field>::default(), field.repeat(usize::from(times % 300)));
+            [first, second].iter().all(|value| {
+                dict.insert(Entry::new(&field, value));
+                dict.iter().eq([Entry::new(&field, value)])
+            })
         }
 
         fn a_hash_behaves_like_a_map(steps: Vec<(bool, u8, u16)>) -> bool {

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use super::value::EncodingLimits;
-use crate::data::containers::dict::Dict;
+use crate::data::containers::dict::{Bare, Dict};
 use crate::data::containers::ints::Ints;
 use crate::data::containers::row::{Row, place};
 use crate::data::snapshot::rest::Rests;
@@ -22,7 +22,7 @@ enum Form {
     /// form.
     Packed(Row),
     /// Any number of members of any kind. OBJECT ENCODING calls this `hashtable`.
-    Table(Box<Dict<Box<[u8]>>>),
+    Table(Box<Dict<Bare>>),
 }
 
 /// The largest number of members in a row, and the largest length of each. Later versions of Redis
@@ -98,7 +98,7 @@ impl Set {
         match &self.0 {
             Form::Ints(ints) => ints.get(place).map(text),
             Form::Packed(row) => row.iter().nth(place).map(|item| Cow::Borrowed(item.bytes)),
-            Form::Table(dict) => dict.at(place).map(|member| Cow::Borrowed(&**member)),
+            Form::Table(dict) => dict.at(place).map(|entry| Cow::Borrowed(entry.member)),
         }
     }
 
@@ -107,7 +107,7 @@ impl Set {
         match &self.0 {
             Form::Ints(ints) => Box::new(ints.iter().map(text)),
             Form::Packed(row) => Box::new(row.iter().map(|item| Cow::Borrowed(item.bytes))),
-            Form::Table(dict) => Box::new(dict.iter().map(|member| Cow::Borrowed(&**member))),
+            Form::Table(dict) => Box::new(dict.iter().map(|entry| Cow::Borrowed(entry.member))),
         }
     }
 
@@ -135,7 +135,7 @@ impl Set {
             self.make_table();
         }
         match &mut self.0 {
-            Form::Table(dict) => dict.entry(member, || member.into()).is_none(),
+            Form::Table(dict) => dict.add(member),
             Form::Ints(_) | Form::Packed(_) => false,
         }
     }
@@ -163,7 +163,7 @@ impl Set {
     fn make_table(&mut self) {
         let mut dict = Dict::default();
         for member in self.iter() {
-            dict.entry(&member, || member.clone().into_owned().into());
+            dict.add(&member);
         }
         self.0 = Form::Table(Box::new(dict));
     }
@@ -192,7 +192,7 @@ impl Set {
     /// If there is no member at this place.
     pub fn remove_at(&mut self, at: usize) -> Vec<u8> {
         match &mut self.0 {
-            Form::Table(dict) => dict.remove_at(at).into_vec(),
+            Form::Table(dict) => dict.remove_at(at, |entry| entry.member.to_vec()),
             Form::Ints(_) | Form::Packed(_) => {
                 let Some(member) = self.at(at).map(Cow::into_owned) else { panic!("no member at {at}") };
                 self.remove(&member);
@@ -204,7 +204,7 @@ impl Set {
     /// See `Dict::scan`. A set that is not a table is visited in one step.
     pub fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8])) -> u64 {
         match &self.0 {
-            Form::Table(dict) => dict.scan(cursor, count, |member| visit(member)),
+            Form::Table(dict) => dict.scan(cursor, count, |entry| visit(entry.member)),
             Form::Ints(_) | Form::Packed(_) => {
                 self.iter().for_each(|m| visit(&m));
                 0
