@@ -107,6 +107,32 @@ pub fn join_at_once() {
     }
 }
 
+/// Asks the processor to load the byte at an address into its cache, and does not wait for it. Any
+/// address is allowed.
+#[inline(always)]
+pub(crate) fn prefetch<T>(address: *const T) {
+    #[cfg(target_arch = "x86_64")]
+    // SAFETY: every such processor has the instruction. It changes no memory, and never faults.
+    unsafe {
+        std::arch::x86_64::_mm_prefetch(address.cast(), std::arch::x86_64::_MM_HINT_T0);
+    }
+    #[cfg(target_arch = "aarch64")]
+    // SAFETY: every such processor has the instruction. It changes no memory, and never faults.
+    unsafe {
+        std::arch::asm!("prfm pldl1keep, [{}]", in(reg) address, options(nostack, readonly, preserves_flags));
+    }
+    let _ = address;
+}
+
+/// Does [`prefetch`] for each line of the cache that a value covers.
+#[inline]
+pub(crate) fn prefetch_all<T: ?Sized>(value: &T) {
+    const LINE: usize = 64;
+    let start = std::ptr::from_ref(value).cast::<u8>();
+    let lines = (start.addr() % LINE + size_of_val(value)).div_ceil(LINE);
+    (0..lines).for_each(|line| prefetch(start.wrapping_add(line * LINE)));
+}
+
 /// Counts memory that was freed, and that the system's allocator may still keep for the process.
 #[derive(Debug, Default)]
 pub(crate) struct Freed {

@@ -7,6 +7,7 @@ pub(super) mod ints;
 pub(crate) mod listpack;
 mod packed_vec;
 pub(super) mod rank_list;
+mod rank_tree;
 pub(super) mod record;
 pub(super) mod row;
 pub(super) mod slot_map;

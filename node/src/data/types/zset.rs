@@ -145,7 +145,7 @@ impl Zset {
         self.range(0, self.len(), false)
     }
 
-    /// Converts the compact form to a skip list.
+    /// Converts the compact form to the one for any number of members.
     pub fn convert_to_hashtable(&mut self) {
         if let Form::Packed(row) = &self.0 {
             let mut list = RankList::new();
