@@ -31,7 +31,6 @@ mod types;
 mod usage;
 mod watch;
 
-use std::hint::black_box;
 use std::sync::Arc;
 
 use ahash::RandomState;
@@ -361,21 +360,24 @@ impl Keyspace {
         let mut count = 0;
         for (place, key) in places.iter_mut().zip(keys) {
             *place = key;
+            self.slots.get(key.slot).into_iter().for_each(memory::prefetch_all);
             count += 1;
         }
         if count < 2 || self.slots.is_empty() {
             return count;
         }
         // These are separate loops, so that no step needs memory that was requested just before it.
-        let places = &places[..count];
-        for place in places {
-            black_box(self.slots[place.slot].len());
+        let mut records = [None; 2 * AT_ONCE];
+        let mut free = records.iter_mut();
+        for place in &places[..count] {
+            self.slots[place.slot].candidates(place.hash, |record| {
+                memory::prefetch(record);
+                if let Some(next) = free.next() {
+                    *next = Some(record);
+                }
+            });
         }
-        let mut records = [None; AT_ONCE];
-        for (record, place) in records.iter_mut().zip(places) {
-            *record = self.slots[place.slot].guess(place.hash);
-        }
-        records.iter().flatten().for_each(|record| record.prefetch());
+        records.iter().map_while(|record| *record).for_each(Record::prefetch);
         count
     }
 
@@ -469,6 +471,7 @@ impl Keyspace {
             Expiry::Never => NEVER,
             Expiry::At(when) => until(when),
         };
+        let keeps_counts = before.as_ref().is_some_and(|record| record.expiry() == expiry);
         let mut old = None;
         if let (Some(at), Some(record)) = (found, before) {
             record.set_used(self.usage.used(record.used(), now));
@@ -478,7 +481,9 @@ impl Keyspace {
             self.events.note(EventKind::New, "new", key);
             self.awaited.note_ready(key);
         }
-        self.count(slot, expiry);
+        if !keeps_counts {
+            self.count(slot, expiry);
+        }
         if let Some(old) = old {
             if matches!(old, Value::Stream(_)) {
                 self.awaited.note_ready(key);

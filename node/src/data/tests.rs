@@ -90,7 +90,8 @@ fn other_threads_hash_keys_as_all_databases_do() {
     for mut keyspace in [Keyspace::new(), Keyspace::new()] {
         for lazy in [false, true] {
             keyspace.set(b"k", number(1), Expiry::Never, 0);
-            let found = keyspace.slots[hashed.slot].guess(hashed.hash);
+            let mut found = None;
+            keyspace.slots[hashed.slot].candidates(hashed.hash, |record| found = found.or(Some(record)));
             assert_eq!(found.map(Record::key), Some(&b"k"[..]));
             keyspace.clear(lazy);
         }

@@ -18,15 +18,25 @@ const MAX_NAME: usize = 32;
 #[derive(Debug)]
 pub struct Commands {
     table: &'static Table,
+    /// The commands with short names, by [`short_name`].
+    short: HashMap<u64, &'static Command, RandomState>,
     /// Names in lower case that `rename-command` has changed. `None` means that no command has this
     /// name any more.
     renamed: HashMap<Vec<u8>, Option<&'static Command>>,
 }
 
+/// Returns a name of up to 7 bytes in lower case as one number, which is quick to hash and to compare. A
+/// leading 1 marks its length.
+fn short_name(name: &[u8]) -> Option<u64> {
+    (name.len() < 8)
+        .then(|| name.iter().fold(1, |number, byte| number << 8 | u64::from(byte.to_ascii_lowercase())))
+}
+
 impl Commands {
     /// All commands of a table under their own names.
     pub fn new(table: &'static Table) -> Self {
-        Self { table, renamed: HashMap::new() }
+        let short = table.iter().filter_map(|(name, command)| Some((short_name(name)?, command))).collect();
+        Self { table, short, renamed: HashMap::new() }
     }
 
     /// Gives a command another name; an empty one hides it.
@@ -49,6 +59,9 @@ impl Commands {
             && let Some(renamed) = self.renamed.get(&name.to_ascii_lowercase())
         {
             return *renamed;
+        }
+        if let Some(short) = short_name(name) {
+            return self.short.get(&short).copied();
         }
         let mut lower = [0; MAX_NAME];
         let lower = lower.get_mut(..name.len())?;
@@ -96,5 +109,18 @@ impl Commands {
         let mut all: Vec<_> = self.table.values().filter(|c| named(c)).collect();
         all.sort_unstable_by_key(|c| c.full_name);
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::short_name;
+
+    #[test]
+    fn short_names_ignore_only_their_case() {
+        assert_eq!(short_name(b"GeT"), short_name(b"get"));
+        for other in [&b"\0get"[..], b"get\0", b"\x01get", b"\0\0\0\0\x01get", b""] {
+            assert_ne!(short_name(other), short_name(b"get"));
+        }
     }
 }

@@ -293,7 +293,21 @@ impl Parser {
     }
 
     /// Reads a line `?digits\r\n` at the current position.
+    #[inline(always)]
     fn length(&mut self, input: &[u8], too_long: &str, invalid: &str) -> Result<Option<i64>, ProtocolError> {
+        let Some((n, line)) = small_length(&input[self.pos..]) else {
+            return self.any_length(input, too_long, invalid);
+        };
+        self.pos += line;
+        Ok(Some(n.into()))
+    }
+
+    fn any_length(
+        &mut self,
+        input: &[u8],
+        too_long: &str,
+        invalid: &str,
+    ) -> Result<Option<i64>, ProtocolError> {
         let line = &input[self.pos..];
         let short = &line[..line.len().min(24)];
         let end = match short.iter().position(|&b| b == b'\r') {
@@ -346,8 +360,12 @@ pub fn write_request<A: AsRef<[u8]>>(out: &mut Vec<u8>, args: impl ExactSizeIter
 /// `input` begins with a request. The iterator ends at the first request that is incomplete or not
 /// an array.
 pub fn keys_ahead(mut input: &[u8]) -> impl Iterator<Item = &[u8]> {
+    #[inline(always)]
     fn length(input: &[u8], mark: u8) -> Option<(usize, &[u8])> {
         let line = input.strip_prefix(&[mark])?;
+        if let Some((n, line)) = small_length(input) {
+            return Some((n.into(), &input[line..]));
+        }
         let digits = line.iter().take(9).take_while(|b| b.is_ascii_digit()).count();
         let n = line[..digits].iter().fold(0, |n, digit| n * 10 + usize::from(digit - b'0'));
         Some((n, line[digits..].strip_prefix(b"\r\n")?))
@@ -365,6 +383,19 @@ pub fn keys_ahead(mut input: &[u8]) -> impl Iterator<Item = &[u8]> {
         input = rest;
         Some(key)
     })
+}
+
+/// Reads a line `?digits\r\n` with a number below 100, as most are. Returns the number, and the length
+/// of the line.
+#[inline(always)]
+fn small_length(line: &[u8]) -> Option<(u8, usize)> {
+    match *line {
+        [_, ones @ b'0'..=b'9', b'\r', b'\n', ..] => Some((ones - b'0', 4)),
+        [_, tens @ b'1'..=b'9', ones @ b'0'..=b'9', b'\r', b'\n', ..] => {
+            Some(((tens - b'0') * 10 + (ones - b'0'), 5))
+        }
+        _ => None,
+    }
 }
 
 /// Returns where a line ends, if its end has arrived. The limit does not depend on how many bytes
@@ -498,6 +529,17 @@ mod tests {
                 Ok(None) if end == stream.len() => return (all, None),
                 Ok(None) => end = (end + step).min(stream.len()),
             }
+        }
+    }
+
+    #[test]
+    fn small_lengths_are_read_like_all_others() {
+        let bytes = *b"019-/:\r\n";
+        for n in 0..1 << 12 {
+            let line = [&b"$"[..], &[0, 3, 6, 9].map(|shift| bytes[n >> shift & 7])].concat();
+            let (mut short, mut any) = (Parser::default(), Parser::default());
+            assert_eq!(short.length(&line, "long", "bad"), any.any_length(&line, "long", "bad"));
+            assert_eq!(short.pos, any.pos);
         }
     }
 

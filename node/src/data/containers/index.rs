@@ -82,7 +82,7 @@ impl Index {
     }
 
     /// Returns the place with this hash for which `is_it` holds.
-    pub(crate) fn find(&self, hash: u32, is_it: impl Fn(u32) -> bool) -> Option<u32> {
+    pub(crate) fn find(&self, hash: u32, mut is_it: impl FnMut(u32) -> bool) -> Option<u32> {
         let table = &self.tables[table_of(hash, self.tables.len())];
         table.find(spread(hash), |entry| entry.hash == hash && is_it(entry.at)).map(|entry| entry.at)
     }

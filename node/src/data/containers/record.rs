@@ -12,11 +12,11 @@
 
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::fmt;
-use std::hint::black_box;
 use std::mem::ManuallyDrop;
 use std::ptr::NonNull;
 
 use crate::data::types::value::{Str, StrRef, Value, ValueRef};
+use crate::memory::prefetch;
 
 /// The expiry of a key that never expires.
 pub(crate) const NEVER: i64 = i64::MAX;
@@ -236,14 +236,11 @@ impl Record {
         bytes.split_at(usize::from(head.key))
     }
 
-    /// Reads the head of the record and one byte behind it, so that the record is in the
-    /// processor's cache.
+    /// Lets the processor load the start of the record, which may cover two lines of its cache.
     pub(crate) fn prefetch(&self) {
-        let byte = match self.wide() {
-            Some(_) => self.wide_key().first(),
-            None => self.bytes().1.last(),
-        };
-        black_box(byte.copied());
+        let start = self.0.as_ptr().cast::<u8>();
+        prefetch(start);
+        prefetch(start.wrapping_add(47));
     }
 
     pub(crate) fn key(&self) -> &[u8] {

@@ -90,14 +90,17 @@ impl SlotMap {
         self.find_by(hash, |record| record.key() == key)
     }
 
-    /// Returns the record that most likely has this hash. It may be wrong, because it reads no
-    /// record.
-    pub(crate) fn guess(&self, hash: u64) -> Option<&Record> {
-        self.record(self.find_by(hash, |_| true)?)
+    /// Visits the records that may have this hash. It reads neither them nor the pointers to them.
+    pub(crate) fn candidates<'a>(&'a self, hash: u64, mut visit: impl FnMut(&'a Record)) {
+        self.find_by(hash, |record| {
+            visit(record);
+            // An index compares so many bits that its first candidate is nearly always right.
+            self.many.is_some()
+        });
     }
 
     /// Returns the place of a record with this hash for which `is_it` holds.
-    fn find_by(&self, hash: u64, is_it: impl Fn(&Record) -> bool) -> Option<u32> {
+    fn find_by<'a>(&'a self, hash: u64, mut is_it: impl FnMut(&'a Record) -> bool) -> Option<u32> {
         match &self.many {
             Some(many) => many.index.find(upper(hash), |at| is_it(&self.records[at as usize])),
             None => memchr::memchr_iter(tag(hash), &self.tags[..self.len()])
