@@ -5,6 +5,7 @@ mod busy;
 mod connection;
 mod descriptors;
 mod handshake;
+mod input;
 
 pub(crate) use accept::{listen, listen_unix};
 pub(crate) use busy::attend;
