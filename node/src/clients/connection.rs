@@ -7,14 +7,15 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
 use super::input::Input;
+use super::turn::Turn;
 use crate::engine::{Close, Place, Server, Shared, dispatch};
 use crate::io_threads::ClientStream;
-use crate::resp::{Limits, Parser, keys_ahead};
+use crate::resp::{Args, Limits, Parser, Reply, keys_ahead};
 
 /// How many bytes of the waiting requests are searched for keys before the first request runs. The
 /// keys are brought into the processor's cache. There is a limit because a long request that
@@ -25,8 +26,8 @@ const LOOK_AHEAD: usize = 16 * 1024;
 /// requests are still read, because some clients send everything before they read, and would wait
 /// forever.
 pub(super) const OUTPUT_LIMIT: usize = 4 * 1024 * 1024;
-/// How long requests of one client run before other clients are served, in microseconds.
-const TURN: i64 = 1000;
+/// A request of up to this many bytes is parsed so quickly that this may count as time of its command.
+const SHORT_REQUEST: usize = 1024;
 /// The approximate memory of the task and the socket of a connection.
 const TASK_BYTES: usize = 1024;
 
@@ -149,8 +150,10 @@ impl Connection {
         let unsent = session.outbox.unsent();
         let before = server.control.propagation.requests();
         let offset_before = server.control.replication_offset();
-        server.tick();
-        let is_cut = server.may_continue(client) && self.run_requests(&mut server);
+        let begun = Instant::now();
+        let mut turn = Turn::begin(begun);
+        turn.keep_time(begun, || server.tick());
+        let is_cut = server.may_continue(client) && self.run_requests(&mut server, turn);
         server.hand_over();
         server.hold_output(client, unsent, before);
         server.hold_answer(client, unsent);
@@ -186,9 +189,10 @@ impl Connection {
 
     /// Runs requests for one turn, and at least one. Returns whether requests are left because the
     /// turn is over.
-    fn run_requests(&mut self, server: &mut Server<'_>) -> bool {
+    fn run_requests(&mut self, server: &mut Server<'_>, mut turn: Turn) -> bool {
         let client = self.client;
-        let (mut begun, mut is_cut) = (None, false);
+        let (mut has_run, mut is_cut) = (false, false);
+        server.control.command_end = None;
         let mut limits = Limits { max_bulk: server.control.limits.max_bulk, unauthenticated: false };
         // How many of the next requests have their keys in the processor's cache.
         let mut prefetched = 0;
@@ -198,7 +202,8 @@ impl Connection {
         reply.set_limit(most);
         loop {
             let session = &server.control.clients[client];
-            if session.close != Close::Open
+            if self.input.is_empty()
+                || session.close != Close::Open
                 || session.blocked.is_some()
                 || server.control.stopping
                 || reply.pending().len() >= OUTPUT_LIMIT
@@ -215,12 +220,14 @@ impl Connection {
                     Some(parsed) => keyspace.prefetch_hashed(parsed.keys()),
                     None => keyspace.prefetch(keys_ahead(&bytes[..bytes.len().min(LOOK_AHEAD)])),
                 };
+                server.control.command_end = None;
             }
             prefetched = prefetched.saturating_sub(1);
             // Each command sees the time at which it starts.
-            let now = server.tick();
-            if !(0..TURN).contains(&(now - *begun.get_or_insert(now))) {
-                is_cut = !bytes.is_empty();
+            let now = server.control.command_end.take().unwrap_or_else(Instant::now);
+            turn.keep_time(now, || server.tick());
+            if std::mem::replace(&mut has_run, true) && turn.is_over(now) {
+                is_cut = true;
                 break;
             }
             let complete = match self.postponed.take() {
@@ -234,9 +241,12 @@ impl Connection {
                     let args = self.parser.args(bytes);
                     let is_replica = server.control.clients[client].replica.is_some();
                     let mark = reply.mark();
-                    if args.is_empty() {
-                        server.handle_keepalive(client);
-                    } else if !dispatch(server, client, &mut reply, args) {
+                    // Eviction does not count as time of the command.
+                    let starts_now = len <= SHORT_REQUEST && server.control.limits.max_memory == usize::MAX;
+                    server.control.command_start = starts_now.then_some(now);
+                    let is_done = run_request(server, client, &mut reply, args);
+                    server.control.command_start = None;
+                    if !is_done {
                         self.postponed = Some(len);
                         continue;
                     }
@@ -312,6 +322,15 @@ impl Connection {
             }
         }
     }
+}
+
+/// Does what [`dispatch`] does, also for a request without arguments.
+fn run_request(server: &mut Server<'_>, client: Place, reply: &mut Reply, args: Args<'_>) -> bool {
+    if args.is_empty() {
+        server.handle_keepalive(client);
+        return true;
+    }
+    dispatch(server, client, reply, args)
 }
 
 /// Lets all tasks run that are woken already. So one write to each replica carries the requests of all

@@ -58,6 +58,7 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
                 if server.control.moves.was_flushed && server.control.scripts.run.is_none() {
                     server.control.moves.was_flushed = false;
                     server.tell_jobs(JobInput::Flushed);
+                    server.control.command_end = None;
                 }
             }
             keeps_asking = command.has(Flag::IsAsking);
@@ -81,6 +82,7 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
     // While a script runs, its client and others that are served meanwhile must not take its keys.
     if !server.control.queues.is_empty() && server.control.scripts.run.is_none() {
         server.serve_waiting();
+        server.control.command_end = None;
     }
     true
 }
@@ -154,7 +156,7 @@ pub(crate) fn run(
     command: &'static Command,
     args: Args<'_>,
 ) {
-    let begun = Instant::now();
+    let begun = server.control.command_start.take().unwrap_or_else(Instant::now);
     server.control.stats.commands += 1;
     let session = &server.control.clients[client];
     server.data.selected = session.db;
@@ -190,7 +192,7 @@ pub(crate) fn run(
     if server.control.monitors > 0 && !command.has(Flag::Admin) {
         monitor::feed(server, client, command, args);
     }
-    let took = begun.elapsed();
+    let took = *server.control.command_end.insert(Instant::now()) - begun;
     let stats = server.control.stats.of(command.id);
     stats.calls += 1;
     let waits = command.has(Flag::Blocks) && server.control.clients[client].blocked.is_some();

@@ -193,6 +193,10 @@ pub struct Control {
     pub(crate) clients_memory: usize,
     /// The memory of clients that have left.
     pub(crate) freed: Freed,
+    /// A reading of the clock that the next command takes as its start.
+    pub(crate) command_start: Option<Instant>,
+    /// When the last command ended, unless other work has followed it.
+    pub(crate) command_end: Option<Instant>,
     /// Scripts and functions.
     pub scripts: Scripts,
     /// Keys that may be evicted next.
@@ -456,6 +460,8 @@ impl Engine {
             limits: CachedLimits::default(),
             clients_memory: 0,
             freed: Freed::default(),
+            command_start: None,
+            command_end: None,
             scripts: Scripts::default(),
             candidates: Candidates::default(),
             overdue: Rc::new(Notify::new()),
