@@ -61,6 +61,26 @@ fn a_full_disk_stops_writes_until_there_is_room() {
     fill_disk("always");
 }
 
+#[test]
+fn a_long_value_does_not_leave_before_an_earlier_write_is_safe() {
+    let (home, value) = (Home::new(&[]), vec![b'x'; 100_000]);
+    let server = home.start_with_signals_off();
+    let (mut client, mut observer) = (server.client(), server.client());
+    assert_eq!(client.run_args(&[b"SET", b"long", &value]), "+OK");
+    limit_files(&server, Some(1000));
+    client.send_raw(b"CLIENT REPLY SKIP\r\nSET a 1\r\nGET long\r\n");
+    wait_for("GET has run", || info(&mut observer, "keyspace_hits") == 1);
+    assert_has_no_reply(&client);
+    limit_files(&server, None);
+    assert!(client.bulk() == Some(value));
+}
+
+pub(crate) fn assert_has_no_reply(client: &TestClient) {
+    client.stream.set_nonblocking(true).expect("a socket");
+    assert_eq!(client.stream.peek(&mut [0]).map_err(|e| e.kind()), Err(std::io::ErrorKind::WouldBlock));
+    client.stream.set_nonblocking(false).expect("a socket");
+}
+
 /// Fills the disk, as a server sees it, and makes room again.
 fn fill_disk(fsync: &str) {
     let home = Home::new(&["--appendfsync", fsync]);

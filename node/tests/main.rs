@@ -27,6 +27,7 @@ mod hyperloglog;
 mod in_process;
 mod io_threads;
 mod long_scripts;
+mod long_values;
 mod migrate;
 mod model_against_redis;
 mod notifications;

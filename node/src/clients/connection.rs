@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 use super::input::Input;
 use super::turn::Turn;
-use crate::engine::{Close, Place, Server, Shared, dispatch};
+use crate::engine::{Close, Offer, Place, Server, Shared, dispatch};
 use crate::io_threads::ClientStream;
 use crate::resp::{Args, Limits, Parser, Reply, keys_ahead};
 
@@ -153,7 +153,9 @@ impl Connection {
         let begun = Instant::now();
         let mut turn = Turn::begin(begun);
         turn.keep_time(begun, || server.tick());
+        server.control.turn = Some((client, before));
         let is_cut = server.may_continue(client) && self.run_requests(&mut server, turn);
+        server.control.turn = None;
         server.hand_over();
         server.hold_output(client, unsent, before);
         server.hold_answer(client, unsent);
@@ -236,9 +238,13 @@ impl Connection {
                 None => self.parser.parse(bytes, &limits),
             };
             match complete {
-                Ok(None) => break,
+                Ok(None) => {
+                    self.input.await_rest(&mut self.parser);
+                    break;
+                }
                 Ok(Some(len)) => {
-                    let args = self.parser.args(bytes);
+                    let (args, long) = self.input.request(&self.parser, len);
+                    server.control.offer = long.map(Offer::new);
                     let is_replica = server.control.clients[client].replica.is_some();
                     let mark = reply.mark();
                     // Eviction does not count as time of the command.
@@ -247,7 +253,7 @@ impl Connection {
                     let is_done = run_request(server, client, &mut reply, args);
                     server.control.command_start = None;
                     if !is_done {
-                        self.postponed = Some(len);
+                        (self.postponed, server.control.offer) = (Some(len), None);
                         continue;
                     }
                     if is_replica && !reply.since(mark).is_empty() {
@@ -255,7 +261,9 @@ impl Connection {
                         reply.truncate(mark);
                     }
                     self.parser.next();
-                    self.input.consume(len);
+                    if let Some(long) = self.input.consume(len) {
+                        server.settle_offer(long);
+                    }
                 }
                 Err(e) => {
                     reply.error(e.to_string());

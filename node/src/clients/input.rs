@@ -2,12 +2,15 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::pin::pin;
 use std::task::{Context, Poll, ready};
 
-use tokio::io::ReadBuf;
+use tokio::io::{AsyncReadExt, ReadBuf};
 
+use super::long_argument::LongArgument;
 use crate::engine::Session;
 use crate::io_threads::ClientStream;
+use crate::resp::{Args, Parser};
 
 /// The size of the buffer for reading, in bytes. It grows only for larger requests.
 const READ_CHUNK: usize = 64 * 1024;
@@ -26,6 +29,8 @@ pub(super) struct Input {
     data: Vec<u8>,
     start: usize,
     end: usize,
+    /// An argument of the first request that is not in `data`.
+    long: Option<Box<LongArgument>>,
 }
 
 impl Input {
@@ -37,9 +42,39 @@ impl Input {
         self.start == self.end
     }
 
-    /// Forgets the bytes of a request that has run.
-    pub(super) fn consume(&mut self, len: usize) {
+    /// Returns the arguments of the complete request of `len` bytes, and its long argument if it has one.
+    #[inline]
+    pub(super) fn request<'a>(&'a mut self, parser: &'a Parser, len: usize) -> (Args<'a>, Option<&'a [u8]>) {
+        let request = &self.data[self.start..self.start + len];
+        match self.long.as_mut().map(|long| long.join(parser, request)) {
+            Some((args, long)) => (args, Some(long)),
+            None => (parser.args(request), None),
+        }
+    }
+
+    /// Forgets the bytes of a request that has run. Returns its long argument.
+    #[inline]
+    pub(super) fn consume(&mut self, len: usize) -> Option<Vec<u8>> {
         self.start += len;
+        self.long.take().map(|long| long.into_bytes())
+    }
+
+    /// Prepares for the rest of the first request, which the parser has found incomplete.
+    pub(super) fn await_rest(&mut self, parser: &mut Parser) {
+        if self.long.is_none() {
+            self.long = LongArgument::begin(parser, self.unread()).map(Box::new);
+            self.feed_long();
+        }
+    }
+
+    /// Moves the bytes that belong to the long argument there.
+    fn feed_long(&mut self) {
+        if let Some(long) = self.long.as_mut().filter(|long| long.missing() > 0) {
+            let from = self.start + long.offset;
+            let taken = long.add(&self.data[from..self.end]);
+            self.data.copy_within(from + taken..self.end, from);
+            self.end -= taken;
+        }
     }
 
     /// Reads from a stream, and returns the number of bytes. That is 0 at its end.
@@ -48,11 +83,18 @@ impl Input {
         cx: &mut Context<'_>,
         stream: &mut ClientStream,
     ) -> Poll<io::Result<usize>> {
+        if let Some(long) = self.long.as_mut().filter(|long| long.missing() > 0)
+            && let Some(socket) = stream.plain_socket()
+        {
+            return pin!(socket.take(long.missing() as u64).read_buf(long.room(1))).poll(cx);
+        }
         self.make_room();
         let mut buf = ReadBuf::new(&mut self.data[self.end..]);
         ready!(stream.poll_read(cx, &mut buf))?;
-        self.end += buf.filled().len();
-        Poll::Ready(Ok(buf.filled().len()))
+        let len = buf.filled().len();
+        self.end += len;
+        self.feed_long();
+        Poll::Ready(Ok(len))
     }
 
     /// Makes room for reading. A small buffer is replaced by the shared one, which has the size of
@@ -63,7 +105,7 @@ impl Input {
             room.resize(READ_CHUNK, 0);
             let kept = self.end - self.start;
             room[..kept].copy_from_slice(&self.data[self.start..self.end]);
-            *self = Self { data: room, start: 0, end: kept };
+            (self.data, self.start, self.end) = (room, 0, kept);
         }
         if self.end == self.data.len() {
             self.move_to_front();
@@ -80,12 +122,14 @@ impl Input {
         self.data.truncate(self.end);
         self.data.extend_from_slice(bytes);
         self.end = self.data.len();
+        self.feed_long();
     }
 
     /// Updates the sizes by which the client's memory is counted and shown.
     pub(super) fn update_sizes(&self, session: &mut Session) {
-        session.queued_input = self.end - self.start;
-        session.input_room = self.data.len() - session.queued_input;
+        let (long, long_room) = self.long.as_ref().map_or((0, 0), |long| long.sizes());
+        session.queued_input = self.unread().len() + long;
+        session.input_room = self.data.len() - self.unread().len() + long_room;
     }
 
     fn move_to_front(&mut self) {
@@ -103,8 +147,9 @@ impl Input {
         }
         if self.data.len() > KEPT_INPUT && kept <= KEPT_INPUT / 2 {
             self.move_to_front();
-            self.data.truncate(KEPT_INPUT);
-            self.data.shrink_to_fit();
+            // The allocator keeps a freed buffer for the next large request. If the buffer shrank, its pages
+            // would go back to the system.
+            self.data = self.data[..KEPT_INPUT].to_vec();
         }
     }
 
@@ -119,7 +164,8 @@ impl Input {
             return;
         }
         let own = self.data[self.start..self.end].to_vec();
-        let given = std::mem::replace(self, Self { data: own, start: 0, end: kept }).data;
+        let given = std::mem::replace(&mut self.data, own);
+        (self.start, self.end) = (0, kept);
         if given.len() == READ_CHUNK {
             SPARE.set(given);
         }
@@ -143,6 +189,28 @@ mod tests {
         fn run(&mut self, bytes: usize) {
             self.start += bytes;
             self.release_spare();
+        }
+    }
+
+    #[test]
+    fn a_long_argument_arrives_wherever_its_request_is_split() {
+        let value: Vec<u8> = (0..200_000).map(|i| (i % 251) as u8).collect();
+        let (words, mut request) = ([&b"SET"[..], b"k", &value, b"EX", b"9"], Vec::new());
+        crate::resp::write_request(&mut request, words.iter());
+        let limits = crate::resp::Limits { max_bulk: i64::MAX, unauthenticated: false };
+        for split in request.len() - 25..request.len() {
+            let (mut input, mut parser) = (Input::default(), Parser::default());
+            for piece in [&request[..40], &request[40..50_000], &request[50_000..split]] {
+                input.add(piece);
+                assert_eq!(parser.parse(input.unread(), &limits), Ok(None));
+                input.await_rest(&mut parser);
+                input.give_back();
+            }
+            input.add(&[&request[split..], b"PING"].concat());
+            let len = parser.parse(input.unread(), &limits).ok().flatten().expect("a request");
+            // A postponed request is taken twice.
+            (0..2).for_each(|_| assert!(input.request(&parser, len).0.iter().eq(words)));
+            assert_eq!((input.consume(len).as_ref(), input.unread()), (Some(&value), &b"PING"[..]));
         }
     }
 

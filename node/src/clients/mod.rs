@@ -6,6 +6,7 @@ mod connection;
 mod descriptors;
 mod handshake;
 mod input;
+mod long_argument;
 mod turn;
 
 pub(crate) use accept::{listen, listen_unix};

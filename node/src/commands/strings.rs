@@ -120,7 +120,14 @@ fn reply_get(call: &mut Call<'_>, key: &[u8]) -> bool {
 
 fn get(call: &mut Call<'_>) {
     let args = call.args;
-    reply_get(call, &args[1]);
+    match as_string(call.data.read(&args[1])) {
+        Ok(Some(StrRef::Fixed(b) | StrRef::Grown(b))) => {
+            call.control.reply_string(call.client, call.reply, b)
+        }
+        Ok(Some(StrRef::Int(n))) => call.reply.bulk_int(n),
+        Ok(None) => call.reply.null(),
+        Err(e) => call.reply.error(e),
+    }
 }
 
 /// An expiry that a client gives in a command.
@@ -223,7 +230,8 @@ fn set(call: &mut Call<'_>) {
         }
         return;
     }
-    store(db, &args[1], &args[2], expiry, now);
+    call.store_argument(&args[1], &args[2], expiry);
+    note_stored(call.data.db(), &args[1], expiry);
     if condition.is_some() || matches!(expiry, Expiry::At(_)) {
         propagate_set(call, &args[1], &args[2], expiry);
     }
@@ -252,6 +260,11 @@ pub(super) fn propagate_set(call: &mut Call<'_>, key: &[u8], value: &[u8], expir
 /// Stores a string.
 pub(super) fn store(db: &mut Keyspace, key: &[u8], value: &[u8], expiry: Expiry, now: i64) {
     db.set_string(key, value, expiry, now);
+    note_stored(db, key, expiry);
+}
+
+/// Notes the keyspace events of a string that was stored.
+fn note_stored(db: &mut Keyspace, key: &[u8], expiry: Expiry) {
     db.note(EventKind::String, "set", key);
     if matches!(expiry, Expiry::At(_)) {
         db.note(EventKind::Generic, "expire", key);
@@ -282,7 +295,8 @@ fn set_with_expiry(call: &mut Call<'_>, unit: Unit, name: &str) {
     let now = call.data.now_ms;
     match ExpiryOption::parse(unit, true, &args[2], now, name) {
         Ok(when) => {
-            store(call.data.db(), &args[1], &args[3], Expiry::At(when), now);
+            call.store_argument(&args[1], &args[3], Expiry::At(when));
+            note_stored(call.data.db(), &args[1], Expiry::At(when));
             propagate_set(call, &args[1], &args[3], Expiry::At(when));
             call.reply.ok();
         }

@@ -438,6 +438,16 @@ impl Keyspace {
         self.put(key, parse_i64(bytes).map_or(Content::Bytes(bytes), Content::Int), expiry, now);
     }
 
+    /// Gives its bytes to a string that was just stored empty. This does not count as a further change.
+    pub(crate) fn complete_string(&mut self, key: &[u8], bytes: Vec<u8>) {
+        if let Some(map) = self.slots.get_mut(key_slot(key).index())
+            && let Some(at) = map.find(self.hasher.hash_one(key), key)
+            && let Some(Value::Str(Str::Grown(empty))) = map.record_mut(at).map(Record::value_mut)
+        {
+            *empty = bytes;
+        }
+    }
+
     fn put(&mut self, key: &[u8], content: Content<'_>, expiry: Expiry, now: i64) {
         let slot = key_slot(key);
         let hash = self.hasher.hash_one(key);

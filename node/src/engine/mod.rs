@@ -14,6 +14,7 @@ mod dispatch;
 mod evict;
 mod imports;
 mod limits;
+mod long_values;
 mod monitor;
 mod moves;
 mod names;
@@ -59,6 +60,7 @@ pub use command::{Command, Flag, Handler, Spec};
 pub use databases::Data;
 pub use dispatch::dispatch;
 pub use limits::Pause;
+pub(crate) use long_values::Offer;
 pub(crate) use moves::{Outflow, is_write_of_job, message_words, notice_request, notice_text, parse_notice};
 pub use names::{Commands, Table};
 pub(crate) use needs::Needs;
@@ -197,6 +199,9 @@ pub struct Control {
     pub(crate) command_start: Option<Instant>,
     /// When the last command ended, unless other work has followed it.
     pub(crate) command_end: Option<Instant>,
+    /// The client whose connection runs requests now, and [`Propagation::requests`] when that began.
+    pub(crate) turn: Option<(Place, u64)>,
+    pub(crate) offer: Option<Offer>,
     /// Scripts and functions.
     pub scripts: Scripts,
     /// Keys that may be evicted next.
@@ -462,6 +467,8 @@ impl Engine {
             freed: Freed::default(),
             command_start: None,
             command_end: None,
+            turn: None,
+            offer: None,
             scripts: Scripts::default(),
             candidates: Candidates::default(),
             overdue: Rc::new(Notify::new()),

@@ -167,10 +167,15 @@ impl Outbox {
         self.awaits_replica.remove(index)
     }
 
+    /// Whether output may have to wait for a write or for a replica.
+    pub(crate) fn has_waits(&self) -> bool {
+        !self.held.is_empty() || !self.awaits_replica.is_empty()
+    }
+
     /// Returns the output that may be sent now. Writes up to the group `kept` are safe.
     pub(crate) fn ready(&mut self, kept: u64) -> &[u8] {
         let pending = self.stream.pending();
-        if self.held.is_empty() && self.awaits_replica.is_empty() {
+        if !self.has_waits() {
             return pending;
         }
         while self.held.front().is_some_and(|(_, group)| *group <= kept) {

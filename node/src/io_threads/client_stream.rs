@@ -7,7 +7,7 @@ use tokio::io::ReadBuf;
 
 use super::Stream;
 use super::parsed::ParsedRequests;
-use crate::net::{Connection, polled};
+use crate::net::{Connection, NewSocket, polled};
 use crate::resp::{Limits, Parser, ProtocolError};
 
 /// The bytes of a client's requests and replies. The methods are those of [`Stream`].
@@ -20,6 +20,14 @@ pub(crate) enum ClientStream {
 }
 
 impl ClientStream {
+    /// Returns the socket, if this thread owns it and there is no TLS.
+    pub(crate) fn plain_socket(&mut self) -> Option<&mut NewSocket> {
+        match self {
+            Self::Clear(Stream::Socket(socket)) => Some(socket),
+            Self::Clear(Stream::Remote(_)) | Self::Tls(_) => None,
+        }
+    }
+
     /// Completes the handshake of TLS, if there is one.
     pub(crate) fn poll_handshake(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {

@@ -17,6 +17,8 @@ pub enum Protocol {
 pub struct Reply {
     buf: Vec<u8>,
     sent: usize,
+    /// The length of the buffer when its first bytes were sent.
+    len_at_first_send: usize,
     /// If more bytes than this wait to be sent, nothing is added.
     limit: usize,
     /// Whether something was not added because of the limit.
@@ -37,7 +39,15 @@ impl Default for Reply {
 impl Reply {
     /// Returns an empty buffer without a limit.
     pub fn new(protocol: Protocol) -> Self {
-        Self { buf: Vec::new(), sent: 0, limit: usize::MAX, cut: false, failure: None, protocol }
+        Self {
+            buf: Vec::new(),
+            sent: 0,
+            len_at_first_send: 0,
+            limit: usize::MAX,
+            cut: false,
+            failure: None,
+            protocol,
+        }
     }
 
     /// Returns an empty buffer with the limit and the protocol of this one.
@@ -63,16 +73,24 @@ impl Reply {
 
     /// Notes that `n` bytes have been sent.
     pub fn advance(&mut self, n: usize) {
+        if self.sent == 0 {
+            self.len_at_first_send = self.buf.len();
+        }
         self.sent += n;
         if self.sent >= self.buf.len() {
             self.buf.clear();
             self.sent = 0;
             if self.buf.capacity() > KEPT_CAPACITY {
-                self.buf.shrink_to(KEPT_CAPACITY);
+                // The allocator keeps a freed buffer for the next long reply. If the buffer shrank, its
+                // pages would go back to the system.
+                self.buf = Vec::with_capacity(KEPT_CAPACITY);
             }
-        } else if self.sent > KEPT_CAPACITY && self.sent > self.buf.len() / 2 {
+        } else if self.sent > KEPT_CAPACITY
+            && self.sent > self.buf.len() / 2
+            && self.buf.len() > self.len_at_first_send
+        {
             // The remaining bytes move to the front. They are fewer than the bytes that were sent
-            // since the last move.
+            // since the last move. A buffer that does not grow needs no move.
             self.buf.drain(..self.sent);
             self.sent = 0;
         }
@@ -137,6 +155,11 @@ impl Reply {
         if self.has_room() {
             self.buf.extend_from_slice(bytes);
         }
+    }
+
+    /// Makes room for this number of further bytes.
+    pub(crate) fn reserve(&mut self, bytes: usize) {
+        self.buf.reserve(bytes);
     }
 
     fn has_room(&mut self) -> bool {
@@ -379,6 +402,17 @@ mod tests {
             reply.in_front(mark, |reply| reply.map(1));
         };
         assert_eq!(written(Protocol::Resp2, all), ":7\r\n*2\r\n*0\r\n$1\r\na\r\n");
+    }
+
+    #[test]
+    fn output_that_is_never_sent_completely_does_not_pile_up() {
+        let mut reply = Reply::default();
+        reply.raw(b"x");
+        for _ in 0..100 {
+            reply.raw(&[0; 100_000]);
+            reply.advance(100_000);
+        }
+        assert!(reply.capacity() < 500_000);
     }
 
     #[test]

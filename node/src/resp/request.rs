@@ -50,6 +50,11 @@ pub struct Args<'a> {
 }
 
 impl<'a> Args<'a> {
+    /// Returns the arguments that are these ranges of `bytes`.
+    pub(crate) fn new(bytes: &'a [u8], ranges: &'a [Range<usize>]) -> Self {
+        Self { bytes, ranges }
+    }
+
     /// Returns the number of arguments, including the name of the command.
     pub fn len(&self) -> usize {
         self.ranges.len()
@@ -230,6 +235,16 @@ impl Parser {
             unneeded += arrived;
         }
         unneeded
+    }
+
+    /// Returns where the incomplete argument will be in the request, and how many arguments follow it.
+    pub(crate) fn awaited(&self) -> Option<(Range<usize>, usize)> {
+        self.bulk.map(|len| (self.pos..self.pos + len, self.missing - 1))
+    }
+
+    /// Takes the incomplete argument for empty. The caller removes its bytes from the input.
+    pub(crate) fn omit_awaited(&mut self) {
+        self.bulk = Some(0);
     }
 
     /// Prepares the parser for the next request.

@@ -141,7 +141,7 @@ pub enum Str {
     Int(i64),
     /// Bytes that are replaced as a whole.
     Fixed(Box<[u8]>),
-    /// Bytes that have been changed in place.
+    /// Bytes that have been changed in place, or that have spare room for another reason.
     Grown(Vec<u8>),
 }
 
