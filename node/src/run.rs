@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{LocalSet, spawn_local};
 
-use crate::clients::{attend, listen, listen_unix};
+use crate::clients::{attend, listen, listen_unix, start_rounds};
 use crate::cluster::Inquiry;
 use crate::commands;
 use crate::config::{Config, Invocation, StartError, key, parse_invocation};
@@ -162,6 +162,7 @@ async fn run_server(
     if let Some(inquiry) = &mut inquiry {
         inquiry.ask(&shared).await;
     }
+    start_rounds(&shared);
     {
         let control = &mut shared.borrow_mut().control;
         let further = usize::try_from(control.config.int(key::IO_THREADS) - 1).unwrap_or(0);

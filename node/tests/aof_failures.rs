@@ -50,7 +50,7 @@ impl Home {
 }
 
 /// Limits the size of all files of a server, in bytes. This has the effect of a full disk.
-fn limit_files(server: &TestServer, current: Option<u64>) {
+pub(crate) fn limit_files(server: &TestServer, current: Option<u64>) {
     let limit = Rlimit { current, maximum: None };
     prlimit(Some(Pid::from_child(&server.child)), Resource::Fsize, limit).expect("a limit");
 }

@@ -44,6 +44,7 @@ mod replication_bad_input;
 mod replication_settings;
 mod replication_with_redis;
 mod reserved_bytes;
+mod rounds;
 mod scripts;
 mod server_commands;
 mod shared_files;

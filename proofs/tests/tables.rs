@@ -188,6 +188,7 @@ const AREAS: [(&str, &[&str]); 12] = [
             "bind-source-addr",
             "socket-mark-id",
             "io-threads*",
+            "io-uring",
             "*_cpulist",
             "oom-*",
             "disable-thp",

@@ -6,14 +6,14 @@ use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
 use super::input::Input;
 use super::turn::Turn;
-use crate::engine::{Close, Offer, Place, Server, Shared, dispatch};
+use crate::engine::{Close, Offer, Place, Server, Session, Shared, dispatch};
 use crate::io_threads::ClientStream;
 use crate::resp::{Args, Limits, Parser, Reply, keys_ahead};
 
@@ -50,7 +50,7 @@ async fn serve_requests(shared: &Shared, client: Place) {
         (session.stream.clone(), Arc::clone(&session.outbox.wake))
     };
     let Some(stream) = stream else { return };
-    let mut connection = Connection {
+    let connection = Rc::new(RefCell::new(Connection {
         shared: Rc::clone(shared),
         stream,
         client,
@@ -59,16 +59,20 @@ async fn serve_requests(shared: &Shared, client: Place) {
         parser: Parser::default(),
         postponed: None,
         has_woken_replicas: false,
-    };
-    connection.run().await;
-    connection.stream.borrow_mut().close();
+        enqueue: None,
+        is_parked: false,
+    }));
+    connection.borrow_mut().enqueue = super::parking::register(client, &connection);
+    Connection::run(&connection).await;
+    connection.borrow().stream.borrow_mut().close();
 }
 
-struct Connection {
+/// Its task and the rounds share it. Neither keeps it borrowed across an await.
+pub(super) struct Connection {
     shared: Shared,
     /// Shared, because replies that waited for the append-only file are sent from elsewhere.
-    stream: Rc<RefCell<ClientStream>>,
-    client: Place,
+    pub(super) stream: Rc<RefCell<ClientStream>>,
+    pub(super) client: Place,
     /// Notified when another part of the server has something for the connection to do.
     wake: Arc<Notify>,
     input: Input,
@@ -78,6 +82,10 @@ struct Connection {
     /// Whether its last requests have added to the stream of replicas. Their replies leave after the
     /// stream, so that a read at a replica seldom overtakes the write.
     has_woken_replicas: bool,
+    /// Puts the client into the queue of the rounds, if there are any.
+    pub(super) enqueue: Option<Waker>,
+    /// Whether its task waits, and leaves the next requests to the rounds.
+    pub(super) is_parked: bool,
 }
 
 enum Event {
@@ -95,19 +103,20 @@ enum NextAction {
 }
 
 impl Connection {
-    async fn run(&mut self) {
-        let wake = Arc::clone(&self.wake);
+    async fn run(this: &RefCell<Self>) {
+        let (shared, client) = (Rc::clone(&this.borrow().shared), this.borrow().client);
+        let wake = Arc::clone(&this.borrow().wake);
         loop {
-            let action = self.execute();
-            if std::mem::take(&mut self.has_woken_replicas) {
+            let action = this.borrow_mut().execute(Instant::now());
+            if std::mem::take(&mut this.borrow_mut().has_woken_replicas) {
                 // Other clients read meanwhile, and need the shared buffer.
-                self.input.give_back();
+                this.borrow_mut().input.give_back();
                 after_woken_tasks().await;
             }
             let patience = match action {
                 NextAction::Wait(patience) => patience,
                 NextAction::GoOn => {
-                    if let Event::Ended = poll_fn(|cx| Poll::Ready(self.send(cx))).await {
+                    if let Event::Ended = poll_fn(|cx| Poll::Ready(this.borrow_mut().send(cx))).await {
                         return;
                     }
                     tokio::task::yield_now().await;
@@ -117,19 +126,21 @@ impl Connection {
             let mut woken = pin!(wake.notified());
             let mut timer = pin!(tokio::time::sleep(patience.unwrap_or_default()));
             let event = poll_fn(|cx| {
+                let mut this = this.borrow_mut();
+                this.is_parked = false;
                 if woken.as_mut().poll(cx).is_ready() {
                     return Poll::Ready(Event::Progress);
                 }
                 if patience.is_some() && timer.as_mut().poll(cx).is_ready() {
                     return Poll::Ready(Event::Progress);
                 }
-                self.poll(cx)
+                this.poll(cx)
             });
             if let Event::Ended = event.await {
                 return;
             }
             // The source of an import always has more, so it would keep other clients waiting.
-            if self.shared.borrow().control.clients[self.client].inflow.is_some() {
+            if shared.borrow().control.clients[client].inflow.is_some() {
                 tokio::task::yield_now().await;
             }
         }
@@ -137,7 +148,7 @@ impl Connection {
 
     /// Runs the requests that have been read, as long as its turn lasts and there is room for
     /// replies.
-    fn execute(&mut self) -> NextAction {
+    fn execute(&mut self, begun: Instant) -> NextAction {
         let client = self.client;
         let shared = Rc::clone(&self.shared);
         let mut engine = shared.borrow_mut();
@@ -150,7 +161,6 @@ impl Connection {
         let unsent = session.outbox.unsent();
         let before = server.control.propagation.requests();
         let offset_before = server.control.replication_offset();
-        let begun = Instant::now();
         let mut turn = Turn::begin(begun);
         turn.keep_time(begun, || server.tick());
         server.control.turn = Some((client, before));
@@ -312,7 +322,7 @@ impl Connection {
             return Poll::Pending;
         }
         if !session.ahead.is_empty() {
-            self.input.add(&std::mem::take(&mut session.ahead));
+            self.input.add(std::mem::take(&mut session.ahead));
             return Poll::Ready(Event::Progress);
         }
         let polled = self.input.poll_read(cx, &mut self.stream.borrow_mut());
@@ -326,8 +336,53 @@ impl Connection {
             Poll::Pending => {
                 self.input.give_back();
                 self.input.update_sizes(session);
+                self.is_parked = self.park(session, control.aof.kept());
                 Poll::Pending
             }
+        }
+    }
+
+    /// Lets the rounds wait for the socket, if the task has nothing else to do. Returns whether they do.
+    /// Writes up to the group `kept` are safe. Output that is released later wakes the task if needed.
+    fn park(&self, session: &mut Session, kept: u64) -> bool {
+        let Some(enqueue) = &self.enqueue else { return false };
+        let is_idle = self.input.is_empty()
+            && session.ahead.is_empty()
+            && session.close == Close::Open
+            && session.blocked.is_none()
+            && session.replica.is_none()
+            && session.inflow.is_none()
+            && session.outbox.ready(kept).is_empty();
+        let mut stream = self.stream.borrow_mut();
+        let socket = stream.plain_socket().filter(|_| is_idle);
+        socket.is_some_and(|socket| socket.poll_read_ready(&mut Context::from_waker(enqueue)).is_pending())
+    }
+
+    /// Gives the connection back to its task.
+    pub(super) fn unpark(&mut self) {
+        self.is_parked = false;
+        self.wake.notify_one();
+    }
+
+    /// Runs the requests that a round has read. Returns whether they have added to the stream of replicas.
+    pub(super) fn execute_in_round(&mut self, now: Instant) -> bool {
+        if !self.is_parked {
+            return false;
+        }
+        self.input.add(std::mem::take(&mut self.shared.borrow_mut().control.clients[self.client].ahead));
+        // If a next action is needed, the connection cannot park, and its task finds that action.
+        self.execute(now);
+        self.input.give_back();
+        self.input.update_sizes(&mut self.shared.borrow_mut().control.clients[self.client]);
+        std::mem::take(&mut self.has_woken_replicas)
+    }
+
+    /// Parks the connection again after a round, or gives it back to its task.
+    pub(super) fn end_round(&mut self) {
+        let shared = Rc::clone(&self.shared);
+        let control = &mut shared.borrow_mut().control;
+        if self.is_parked && !self.park(&mut control.clients[self.client], control.aof.kept()) {
+            self.unpark();
         }
     }
 }
@@ -343,7 +398,7 @@ fn run_request(server: &mut Server<'_>, client: Place, reply: &mut Reply, args: 
 
 /// Lets all tasks run that are woken already. So one write to each replica carries the requests of all
 /// clients of this round. Unlike `yield_now`, it does not make the runtime poll the sockets.
-async fn after_woken_tasks() {
+pub(super) async fn after_woken_tasks() {
     let mut has_yielded = false;
     poll_fn(|cx| {
         if std::mem::replace(&mut has_yielded, true) {

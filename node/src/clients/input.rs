@@ -118,9 +118,13 @@ impl Input {
     }
 
     /// Adds bytes that have been read elsewhere.
-    pub(super) fn add(&mut self, bytes: &[u8]) {
-        self.data.truncate(self.end);
-        self.data.extend_from_slice(bytes);
+    pub(super) fn add(&mut self, bytes: Vec<u8>) {
+        if self.data.is_empty() {
+            self.data = bytes;
+        } else {
+            self.data.truncate(self.end);
+            self.data.extend(bytes);
+        }
         self.end = self.data.len();
         self.feed_long();
     }
@@ -201,12 +205,12 @@ mod tests {
         for split in request.len() - 25..request.len() {
             let (mut input, mut parser) = (Input::default(), Parser::default());
             for piece in [&request[..40], &request[40..50_000], &request[50_000..split]] {
-                input.add(piece);
+                input.add(piece.to_vec());
                 assert_eq!(parser.parse(input.unread(), &limits), Ok(None));
                 input.await_rest(&mut parser);
                 input.give_back();
             }
-            input.add(&[&request[split..], b"PING"].concat());
+            input.add([&request[split..], b"PING"].concat());
             let len = parser.parse(input.unread(), &limits).ok().flatten().expect("a request");
             // A postponed request is taken twice.
             (0..2).for_each(|_| assert!(input.request(&parser, len).0.iter().eq(words)));

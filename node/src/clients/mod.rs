@@ -7,11 +7,14 @@ mod descriptors;
 mod handshake;
 mod input;
 mod long_argument;
+mod parking;
+mod rounds;
 mod turn;
 
 pub(crate) use accept::{listen, listen_unix};
 pub(crate) use busy::attend;
 pub use descriptors::{AcceptErrors, MAX_STRANGERS};
+pub(crate) use rounds::start_rounds;
 
 #[doc(hidden)]
 pub use crate::released::clients::*;

@@ -92,6 +92,7 @@ fn server_section(call: &Call<'_>, out: &mut String) {
         "executable": binary,
         "config_file": file,
         "io_threads_active": u8::from(!call.control.io_threads.is_empty()),
+        "io_uring_active": u8::from(call.control.has_ring),
     );
     if let Some(until) = call.control.shutdown_waits_until {
         lines!(out, "shutdown_in_milliseconds": until - call.data.now_ms);

@@ -112,7 +112,8 @@ impl Config {
             .flat_map(|d| [(d.name, d), (d.alias, d)])
             .filter(|(name, _)| !name.is_empty())
             .filter(|(name, _)| {
-                !HIDDEN.contains(name) || patterns.iter().any(|p| p.eq_ignore_ascii_case(name.as_bytes()))
+                !directives::is_hidden(name)
+                    || patterns.iter().any(|p| p.eq_ignore_ascii_case(name.as_bytes()))
             })
             .filter(|(name, _)| patterns.iter().any(|p| glob_match(&p.to_ascii_lowercase(), name.as_bytes())))
             .chain(patterns.iter().filter_map(|name| later::find(name)))

@@ -10,6 +10,13 @@ use super::Session;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place(u32);
 
+impl Place {
+    /// Returns a number below the most clients that were ever connected at once.
+    pub(crate) fn index(self) -> usize {
+        self.0 as usize
+    }
+}
+
 /// The sessions of all connected clients.
 #[derive(Debug, Default)]
 pub struct Clients {

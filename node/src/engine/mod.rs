@@ -167,6 +167,8 @@ pub struct Control {
     pub garbage: Arc<Garbage>,
     /// Threads that read from clients and write to them.
     pub io_threads: IoThreads,
+    /// Whether ready clients are served together, with io_uring.
+    pub(crate) has_ring: bool,
     /// Connections that MIGRATE keeps.
     pub sockets: SocketCache,
     /// How many connections of the cluster bus may be open on which no known node has sent
@@ -440,6 +442,7 @@ impl Engine {
             log,
             garbage: Arc::default(),
             io_threads: IoThreads::default(),
+            has_ring: false,
             sockets: SocketCache::default(),
             tls: Tls::default(),
             pubsub: PubSub::default(),

@@ -174,12 +174,17 @@ impl Outbox {
 
     /// Returns the output that may be sent now. Writes up to the group `kept` are safe.
     pub(crate) fn ready(&mut self, kept: u64) -> &[u8] {
+        while self.held.front().is_some_and(|(_, group)| *group <= kept) {
+            self.held.pop_front();
+        }
+        self.released()
+    }
+
+    /// Returns the output that may be sent, as far as [`Outbox::ready`] has learned of safe writes.
+    pub(crate) fn released(&self) -> &[u8] {
         let pending = self.stream.pending();
         if !self.has_waits() {
             return pending;
-        }
-        while self.held.front().is_some_and(|(_, group)| *group <= kept) {
-            self.held.pop_front();
         }
         let held_from = self.held.front().map(|(from, _)| from);
         let waits_from =
@@ -243,6 +248,14 @@ impl Server<'_> {
                 Poll::Pending => break,
             }
         }
+        self.note_sent(client, sent);
+        Ok(())
+    }
+
+    /// Counts bytes that were sent to a client.
+    pub(crate) fn note_sent(&mut self, client: Place, sent: usize) {
+        let (now, control) = (self.data.now_ms, &mut *self.control);
+        let session = &mut control.clients[client];
         if sent > 0 {
             if session.replica.is_some() {
                 control.stats.dump_bytes += sent as u64;
@@ -253,7 +266,6 @@ impl Server<'_> {
             control.stats.writes += 1;
             self.weigh(client);
         }
-        Ok(())
     }
 }
 

@@ -207,7 +207,8 @@ pub struct Session {
     pub active_ms: i64,
     /// The full name of its last command.
     pub last_command: &'static str,
-    /// What has been read from it while a script ran. Its task reads this before anything else.
+    /// What has been read from it in a round, or while a script ran. This runs before anything else
+    /// is read.
     pub ahead: Vec<u8>,
     /// How many bytes of its requests are not executed yet.
     pub queued_input: usize,

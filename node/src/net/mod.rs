@@ -10,6 +10,8 @@ mod connection;
 mod dial;
 mod listen;
 pub(crate) mod probe;
+#[cfg_attr(not(target_os = "linux"), path = "no_ring.rs")]
+mod ring;
 pub mod tls;
 
 use std::io::{self, ErrorKind};
@@ -25,6 +27,7 @@ pub(crate) use connection::{Connection, handshake, polled};
 pub(crate) use dial::Dialer;
 pub(crate) use listen::{Listener, SocketFile, accept_now, bind_unix};
 pub use listen::{bind_listener, bind_names};
+pub(crate) use ring::Ring;
 
 /// A socket that was accepted, and is not a [`Connection`] yet.
 pub(crate) type NewSocket = tokio::net::TcpStream;
