@@ -26,8 +26,9 @@ fn reports(against: &[&str], names: &[&str]) -> io::Result<()> {
     assert_eq!(report["contestants"][0]["version"], env!("CARGO_PKG_VERSION"));
     let rows = report["rows"].as_array().expect("rows");
     // The rows are: the memory of a key, and then SET and GET with three pipelines each, MIGRATE,
-    // and reshard. Each of these has two more rows for processor times.
-    assert_eq!(rows.len(), 1 + 3 * (3 + 3 + 1 + 1), "{}", out.stdout);
+    // and reshard. Each of these has two more rows for processor times. HSET and ZADD follow with a fourth
+    // row for memory, and then SET and GET with two lengths.
+    assert_eq!(rows.len(), 1 + 3 * (3 + 3 + 1 + 1) + 4 * 2 + 3 * 4, "{}", out.stdout);
     for row in rows {
         let medians = row["medians"].as_array().expect("medians");
         assert_eq!(medians.len(), names.len(), "{row}");
@@ -37,7 +38,7 @@ fn reports(against: &[&str], names: &[&str]) -> io::Result<()> {
     }
     let chart = std::fs::read_to_string(svg)?;
     assert!(chart.starts_with("<svg") && chart.ends_with("</svg>\n"), "{chart}");
-    assert_eq!(chart.matches("requests/s</text>").count(), 6 * names.len());
+    assert_eq!(chart.matches("requests/s</text>").count(), 12 * names.len());
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use slotproof::lab::bench::{Contestant, Plan, Report, atomic, chart, compare, co
 
 use super::out;
 
-/// Measure this server and others in turn: SET, GET, memory, MIGRATE and the move of slots.
+/// Measure this server and others in turn: SET, GET, memory, large values, MIGRATE and the move of slots.
 #[derive(Args, Debug)]
 pub(crate) struct Bench {
     /// Programs of other servers, which must take the options of redis-server:
@@ -26,10 +26,11 @@ pub(crate) struct Bench {
     /// Number of rounds; the table shows medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
     rounds: u32,
-    /// Number of requests in each measurement of SET and GET.
+    /// Number of requests in each measurement of SET and GET. Of long strings, one MiB is sent for each 1000.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     requests: u64,
-    /// Number of keys that these requests use.
+    /// Number of keys that these requests use, and of members in the large sorted set. The large hash has
+    /// three times as many fields.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     keys: u64,
     /// Number of slots that move, with 60 keys each.

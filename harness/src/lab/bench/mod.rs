@@ -6,6 +6,7 @@
 
 pub mod atomic;
 mod chart;
+mod large;
 mod moves;
 mod requests;
 mod tls;
@@ -27,9 +28,10 @@ pub use tls::compare_with_tls;
 pub struct Plan {
     /// The number of rounds. Each server is measured once in each round.
     pub rounds: u32,
-    /// Requests in each measurement of SET and GET.
+    /// Requests in each measurement of SET and GET. Of long strings, one MiB is sent for each 1,000.
     pub requests: u64,
-    /// Keys in the data set of those requests.
+    /// Keys in the data set of those requests, and members of the large sorted set. The large hash has
+    /// three times as many fields.
     pub keys: u64,
     /// Slots that move from one node to another.
     pub slots: u16,
@@ -99,7 +101,7 @@ pub enum Unit {
     /// Microseconds of processor time for each request or key.
     #[serde(rename = "us")]
     Micros,
-    /// Bytes of memory for each key.
+    /// Bytes of memory for each key, field or member.
     #[serde(rename = "bytes")]
     Bytes,
 }
@@ -203,10 +205,14 @@ fn measure(program: &Program, plan: &Plan) -> io::Result<Vec<Figure>> {
     alone.form(1)?;
     let node = &alone.nodes[0];
     requests::measure(node, (&node.address(), None), plan, &mut figures)?;
+    // These rows come last, so that the others keep their positions in the report.
+    let mut of_large = Vec::new();
+    large::measure(node, plan, &mut of_large)?;
     drop(alone);
     let pair = Cluster::start(2, program, &[], false)?;
     pair.form(2)?;
     moves::measure(&pair, plan, &mut figures)?;
+    figures.extend(of_large);
     Ok(figures)
 }
 
