@@ -11,3 +11,4 @@ mod rank_tree;
 pub(super) mod record;
 pub(super) mod row;
 pub(super) mod slot_map;
+mod tags;

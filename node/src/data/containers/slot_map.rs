@@ -103,7 +103,7 @@ impl SlotMap {
     fn find_by<'a>(&'a self, hash: u64, mut is_it: impl FnMut(&'a Record) -> bool) -> Option<u32> {
         match &self.many {
             Some(many) => many.index.find(upper(hash), |at| is_it(&self.records[at as usize])),
-            None => memchr::memchr_iter(tag(hash), &self.tags[..self.len()])
+            None => super::tags::positions(&self.tags, self.len(), tag(hash))
                 .find(|&at| is_it(&self.records[at]))
                 .map(|at| at as u32),
         }
