@@ -1,6 +1,7 @@
 //! Tests what the conformance check finds, and where: a changed effect, a missing input, other
 //! rules, a server that skips an fsync, and a damaged byte.
 
+mod clocks;
 mod jobs;
 mod shard;
 
@@ -53,6 +54,7 @@ fn carry_out(trace: &mut TraceWriter, out: &Effects, syncs: bool, is_connected: 
                     trace.write(Event::Synced).unwrap();
                 }
             }
+            Effect::DropKeys(slot) => trace.write(Event::Dropped { slot: *slot, keys: 1 }).unwrap(),
             Effect::Send { .. } if !is_connected => trace.write(Event::Unsent).unwrap(),
             Effect::Send { message, .. } => {
                 let frame = frame_hash(&wire::encode(message));

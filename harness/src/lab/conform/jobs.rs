@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use slotproof_model::migration::{Call, End, Handover, JobEffect, JobName, Outcome, Role, Stage};
-use slotproof_model::{NodeId, NodeState, Slot};
+use slotproof_model::{Epoch, NodeId, NodeState, Slot};
 
 use super::Coverage;
 
@@ -18,7 +18,8 @@ pub(super) struct Jobs {
 
 impl Jobs {
     /// Looks at a step that has changed the state of a node. Returns a violation if the node is one of
-    /// the two shards of a hand-over, and has learned another outcome than a node before it.
+    /// the two shards of a hand-over, and has learned another outcome than a node before it, or has taken
+    /// the slots without an outcome.
     pub(super) fn step(
         &mut self,
         before: &NodeState,
@@ -33,7 +34,13 @@ impl Jobs {
             self.granted.extend(job.slots.iter().map(|slot| (after.me(), slot)));
         }
         after.handovers().iter().filter(|record| record.side().is_some()).find_map(|record| {
-            let (job, outcome) = (record.terms().job, record.outcome()?);
+            let job = record.terms().job;
+            let Some(outcome) = record.outcome() else {
+                let mut taken = after.myself().slots.iter_beyond(&before.myself().slots);
+                let slot = taken.find(|slot| record.terms().slots.contains(*slot))?;
+                let is_target = record.side() == Some(Role::Target);
+                return is_target.then(|| format!("hand-over {job} is undecided, and slot {slot} is taken"));
+            };
             let knew = |old: &Handover| old.terms().job == job && old.outcome() == Some(outcome);
             let first = *self.outcomes.entry(job).or_insert_with(|| {
                 coverage.note(match outcome {
@@ -49,13 +56,20 @@ impl Jobs {
 
     /// Whether a job allows this node to delete the keys of a slot, because its target has them.
     pub(super) fn allows_drop(&mut self, node: &NodeState, slot: Slot) -> bool {
-        // The claim of the target may reach the node before the outcome.
-        let is_decided = |record: &Handover| {
-            let is_moved = matches!(self.outcomes.get(&record.terms().job), Some(Outcome::Moved(_)));
-            is_moved && record.terms().source.contains(&node.me()) && record.terms().slots.contains(slot)
-        };
-        node.handovers().iter().any(is_decided) || self.granted.remove(&(node.me(), slot))
+        let is_moved = |job| self.moved_at(job).is_some();
+        handing_over(node, slot).any(is_moved) || self.granted.remove(&(node.me(), slot))
     }
+
+    /// Returns the epoch of a hand-over whose slots have moved.
+    pub(super) fn moved_at(&self, job: JobName) -> Option<Epoch> {
+        if let Outcome::Moved(epoch) = self.outcomes.get(&job)? { Some(*epoch) } else { None }
+    }
+}
+
+/// Returns the hand-overs in which the shard of a node gives a slot away.
+pub(super) fn handing_over(node: &NodeState, slot: Slot) -> impl Iterator<Item = JobName> {
+    let terms = node.handovers().iter().map(Handover::terms);
+    terms.filter(move |it| it.source.contains(&node.me()) && it.slots.contains(slot)).map(|it| it.job)
 }
 
 impl Coverage {
@@ -82,5 +96,28 @@ impl Coverage {
                 _ => {}
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use slotproof_model::{Config, nodes_conf};
+
+    use super::*;
+
+    #[test]
+    fn a_target_may_take_slots_only_with_an_outcome() {
+        let (source, me, job) = (NodeId::from_seed(1), NodeId::from_seed(2), "a".repeat(40));
+        let target = |slots: &str, outcome: &str| {
+            let text = format!("{me} 10.0.0.2:1@2 myself,master - 0 0 2 connected {slots}\n");
+            let saved = nodes_conf::parse(text.as_bytes()).unwrap().unwrap().saved;
+            let mut state = NodeState::from_saved(&saved, &Config::default());
+            state.load_handovers(&format!("target/0/-/{outcome}/0/{job}/5-5/{source}/{me}/")).unwrap();
+            state
+        };
+        let step = |after| Jobs::default().step(&target("1", "-"), &after, &mut Coverage::default());
+        assert_eq!(step(target("1 5", "moved3")), None);
+        assert_eq!(step(target("1 6", "-")), None);
+        assert!(step(target("1 5", "-")).unwrap().ends_with("is undecided, and slot 5 is taken"));
     }
 }

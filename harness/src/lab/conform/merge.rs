@@ -13,6 +13,7 @@ use slotproof_model::check::properties::{
 use slotproof_model::{Effect, Effects, Epoch, Input, NodeId, Note, Slot, SlotSet};
 use slotproof_node::trace::{Entry, Event, JobEvent, Record, TraceReader};
 
+use super::deletion::Deletion;
 use super::jobs::Jobs;
 use super::{Coverage, Difference, Replay, Replayed, open};
 
@@ -75,6 +76,8 @@ struct TraceCursor {
     /// The slots that the node owned each time it took over from its master, with its new config
     /// epoch.
     taken_over: Vec<(Epoch, SlotSet)>,
+    /// The deletions that no earlier record explains.
+    unexplained: Vec<Deletion>,
     last_us: u64,
     done: bool,
 }
@@ -92,6 +95,7 @@ impl TraceCursor {
             validity_us: 0,
             keys: BTreeMap::new(),
             taken_over: Vec::new(),
+            unexplained: Vec::new(),
             last_us: wall_us,
             done: false,
         };
@@ -173,6 +177,9 @@ pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
         return Err(difference);
     }
     for lane in &lanes {
+        let takeovers = || lanes.iter().flat_map(|lane| &lane.taken_over);
+        let wrong = lane.unexplained.iter().filter(|it| !it.follows_from(&jobs, takeovers()));
+        report.violations.extend(wrong.map(|it| format!("{}, {it}", lane.replay.name())));
         report.steps += lane.replay.steps();
         report.coverage.add(&lane.replay.coverage);
         if !lane.replay.ended() {
@@ -264,8 +271,6 @@ fn take(
             *lane.keys.entry(slot).or_default() -= i64::try_from(keys).unwrap_or(i64::MAX)
         }
         Replayed::Dropped(slot, keys) => {
-            let step = lane.replay.steps();
-            let name = lane.replay.name().to_string();
             let epoch = lane.replay.state().myself().config_epoch;
             let is_sent = jobs.allows_drop(lanes[at].replay.state(), slot);
             if keys > 0
@@ -273,7 +278,8 @@ fn take(
                 && !handed_over(lanes, slot, keys, now)
                 && !was_replaced(lanes, slot, epoch)
             {
-                report.violations.push(format!("{name}, step {step}: S10: {keys} keys of slot {slot} are deleted, and its owner did not get them"));
+                let deletion = Deletion::new(&lanes[at].replay, slot, keys);
+                lanes[at].unexplained.push(deletion);
             }
         }
         Replayed::Quiet | Replayed::Nothing => {}

@@ -7,6 +7,7 @@
 //! offsets, synchronization, admission after a start, and held replies.
 
 mod coverage;
+mod deletion;
 mod format_3;
 mod jobs;
 mod merge;
