@@ -20,6 +20,7 @@ mod limits;
 mod mixed;
 mod on_disk;
 mod operate;
+mod partial_order;
 mod planned;
 mod planned_repair;
 mod prompt;

@@ -17,6 +17,7 @@ mod layers;
 mod ledger;
 mod manual;
 mod mixed;
+mod partial_order;
 mod retrace;
 mod rules;
 mod schedules;

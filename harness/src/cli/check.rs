@@ -8,13 +8,13 @@ use std::time::Duration;
 use clap::Args;
 use slotproof::input::read_text;
 use slotproof::report::check::limits::{self, Limits};
-use slotproof::report::check::{Checked, News, check_with};
+use slotproof::report::check::{Checked, News, check_reduced, check_with};
 use slotproof::report::picture::picture;
 use slotproof_model::Rules;
 use slotproof_model::check::explore::Spread;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
 use slotproof_model::check::scenario::{BUILT_IN, Expect, PROPERTIES, Scenario, ScenarioError};
-use slotproof_model::check::world::{LEGEND, Story};
+use slotproof_model::check::world::{LEGEND, Reduction, Story};
 use slotproof_model::check::{language, retrace};
 
 use super::spread::{Divided, Json, Processes};
@@ -74,6 +74,10 @@ pub(crate) struct Check {
     pub(super) threads: usize,
     #[command(flatten)]
     processes: Processes,
+    /// Deliver the messages that can no longer change a node in one order only. The verdicts stay the
+    /// same, and a counterexample may not be the shortest. No states go to the disk.
+    #[arg(long, conflicts_with_all = ["list", "compare", "sweep", "without", "checkpoint", "processes", "hosts", "html"])]
+    partial_order: bool,
     /// Stop exploring a scenario at its first violation.
     #[arg(long)]
     first: bool,
@@ -202,7 +206,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         }
         let checked = explore(args, scenario, &limits);
         out::passed();
-        let (checked, division) = match checked {
+        let (checked, division, reduction) = match checked {
             Ok(checked) => checked,
             Err(e) => {
                 out::mistake(format_args!("{}: {e}", scenario.name));
@@ -213,13 +217,18 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         finished &= checked.is_finished();
         good &= checked.as_expected() || checked.verdict == "not finished";
         if args.json {
-            match serde_json::to_string(&Json { checked: &checked, division: division.as_ref() }) {
+            match serde_json::to_string(&Json {
+                checked: &checked,
+                division: division.as_ref(),
+                partial_order: reduction.as_ref(),
+            }) {
                 Ok(text) => out::line(text),
                 Err(e) => return Err(ScenarioError(e.to_string())),
             }
         } else {
             tell(scenario, &checked, args.quiet);
             division.iter().for_each(Divided::tell);
+            reduction.iter().for_each(tell_reduction);
             told_steps |= !args.quiet && stories(&checked).next().is_some();
         }
         if let Some(file) = &args.svg {
@@ -257,16 +266,31 @@ fn explore(
     args: &Check,
     scenario: &Scenario,
     limits: &Limits,
-) -> Result<(Checked, Option<Divided>), ScenarioError> {
+) -> Result<(Checked, Option<Divided>, Option<Reduction>), ScenarioError> {
     let mut tell = |news: News<'_>| tell_news(args, scenario, news);
     let (threads, disk) = (args.threads.max(1), args.disk.on_disk());
+    if args.partial_order {
+        let (checked, reduction) = check_reduced(scenario, threads, limits, tell)?;
+        return Ok((checked, None, Some(reduction)));
+    }
     if !args.processes.is_wanted() {
-        return Ok((check_with(scenario, &args.without, threads, limits, &disk, tell)?, None));
+        return Ok((check_with(scenario, &args.without, threads, limits, &disk, tell)?, None, None));
     }
     let mut settings = Spread::default();
     (settings.threads, settings.checkpoint, settings.resume) = (threads, disk.checkpoint, disk.resume);
     let (checked, division) = args.processes.check(scenario, &args.without, &settings, limits, &mut tell)?;
-    Ok((checked, Some(division)))
+    Ok((checked, Some(division), None))
+}
+
+fn tell_reduction(reduction: &Reduction) {
+    let passes: Vec<String> = reduction.passes.iter().map(ToString::to_string).collect();
+    match reduction.not_applied {
+        Some(why) => out::line(format_args!("  The partial-order reduction is not applied: {why}")),
+        None => out::line(format_args!(
+            "  States in each pass of the partial-order reduction: {}",
+            passes.join(", ")
+        )),
+    }
 }
 
 /// Explores a world under the other sets of rules too, for the report of `--all`. What the world expects

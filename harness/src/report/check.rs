@@ -14,7 +14,7 @@ use slotproof_model::check::explore::{
     Counterexample, Division, Explorer, Mesh, Report, Shortage, Spread, Verdict,
 };
 use slotproof_model::check::scenario::{Expect, Scenario, ScenarioError};
-use slotproof_model::check::world::{Story, World};
+use slotproof_model::check::world::{PartialOrder, Reduction, Story, World};
 
 pub use answers::Answer;
 pub use disk::OnDisk;
@@ -177,6 +177,27 @@ pub fn check_together(
         Ok((report, division.insert(divided).stopped_by.map(|_| Limit::Interrupted), None))
     })?;
     Ok((checked, division.expect("a search that has ended well was divided")))
+}
+
+/// Is like [`check`], with the partial-order reduction.
+///
+/// # Errors
+/// Like [`check`].
+pub fn check_reduced(
+    scenario: &Scenario,
+    threads: usize,
+    limits: &Limits,
+    tell: impl FnMut(News<'_>),
+) -> Result<(Checked, Reduction), ScenarioError> {
+    can_watch(limits)?;
+    let (mut settings, mut reduction) = (PartialOrder::default(), Reduction::default());
+    settings.threads = threads;
+    let checked = check_by(scenario, &[], limits, tell, |explorer| {
+        let report;
+        (report, reduction) = World::explored_reduced(explorer, &settings);
+        Ok((report, None, None))
+    })?;
+    Ok((checked, reduction))
 }
 
 fn can_watch(limits: &Limits) -> Result<(), ScenarioError> {

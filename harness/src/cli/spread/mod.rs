@@ -15,7 +15,7 @@ use slotproof::report::check::limits::Limits;
 use slotproof::report::check::{Checked, News, check_together};
 use slotproof_model::check::explore::{Division, Mesh, Spread, Work};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
-use slotproof_model::check::world::World;
+use slotproof_model::check::world::{Reduction, World};
 
 use super::out;
 use children::Children;
@@ -61,6 +61,8 @@ pub(super) struct Json<'a> {
     pub(super) checked: &'a Checked,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) division: Option<&'a Divided>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) partial_order: Option<&'a Reduction>,
 }
 
 impl Processes {

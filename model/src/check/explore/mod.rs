@@ -66,6 +66,7 @@ mod bottom;
 mod bridge;
 mod checkpoint;
 mod column;
+mod diverted;
 mod expand;
 mod journal;
 mod judge;
@@ -87,6 +88,7 @@ use stateright::Model;
 
 pub use bridge::{Counts, spawn_bfs_counts};
 pub(super) use checkpoint::Tables;
+pub(super) use diverted::{Diversion, Repeated};
 pub(super) use journal::Identity;
 pub use parts::{Pair, Parts};
 pub use property::Property;

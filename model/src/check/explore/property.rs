@@ -1,5 +1,8 @@
 //! The properties that the explorer can judge: of states, of steps, and of states at rest.
 
+use std::borrow::Borrow;
+use std::sync::Arc;
+
 use stateright::Model;
 
 type StateTest<M> = Box<dyn Fn(&M, &<M as Model>::State) -> bool + Send + Sync>;
@@ -87,6 +90,30 @@ impl<M: Model> Property<M> {
     pub fn harmless(mut self, is_harmless: bool) -> Self {
         self.is_harmless = is_harmless;
         self
+    }
+
+    /// Returns this property for a model that contains its own.
+    pub(super) fn shared<N>(self: &Arc<Self>) -> Property<N>
+    where
+        M: 'static,
+        N: Model<State = M::State, Action = M::Action> + Borrow<M>,
+    {
+        let own = Arc::clone(self);
+        let holds = move |model: &N, state: &M::State, step: Option<(&M::Action, &M::State)>| match &own.test
+        {
+            Test::Always(test) | Test::EventuallyAlways(test) => test(model.borrow(), state),
+            Test::EachStep(test) => step.is_some_and(|(action, to)| test(model.borrow(), state, action, to)),
+        };
+        let property = match self.test {
+            Test::Always(_) => Property::always(&self.name, move |model, state| holds(model, state, None)),
+            Test::EventuallyAlways(_) => {
+                Property::eventually_always(&self.name, move |model, state| holds(model, state, None))
+            }
+            Test::EachStep(_) => Property::each_step(&self.name, move |model, from, action, to| {
+                holds(model, from, Some((action, to)))
+            }),
+        };
+        property.judges(self.judges).harmless(self.is_harmless)
     }
 
     /// Returns the name under which the property is reported.

@@ -37,6 +37,7 @@ use super::scenario::{
 use crate::input::Timer;
 
 pub use extension::{ClusterStep, Extension};
+pub use reduce::order::{PartialOrder, Reduction};
 pub(crate) use shell::node_id;
 use shell::{In, Outcome, Pick, Sent};
 pub use state::WorldState;

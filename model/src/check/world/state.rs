@@ -290,6 +290,11 @@ impl DerefMut for WorldState {
 }
 
 impl WorldState {
+    /// Returns this state with empty links. Properties and questions read nothing else.
+    pub fn without_messages(&self) -> Self {
+        Self { rest: self.rest.clone(), messages: Messages::default() }
+    }
+
     /// Returns the bytes of the state in a form that does not depend on the world.
     pub(crate) fn bytes(&self) -> Vec<u8> {
         let shape = Shape {

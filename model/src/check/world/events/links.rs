@@ -283,6 +283,9 @@ impl World {
         let actor = actors.first().copied().unwrap_or(0);
         next.edit.sent = self.queued(&next, actor, sent);
         let s = steps.from;
+        for &(pong, _) in next.edit.sent.iter().filter(|(item, _)| item.is_pong()) {
+            self.contents.broadcasts.id((pong, s.nodes[actor].state));
+        }
         if self.scenario.options.queues.is_none() && self.scenario.stale_headers > 0 {
             for &from in actors {
                 let old = self.contents.facts(s.nodes[from].state).header;

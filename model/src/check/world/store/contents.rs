@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use super::edit::Edit;
+use super::messages::Item;
 use super::nodes_conf::NodesConf;
 use crate::check::explore::{Interner, Mix, Table};
 use crate::check::scenario::Scenario;
@@ -126,6 +127,8 @@ pub(crate) struct Contents {
     pub(crate) own_slots: Interner<OwnSlots>,
     /// The changes that steps make to the messages.
     pub(crate) edits: Interner<Edit, Mix>,
+    /// The broadcast PONGs that steps have queued, each with the state of its sender before the step.
+    pub(crate) broadcasts: Interner<(Item, u32), Mix>,
     steps: Table<StepKey, Outcome, Mix>,
     beats: Table<StepKey, Beats, Mix>,
     bare: Table<StepKey, u32, Mix>,
@@ -167,6 +170,7 @@ impl Contents {
             saved: Interner::new(),
             own_slots: Interner::new(),
             edits: Interner::new(),
+            broadcasts: Interner::new(),
             steps: Table::new(),
             beats: Table::new(),
             bare: Table::new(),

@@ -392,7 +392,7 @@ fn places(range: &Range<u32>) -> Range<usize> {
     range.start as usize..range.end as usize
 }
 
-fn number_of_messages(parts: &Parts, messages: &Messages) -> u32 {
+pub(crate) fn number_of_messages(parts: &Parts, messages: &Messages) -> u32 {
     let mut bytes = Vec::with_capacity(64);
     messages.encode(&mut bytes);
     parts.known(MESSAGES, &bytes).unwrap_or_else(|| {

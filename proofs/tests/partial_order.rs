@@ -1,0 +1,116 @@
+//! Claim: with the partial-order reduction a search reaches the same states, apart from their messages, and
+//! comes to rest in the same ones. So no property or question can tell the two searches apart.
+
+use std::collections::{BTreeSet, HashSet};
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+
+use slotproof_model::check::explore::{Explorable, Explorer, Property, Report};
+use slotproof_model::check::scenario::Scenario;
+use slotproof_model::check::world::{PartialOrder, Reduction, World, WorldState};
+use slotproof_proofs::{built_in, long};
+
+use crate::ledger::LEDGER;
+
+/// States without their messages.
+type Seen = Arc<Mutex<HashSet<WorldState>>>;
+
+fn search(world: &World) -> Explorer<'_, World> {
+    Explorer::new(world).properties(world.all_properties())
+}
+
+/// Returns a search that collects all its states, and those at rest.
+fn watched(world: &World) -> (Explorer<'_, World>, [Seen; 2]) {
+    let seen = [Seen::default(), Seen::default()];
+    let [all, at_rest] = seen.clone().map(|seen| {
+        move |_: &World, state: &WorldState| {
+            seen.lock().unwrap().insert(state.without_messages());
+            true
+        }
+    });
+    let watches = [Property::always("all", all), Property::eventually_always("at rest", at_rest)];
+    (search(world).properties(watches), seen)
+}
+
+fn violated(report: &Report<World>) -> BTreeSet<&str> {
+    let names = report.findings.iter().map(|finding| finding.name.as_str());
+    names.filter(|name| report.counterexample(name).is_some()).collect()
+}
+
+/// Returns what differs between the two searches, or `None` if the reduction does not apply to the world.
+fn differences(scenario: Scenario, settings: &PartialOrder) -> Option<Vec<&'static str>> {
+    let world = World::new(scenario).unwrap();
+    if World::explored_reduced(search(&world).max_states(1), settings).1.passes.is_empty() {
+        return None;
+    }
+    let ((first, seen), (second, expected)) = (watched(&world), watched(&world));
+    let (reduced, how) = World::explored_reduced(first, settings);
+    let untried = world.untried();
+    let whole = World::explored(second, 1);
+    eprintln!("{}: {} states, and {:?} in the passes", world.scenario().name, whole.states, how.passes);
+    let is_run = |name: &&str| {
+        let path = &reduced.counterexample(name).unwrap().path;
+        let before = std::iter::once(&path.start).chain(path.steps.iter().map(|step| &step.state));
+        before
+            .zip(&path.steps)
+            .all(|(from, step)| world.take(from, &step.action).to.as_ref() == Some(&step.state))
+    };
+    let is_equal = |n: usize| *seen[n].lock().unwrap() == *expected[n].lock().unwrap();
+    let checks = [
+        ("verdicts", violated(&reduced) == violated(&whole) && reduced.bounds == whole.bounds),
+        ("states", is_equal(0) && reduced.states <= whole.states),
+        ("states at rest", is_equal(1)),
+        ("what was tried", untried == world.untried()),
+        ("counterexamples", how.not_applied.is_none() && violated(&reduced).iter().all(is_run)),
+    ];
+    Some(checks.into_iter().filter(|(_, holds)| !holds).map(|(what, _)| what).collect())
+}
+
+/// Compares the worlds of the ledger that have this number of states. Returns how many they are.
+fn compare(states: Range<usize>) -> usize {
+    let compared =
+        LEDGER.iter().filter(|row| states.contains(&row.2)).filter_map(|&(name, stale_headers, ..)| {
+            Some((name, differences(Scenario { stale_headers, ..built_in(name) }, &PartialOrder::default())?))
+        });
+    let (equal, wrong): (Vec<_>, Vec<_>) = compared.partition(|(_, differences)| differences.is_empty());
+    assert!(wrong.is_empty(), "{wrong:?}");
+    equal.len()
+}
+
+#[test]
+fn small_worlds_are_equal_both_ways() {
+    assert!(compare(0..10_000) > 200);
+}
+
+#[test]
+#[ignore = "takes minutes: only with SLOTPROOF_LONG"]
+fn larger_worlds_are_equal_both_ways() {
+    assert!(!long() || compare(10_000..usize::MAX) > 100);
+}
+
+#[test]
+fn the_comparison_catches_a_reduction_that_ignores_the_future() {
+    let mut settings = PartialOrder::default();
+    assert_eq!(differences(built_in("atomic-valkey-and-back"), &settings), Some(vec![]));
+    settings.ignores_the_future = true;
+    assert!(differences(built_in("atomic-valkey-and-back"), &settings).unwrap().contains(&"verdicts"));
+}
+
+fn reduced(name: &str, threads: usize, max_states: usize) -> (Report<World>, Reduction) {
+    let (world, mut settings) = (World::new(built_in(name)).unwrap(), PartialOrder::default());
+    settings.threads = threads;
+    World::explored_reduced(search(&world).max_states(max_states), &settings)
+}
+
+#[test]
+fn the_passes_have_these_numbers_of_states() {
+    for threads in [1, 2] {
+        assert_eq!(reduced("two-operators-fight", threads, usize::MAX).1.passes, [1_391, 57_580]);
+    }
+}
+
+#[test]
+fn a_search_that_ends_early_has_no_complete_depth() {
+    let (report, _) = reduced("two-operators-fight", 1, 300);
+    assert_eq!((report.complete(), report.complete_depth), (false, 0));
+}
