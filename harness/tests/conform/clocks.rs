@@ -41,7 +41,7 @@ fn job_effects(trace: &mut TraceWriter, state: &mut NodeState) {
 }
 
 /// Node 3 hands slot 5 over to node 2, and deletes its key when it hears a claim at epoch 4. By its trace,
-/// the target learns `outcome` and is killed. Returns the violations.
+/// the target was killed once, and learns `outcome`. Returns the violations.
 fn violations(outcome: Outcome, target_begins_us: u64) -> Vec<String> {
     let (dir, id) = (tempfile::tempdir().unwrap(), NodeId::from_seed);
     let config = Config { rules: Rules::hardened(), ..Config::default() };
@@ -83,7 +83,10 @@ fn violations(outcome: Outcome, target_begins_us: u64) -> Vec<String> {
     carry_out(&mut trace, &out, true, false);
     job_effects(&mut trace, &mut state);
     trace.flush().unwrap();
-    conform(&["source", "target"].map(|side| dir.path().join(side))).unwrap().violations
+    // Without this trace, which is cut off, the merge would wait for the frames of the target.
+    let killed = dir.path().join("killed");
+    TraceWriter::create(killed.to_str().unwrap(), 0, 1000, &config, &member(2, &config)).unwrap();
+    conform(&["source", "target", "killed"].map(|side| dir.path().join(side))).unwrap().violations
 }
 
 #[test]
