@@ -36,6 +36,13 @@ fn a_hand_over_moves_all_types_and_the_replicas_follow() {
     target.succeeds("handover");
     replicas[0].has_in_slot(KEYS.len());
     replicas[1].has_in_slot(0);
+    for (node, files) in [(&source, "none"), (&target, "aof")] {
+        let info = node.shows("INFO cluster", "handover_records:0");
+        let counts = ["version:2", "jobs_started:2", "jobs_succeeded:2", "jobs_failed:0", "freezes:1"];
+        assert!(counts.iter().all(|it| info.contains(&format!("handover_{it}"))), "{info}");
+        assert!(info.contains(&format!("handover_files:{files}")) && !info.contains("max_us:0"), "{info}");
+    }
+    replicas[0].shows("INFO cluster", "handover_files:snapshot");
 }
 
 #[test]

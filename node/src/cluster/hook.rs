@@ -13,7 +13,7 @@ use super::bus::{during_script, tasks as bus};
 use super::settings::core_config;
 use super::{Cluster, cannot_save, migration, show};
 use crate::config::key;
-use crate::engine::{Call, ClusterHook, Server};
+use crate::engine::{Call, ClusterHook, Control, Server};
 use crate::net::{Connection, PortListener, accept_now};
 use crate::replication::seed;
 use crate::resp::Args;
@@ -208,6 +208,10 @@ impl ClusterHook for Hook {
 
     fn connections_due(&self) -> usize {
         2 * (self.node.borrow().core.peers().len() - 1)
+    }
+
+    fn info(&self, control: &Control) -> Vec<(&'static str, String)> {
+        self.node.borrow().handover_info(control)
     }
 
     fn is_saved(&self) -> bool {

@@ -370,6 +370,9 @@ fn cpu_section(_: &Call<'_>, out: &mut String) {
 
 fn cluster_section(call: &Call<'_>, out: &mut String) {
     lines!(out, "cluster_enabled": u8::from(call.control.cluster_enabled()));
+    for (name, value) in call.control.cluster.iter().flat_map(|cluster| cluster.info(call.control)) {
+        let _ = write!(out, "{name}:{value}\r\n");
+    }
 }
 
 fn keyspace_section(call: &Call<'_>, out: &mut String) {

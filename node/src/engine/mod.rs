@@ -308,6 +308,12 @@ pub trait ClusterHook {
         let _ = (server, input);
     }
 
+    /// Returns further fields for the section `cluster` of INFO.
+    fn info(&self, control: &Control) -> Vec<(&'static str, String)> {
+        let _ = control;
+        Vec::new()
+    }
+
     /// Whether the last attempt to write nodes.conf succeeded.
     fn is_saved(&self) -> bool {
         true

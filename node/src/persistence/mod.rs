@@ -7,6 +7,7 @@
 
 pub mod aof;
 mod appending;
+mod barrier;
 pub(crate) mod dump;
 mod leftovers;
 mod loading;

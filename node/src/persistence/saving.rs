@@ -175,6 +175,16 @@ impl Control {
         self.saves.running.is_some()
     }
 
+    /// Whether there is an RDB file that a start would load, or there will be one. The thread of a save
+    /// that was given up may still be renaming its file.
+    pub(super) fn has_snapshots(&self) -> bool {
+        let is_written = self.is_saving() || self.saves.turn.try_lock().is_err();
+        is_written
+            || self.has_save_points()
+            || self.snapshot_path().exists()
+            || self.saves.first_path.exists()
+    }
+
     /// Notes how far the data goes in the file that `dbfilename` names at the start.
     pub(crate) fn note_loaded_snapshot(&mut self, progress: Progress) {
         let place = std::env::current_dir().unwrap_or_default();

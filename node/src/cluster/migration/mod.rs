@@ -6,12 +6,14 @@
 //! | `export.rs` | the connection of a source |
 //! | `snapshot.rs` | the keys of the slots as requests |
 //! | `attend.rs` | timers, acknowledgements, and the waits of a target |
+//! | `counters.rs` | the fields of INFO |
 //!
 //! The stream of an import arrives on the connection of a client, and the engine executes it. After
 //! each step the engine learns which slots are hidden, held or forwarded.
 
 mod attend;
 mod commands;
+mod counters;
 mod export;
 mod snapshot;
 
@@ -32,6 +34,7 @@ use crate::resp::{OwnedArgs, write_request};
 use attend::Progress;
 use commands::Entry;
 pub(super) use commands::command;
+use counters::{Counted, Counters};
 use snapshot::SlotSnapshot;
 
 /// How many ended jobs CLUSTER GETSLOTMIGRATIONS shows.
@@ -45,6 +48,7 @@ pub(super) struct Transfers {
     ended: VecDeque<Entry>,
     /// How many jobs there have been.
     count: u64,
+    counters: Counters,
     /// The client whose first message the running step handles.
     opener: Option<Place>,
     /// The slots that the keyspace holds.
@@ -56,6 +60,7 @@ pub(super) struct Transfers {
 /// What the shell keeps for one job.
 struct Transfer {
     entry: Entry,
+    counted: Counted,
     /// When the other side was last heard, and when it last got an acknowledgement.
     heard: Millis,
     acknowledged: Millis,
@@ -200,6 +205,7 @@ impl Cluster {
                 *count += 1;
                 Transfer {
                     entry: Entry::new(*count, job, self.core.me(), now_s),
+                    counted: Counted::default(),
                     heard: now,
                     acknowledged: now,
                     pause_ends: None,
@@ -245,6 +251,10 @@ impl Cluster {
             if server.control.routes.as_ref().is_some_and(|routes| routes.holds(slot)) {
                 held.insert(slot);
             }
+        }
+        for Transfer { counted, entry, .. } in self.transfers.open.values_mut() {
+            let is_held = entry.job.slots.iter().next().is_some_and(|slot| held.contains(slot));
+            self.transfers.counters.note(counted, &entry.job, is_held);
         }
         let held = (!held.is_empty()).then_some(held);
         if held != self.transfers.held {
@@ -357,7 +367,10 @@ impl Cluster {
 
     fn end_transfer(&mut self, server: &mut Server<'_>, job: &Job, end: End, message: &str) {
         self.close_stream(server, job.name);
-        let Some(Transfer { mut entry, reason, .. }) = self.transfers.open.remove(&job.name) else { return };
+        let Some(Transfer { mut entry, reason, counted, .. }) = self.transfers.open.remove(&job.name) else {
+            return;
+        };
+        self.transfers.counters.note_end(counted, job, end);
         entry.update(job, server.data.now_ms / 1000);
         entry.end = Some((end, reason.filter(|_| end == End::Failed).unwrap_or_else(|| message.to_owned())));
         match end {

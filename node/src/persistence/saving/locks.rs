@@ -15,7 +15,7 @@ fn in_use(path: &Path, directive: &str) -> String {
 }
 
 impl Control {
-    fn snapshot_path(&self) -> PathBuf {
+    pub(super) fn snapshot_path(&self) -> PathBuf {
         self.config.text(key::DBFILENAME).into_owned().into()
     }
 
