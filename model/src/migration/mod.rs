@@ -68,13 +68,12 @@
 //!   [`gives_full_copies`](crate::NodeState::gives_full_copies) holds.
 
 mod bus;
-mod export;
+mod copy;
 mod handover;
-mod import;
 mod job;
-mod redis_source;
-mod redis_target;
+mod redis;
 mod shared;
+mod valkey;
 mod vocabulary;
 mod words;
 

@@ -2,7 +2,7 @@
 
 use super::job::{Job, JobName, Stage};
 use super::vocabulary::{End, JobCommand, JobEffect, JobInput, JobTimer, Message, Notice};
-use super::{Refusal, Role};
+use super::{Refusal, Role, handover};
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply};
 use crate::input::Dice;
@@ -180,7 +180,7 @@ impl NodeState {
                     }
                 }
             }
-            JobInput::Voters { job, able } => self.enlist(job, &able, cx),
+            JobInput::Voters { job, able } => self.handover_event(job, handover::Event::Voters(&able), cx),
             JobInput::Called { from, call } => self.called(from, call, cx),
             JobInput::Overdue(job) => self.overdue(job, cx),
             JobInput::Repeat => self.repeat_calls(),
@@ -241,7 +241,7 @@ impl NodeState {
             Notice::Importing { job, slots } if rules.exports_slots => self.track_import(job, &slots, cx),
             Notice::Finished { job, success } => self.finish_tracking(job, success),
             Notice::Task(task) if rules.imports_slots => self.track_task(task),
-            Notice::Handover(terms) if rules.hands_over => self.announced(&terms),
+            Notice::Handover(terms) if rules.hands_over => self.read_terms(&terms),
             Notice::Settled { job, outcome } => self.master_settled(job, outcome, cx),
             Notice::Importing { .. } | Notice::Task(_) | Notice::Handover(_) => {}
         }
@@ -249,13 +249,14 @@ impl NodeState {
 
     fn job_event(&mut self, name: JobName, event: Event, cx: &mut StepContext<'_>) {
         let Some(job) = self.job(&name).cloned() else { return };
-        if self.handover_event(&job, &event, cx) {
-            return;
-        }
         match (&event, job.stage.is_of_redis(), job.role) {
             (Event::Timer(timer), ..) if !job.runs(*timer) => {}
+            _ if job.follows_handover(cx.config) => self.handover_event(name, event.into(), cx),
+            (Event::Received(message), ..) if job.becomes_handover(message, cx.config) => {
+                self.begin_handover(name, cx)
+            }
             (_, _, Role::Tracking) => {}
-            (_, false, Role::Source) => self.export_event(&job, event, cx),
+            (_, false, Role::Source) => self.export_event(&job, event),
             (_, false, Role::Target) => self.import_event(&job, event, cx),
             (_, true, Role::Source) => self.source_event(&job, event, cx),
             (_, true, Role::Target) => self.target_event(&job, event, cx),

@@ -23,7 +23,7 @@ impl NodeState {
         let Some(side) = self.record(name).filter(|it| it.outcome.is_none()).and_then(|it| it.side) else {
             return;
         };
-        match self.job(&name).filter(|job| self.may_give_up(job)).cloned() {
+        match self.job(&name).filter(|job| job.may_give_up()).cloned() {
             Some(job) => {
                 let why = match self.awaited_replicas(name).unwrap_or_default().first() {
                     Some(id) => format!("Replica {id} has not confirmed the hand-over in time"),
@@ -71,7 +71,7 @@ impl NodeState {
     ) -> Option<Call> {
         let job = terms.job;
         self.record_for(terms)?;
-        if let Some(own) = self.job(&job).filter(|own| self.may_give_up(own)).cloned() {
+        if let Some(own) = self.job(&job).filter(|own| own.may_give_up()).cloned() {
             self.fail_job(&own, "Another voter has given up waiting for this job", cx);
             self.learn(job, Outcome::Stayed, cx);
         }
@@ -97,7 +97,7 @@ impl NodeState {
 
     /// Promises a ballot of another node if it is later than all that I know, and gives mine up.
     pub(super) fn give_way(&mut self, job: JobName, ballot: u64) {
-        let is_undecided = self.job(&job).is_none_or(|own| !self.may_give_up(own));
+        let is_undecided = self.job(&job).is_none_or(|own| !own.may_give_up());
         let record = self.record_mut(job).filter(|it| it.outcome.is_none() && it.promised < ballot);
         if let Some(record) = record.filter(|_| is_undecided) {
             (record.promised, record.lead) = (ballot, None);

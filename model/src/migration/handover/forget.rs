@@ -37,7 +37,7 @@ impl NodeState {
             self.learn(job, outcome, cx);
         }
         // A job without a record may still get one.
-        let has_job = self.job(&job).is_some_and(|own| self.may_give_up(own));
+        let has_job = self.job(&job).is_some_and(|own| own.may_give_up());
         let Some(record) = self.record(job) else { return (!has_job).then_some(Call::Settled(job)) };
         let is_source = record.terms.source.first() == Some(&self.me);
         match record.outcome {

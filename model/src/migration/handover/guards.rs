@@ -15,7 +15,7 @@ impl NodeState {
     pub(crate) fn held_slots(&self, config: &Config) -> Vec<Slot> {
         let mut held = Vec::new();
         for record in self.handovers().iter().filter(|record| record.is_open() && self.is_master()) {
-            let is_early = self.job(&record.terms.job).is_some_and(|job| self.may_give_up(job));
+            let is_early = self.job(&record.terms.job).is_some_and(|job| job.may_give_up());
             let slots = record.terms.slots.iter();
             match record.side {
                 Some(Role::Source) if is_early || mutation!(config, FreezesNothing) => {}

@@ -6,18 +6,16 @@
 
 use std::collections::BTreeSet;
 
+use super::event::Event;
 use super::record::{Handover, Outcome, Terms};
 use crate::config::NoKeys;
 use crate::effect::{Effect, Stamp};
 use crate::input::{Arrival, Dice, Receipt};
-use crate::migration::{End, JobEffect, JobName, Message, Notice, Refusal, Role, Stage};
+use crate::migration::{JobEffect, JobName, Message, Notice, Refusal, Role};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
-
-const STAYED: &str =
-    "The hand-over was undone. Check CLUSTER GETSLOTMIGRATIONS on the other node for more information.";
 
 impl NodeState {
     /// Handles the outcome of a hand-over. A job that is undone ends here, and one that moves ends in
@@ -28,14 +26,8 @@ impl NodeState {
             self.save_fsync();
         }
         let outcome = self.record(name).map_or(Some(outcome), |record| record.outcome);
-        let Some(job) = self.job(&name).cloned() else { return };
-        match (outcome, job.role) {
-            (Some(Outcome::Stayed), Role::Source) if job.stage == Stage::Withdrawing => {
-                self.end_export(&job, End::Cancelled, "", cx);
-            }
-            (Some(Outcome::Stayed), Role::Tracking) if !self.is_master() => {}
-            (Some(Outcome::Stayed), _) => self.fail_job(&job, STAYED, cx),
-            _ => {}
+        if outcome == Some(Outcome::Stayed) {
+            self.handover_event(name, Event::Undone, cx);
         }
     }
 
@@ -112,7 +104,7 @@ impl NodeState {
         if self.handovers().is_empty() {
             return;
         }
-        self.end_moved_exports();
+        self.end_moved_exports(cx);
         self.act_on_moves(cx);
         self.propose_waiting_moves(cx);
     }
@@ -140,23 +132,19 @@ impl NodeState {
             self.record_mut(job).into_iter().for_each(|record| record.is_applied = true);
             self.routes_changed();
             self.save_fsync();
-            if let Some(import) = self.job(&job).filter(|job| job.role != Role::Source).cloned() {
-                let has_all = self.foreign_slots(&import.slots).is_empty();
-                self.end_import(&import, if has_all { End::Success } else { End::Failed }, "", cx);
-            }
+            self.handover_event(job, Event::Done, cx);
             self.emit(JobEffect::TellReplicas(Notice::Settled { job, outcome }));
         }
     }
 
     /// Ends my exports whose slots have moved: when the target has claimed them, or when I am a replica.
-    fn end_moved_exports(&mut self) {
+    fn end_moved_exports(&mut self, cx: &mut StepContext<'_>) {
         let has_moved = |it: &Handover| {
             matches!(it.outcome, Some(Outcome::Moved(_))) && (!self.is_master() || self.has_heard_claim(it))
         };
         let moved = self.exports().filter(|job| self.record(job.name).is_some_and(has_moved));
         for job in moved.cloned().collect::<Vec<_>>() {
-            self.emit(JobEffect::Close(job.name));
-            self.remove_job(&job, End::Success, "");
+            self.handover_event(job.name, Event::Done, cx);
         }
     }
 
@@ -230,41 +218,6 @@ impl NodeState {
         for notice in settled.filter_map(notice).collect::<Vec<_>>() {
             self.emit(JobEffect::TellReplicas(notice));
         }
-    }
-
-    /// Notes at a replica that its master has acted on the outcome.
-    pub(in crate::migration) fn master_settled(
-        &mut self,
-        job: JobName,
-        outcome: Outcome,
-        cx: &mut StepContext<'_>,
-    ) {
-        self.learn(job, outcome, cx);
-        self.follow_outcome(job);
-    }
-
-    /// Notes that my data is a full copy of a master. That master had acted on all its records
-    /// ([`Self::gives_full_copies`]).
-    pub(in crate::migration) fn data_is_settled(&mut self) {
-        for job in self.handovers().iter().map(|record| record.terms.job).collect::<Vec<_>>() {
-            self.follow_outcome(job);
-        }
-    }
-
-    /// Leaves a record to my master, which has acted on it. Its last report of its slots can be from before
-    /// it took the new ones, and must not keep me from taking them over.
-    fn follow_outcome(&mut self, job: JobName) {
-        let Some(record) = self.record_mut(job).filter(|it| it.side.is_some() && !it.is_applied) else {
-            return;
-        };
-        record.is_applied = true;
-        let taken = record.side == Some(Role::Target) && matches!(record.outcome, Some(Outcome::Moved(_)));
-        for slot in record.terms.slots.clone().iter().filter(|_| taken) {
-            if self.owner(slot).is_some_and(|owner| Some(owner.id) == self.myself().master) {
-                self.set_not_claiming(slot, false);
-            }
-        }
-        self.save_fsync();
     }
 
     /// CANCELSLOTMIGRATIONS FORCE: decides all hand-overs without the voters, in favour of the copy that

@@ -1,10 +1,10 @@
 //! The source of Redis's migration (`cluster_asm.c`). Redis calls a job a task.
 
-use super::Refusal;
-use super::job::{Job, JobName, Role, Stage};
-use super::shared::Event;
-use super::vocabulary::{End, JobEffect, JobTimer, Message};
 use crate::effect::Effect;
+use crate::migration::Refusal;
+use crate::migration::job::{Job, JobName, Role, Stage};
+use crate::migration::shared::Event;
+use crate::migration::vocabulary::{End, JobEffect, JobTimer, Message};
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
@@ -15,7 +15,12 @@ const PAUSE_TIMEOUT: &str =
 
 impl NodeState {
     /// SYNC: starts to give slots to a master. It replaces a job that has failed.
-    pub(super) fn sync(&mut self, name: JobName, target: NodeId, slots: &SlotSet) -> Result<(), Refusal> {
+    pub(in crate::migration) fn sync(
+        &mut self,
+        name: JobName,
+        target: NodeId,
+        slots: &SlotSet,
+    ) -> Result<(), Refusal> {
         if !self.is_master() {
             return Err("CLUSTER SYNCSLOTS subcommands are only allowed for master".into());
         }
@@ -60,7 +65,7 @@ impl NodeState {
     ///   `asmBeforeSleep`, `asmCron`
     /// - **Switches**: `imports_slots`, `handoff_checks_pause`
     /// - **Worlds**: `atomic-redis-pause-expires`, `atomic-redis-stalled`
-    pub(super) fn source_event(&mut self, job: &Job, event: Event, cx: &mut StepContext<'_>) {
+    pub(in crate::migration) fn source_event(&mut self, job: &Job, event: Event, cx: &mut StepContext<'_>) {
         use Event::{ConnectionLost, DataRefused, Proceed, Received, Timer};
         match (job.stage, event) {
             (Stage::Failed, _) | (Stage::StreamEnded, ConnectionLost | Received(_)) => {}
@@ -102,7 +107,12 @@ impl NodeState {
     ///   `asmNotifyConfigUpdated`
     /// - **Switches**: `imports_slots`
     /// - **Worlds**: `atomic-redis-pause-expires`
-    pub(super) fn task_lost_slots(&mut self, lost: &[Slot], start: usize, cx: &mut StepContext<'_>) {
+    pub(in crate::migration) fn task_lost_slots(
+        &mut self,
+        lost: &[Slot],
+        start: usize,
+        cx: &mut StepContext<'_>,
+    ) {
         let Some(job) = self.task().filter(|job| lost.iter().any(|slot| job.slots.contains(*slot))).cloned()
         else {
             return;
@@ -129,7 +139,7 @@ impl NodeState {
     }
 
     /// Ends a job of Redis with success, on either side.
-    pub(super) fn complete_task(&mut self, job: &Job) {
+    pub(in crate::migration) fn complete_task(&mut self, job: &Job) {
         self.close_task(job, End::Success);
         self.remove_job(job, End::Success, "");
     }

@@ -1,11 +1,11 @@
 //! The target of Redis's migration, and what both sides and their replicas share: failure,
 //! cancellation and trimming (`cluster_asm.c`). Redis calls a job a task.
 
-use super::Refusal;
-use super::job::{Job, JobName, Role, Stage};
-use super::shared::{Event, NoSoleOwner};
-use super::vocabulary::{End, JobEffect, JobTimer, Message, Notice, Task};
 use crate::input::Dice;
+use crate::migration::Refusal;
+use crate::migration::job::{Job, JobName, Role, Stage};
+use crate::migration::shared::{Event, NoSoleOwner};
+use crate::migration::vocabulary::{End, JobEffect, JobTimer, Message, Notice, Task};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::types::id::NodeId;
@@ -14,7 +14,11 @@ use crate::types::slot::SlotSet;
 impl NodeState {
     /// CLUSTER MIGRATION IMPORT: creates the job, in place of one that has failed. It starts at the
     /// end of the step.
-    pub(super) fn start_import(&mut self, slots: &SlotSet, dice: Dice) -> Result<JobName, Refusal> {
+    pub(in crate::migration) fn start_import(
+        &mut self,
+        slots: &SlotSet,
+        dice: Dice,
+    ) -> Result<JobName, Refusal> {
         let slots = self.own_sized(slots)?;
         let source = self.source_of(&slots, self.task())?;
         if source == self.me {
@@ -43,7 +47,7 @@ impl NodeState {
     ///   `clusterSyncSlotsStreamEOF`, `asmCron`
     /// - **Switches**: `imports_slots`
     /// - **Worlds**: `atomic-redis-clients`, `atomic-redis-cancel-source`
-    pub(super) fn target_event(&mut self, job: &Job, event: Event, cx: &mut StepContext<'_>) {
+    pub(in crate::migration) fn target_event(&mut self, job: &Job, event: Event, cx: &mut StepContext<'_>) {
         use Event::{ConnectionLost, DataRefused, Proceed, Received, Timer};
         let failure: &str = match (job.stage, event) {
             (Stage::Failed, Timer(_)) => return self.enter(job, Stage::Waiting),
@@ -93,7 +97,7 @@ impl NodeState {
     ///   `asmStartImportTask`
     /// - **Switches**: `imports_slots`
     /// - **Worlds**: `atomic-redis-lost-connection`, `atomic-redis-source-crash`
-    pub(super) fn trim_and_start(&mut self, cx: &mut StepContext<'_>) {
+    pub(in crate::migration) fn trim_and_start(&mut self, cx: &mut StepContext<'_>) {
         if !self.is_master() {
             self.jobs.to_trim.clear();
         }
@@ -125,7 +129,7 @@ impl NodeState {
     }
 
     /// Fails a job of Redis. The job stays, and a target starts it again after a second.
-    pub(super) fn fail_task(&mut self, job: &Job, message: &str) {
+    pub(in crate::migration) fn fail_task(&mut self, job: &Job, message: &str) {
         self.close_task(job, End::Failed);
         self.enter(job, Stage::Failed);
         self.emit(JobEffect::Ended { job: job.clone(), end: End::Failed, message: message.into() });
@@ -135,7 +139,7 @@ impl NodeState {
     }
 
     /// Cancels my job of Redis, if I have one. That ends the pause, also after the end of the stream.
-    pub(super) fn cancel_task(&mut self, reason: &str) {
+    pub(in crate::migration) fn cancel_task(&mut self, reason: &str) {
         let Some(job) = self.task().cloned() else { return };
         if job.stage != Stage::Failed {
             self.close_task(&job, End::Failed);
@@ -143,7 +147,7 @@ impl NodeState {
         self.remove_job(&job, End::Cancelled, &format!("Cancelled due to {reason}"));
     }
 
-    pub(super) fn close_task(&mut self, job: &Job, end: End) {
+    pub(in crate::migration) fn close_task(&mut self, job: &Job, end: End) {
         self.emit(JobEffect::Close(job.name));
         if self.is_master() {
             self.emit(JobEffect::TellReplicas(job.task(Some(end))));
@@ -154,7 +158,7 @@ impl NodeState {
     }
 
     /// Notes the job of my master, unless a promotion would not act on it.
-    pub(super) fn track_task(&mut self, task: Task) {
+    pub(in crate::migration) fn track_task(&mut self, task: Task) {
         let Some(slots) = self.own_sized(&task.slots).ok().filter(|_| !self.is_master()) else { return };
         let harmless = if task.role == Role::Source { End::Failed } else { End::Success };
         self.jobs.of_master = Some(Task { slots, ..task }).filter(|task| task.end != Some(harmless));
@@ -162,7 +166,7 @@ impl NodeState {
 
     /// Handles a full copy that names no job. An import of my master has then succeeded if I know the
     /// master as the owner of its slots, and has failed otherwise.
-    pub(super) fn master_has_no_task(&mut self) {
+    pub(in crate::migration) fn master_has_no_task(&mut self) {
         let Some(task) = self.jobs.of_master.take().filter(|task| task.role == Role::Target) else { return };
         if task.end.is_some() || self.sole_owner(&task.slots).ok() != self.myself().master {
             self.jobs.of_master = Some(Task { end: Some(End::Failed), ..task });
@@ -175,7 +179,7 @@ impl NodeState {
     /// - **Source**: none, Redis 7.0 has no such rule. Redis 8: `asmFinalizeMasterTask`
     /// - **Switches**: `imports_slots`
     /// - **Worlds**: `atomic-redis-target-dies`, `atomic-redis-source-dies`
-    pub(super) fn inherit_task(&mut self, cx: &StepContext<'_>) {
+    pub(in crate::migration) fn inherit_task(&mut self, cx: &StepContext<'_>) {
         let Some(task) = self.jobs.of_master.take() else { return };
         let with_keys = self.foreign_slots(&task.slots).into_iter().filter(|slot| self.has_keys(*slot, cx));
         let with_keys: Vec<_> = with_keys.collect();
@@ -186,12 +190,16 @@ impl NodeState {
     }
 
     /// Returns my job of Redis.
-    pub(super) fn task(&self) -> Option<&Job> {
+    pub(in crate::migration) fn task(&self) -> Option<&Job> {
         self.jobs().iter().find(|job| job.stage.is_of_redis())
     }
 
     /// Returns the node from which these slots can be imported while the job `other` exists.
-    pub(super) fn source_of(&self, slots: &SlotSet, other: Option<&Job>) -> Result<NodeId, Refusal> {
+    pub(in crate::migration) fn source_of(
+        &self,
+        slots: &SlotSet,
+        other: Option<&Job>,
+    ) -> Result<NodeId, Refusal> {
         if !self.is_master() {
             return Err("slot migration not allowed on replica.".into());
         }
@@ -214,7 +222,7 @@ impl NodeState {
 
 impl Job {
     /// Returns the notice about this job of Redis.
-    pub(super) fn task(&self, end: Option<End>) -> Notice {
+    pub(in crate::migration) fn task(&self, end: Option<End>) -> Notice {
         Notice::Task(Task { role: self.role, slots: self.slots.clone(), end })
     }
 }

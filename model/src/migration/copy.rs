@@ -1,16 +1,125 @@
-//! The target of Valkey's migration, and its replicas (`cluster_migrateslots.c`).
+//! How the jobs of Valkey's stream begin and end. Valkey's migration and the hand-over share this.
 
-use super::Refusal;
-use super::export::{DATA_REFUSED, SILENT, UNEXPECTED, UNKNOWN};
 use super::job::{Job, JobName, Role, Stage};
-use super::shared::Event;
-use super::vocabulary::{End, JobEffect, Message, Notice};
-use crate::protocol::step::{StepContext, mutation};
+use super::shared::NoSoleOwner;
+use super::vocabulary::{End, Export, JobEffect, Message, Notice};
+use super::{Refusal, handover};
+use crate::input::Dice;
+use crate::protocol::step::StepContext;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 use crate::types::slot::SlotSet;
 
+pub(super) const UNEXPECTED: &str = "Unexpected state machine transition";
+pub(super) const UNKNOWN: &str = "Unknown SYNCSLOTS subcommand used";
+pub(super) const SILENT: &str = "Timed out after too long with no interaction";
+pub(super) const DATA_REFUSED: &str =
+    "Failed to process command during slot migration. Check logs for more information";
+pub(super) const TARGET_LOST: &str =
+    "Connection lost to target. Check CLUSTER GETSLOTMIGRATIONS on the target node for more information.";
+pub(super) const SOURCE_LOST: &str =
+    "Connection lost to source. Check CLUSTER GETSLOTMIGRATIONS on the source node for more information.";
+
 impl NodeState {
+    /// CLUSTER MIGRATESLOTS: starts an export for each group, or for none if one is refused. The
+    /// target need not be a master.
+    pub(super) fn migrate_slots(
+        &mut self,
+        exports: &[Export],
+        dice: Dice,
+        cx: &StepContext<'_>,
+    ) -> Result<(), Refusal> {
+        self.may_migrate()?;
+        let mut jobs: Vec<Job> = Vec::new();
+        for Export { slots, target } in exports {
+            let slots = self.own_sized(slots)?;
+            if self.owner_of_ranges(&slots)? != self.me {
+                return Err("Slots are not served by this node.".into());
+            }
+            if let Some(slot) = slots.iter().find(|slot| self.exports().any(|job| job.slots.contains(*slot)))
+            {
+                return Err(format!("I am already migrating slot {slot}.").into());
+            }
+            if self.is_handing_over(&slots) {
+                return Err("A hand-over of these slots is being decided".into());
+            }
+            let name = JobName::numbered(self.me, &slots, dice, self.jobs.named);
+            if jobs.iter().any(|job| job.overlaps(&slots)) || self.job(&name).is_some() {
+                return Err("Slot ranges in migrations overlap".into());
+            }
+            if self.peer(target).is_none() {
+                return Err(format!("Unknown node name: {target}").into());
+            }
+            if *target == self.me {
+                return Err("Target node can not be this node.".into());
+            }
+            jobs.push(Job::new(name, Role::Source, Some(*target), slots, Stage::Connecting));
+        }
+        self.jobs.named =
+            self.jobs.named.wrapping_add((cx.config.rules.hands_over && dice == Dice::Least).into());
+        for (job, export) in jobs.into_iter().zip(exports) {
+            self.emit(JobEffect::Connect { job: job.name, to: export.target });
+            self.add_job(job);
+        }
+        Ok(())
+    }
+
+    /// CLUSTER CANCELSLOTMIGRATIONS: ends all exports and their pause, also after the grant. A
+    /// hand-over that has frozen its slots goes on until the voters have decided it.
+    pub(super) fn cancel_exports(&mut self, cx: &mut StepContext<'_>) -> Result<(), Refusal> {
+        let exports: Vec<Job> = self.exports().cloned().collect();
+        if exports.is_empty() {
+            return Err("No migrations ongoing".into());
+        }
+        for job in exports {
+            match job.is_handover {
+                true => self.handover_event(job.name, handover::Event::Cancelled, cx),
+                false => self.end_export(&job, End::Cancelled, ""),
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends each of these exports whose slots are not all mine any more. It has succeeded, in whatever
+    /// stage it is, if its target has all of them.
+    pub(super) fn review_exports(&mut self, which: impl Fn(&Job) -> bool, cx: &mut StepContext<'_>) {
+        for job in self.exports().filter(|job| which(job)).cloned().collect::<Vec<_>>() {
+            match self.sole_owner(&job.slots).ok() {
+                Some(owner) if owner == self.me => {}
+                owner if owner == job.peer && !job.is_handover => self.end_export(&job, End::Success, ""),
+                _ => self.fail_job(&job, "Slots are no longer owned by myself", cx),
+            }
+        }
+    }
+
+    pub(super) fn end_export(&mut self, job: &Job, end: End, message: &str) {
+        self.emit(JobEffect::Close(job.name));
+        self.remove_job(job, end, message);
+    }
+
+    pub(super) fn exports(&self) -> impl Iterator<Item = &Job> {
+        self.jobs().iter().filter(|job| job.role == Role::Source && !job.stage.is_of_redis())
+    }
+
+    /// Refuses a job of Valkey at a replica, and while SETSLOT has left a slot open.
+    pub(super) fn may_migrate(&self) -> Result<(), Refusal> {
+        match () {
+            () if !self.is_master() => Err("Slot migration can only be used on primary nodes.".into()),
+            () if !self.importing.is_empty() => Err("Slots are being manually imported".into()),
+            () if !self.migrating.is_empty() => Err("Slots are being manually migrated".into()),
+            () => Ok(()),
+        }
+    }
+
+    /// Returns the node that owns all of these slots, or Valkey's error.
+    pub(super) fn owner_of_ranges(&self, slots: &SlotSet) -> Result<NodeId, Refusal> {
+        self.sole_owner(slots).map_err(|why| match why {
+            NoSoleOwner::Unowned(slot) => format!("Slot {slot} has no node served.").into(),
+            NoSoleOwner::Several => "Requested slots span multiple shards".into(),
+            NoSoleOwner::NoSlots => "No slot ranges specified".into(),
+        })
+    }
+
     /// ESTABLISH: starts an import, if I know the source as the owner of all slots.
     pub(super) fn establish(
         &mut self,
@@ -44,47 +153,6 @@ impl NodeState {
         Ok(())
     }
 
-    /// Moves an import of Valkey on. The target asks for the pause after the snapshot, and for the
-    /// slots after the last write. It takes them when they are granted, however late that arrives.
-    ///
-    /// - **Source**: none, Redis 7.0 has no such rule. Valkey: `clusterCommandSyncSlots`
-    /// - **Switches**: `exports_slots`
-    /// - **Worlds**: `atomic-valkey-clients`, `atomic-valkey-cancel`
-    /// - **Seeded faults**: `TakesSlotsAfterSnapshot` (S6)
-    pub(super) fn import_event(&mut self, job: &Job, event: Event, cx: &mut StepContext<'_>) {
-        use Event::{ConnectionLost, DataRefused, Proceed, Received, Timer};
-        let failure = match (job.stage, event) {
-            (Stage::WaitingForAck, Received(Message::Ack)) => {
-                return self.enter(job, Stage::ReceivingSnapshot);
-            }
-            (Stage::ReceivingSnapshot, Received(Message::SnapshotEof)) => {
-                if mutation!(cx.config, TakesSlotsAfterSnapshot) {
-                    return self.enter(job, Stage::TakingOver);
-                }
-                return self.send_and_enter(job, Message::RequestPause, Stage::WaitingForPaused);
-            }
-            (Stage::WaitingForPaused, Received(Message::Paused)) => {
-                return self.send_and_enter(job, Message::RequestFailover, Stage::FailoverRequested);
-            }
-            (Stage::FailoverRequested, Received(Message::FailoverGranted)) => {
-                return self.enter(job, Stage::TakingOver);
-            }
-            (Stage::TakingOver, Proceed) => {
-                self.take_slots(job, cx);
-                return self.end_import(job, End::Success, "", cx);
-            }
-            (_, Proceed | Received(Message::Ack)) => return,
-            (_, Received(Message::Unknown)) => UNKNOWN,
-            (_, Received(_)) => UNEXPECTED,
-            (_, ConnectionLost) => {
-                "Connection lost to source. Check CLUSTER GETSLOTMIGRATIONS on the source node for more information."
-            }
-            (_, DataRefused) => DATA_REFUSED,
-            (_, Timer(_)) => SILENT,
-        };
-        self.end_import(job, End::Failed, failure, cx);
-    }
-
     /// Ends an import of Valkey. After a failure a master deletes the keys of the job's slots that it
     /// does not own. A replica that is promoted fails the imports that it tracks. So it deletes the
     /// keys, even if its master had taken the slots (H02). With `import_assertions_abort`, a master
@@ -94,9 +162,6 @@ impl NodeState {
     /// - **Switches**: `exports_slots`, `import_assertions_abort`
     /// - **Worlds**: `atomic-valkey-target-dies`
     pub(super) fn end_import(&mut self, job: &Job, end: End, message: &str, cx: &mut StepContext<'_>) {
-        if !self.releases_job(job, end, cx) {
-            return;
-        }
         if job.role == Role::Target {
             self.emit(JobEffect::Close(job.name));
         }
@@ -128,21 +193,24 @@ impl NodeState {
                 Some(owner) if owner == self.me => "Slots were unexpectedly assigned to myself during import",
                 _ => "Slots are no longer owned by source node",
             };
-            self.end_import(&job, End::Failed, message, cx);
+            self.fail_job(&job, message, cx);
         }
     }
 
     /// Fails all imports of Valkey, also those that I only track.
     pub(super) fn fail_imports(&mut self, message: &str, cx: &mut StepContext<'_>) {
         for job in self.imports().cloned().collect::<Vec<_>>() {
-            self.end_import(&job, End::Failed, message, cx);
+            self.fail_job(&job, message, cx);
         }
     }
 
-    /// Fails a job of Valkey, on either side.
+    /// Tells a job that it cannot go on. One of Valkey ends. A hand-over may have to await its outcome.
     pub(super) fn fail_job(&mut self, job: &Job, message: &str, cx: &mut StepContext<'_>) {
         match job.role {
-            Role::Source => self.end_export(job, End::Failed, message, cx),
+            _ if job.follows_handover(cx.config) => {
+                self.handover_event(job.name, handover::Event::Fails(message), cx)
+            }
+            Role::Source => self.end_export(job, End::Failed, message),
             Role::Target | Role::Tracking => self.end_import(job, End::Failed, message, cx),
         }
     }
@@ -165,13 +233,6 @@ impl NodeState {
             && self.is_new_import(name, &slots).is_ok()
         {
             self.add_job(Job::new(name, Role::Tracking, None, slots, Stage::OnPrimary));
-        }
-    }
-
-    /// FINISH: ends a tracking job. The slots change their owner only when the bus says so.
-    pub(super) fn finish_tracking(&mut self, name: JobName, success: bool) {
-        if let Some(job) = self.job(&name).filter(|job| job.role == Role::Tracking).cloned() {
-            self.remove_job(&job, if success { End::Success } else { End::Failed }, "");
         }
     }
 

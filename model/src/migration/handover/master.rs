@@ -1,0 +1,99 @@
+//! What source and target have in common: each opens a record, collects the confirmations of its
+//! replicas, and may give up before its decisive step.
+
+use super::call::Call;
+use super::event::Event;
+use super::record::{Outcome, Terms};
+use crate::migration::{End, Job, JobEffect, JobName, Notice, Role, Stage};
+use crate::protocol::step::{StepContext, mutation};
+use crate::state::NodeState;
+use crate::types::id::NodeId;
+
+pub(super) const NO_ROOM: &str =
+    "This node has too many records of hand-overs, or the shards have too many nodes";
+
+impl NodeState {
+    /// Opens the record of my own job, and tells my replicas.
+    pub(super) fn open_record(&mut self, terms: &Terms, side: Role) -> Result<(), String> {
+        let record = self.record_for(terms).ok_or(NO_ROOM)?;
+        if record.promised > 0 || record.outcome.is_some() {
+            return Err("The voters have given up waiting for this job".into());
+        }
+        record.side = Some(side);
+        self.emit(JobEffect::TellReplicas(Notice::Handover(Box::new(terms.clone()))));
+        self.routes_changed();
+        Ok(())
+    }
+
+    pub(super) fn replica_confirmed(&mut self, job: JobName, replica: NodeId, cx: &mut StepContext<'_>) {
+        if self.awaited_replicas(job).is_some_and(|awaited| awaited.contains(&replica))
+            && let Some(record) = self.record_mut(job)
+        {
+            record.heard.insert(replica);
+            self.go_on_if_confirmed(job, cx);
+        }
+    }
+
+    /// Returns the replicas that have not confirmed, if my job collects their confirmations.
+    pub(super) fn awaited_replicas(&self, name: JobName) -> Option<Vec<NodeId>> {
+        let collects =
+            |job: &&Job| matches!(job.stage, Stage::Announcing | Stage::Securing | Stage::Confirming);
+        let (job, record) = (self.job(&name).filter(collects)?, self.record(name)?);
+        let replicas = record.terms.shard(job.role).iter().skip(1);
+        Some(replicas.filter(|id| !record.heard.contains(id)).copied().collect())
+    }
+
+    pub(super) fn go_on_if_confirmed(&mut self, name: JobName, cx: &mut StepContext<'_>) {
+        let skips = match self.job(&name).map(|job| job.role) {
+            Some(Role::Source) => mutation!(cx.config, SkipsSourceReplicas),
+            _ => mutation!(cx.config, SkipsTargetReplicas),
+        };
+        if self.awaited_replicas(name).is_some_and(|awaited| awaited.is_empty() || skips) {
+            self.handover_event(name, Event::Confirmed, cx);
+        }
+    }
+
+    /// Ends a job without a move. If it has an undecided record, the slots stay, and both shards are told.
+    pub(super) fn give_up(&mut self, job: &Job, end: End, why: &str, cx: &mut StepContext<'_>) {
+        if let Some(record) = self.record(job.name).filter(|it| it.is_in_doubt() && job.may_give_up()) {
+            let members = record.terms.members().collect();
+            self.note_outcome(job.name, Outcome::Stayed, cx);
+            self.call_unheard(members, &Call::Decided { job: job.name, outcome: Outcome::Stayed });
+        }
+        match job.role {
+            Role::Source => self.end_export(job, end, why),
+            Role::Target | Role::Tracking => self.end_import(job, end, why, cx),
+        }
+    }
+
+    /// Fails if a job would wait in vain for one of my replicas.
+    pub(super) fn require_replicas_up(&self) -> Result<(), String> {
+        let mut replicas = self.shard_led_by(self.me).into_iter().skip(1);
+        match replicas.find(|id| self.peer(id).is_some_and(|peer| peer.is_fail())) {
+            Some(id) => {
+                Err(format!("Replica {id} is down. A hand-over needs all replicas: start or forget it"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Fails unless these nodes are I and all my replicas.
+    pub(super) fn require_same_shard(&self, nodes: &[NodeId]) -> Result<(), String> {
+        match self.shard_led_by(self.me) == nodes {
+            true => Ok(()),
+            false => {
+                Err("The replicas of this node have changed, or the source does not know them yet".into())
+            }
+        }
+    }
+
+    /// Returns a master, and the nodes that follow it directly or through other replicas.
+    pub(super) fn shard_led_by(&self, master: NodeId) -> Vec<NodeId> {
+        let above = |id: &NodeId| self.peer(id).filter(|peer| peer.is_replica())?.master;
+        let follows = |id: &NodeId| {
+            core::iter::successors(above(id), above).take(self.peers.len()).any(|id| id == master)
+        };
+        let replicas = self.peers.iter().map(|peer| peer.id).filter(|id| *id != master && follows(id));
+        core::iter::once(master).chain(replicas).collect()
+    }
+}

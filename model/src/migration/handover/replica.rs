@@ -1,0 +1,94 @@
+//! A replica in a hand-over. It opens its record when it reads the terms in the stream of its master,
+//! and closes it when that master has acted on the outcome.
+//!
+//! A replica of the target also has a job, which stands for the imported keys. A master has such a job
+//! after a promotion or a restart.
+
+use super::call::Call;
+use super::event::{Event, UNDONE, own_stages};
+use super::record::{Handover, Outcome, Terms};
+use crate::migration::{Job, JobEffect, JobName, Role, Stage};
+use crate::protocol::step::StepContext;
+use crate::state::NodeState;
+
+own_stages!(OnPrimary);
+
+impl NodeState {
+    /// Handles an event of an import that I only track. An error ends the job, and a master deletes its keys.
+    pub(super) fn at_replica(
+        &mut self,
+        job: &Job,
+        event: Event<'_>,
+        cx: &mut StepContext<'_>,
+    ) -> Result<(), String> {
+        use Event::{
+            Agreed, Cancelled, Confirmed, ConnectionLost, Done, Fails, Proceed, Received, Undone, Voters,
+        };
+        let may_move = self.record(job.name).is_some_and(Handover::is_open);
+        match (At::of(job)?, event) {
+            (_, Done) => self.finish_import(job, cx),
+            (_, Undone) if self.is_master() => return Err(UNDONE.into()),
+            // The keys of a replica are those of its master.
+            (_, Undone) => {}
+            (_, Fails(_)) if self.is_master() && may_move => {}
+            (_, Fails(why)) => return Err(why.into()),
+            (_, Agreed | Received(_) | Proceed | Voters(_) | Confirmed | ConnectionLost | Cancelled) => {}
+        }
+        Ok(())
+    }
+
+    /// Opens a record at a replica, which has read it in the stream of its master, and confirms it.
+    pub(in crate::migration) fn read_terms(&mut self, terms: &Terms) {
+        let (me, master) = (self.me, self.myself().master);
+        let is_mine = |side: &Role| terms.shard(*side).iter().skip(1).any(|id| *id == me);
+        let Some(side) = [Role::Source, Role::Target].into_iter().find(is_mine) else { return };
+        let Some(record) = self.record_for(terms).filter(|record| record.outcome.is_none()) else { return };
+        record.side = Some(side);
+        self.save_fsync();
+        if let Some(to) = master {
+            self.emit(JobEffect::Call { to, call: Call::Confirmed(terms.job) });
+        }
+    }
+
+    /// Returns the answer of a replica whose master asks for the confirmation.
+    pub(super) fn confirmation(&self, job: JobName) -> Option<Call> {
+        let record = self.record(job)?;
+        let decided = record.outcome.map(|outcome| Call::Decided { job, outcome });
+        decided.or(record.side.map(|_| Call::Confirmed(job)))
+    }
+
+    /// Notes at a replica that its master has acted on the outcome.
+    pub(in crate::migration) fn master_settled(
+        &mut self,
+        job: JobName,
+        outcome: Outcome,
+        cx: &mut StepContext<'_>,
+    ) {
+        self.learn(job, outcome, cx);
+        self.follow_outcome(job);
+    }
+
+    /// Notes that my data is a full copy of a master. That master had acted on all its records
+    /// ([`Self::gives_full_copies`]).
+    pub(in crate::migration) fn data_is_settled(&mut self) {
+        for job in self.handovers().iter().map(|record| record.terms.job).collect::<Vec<_>>() {
+            self.follow_outcome(job);
+        }
+    }
+
+    /// Leaves a record to my master, which has acted on it. Its last report of its slots can be from before
+    /// it took the new ones, and must not keep me from taking them over.
+    fn follow_outcome(&mut self, job: JobName) {
+        let Some(record) = self.record_mut(job).filter(|it| it.side.is_some() && !it.is_applied) else {
+            return;
+        };
+        record.is_applied = true;
+        let taken = record.side == Some(Role::Target) && matches!(record.outcome, Some(Outcome::Moved(_)));
+        for slot in record.terms.slots.clone().iter().filter(|_| taken) {
+            if self.owner(slot).is_some_and(|owner| Some(owner.id) == self.myself().master) {
+                self.set_not_claiming(slot, false);
+            }
+        }
+        self.save_fsync();
+    }
+}

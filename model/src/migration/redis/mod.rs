@@ -1,0 +1,4 @@
+//! Redis's migration, with its faults.
+
+mod source;
+mod target;

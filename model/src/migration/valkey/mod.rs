@@ -1,0 +1,4 @@
+//! Valkey's migration, with its faults.
+
+mod source;
+mod target;
