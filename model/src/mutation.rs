@@ -153,6 +153,18 @@ pub enum Mutation {
     TakesSlotsWhileFrozen,
     /// A voter forgets a hand-over as soon as it knows the outcome (S10).
     ForgetsRecordEarly,
+    /// A leader whose ballot is refused promises the later ballot, and does not save that (Slotproof b8132e00).
+    PromiseIsNotSaved,
+    /// The source asks replicas whether they need the votes while the target can still propose the move
+    /// (Slotproof b8132e00).
+    AsksReplicasFirst,
+    /// A node forgets a record before its data files are past it, so it can read the terms again, or start
+    /// with the moved keys (Slotproof b8132e00).
+    ForgetsBeforeFiles,
+    /// A replica of the target confirms an import that its files lack (Slotproof b8132e00).
+    ConfirmsBeforeFiles,
+    /// The target takes slots whose keys it has lost in a crash (Slotproof b8132e00).
+    TakesSlotsWithoutData,
 }
 
 impl Mutation {

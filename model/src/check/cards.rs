@@ -45,6 +45,8 @@ const SOURCES: &[(&str, &str)] = &[
     ("migration/bus", include_str!("../migration/bus.rs")),
     ("migration/handover/source", include_str!("../migration/handover/source.rs")),
     ("migration/handover/target", include_str!("../migration/handover/target.rs")),
+    ("migration/handover/replica", include_str!("../migration/handover/replica.rs")),
+    ("migration/handover/second_copy", include_str!("../migration/handover/second_copy.rs")),
     ("migration/handover/ballots", include_str!("../migration/handover/ballots.rs")),
     ("migration/handover/release", include_str!("../migration/handover/release.rs")),
     ("migration/handover/guards", include_str!("../migration/handover/guards.rs")),

@@ -109,12 +109,13 @@ impl NodeState {
         }
         match cause {
             Cause::Start if self.is_master() => {
+                self.repeat_notices();
                 self.fail_imports("Process restarted", cx);
-                self.reapply_handovers(cx);
+                self.drop_old_copies(cx);
             }
             Cause::Reset => self.jobs.of_master = None,
             Cause::SlotsOfTask => self.cancel_task("slots configuration updated"),
-            Cause::ReplicaJoined if self.reports_slots(&cx.config.rules) => self.repeat_settled(),
+            Cause::ReplicaJoined if self.reports_slots(&cx.config.rules) => self.repeat_notices(),
             Cause::Start | Cause::ReplicaJoined | Cause::Other => {}
         }
         if before.was_master && !self.is_master() {
@@ -122,6 +123,7 @@ impl NodeState {
         }
         if !before.was_master && self.is_master() {
             self.fail_imports("A failover occurred during slot import", cx);
+            self.drop_old_copies(cx);
             self.inherit_task(cx);
         }
 

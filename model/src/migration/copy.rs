@@ -136,15 +136,20 @@ impl NodeState {
             return Err("Source node is target node itself".into());
         }
         let slots = self.own_sized(slots)?;
-        let owner = self.owner_of_ranges(&slots)?;
-        self.is_new_import(name, &slots)?;
-        if self.is_handing_over(&slots) {
-            return Err("A hand-over of these slots is being decided".into());
+        if self.wants_second_copy(&name, &source, &slots) {
+            self.is_new_import(name, &slots)?;
+            self.delete_keys(slots.iter(), cx);
+        } else {
+            let owner = self.owner_of_ranges(&slots)?;
+            self.is_new_import(name, &slots)?;
+            if self.is_handing_over(&slots) {
+                return Err("A hand-over of these slots is being decided".into());
+            }
+            if owner != source {
+                return Err("Target node does not agree about current slot ownership".into());
+            }
+            self.require_no_keys(&slots, cx)?;
         }
-        if owner != source {
-            return Err("Target node does not agree about current slot ownership".into());
-        }
-        self.require_no_keys(&slots, cx)?;
         self.emit(JobEffect::Accept(name));
         let message = if cx.config.rules.hands_over { Message::Offered } else { Message::Established };
         self.emit(JobEffect::Send { job: name, message });

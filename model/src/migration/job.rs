@@ -46,6 +46,13 @@ impl JobName {
             }
         })
     }
+
+    /// Returns the name of the job that copies the keys of this hand-over a second time.
+    pub(crate) fn of_second_copy(self) -> Self {
+        let (first, rest) = self.as_str().split_at(1);
+        let text = format!("{}{rest}", if first == "0" { '1' } else { '0' });
+        Self::parse(text.as_bytes()).expect("40 letters and digits")
+    }
 }
 
 impl Digested for JobName {
@@ -100,14 +107,14 @@ pub enum Wait {
     Voters,
     /// Hand-over: the replicas and the files nearly have the data. This only keeps the freeze short.
     CaughtUp,
-    /// Hand-over: the append-only file, if there is one, is as durable up to here as `appendfsync` ever
-    /// makes it.
+    /// Hand-over: the data files, if there are any, have the whole snapshot of the import. An append-only
+    /// file is durable up to here.
     Durable,
 }
 
 macro_rules! stages {
     ($($stage:ident $name:literal $($wait:ident)?: $doc:literal,)*) => {
-        /// The stage of a job that has not ended. The stages of Redis come last. A server has more
+        /// The stage of a job that has not ended. Traces store its number. A server has more
         /// stages for the login, which is left to the shell.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -171,12 +178,15 @@ stages! {
     Handoff "handoff" OutputDrained: "Redis, source: it has paused its writes.",
     StreamEnded "stream-eof": "Redis, source: it has sent STREAM-EOF.",
     Failed "failed": "Redis: a target tries again, and a source keeps the job until it gets another.",
+    Saving "occurring-on-primary" Durable: "Hand-over, replica: it has the snapshot.",
+    Saved "occurring-on-primary": "Hand-over, replica: its files have the snapshot.",
+    Restoring "waiting-for-files" Durable: "Hand-over, target: it has the second copy of slots whose data it had lost.",
 }
 
 impl Stage {
     /// Whether this is a stage of Redis's migration.
     pub fn is_of_redis(self) -> bool {
-        self >= Self::Waiting
+        (Self::Waiting..=Self::Failed).contains(&self)
     }
 }
 
@@ -229,6 +239,7 @@ impl Job {
         matches!(self.stage, Stage::WaitingToSnapshot | Replicating | Stage::WaitingToPause | Paused)
             || matches!(self.stage, ReceivingSnapshot | Stage::WaitingForPaused | FailoverRequested)
             || (Stage::Enlisting..=Stage::Deciding).contains(&self.stage)
+            || self.stage == Stage::Restoring
     }
 
     /// Whether this timer runs.
@@ -239,10 +250,13 @@ impl Job {
             JobTimer::Silence if self.stage.is_of_redis() => {
                 matches!(self.stage, Stage::Accumulating | Stage::WaitingForEof | Stage::SendingStream)
             }
-            JobTimer::Silence => !matches!(
-                self.stage,
-                Stage::Granted | Stage::OnPrimary | Stage::Frozen | Stage::Withdrawing | Stage::Deciding
-            ),
+            JobTimer::Silence => {
+                self.role != Role::Tracking
+                    && !matches!(
+                        self.stage,
+                        Stage::Granted | Stage::Frozen | Stage::Withdrawing | Stage::Deciding
+                    )
+            }
         }
     }
 

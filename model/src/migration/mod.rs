@@ -59,13 +59,14 @@
 //!   nodes.conf, and a start loads them. While that file cannot be saved, the shell gives no
 //!   [`JobInput::Called`].
 //! - **Calls.** [`JobEffect::Call`] is sent on the bus, and arrives as [`JobInput::Called`]. It may be lost.
-//! - **Time.** While there are records, the shell gives [`JobInput::Repeat`] and [`JobInput::Tidy`] every
+//! - **Time.** While there are records, the shell gives [`JobInput::Repeat`] and [`JobInput::TidyUp`] every
 //!   100 ms, and [`JobInput::Overdue`] for each record without an outcome after [`Handover::patience_ms`].
 //! - **Held slots.** While [`RouteTable::holds`](crate::RouteTable::holds) a slot, its commands wait, and
 //!   nothing writes to it.
-//! - **Replicas.** [`Notice::Handover`] and [`Notice::Settled`] go to replicas, and are never loaded from a
-//!   file. No full synchronisation begins unless
-//!   [`gives_full_copies`](crate::NodeState::gives_full_copies) holds.
+//! - **Replicas.** [`Notice::Copied`], [`Notice::Handover`] and [`Notice::Settled`] go to replicas, and are
+//!   never loaded from a file. No synchronisation begins unless [`may_feed`](crate::NodeState::may_feed) holds.
+//! - **Files.** A data file with keys of an open import names its job, and a start gives that as
+//!   [`JobInput::Loaded`]. Without it, the node takes the import for lost.
 
 mod bus;
 mod copy;

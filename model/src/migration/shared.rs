@@ -175,7 +175,7 @@ impl NodeState {
                         Notice::Importing { job, slots } if cx.config.rules.exports_slots => {
                             self.load_import(job, &slots)
                         }
-                        Notice::Handover(_) | Notice::Settled { .. } => {}
+                        Notice::Handover(_) | Notice::Settled { .. } | Notice::Copied(_) => {}
                         notice => self.notice(notice, cx),
                     }
                 }
@@ -183,8 +183,9 @@ impl NodeState {
             JobInput::Voters { job, able } => self.handover_event(job, handover::Event::Voters(&able), cx),
             JobInput::Called { from, call } => self.called(from, call, cx),
             JobInput::Overdue(job) => self.overdue(job, cx),
-            JobInput::Repeat => self.repeat_calls(),
-            JobInput::Tidy => self.tidy(cx),
+            JobInput::Repeat => self.recorded_jobs().into_iter().for_each(|job| self.send_requests(job)),
+            JobInput::Tidy => self.recorded_jobs().into_iter().for_each(|job| self.tidy(job, cx)),
+            JobInput::TidyUp(job) => self.tidy(job, cx),
             JobInput::Flushed => {
                 // The keys are gone already, so a trim has nothing to do.
                 self.cancel_task("FLUSHALL");
@@ -241,7 +242,10 @@ impl NodeState {
             Notice::Importing { job, slots } if rules.exports_slots => self.track_import(job, &slots, cx),
             Notice::Finished { job, success } => self.finish_tracking(job, success),
             Notice::Task(task) if rules.imports_slots => self.track_task(task),
-            Notice::Handover(terms) if rules.hands_over => self.read_terms(&terms),
+            Notice::Handover(terms) if rules.hands_over => self.read_terms(&terms, cx),
+            Notice::Copied(job) => {
+                self.handover_event(job, handover::Event::Received(Message::SnapshotEof), cx)
+            }
             Notice::Settled { job, outcome } => self.master_settled(job, outcome, cx),
             Notice::Importing { .. } | Notice::Task(_) | Notice::Handover(_) => {}
         }
@@ -251,6 +255,8 @@ impl NodeState {
         let Some(job) = self.job(&name).cloned() else { return };
         match (&event, job.stage.is_of_redis(), job.role) {
             (Event::Timer(timer), ..) if !job.runs(*timer) => {}
+            // A replica has no connection of its own for the job.
+            (Event::Received(_) | Event::DataRefused, _, Role::Tracking) => {}
             _ if job.follows_handover(cx.config) => self.handover_event(name, event.into(), cx),
             (Event::Received(message), ..) if job.becomes_handover(message, cx.config) => {
                 self.begin_handover(name, cx)

@@ -68,9 +68,14 @@ pub enum JobInput {
     Overdue(JobName),
     /// It is time to repeat the calls that have no answer.
     Repeat,
-    /// It is time to ask whether records are still needed. All that the data files had at the last change
-    /// of a record must be durable.
+    /// [`Self::TidyUp`] for all records.
     Tidy,
+    /// It is time to ask whether a record is still needed, and to forget it if it is not.
+    ///
+    /// If the record has a [side](super::Handover::side) and is not open, the data must not go back behind
+    /// it any more. So the node is a master, or has caught up with its master since its start. And its data
+    /// files have all that it had then, and at the last change of the record and of its role.
+    TidyUp(JobName),
 }
 
 /// A command of an operator.
@@ -214,6 +219,8 @@ pub enum Notice {
         /// The outcome.
         outcome: Outcome,
     },
+    /// COPIED: the whole snapshot of this hand-over stands before this notice.
+    Copied(JobName),
 }
 
 /// What a replica of Redis keeps of the last job of its master.

@@ -119,6 +119,9 @@ impl Notice {
             [name, terms] if is(name, "terms") => {
                 Ok(Some(Self::Handover(Box::new(read(terms, Terms::parse)?))))
             }
+            [name, job] if is(name, "copied") => {
+                Ok(Some(Self::Copied(JobName::parse(job).ok_or_else(syntax)?)))
+            }
             [name, job, outcome] if is(name, "settled") => {
                 let job = JobName::parse(job).ok_or_else(syntax)?;
                 Ok(Some(Self::Settled { job, outcome: read(outcome, Outcome::parse)? }))
@@ -143,6 +146,7 @@ impl Notice {
             }
             Self::Handover(terms) => Some(split(&format!("TERMS {terms}"))),
             Self::Settled { job, outcome } => Some(split(&format!("SETTLED {job} {outcome}"))),
+            Self::Copied(job) => Some(split(&format!("COPIED {job}"))),
             Self::Task(_) => None,
         }
     }

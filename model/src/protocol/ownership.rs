@@ -84,7 +84,7 @@ impl NodeState {
                 continue;
             }
             self.claim_moves(slot);
-            if owner == Some(me) && cx.keys.keys_in_slot(slot) > 0 {
+            if owner == Some(me) && cx.keys.keys_in_slot(slot) > 0 && !self.keeps_keys(slot, &sender) {
                 lost_with_keys.push(slot);
             }
             former.extend(owner.map(|owner| self.peers[owner].id));

@@ -250,8 +250,7 @@ impl Run<'_> {
             let next = clock + patience + node.random.below(patience / 2 + 1);
             node.undecided.insert(job, earlier.filter(|end| *end > clock).unwrap_or(next));
         }
-        inputs.extend((!node.undecided.is_empty()).then_some(JobInput::Repeat));
-        for input in inputs.into_iter().chain([JobInput::Tidy]) {
+        for input in inputs.into_iter().chain([JobInput::Repeat, JobInput::Tidy]) {
             self.step(at, Step::Job(input), None);
         }
     }

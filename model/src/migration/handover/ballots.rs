@@ -5,7 +5,7 @@
 //! of, and else that the slots stay. So only the target can introduce the move.
 
 use super::call::Call;
-use super::record::{Lead, MAX_VOTERS, Outcome, Proposal, Terms};
+use super::record::{Handover, Lead, MAX_VOTERS, Outcome, Proposal, Terms};
 use crate::migration::{JobName, Role};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
@@ -24,13 +24,7 @@ impl NodeState {
             return;
         };
         match self.job(&name).filter(|job| job.may_give_up()).cloned() {
-            Some(job) => {
-                let why = match self.awaited_replicas(name).unwrap_or_default().first() {
-                    Some(id) => format!("Replica {id} has not confirmed the hand-over in time"),
-                    None => "Timed out before the hand-over could be decided".to_owned(),
-                };
-                self.fail_job(&job, &why, cx);
-            }
+            Some(job) => self.fail_job(&job, &self.cause_of_delay(&job), cx),
             None if side == Role::Source && mutation!(cx.config, ThawsAtTimeLimit) => {
                 self.learn(name, Outcome::Stayed, cx);
             }
@@ -61,7 +55,7 @@ impl NodeState {
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
     /// - **Worlds**: `handover-time-limit`, `handover-power-loss`
-    /// - **Seeded faults**: `BreaksPromise` (S6), `BallotIsNotDurable` (S10)
+    /// - **Seeded faults**: `BreaksPromise` (S6), `BallotIsNotDurable` (S10), `PromiseIsNotSaved` (prove)
     pub(super) fn vote(
         &mut self,
         terms: &Terms,
@@ -72,7 +66,7 @@ impl NodeState {
         let job = terms.job;
         self.record_for(terms)?;
         if let Some(own) = self.job(&job).filter(|own| own.may_give_up()).cloned() {
-            self.fail_job(&own, "Another voter has given up waiting for this job", cx);
+            self.fail_job(&own, &self.cause_of_delay(&own), cx);
             self.learn(job, Outcome::Stayed, cx);
         }
         let record = self.record_mut(job)?;
@@ -85,7 +79,7 @@ impl NodeState {
         let before = (record.promised, record.accepted);
         record.accepted = proposal.map(|outcome| (ballot, outcome)).or(record.accepted);
         let accepted = record.accepted;
-        self.give_way(job, ballot);
+        record.promise(ballot);
         if before != (ballot.max(before.0), accepted) {
             if mutation!(cx.config, BallotIsNotDurable) { self.save() } else { self.save_fsync() }
         }
@@ -95,13 +89,11 @@ impl NodeState {
         })
     }
 
-    /// Promises a ballot of another node if it is later than all that I know, and gives mine up.
-    pub(super) fn give_way(&mut self, job: JobName, ballot: u64) {
-        let is_undecided = self.job(&job).is_none_or(|own| !own.may_give_up());
-        let record = self.record_mut(job).filter(|it| it.outcome.is_none() && it.promised < ballot);
-        if let Some(record) = record.filter(|_| is_undecided) {
-            (record.promised, record.lead) = (ballot, None);
-            record.heard.clear();
+    /// Handles the refusal of my ballot. I promise the later one, and save that like any promise.
+    pub(super) fn give_way(&mut self, job: JobName, ballot: u64, cx: &StepContext<'_>) {
+        let led = self.record_mut(job).filter(|record| record.lead.is_some());
+        if led.is_some_and(|record| record.promise(ballot)) && !mutation!(cx.config, PromiseIsNotSaved) {
+            self.save_fsync();
         }
     }
 
@@ -160,5 +152,17 @@ impl NodeState {
             self.learn(job, outcome, cx);
             self.call_unheard(voters, &Call::Decided { job, outcome });
         }
+    }
+}
+
+impl Handover {
+    /// Promises a ballot of another node, and gives mine up. Returns false unless it is a later one.
+    fn promise(&mut self, ballot: u64) -> bool {
+        let is_later = self.promised < ballot;
+        if is_later {
+            (self.promised, self.lead) = (ballot, None);
+            self.heard.clear();
+        }
+        is_later
     }
 }

@@ -33,8 +33,12 @@ pub enum Call {
     Decided { job: JobName, outcome: Outcome },
     /// The sender asks whether the receiver still needs its record, and says what it knows.
     Inquire { job: JobName, outcome: Option<Outcome> },
-    /// The receiver of an inquiry needs no record of another node.
+    /// The sender has acted on the outcome, and needs no record of another node.
     Settled(JobName),
+    /// The slots have moved, and the master of the target's shard has lost their data.
+    Lacks(JobName),
+    /// The receiver of [`Self::Lacks`] has none of these keys.
+    Gone(JobName),
 }
 
 impl Call {
@@ -43,6 +47,7 @@ impl Call {
         match self {
             Self::Prepare { terms, .. } | Self::Accept { terms, .. } => terms.job,
             Self::Confirm(job) | Self::Confirmed(job) | Self::Settled(job) => *job,
+            Self::Lacks(job) | Self::Gone(job) => *job,
             Self::Promise { job, .. } | Self::Accepted { job, .. } | Self::Refused { job, .. } => *job,
             Self::Decided { job, .. } | Self::Inquire { job, .. } => *job,
         }
@@ -61,37 +66,39 @@ impl NodeState {
             return;
         }
         let answer = match call {
-            Call::Confirm(job) => self.confirmation(job),
+            Call::Confirm(job) => self.confirmation(job, cx),
             Call::Confirmed(job) => return self.replica_confirmed(job, from, cx),
             Call::Prepare { terms, ballot } => self.vote(&terms, ballot, None, cx),
             Call::Accept { terms, ballot, outcome } => self.vote(&terms, ballot, Some(outcome), cx),
             Call::Promise { job, ballot, accepted } => return self.promised(job, from, ballot, accepted, cx),
             Call::Accepted { job, ballot } => return self.voted(job, from, ballot, cx),
-            Call::Refused { job, ballot } => return self.give_way(job, ballot),
+            Call::Refused { job, ballot } => return self.give_way(job, ballot, cx),
             Call::Decided { job, outcome } => return self.learn(job, outcome, cx),
             Call::Inquire { job, outcome } => self.inquired(job, outcome, cx),
             Call::Settled(job) => return self.member_settled(job, from, cx),
+            Call::Lacks(job) => self.copy_again(job, from, cx),
+            Call::Gone(job) => return self.source_has_none(job, from),
         };
         if let Some(call) = answer {
             self.emit(JobEffect::Call { to: from, call });
         }
     }
 
-    /// Sends the requests of all records again.
-    pub(in crate::migration) fn repeat_calls(&mut self) {
-        let jobs: Vec<JobName> = self.handovers().iter().map(|record| record.terms.job).collect();
-        jobs.into_iter().for_each(|job| self.send_requests(job));
-    }
-
     /// Sends what a record asks for to the nodes that have not answered.
-    pub(super) fn send_requests(&mut self, job: JobName) {
-        let Some(record) = self.record(job).filter(|record| record.outcome.is_none()) else { return };
+    pub(in crate::migration) fn send_requests(&mut self, job: JobName) {
+        let Some(record) = self.record(job) else { return };
         let (terms, ballot) = (Box::new(record.terms.clone()), record.promised);
         let voters = || record.terms.voters().collect();
         let (call, asked) = match (record.lead, record.accepted) {
             (Some(Lead::Preparing(_)), _) => (Call::Prepare { terms, ballot }, voters()),
             (Some(Lead::Proposing), Some((_, outcome))) => {
                 (Call::Accept { terms, ballot, outcome }, voters())
+            }
+            _ if self.awaits_taker(record) => {
+                (Call::Inquire { job, outcome: record.outcome }, record.terms.target.clone())
+            }
+            _ if self.lacks_data(record) => {
+                (Call::Lacks(job), self.next_holder(record).into_iter().collect())
             }
             _ => (Call::Confirm(job), self.awaited_replicas(job).unwrap_or_default()),
         };

@@ -13,17 +13,42 @@ use crate::state::NodeState;
 use crate::types::id::NodeId;
 
 impl NodeState {
-    /// Asks whether my records are still needed, and forgets those that are not.
-    pub(in crate::migration) fn tidy(&mut self, cx: &StepContext<'_>) {
-        for record in self.handovers().iter().filter(|it| !it.is_in_doubt()).cloned().collect::<Vec<_>>() {
-            let (job, outcome) = (record.terms.job, record.outcome);
-            let asked =
-                if outcome.is_some() { self.keepers(&record) } else { record.terms.members().collect() };
-            self.forget_if_unneeded(job, cx);
-            if self.record(job).is_some() {
-                self.call_unheard(asked, &Call::Inquire { job, outcome });
-            }
+    /// Forgets a record that no node needs, or asks whether it is needed. Nothing else forgets a record,
+    /// because only the shell knows that the data files are past it. Older files would bring back the moved
+    /// keys, or let a replica read the terms a second time.
+    ///
+    /// - **Source**: none, no server has such a rule
+    /// - **Switches**: `hands_over`
+    /// - **Worlds**: `handover-early-tidy`
+    /// - **Seeded faults**: `ForgetsRecordEarly` (S10), `ForgetsBeforeFiles` (prove)
+    pub(in crate::migration) fn tidy(&mut self, job: JobName, cx: &StepContext<'_>) {
+        let Some(record) = self.record(job).filter(|record| !record.is_open()) else { return };
+        // Until a heartbeat has the epoch of the move, the record keeps old claims of the source away.
+        let is_claimed = record.side.is_none() || self.has_heard_claim(record);
+        let is_early = record.outcome.is_some() && mutation!(cx.config, ForgetsRecordEarly);
+        if is_early || is_claimed && self.keepers(record).iter().all(|id| record.heard.contains(id)) {
+            return self.forget_record(job);
         }
+        self.call_unheard(self.inquired_next(record, cx), &Call::Inquire { job, outcome: record.outcome });
+    }
+
+    /// Returns the nodes to ask. A replica without a record answers SETTLED, and may read the terms later.
+    /// So replicas are asked only when the target cannot propose the move any more. If it has proposed it,
+    /// all of them have read the terms before.
+    ///
+    /// - **Source**: none, no server has such a rule
+    /// - **Switches**: `hands_over`
+    /// - **Worlds**: `handover-early-tidy`
+    /// - **Seeded faults**: `AsksReplicasFirst` (prove)
+    fn inquired_next(&self, record: &Handover, cx: &StepContext<'_>) -> Vec<NodeId> {
+        let (mut asked, target) = (self.keepers(record), record.terms.target[0]);
+        let may_propose = record.moved_at().is_none() && !record.heard.contains(&target);
+        if may_propose && asked.contains(&target) && !mutation!(cx.config, AsksReplicasFirst) {
+            return vec![target];
+        }
+        // The source may be down, and the target knows the outcome too.
+        asked.extend((record.outcome.is_none() && !asked.contains(&target)).then_some(target));
+        asked
     }
 
     /// Returns the answer to an inquiry.
@@ -47,34 +72,23 @@ impl NodeState {
     }
 
     pub(super) fn member_settled(&mut self, job: JobName, member: NodeId, cx: &StepContext<'_>) {
-        let is_asked = |it: &Handover| !it.is_in_doubt() && self.keepers(it).contains(&member);
+        let is_asked = |it: &Handover| match it.is_open() {
+            true => self.awaits_taker(it) && it.terms.target.contains(&member),
+            false => self.keepers(it).contains(&member),
+        };
         if self.record(job).is_some_and(is_asked)
             && let Some(record) = self.record_mut(job)
         {
             record.heard.insert(member);
-            self.forget_if_unneeded(job, cx);
-        }
-    }
-
-    /// Forgets a record that no node needs. After a move I also wait for a heartbeat with its epoch: until
-    /// then the record keeps old claims of the source away.
-    ///
-    /// - **Source**: none, no server has such a rule
-    /// - **Switches**: `hands_over`
-    /// - **Worlds**: `handover-early-tidy`
-    /// - **Seeded faults**: `ForgetsRecordEarly` (S10)
-    fn forget_if_unneeded(&mut self, job: JobName, cx: &StepContext<'_>) {
-        let Some(record) = self.record(job).filter(|record| !record.is_open()) else { return };
-        let is_claimed = record.side.is_none() || self.has_heard_claim(record);
-        let is_early = record.outcome.is_some() && mutation!(cx.config, ForgetsRecordEarly);
-        if is_early || is_claimed && self.keepers(record).iter().all(|id| record.heard.contains(id)) {
-            self.forget_record(job);
+            if mutation!(cx.config, ForgetsBeforeFiles) {
+                self.tidy(job, cx);
+            }
         }
     }
 
     pub(super) fn forget_record(&mut self, job: JobName) {
         self.jobs.handovers.retain(|record| record.terms.job != job);
-        self.save();
+        self.save_fsync();
     }
 
     /// Returns the nodes that have to say that my record is not needed.

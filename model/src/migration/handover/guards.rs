@@ -32,6 +32,34 @@ impl NodeState {
         !self.handovers().iter().any(Handover::is_open)
     }
 
+    /// Whether a node may begin to read my stream, after a full copy or from where it is. `None` is a server
+    /// that has not told its name.
+    ///
+    /// An open record admits only the nodes of its terms. Of these only my own master gets a full copy. It
+    /// needs that to start again, and has the record itself.
+    pub fn may_feed(&self, asker: Option<NodeId>, is_full: bool) -> bool {
+        self.handovers().iter().filter(|record| record.is_open()).all(|record| {
+            let (Some(asker), Some(side)) = (asker, record.side) else { return !is_full };
+            let is_ours = record.terms.shard(side).contains(&asker);
+            match Some(asker) == self.myself().master {
+                true => is_ours || record.terms.members().all(|id| id != asker),
+                false => is_ours && !is_full,
+            }
+        })
+    }
+
+    /// Whether the keys of a slot that I lose to this node stay until my record releases them. An UPDATE can
+    /// give the slot to a target that has not taken it.
+    pub(crate) fn keeps_keys(&self, slot: Slot, claimer: &NodeId) -> bool {
+        self.handovers().iter().any(|record| {
+            record.is_open()
+                && record.side == Some(Role::Source)
+                && record.terms.slots.contains(slot)
+                && record.terms.target.contains(claimer)
+                && self.job(&record.terms.job).is_none_or(|job| !job.may_give_up())
+        })
+    }
+
     /// Whether my config epoch must not rise. Other nodes may have the slots of my export as mine, and the
     /// target claims them just above the epoch that I have told it.
     pub(crate) fn keeps_epoch(&self) -> bool {
@@ -60,11 +88,8 @@ impl NodeState {
     /// Returns the greatest epoch of the moves whose slots I would take if I were elected. A candidate
     /// claims its slots at this epoch, because voters may still have them at the source.
     pub(crate) fn epoch_of_handed_slots(&self) -> Epoch {
-        let mine =
-            self.handovers().iter().filter(|record| record.is_open() && record.side == Some(Role::Target));
-        let epochs = mine
-            .filter_map(|it| if let Some(Outcome::Moved(epoch)) = it.outcome { Some(epoch) } else { None });
-        epochs.max().unwrap_or(Epoch::ZERO)
+        let mine = self.handovers().iter().filter(|record| record.is_moving(Role::Target));
+        mine.filter_map(Handover::moved_at).max().unwrap_or(Epoch::ZERO)
     }
 
     /// Whether a claim is one of the source's shard from before a move that I know of.

@@ -43,6 +43,17 @@ impl NodeState {
         Some(replicas.filter(|id| !record.heard.contains(id)).copied().collect())
     }
 
+    /// Says why a job has not reached its decision in time.
+    pub(super) fn cause_of_delay(&self, job: &Job) -> String {
+        match self.awaited_replicas(job.name).unwrap_or_default().first() {
+            _ if job.stage == Stage::Securing => {
+                format!("The files of {} have not taken the data in time", self.me)
+            }
+            Some(id) => format!("Replica {id} has not confirmed the hand-over in time"),
+            None => "Timed out before the hand-over could be decided".to_owned(),
+        }
+    }
+
     pub(super) fn go_on_if_confirmed(&mut self, name: JobName, cx: &mut StepContext<'_>) {
         let skips = match self.job(&name).map(|job| job.role) {
             Some(Role::Source) => mutation!(cx.config, SkipsSourceReplicas),
@@ -66,13 +77,23 @@ impl NodeState {
         }
     }
 
-    /// Fails if a job would wait in vain for one of my replicas.
-    pub(super) fn require_replicas_up(&self) -> Result<(), String> {
-        let mut replicas = self.shard_led_by(self.me).into_iter().skip(1);
-        match replicas.find(|id| self.peer(id).is_some_and(|peer| peer.is_fail())) {
-            Some(id) => {
-                Err(format!("Replica {id} is down. A hand-over needs all replicas: start or forget it"))
-            }
+    /// Fails if a job would wait in vain for one of my replicas. It also fails if a node of my shard may not
+    /// have acted on an earlier move of these slots, and would not hear of this one.
+    pub(super) fn require_whole_shard(&self, job: &Job) -> Result<(), String> {
+        if self.is_second_copy(&job.name) {
+            return Ok(());
+        }
+        let shard = self.shard_led_by(self.me);
+        if let Some(id) = shard.iter().find(|id| self.peer(id).is_some_and(|peer| peer.is_fail())) {
+            return Err(format!("Replica {id} is down. A hand-over needs all replicas: start or forget it"));
+        }
+        let earlier =
+            self.handovers().iter().filter(|it| it.moved_at().is_some() && job.overlaps(&it.terms.slots));
+        let mut former = earlier.filter_map(|it| Some(it.terms.shard(it.side?))).flatten();
+        match former.find(|id| self.peer(id).is_some() && !shard.contains(id)) {
+            Some(id) => Err(format!(
+                "Node {id} has not finished the last hand-over of these slots: start or forget it"
+            )),
             None => Ok(()),
         }
     }

@@ -8,6 +8,7 @@
 //! | `record.rs`, `call.rs`, `text.rs` | what a voter saves, and what it sends |
 //! | `ballots.rs` | the decision: one instance of Paxos among the voters that the record names |
 //! | `release.rs` | the target takes the slots, and the source deletes its keys |
+//! | `second_copy.rs` | a target that has lost the keys asks for them again |
 //! | `forget.rs` | the records go when no node of the two shards needs them |
 //! | `guards.rs` | what the bus, routing and replication ask the records |
 
@@ -20,6 +21,7 @@ mod master;
 mod record;
 mod release;
 mod replica;
+mod second_copy;
 mod source;
 mod target;
 mod text;

@@ -152,6 +152,16 @@ impl Handover {
         self.side.is_some() && self.outcome.is_none()
     }
 
+    /// The epoch of the move, if this node knows that the slots move.
+    pub(crate) fn moved_at(&self) -> Option<Epoch> {
+        if let Some(Outcome::Moved(epoch)) = self.outcome { Some(epoch) } else { None }
+    }
+
+    /// Whether the slots move, and this node still has to act on that for this side.
+    pub(super) fn is_moving(&self, side: Role) -> bool {
+        self.side == Some(side) && self.is_open() && self.moved_at().is_some()
+    }
+
     /// Returns what a restart keeps of the record.
     #[cfg(feature = "check")]
     pub(crate) fn saved(&self) -> Self {
@@ -163,6 +173,10 @@ impl NodeState {
     /// The records of hand-overs, sorted by the names of their jobs.
     pub fn handovers(&self) -> &[Handover] {
         &self.jobs.handovers
+    }
+
+    pub(in crate::migration) fn recorded_jobs(&self) -> Vec<JobName> {
+        self.handovers().iter().map(|record| record.terms.job).collect()
     }
 
     pub(super) fn record(&self, job: JobName) -> Option<&Handover> {

@@ -6,12 +6,13 @@
 
 use std::collections::BTreeSet;
 
+use super::call::Call;
 use super::event::Event;
 use super::record::{Handover, Outcome, Terms};
 use crate::config::NoKeys;
 use crate::effect::{Effect, Stamp};
 use crate::input::{Arrival, Dice, Receipt};
-use crate::migration::{JobEffect, JobName, Message, Notice, Refusal, Role};
+use crate::migration::{End, JobEffect, JobName, Message, Notice, Refusal, Role, Stage};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::types::id::{Epoch, NodeId};
@@ -93,7 +94,7 @@ impl NodeState {
     }
 
     /// Lets a master act on the moves that it knows of. In the target's shard it takes the slots, and in the
-    /// source's shard it deletes their keys, once it has heard the new claim. A replica does so when it is
+    /// source's shard it deletes their keys, once they are taken. A replica does so when it is
     /// promoted.
     ///
     /// - **Source**: none, no server has such a rule
@@ -104,8 +105,8 @@ impl NodeState {
         if self.handovers().is_empty() {
             return;
         }
-        self.end_moved_exports(cx);
         self.act_on_moves(cx);
+        self.end_moved_exports(cx);
         self.propose_waiting_moves(cx);
     }
 
@@ -119,33 +120,67 @@ impl NodeState {
             };
             let (job, is_successor) = (record.terms.job, record.terms.shard(side).first() != Some(&self.me));
             match side {
-                Role::Source if !self.has_heard_claim(&record) => continue,
+                Role::Source if !self.is_taken(&record) => continue,
                 // The target's shard was forgotten, so this may be the only copy.
                 Role::Source if record.terms.target.iter().all(|id| self.peer(id).is_none()) => {}
                 Role::Source if is_successor && mutation!(cx.config, SuccessorKeepsOldCopy) => {}
                 Role::Source => self.drop_moved_keys(&record.terms.slots, cx),
+                _ if self.awaits_second_copy(&record, cx) => {
+                    // A promotion has given me the slots with those of my master.
+                    for slot in record.terms.slots.iter() {
+                        if self.myself().slots.contains(slot) {
+                            self.del_slot(slot, cx);
+                        }
+                    }
+                    continue;
+                }
                 _ if is_successor && mutation!(cx.config, SuccessorTakesNoSlots) => {
                     record.terms.slots.iter().for_each(|slot| self.del_slot(slot, cx));
                 }
                 _ => self.take_handed_slots(&record.terms, epoch, cx),
             }
-            self.record_mut(job).into_iter().for_each(|record| record.is_applied = true);
+            if let Some(record) = self.record_mut(job) {
+                record.is_applied = true;
+                record.heard.retain(|id| record.terms.target.contains(id));
+            }
             self.routes_changed();
             self.save_fsync();
-            self.handover_event(job, Event::Done, cx);
+            // A replica with an open record must not see the end of the import.
             self.emit(JobEffect::TellReplicas(Notice::Settled { job, outcome }));
+            self.handover_event(job, Event::Done, cx);
+            if side == Role::Target {
+                self.call_unheard(vec![record.terms.source[0]], &Call::Settled(job));
+            }
         }
     }
 
-    /// Ends my exports whose slots have moved: when the target has claimed them, or when I am a replica.
+    /// Ends my exports that have nothing left to do: those whose slots have moved if I am a replica, and
+    /// second copies that are not needed any more.
     fn end_moved_exports(&mut self, cx: &mut StepContext<'_>) {
-        let has_moved = |it: &Handover| {
-            matches!(it.outcome, Some(Outcome::Moved(_))) && (!self.is_master() || self.has_heard_claim(it))
-        };
-        let moved = self.exports().filter(|job| self.record(job.name).is_some_and(has_moved));
-        for job in moved.cloned().collect::<Vec<_>>() {
-            self.handover_event(job.name, Event::Done, cx);
+        let moved =
+            self.handovers().iter().filter(|it| it.side == Some(Role::Source) && it.moved_at().is_some());
+        for (job, is_open) in moved.map(|it| (it.terms.job, it.is_open())).collect::<Vec<_>>() {
+            if !self.is_master() {
+                self.handover_event(job, Event::Done, cx);
+            }
+            if let Some(copy) = self.job(&job.of_second_copy()).filter(|_| !is_open).cloned() {
+                self.end_export(&copy, End::Success, "");
+            }
         }
+    }
+
+    /// Whether I may delete the keys of a move: a node of the target's shard has said that it has acted on
+    /// it, and I have heard the new epoch.
+    fn is_taken(&self, record: &Handover) -> bool {
+        !self.awaits_taker(record) && self.has_heard_claim(record)
+    }
+
+    /// Whether I am the master of the source's shard, and no node of the target's has said SETTLED yet.
+    pub(super) fn awaits_taker(&self, record: &Handover) -> bool {
+        self.is_master()
+            && record.is_moving(Role::Source)
+            && record.heard.is_empty()
+            && record.terms.target.iter().any(|id| self.peer(id).is_some())
     }
 
     /// Whether the target's shard has announced the epoch of the move, or no such claim will come.
@@ -197,9 +232,8 @@ impl NodeState {
         }
     }
 
-    /// Repeats at a start what a power failure may have undone in the data files: the deletion of moved
-    /// keys, and the notices for my replicas.
-    pub(in crate::migration) fn reapply_handovers(&mut self, cx: &mut StepContext<'_>) {
+    /// Deletes moved keys again that old data files have brought back, at a start or a promotion.
+    pub(in crate::migration) fn drop_old_copies(&mut self, cx: &mut StepContext<'_>) {
         for record in self.handovers().iter().filter(|it| !it.is_open()).cloned().collect::<Vec<_>>() {
             let (Some(side), Some(outcome)) = (record.side, record.outcome) else { continue };
             let has_target = record.terms.target.iter().any(|id| self.peer(id).is_some());
@@ -207,23 +241,27 @@ impl NodeState {
                 self.drop_moved_keys(&record.terms.slots, cx);
             }
         }
-        self.repeat_settled();
     }
 
-    /// Tells my replicas again what I have settled. A replica may join behind the first notice: a former
+    /// Tells my replicas again what I have settled and copied. A replica may join behind the first notice: a former
     /// master that has copied my data before its start continues from that copy.
-    pub(in crate::migration) fn repeat_settled(&mut self) {
+    pub(in crate::migration) fn repeat_notices(&mut self) {
         let settled = self.handovers().iter().filter(|it| it.side.is_some() && !it.is_open());
         let notice = |it: &Handover| Some(Notice::Settled { job: it.terms.job, outcome: it.outcome? });
-        for notice in settled.filter_map(notice).collect::<Vec<_>>() {
+        let copied = self.jobs().iter().filter(|job| {
+            (Stage::CatchingUp..=Stage::Confirming).contains(&job.stage)
+                || job.is_handover && job.stage == Stage::WaitingForPaused
+        });
+        let copied = copied.map(|job| Notice::Copied(job.name));
+        for notice in settled.filter_map(notice).chain(copied).collect::<Vec<_>>() {
             self.emit(JobEffect::TellReplicas(notice));
         }
     }
 
     /// CANCELSLOTMIGRATIONS FORCE: decides all hand-overs without the voters, in favour of the copy that
-    /// this node has. Writes are lost if another node has decided otherwise.
+    /// this node has, even if it has lost the keys. Writes are lost if another node has decided otherwise.
     pub(in crate::migration) fn decide_alone(&mut self, cx: &mut StepContext<'_>) -> Result<(), Refusal> {
-        let undecided = self.handovers().iter().filter(|record| record.outcome.is_none());
+        let undecided = self.handovers().iter().filter(|it| it.outcome.is_none() || self.lacks_data(it));
         let undecided: Vec<_> = undecided.map(|record| (record.terms.job, record.side)).collect();
         if undecided.is_empty() {
             return Err("No hand-over is undecided".into());
@@ -231,7 +269,10 @@ impl NodeState {
         for (job, side) in undecided {
             match (side, self.max_epoch().next()) {
                 (None, _) => self.forget_record(job),
-                (Some(Role::Target), Some(epoch)) => self.learn(job, Outcome::Moved(epoch), cx),
+                (Some(Role::Target), Some(epoch)) => {
+                    self.learn(job, Outcome::Moved(epoch), cx);
+                    self.do_without_second_copy(job, cx);
+                }
                 _ => self.learn(job, Outcome::Stayed, cx),
             }
         }

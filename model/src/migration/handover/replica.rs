@@ -7,11 +7,11 @@
 use super::call::Call;
 use super::event::{Event, UNDONE, own_stages};
 use super::record::{Handover, Outcome, Terms};
-use crate::migration::{Job, JobEffect, JobName, Role, Stage};
-use crate::protocol::step::StepContext;
+use crate::migration::{Job, JobEffect, JobName, Message, Role, Stage};
+use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 
-own_stages!(OnPrimary);
+own_stages!(OnPrimary, Saving, Saved);
 
 impl NodeState {
     /// Handles an event of an import that I only track. An error ends the job, and a master deletes its keys.
@@ -26,6 +26,12 @@ impl NodeState {
         };
         let may_move = self.record(job.name).is_some_and(Handover::is_open);
         match (At::of(job)?, event) {
+            (At::OnPrimary, Received(Message::SnapshotEof)) => self.enter(job, Stage::Saving),
+            (At::Saving, Proceed) => {
+                self.enter(job, Stage::Saved);
+                self.confirm(job.name, cx);
+            }
+
             (_, Done) => self.finish_import(job, cx),
             (_, Undone) if self.is_master() => return Err(UNDONE.into()),
             // The keys of a replica are those of its master.
@@ -38,23 +44,42 @@ impl NodeState {
     }
 
     /// Opens a record at a replica, which has read it in the stream of its master, and confirms it.
-    pub(in crate::migration) fn read_terms(&mut self, terms: &Terms) {
-        let (me, master) = (self.me, self.myself().master);
+    pub(in crate::migration) fn read_terms(&mut self, terms: &Terms, cx: &mut StepContext<'_>) {
+        let me = self.me;
         let is_mine = |side: &Role| terms.shard(*side).iter().skip(1).any(|id| *id == me);
         let Some(side) = [Role::Source, Role::Target].into_iter().find(is_mine) else { return };
         let Some(record) = self.record_for(terms).filter(|record| record.outcome.is_none()) else { return };
         record.side = Some(side);
         self.save_fsync();
-        if let Some(to) = master {
-            self.emit(JobEffect::Call { to, call: Call::Confirmed(terms.job) });
+        if side == Role::Target {
+            // The terms stand behind the whole snapshot, whether or not I have noted its beginning and its end.
+            self.load_import(terms.job, &terms.slots);
+            self.handover_event(terms.job, Event::Received(Message::SnapshotEof), cx);
+        }
+        self.confirm(terms.job, cx);
+    }
+
+    fn confirm(&mut self, job: JobName, cx: &StepContext<'_>) {
+        if let (Some(to), Some(call)) = (self.myself().master, self.confirmation(job, cx)) {
+            self.emit(JobEffect::Call { to, call });
         }
     }
 
-    /// Returns the answer of a replica whose master asks for the confirmation.
-    pub(super) fn confirmation(&self, job: JobName) -> Option<Call> {
+    /// Returns the answer of a replica whose master waits for the confirmation. A replica of the target
+    /// confirms only when its own files have the snapshot.
+    ///
+    /// - **Source**: none, no server has such a rule
+    /// - **Switches**: `hands_over`
+    /// - **Worlds**: `handover-slow-replica`
+    /// - **Seeded faults**: `ConfirmsBeforeFiles` (prove)
+    pub(super) fn confirmation(&self, job: JobName, cx: &StepContext<'_>) -> Option<Call> {
         let record = self.record(job)?;
-        let decided = record.outcome.map(|outcome| Call::Decided { job, outcome });
-        decided.or(record.side.map(|_| Call::Confirmed(job)))
+        let is_saved = self.job(&job).is_some_and(|job| job.stage == Stage::Saved)
+            || mutation!(cx.config, ConfirmsBeforeFiles);
+        match record.outcome {
+            Some(outcome) => Some(Call::Decided { job, outcome }),
+            None => (record.side? == Role::Source || is_saved).then_some(Call::Confirmed(job)),
+        }
     }
 
     /// Notes at a replica that its master has acted on the outcome.
@@ -71,7 +96,7 @@ impl NodeState {
     /// Notes that my data is a full copy of a master. That master had acted on all its records
     /// ([`Self::gives_full_copies`]).
     pub(in crate::migration) fn data_is_settled(&mut self) {
-        for job in self.handovers().iter().map(|record| record.terms.job).collect::<Vec<_>>() {
+        for job in self.recorded_jobs() {
             self.follow_outcome(job);
         }
     }
@@ -83,6 +108,7 @@ impl NodeState {
             return;
         };
         record.is_applied = true;
+        record.heard.retain(|_| record.outcome.is_none());
         let taken = record.side == Some(Role::Target) && matches!(record.outcome, Some(Outcome::Moved(_)));
         for slot in record.terms.slots.clone().iter().filter(|_| taken) {
             if self.owner(slot).is_some_and(|owner| Some(owner.id) == self.myself().master) {

@@ -37,13 +37,18 @@ impl NodeState {
         };
         match (At::of(job)?, event) {
             (At::Establishing, Agreed) => {
-                self.require_replicas_up()?;
+                self.require_whole_shard(job)?;
                 self.send_and_enter(job, Message::HandOver, Stage::WaitingToSnapshot);
             }
             (At::WaitingToSnapshot, Proceed) => self.send_snapshot(job, Stage::Snapshotting),
             (At::Snapshotting, Proceed) => self.enter(job, Stage::Replicating),
             (At::Snapshotting | At::Replicating, Received(Message::RequestPause)) => {
                 self.enter(job, Stage::Enlisting)
+            }
+            (At::Snapshotting | At::Replicating, Received(Message::Decided(_)))
+                if self.is_second_copy(&job.name) =>
+            {
+                self.end_export(job, End::Success, "")
             }
             (At::Enlisting, Voters(able)) => self.announce(job, able, cx)?,
             (At::Enlisting, Proceed) => {
@@ -97,6 +102,7 @@ impl NodeState {
         if self.successor().is_some() {
             return Err(BEING_REPLACED.into());
         }
+        self.require_whole_shard(job)?;
         let (source, target) = (self.shard_led_by(self.me), self.shard_led_by(target));
         if let Some(id) = source.iter().chain(&target).find(|id| **id != self.me && !able.contains(id)) {
             return Err(format!("Node {id} is out of reach, or cannot take part in a hand-over"));

@@ -4,12 +4,21 @@ use super::event::{Event, UNDONE, own_stages};
 use super::master::NO_ROOM;
 use super::record::{Outcome, Terms};
 use crate::migration::copy::{SOURCE_LOST, UNEXPECTED};
-use crate::migration::{End, Job, Message, Role, Stage};
+use crate::migration::{End, Job, JobEffect, Message, Notice, Role, Stage};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::NodeState;
 use crate::types::id::Epoch;
 
-own_stages!(WaitingForAck, ReceivingSnapshot, CatchingUp, WaitingForPaused, Securing, Confirming, Deciding);
+own_stages!(
+    WaitingForAck,
+    ReceivingSnapshot,
+    CatchingUp,
+    WaitingForPaused,
+    Securing,
+    Confirming,
+    Deciding,
+    Restoring
+);
 
 impl NodeState {
     /// Handles an event at the target. An error ends the job, and deletes its keys.
@@ -24,12 +33,20 @@ impl NodeState {
         };
         match (At::of(job)?, event) {
             (At::WaitingForAck, Agreed) => {
-                self.require_replicas_up()?;
+                self.require_whole_shard(job)?;
                 self.enter(job, Stage::ReceivingSnapshot);
             }
-            (At::ReceivingSnapshot, Received(Message::SnapshotEof)) => self.enter(job, Stage::CatchingUp),
+            (At::ReceivingSnapshot, Received(Message::SnapshotEof)) if self.is_second_copy(&job.name) => {
+                self.enter(job, Stage::Restoring)
+            }
+            (At::Restoring, Proceed) => self.finish_second_copy(job, cx)?,
+            (At::ReceivingSnapshot, Received(Message::SnapshotEof)) => {
+                self.emit(JobEffect::TellReplicas(Notice::Copied(job.name)));
+                self.enter(job, Stage::CatchingUp);
+            }
             (At::CatchingUp, Proceed) => {
-                self.send_and_enter(job, Message::RequestPause, Stage::WaitingForPaused)
+                self.require_whole_shard(job)?;
+                self.send_and_enter(job, Message::RequestPause, Stage::WaitingForPaused);
             }
             (At::WaitingForPaused, Received(Message::Frozen { terms, epoch })) => {
                 self.secure(job, &terms, epoch)?
@@ -67,6 +84,7 @@ impl NodeState {
             return Err("The terms of the hand-over are those of another job".into());
         }
         self.require_same_shard(&terms.target)?;
+        self.require_whole_shard(job)?;
         self.open_record(terms, Role::Target)?;
         self.current_epoch = self.current_epoch.max(epoch);
         self.enter(job, Stage::Securing);

@@ -91,6 +91,8 @@ impl fmt::Display for Call {
             Self::Decided { job, outcome } => write!(f, "DECIDED {job} {outcome}"),
             Self::Inquire { job, outcome } => write!(f, "INQUIRE {job} {}", or_dash(*outcome)),
             Self::Settled(job) => write!(f, "SETTLED {job}"),
+            Self::Lacks(job) => write!(f, "LACKS {job}"),
+            Self::Gone(job) => write!(f, "GONE {job}"),
         }
     }
 }
@@ -132,6 +134,8 @@ impl Call {
                 Self::Inquire { job: name(job)?, outcome: optional(outcome, Outcome::parse)? }
             }
             ["SETTLED", job] => Self::Settled(name(job)?),
+            ["LACKS", job] => Self::Lacks(name(job)?),
+            ["GONE", job] => Self::Gone(name(job)?),
             _ => return None,
         })
     }

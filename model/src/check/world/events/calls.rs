@@ -158,8 +158,10 @@ impl World {
                 for (answer, call) in
                     self.sent_after(s, request).filter(|(answer, _)| self.is_news(s, *answer))
                 {
-                    let list =
-                        if matches!(call, Call::Settled(_)) { &mut due.tidying } else { &mut due.repeated };
+                    let is_closed = |it: &Handover| it.terms().job == call.job() && !it.is_open();
+                    let only_tidies =
+                        matches!(call, Call::Settled(_)) && self.records(s, from).iter().any(is_closed);
+                    let list = if only_tidies { &mut due.tidying } else { &mut due.repeated };
                     list.push(*answer);
                 }
             }

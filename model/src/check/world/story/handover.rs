@@ -73,6 +73,8 @@ fn tell_call(call: &Call) -> String {
         Call::Inquire { outcome: None, .. } => "INQUIRE".into(),
         Call::Inquire { outcome: Some(outcome), .. } => format!("INQUIRE ({})", tell_outcome(*outcome)),
         Call::Settled(_) => "SETTLED".into(),
+        Call::Lacks(_) => "LACKS".into(),
+        Call::Gone(_) => "GONE".into(),
     };
     format!("{words} of {:?}", call.job())
 }

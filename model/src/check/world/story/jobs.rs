@@ -143,6 +143,7 @@ impl World {
             ReplicaEntry::Notice(Notice::Settled { outcome, .. }) => {
                 format!("SETTLED ({})", tell_outcome(*outcome))
             }
+            ReplicaEntry::Notice(Notice::Copied(_)) => "COPIED".into(),
             ReplicaEntry::Notice(Notice::Task(task)) => format!("ASM-TASK ({})", tell_task(task)),
         }
     }
