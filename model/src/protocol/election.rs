@@ -400,6 +400,7 @@ impl NodeState {
         self.promises_all(cx.out);
         let (me, epoch) = (self.my_index(), self.election.epoch);
         self.set_node_as_master(me);
+        self.replaced_by = None;
         cx.out.push(Effect::Replicate(None));
         let own = self.peer_at(me);
         own.config_epoch = own.config_epoch.max(epoch);

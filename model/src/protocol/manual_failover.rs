@@ -153,9 +153,9 @@ impl NodeState {
         }
     }
 
-    /// Returns the replica for which this master has stopped all writes, if it has taken over. It may
-    /// have left me a slot that it knows to have moved. Then the owner of that slot takes my last one, and
-    /// I must still follow my successor: it needs a replica, and I have its data.
+    /// Returns the replica that has replaced the master of my shard. It may have left that master a slot
+    /// that has moved, during the failover or while I was away. Then the owner of that slot takes the last
+    /// one, and I must still follow the successor: it needs a replica, and I have its data.
     ///
     /// - **Source**: none, Redis 7.0 follows the node that takes the last slot
     /// - **Switches**: `stopped_master_stays_in_shard`
@@ -163,7 +163,8 @@ impl NodeState {
     pub(crate) fn own_successor(&mut self, cx: &StepContext<'_>) -> Option<NodeId> {
         let has_taken_over = |id: &NodeId| self.peer(id).is_some_and(|p| p.is_voting());
         let stays = cx.config.rules.stopped_master_stays_in_shard;
-        let successor = self.successor().filter(|id| stays && has_taken_over(id));
+        let successor =
+            self.successor().into_iter().chain(self.replaced_by).find(|id| stays && has_taken_over(id));
         let successor = successor.or_else(|| self.successor_in_handover())?;
         // My data belongs to its shard.
         self.scratch.successor = Some(successor);

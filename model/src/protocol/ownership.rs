@@ -115,6 +115,9 @@ impl NodeState {
                 cx.out.push(Effect::Cancel(Timer::VoteExpires(*id)));
             }
         }
+        if came_from_us > 0 && self.scratch.successor == Some(sender) && rules.stopped_master_stays_in_shard {
+            self.replaced_by = Some(sender);
+        }
         let none_left = current.is_some_and(|c| self.peers[c].slot_count == 0);
         let all_came = || rules.follow_if_all_slots_came && claimed.len() == came_from_us;
         let above = self.master_above(cx).filter(|_| rules.follow_masters_master);
@@ -124,8 +127,11 @@ impl NodeState {
             self.follow(sender, cx);
             self.save_fsync();
             self.todo.update_state = true;
-        } else if came_from_us > 0 && none_left && (cx.config.allow_replica_migration || all_came()) {
-            let master = self.own_successor(cx).unwrap_or(sender);
+        } else if came_from_us > 0
+            && none_left
+            && let Some(master) =
+                self.own_successor(cx).or((cx.config.allow_replica_migration || all_came()).then_some(sender))
+        {
             self.turn_to(master, cx);
         } else if let Some(above) = above {
             self.turn_to(above, cx);
@@ -393,6 +399,7 @@ impl NodeState {
             me.flags = me.flags.without(Flags::MASTER.with(Flags::MIGRATE_TO)).with(Flags::REPLICA);
         }
         let left = self.myself_mut().master.replace(master);
+        self.replaced_by = None;
         self.master_reports &= left == Some(master);
         self.false_offsets.retain(|_, _| left == Some(master));
         self.end_manual_failover(cx);

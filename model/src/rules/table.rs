@@ -141,7 +141,7 @@ switches! {
         /// A node that begins to follow another master tells all nodes at once. Until they know it,
         /// they refuse their votes, and the master does not stop its writes for a failover.
         new_replicas_announce: off on, needed speed("a_new_replica_announces_itself");
-        /// A master that has stopped all writes for a replica follows that replica, whichever node
+        /// A master that its replica has replaced follows that replica, whichever node
         /// takes its last slot. If it is off, it may join the shard of another master.
         stopped_master_stays_in_shard: off on,
             needed world(&["H54"], "hardened-source-leaves", "the former source follows the target");

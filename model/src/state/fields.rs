@@ -93,6 +93,8 @@ node_state! {
         shards: BTreeMap<NodeId, ShardId>, since 17;
         /// How many further shard ids I have drawn for myself.
         shard_draws: u32, since 17;
+        /// The replica that has replaced the master of my shard, and has left it slots that have moved away.
+        replaced_by: Option<NodeId>, since 19;
     }
 
     // Traces and digests leave these out. They have their default values in a new node.

@@ -304,6 +304,7 @@ impl NodeState {
         let open = |map: &BTreeMap<Slot, NodeId>| -> Vec<Slot> {
             map.iter().filter(|(_, n)| *n == id).map(|(&s, _)| s).collect()
         };
+        self.replaced_by.take_if(|successor| successor == id);
         for slot in open(&self.migrating) {
             self.set_migrating(slot, None);
         }
