@@ -165,6 +165,12 @@ pub enum Mutation {
     ConfirmsBeforeFiles,
     /// The target takes slots whose keys it has lost in a crash (Slotproof b8132e00).
     TakesSlotsWithoutData,
+    /// A replica with an open record gives no copy to its own master, which needs it to start (Slotproof
+    /// b8132e00).
+    WithholdsCopyFromMaster,
+    /// A master does not remember which replica has replaced it, and leaves its shard with a slot that has
+    /// moved (Slotproof b8132e00).
+    ForgetsSuccessor,
 }
 
 impl Mutation {

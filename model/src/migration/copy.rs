@@ -138,7 +138,6 @@ impl NodeState {
         let slots = self.own_sized(slots)?;
         if self.wants_second_copy(&name, &source, &slots) {
             self.is_new_import(name, &slots)?;
-            self.delete_keys(slots.iter(), cx);
         } else {
             let owner = self.owner_of_ranges(&slots)?;
             self.is_new_import(name, &slots)?;
@@ -148,8 +147,8 @@ impl NodeState {
             if owner != source {
                 return Err("Target node does not agree about current slot ownership".into());
             }
-            self.require_no_keys(&slots, cx)?;
         }
+        self.require_no_keys(&slots, cx)?;
         self.emit(JobEffect::Accept(name));
         let message = if cx.config.rules.hands_over { Message::Offered } else { Message::Established };
         self.emit(JobEffect::Send { job: name, message });
@@ -220,11 +219,11 @@ impl NodeState {
         }
     }
 
-    /// Notes an import of my master. The notice is ignored unless I know one node as the owner of all
-    /// its slots, and have no key in them. The keys of the import arrive in any case.
+    /// Notes an import of my master. The notice is ignored if I have a key in its slots. Valkey also
+    /// ignores it unless it knows one node as their owner. The keys of the import arrive in any case.
     pub(super) fn track_import(&mut self, name: JobName, slots: &SlotSet, cx: &StepContext<'_>) {
         let Ok(slots) = self.own_sized(slots) else { return };
-        if self.sole_owner(&slots).is_ok()
+        if (self.sole_owner(&slots).is_ok() || cx.config.rules.hands_over)
             && self.is_new_import(name, &slots).is_ok()
             && self.require_no_keys(&slots, cx).is_ok()
         {

@@ -160,6 +160,7 @@ impl NodeState {
     /// - **Source**: none, Redis 7.0 follows the node that takes the last slot
     /// - **Switches**: `stopped_master_stays_in_shard`
     /// - **Worlds**: `failover-source-leaves`, `hardened-source-leaves`
+    /// - **Seeded faults**: `ForgetsSuccessor` (prove)
     pub(crate) fn own_successor(&mut self, cx: &StepContext<'_>) -> Option<NodeId> {
         let has_taken_over = |id: &NodeId| self.peer(id).is_some_and(|p| p.is_voting());
         let stays = cx.config.rules.stopped_master_stays_in_shard;

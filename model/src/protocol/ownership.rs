@@ -116,7 +116,7 @@ impl NodeState {
             }
         }
         if came_from_us > 0 && self.scratch.successor == Some(sender) && rules.stopped_master_stays_in_shard {
-            self.replaced_by = Some(sender);
+            self.replaced_by = Some(sender).filter(|_| !mutation!(cx.config, ForgetsSuccessor));
         }
         let none_left = current.is_some_and(|c| self.peers[c].slot_count == 0);
         let all_came = || rules.follow_if_all_slots_came && claimed.len() == came_from_us;

@@ -44,7 +44,7 @@ impl NodeState {
         let me = self.myself();
         let mine = me.master.filter(|_| me.is_replica() && cx.config.allow_replica_migration)?;
         let of_mine = self.replicas_of(&mine).filter(|p| !p.is_fail());
-        if of_mine.clone().count() < 2 || !self.state_ok {
+        if of_mine.clone().count() < 2 || !self.state_ok || self.awaits_slots() {
             return None;
         }
         if of_mine.clone().filter(|p| !p.is_pfail()).count() as u64 <= cx.config.migration_barrier {

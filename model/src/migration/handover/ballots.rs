@@ -35,9 +35,11 @@ impl NodeState {
     /// Begins a ballot above all that I know, unless I lead one already.
     pub(super) fn lead(&mut self, job: JobName, cx: &mut StepContext<'_>) {
         let me = self.me;
-        let Some(record) = self.record_mut(job).filter(|it| it.is_in_doubt() && it.lead.is_none()) else {
+        if !self.record(job).is_some_and(|it| it.is_in_doubt() && it.lead.is_none()) {
             return;
-        };
+        }
+        self.promises_all(cx.out);
+        let Some(record) = self.record_mut(job) else { return };
         let place = record.terms.voters().position(|id| id == me).unwrap_or(0) as u64;
         let round = (record.promised / MAX_VOTERS as u64 + 1).checked_mul(MAX_VOTERS as u64);
         let Some(ballot) = round.map(|first| first + place) else { return };

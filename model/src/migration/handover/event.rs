@@ -81,7 +81,7 @@ impl Job {
 
     /// Whether this job can still end without the voters: its source has not frozen the slots, or its
     /// target has not proposed the move. No node can propose the move then.
-    pub(super) fn may_give_up(&self) -> bool {
+    pub fn may_give_up(&self) -> bool {
         self.role != Role::Tracking
             && !matches!(self.stage, Stage::Frozen | Stage::Withdrawing | Stage::Deciding)
     }

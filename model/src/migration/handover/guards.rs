@@ -37,11 +37,16 @@ impl NodeState {
     ///
     /// An open record admits only the nodes of its terms. Of these only my own master gets a full copy. It
     /// needs that to start again, and has the record itself.
-    pub fn may_feed(&self, asker: Option<NodeId>, is_full: bool) -> bool {
+    ///
+    /// - **Source**: none, no server has such a rule
+    /// - **Switches**: `hands_over`
+    /// - **Worlds**: `handover-crash`
+    /// - **Seeded faults**: `WithholdsCopyFromMaster` (prove)
+    pub fn may_feed(&self, config: &Config, asker: Option<NodeId>, is_full: bool) -> bool {
         self.handovers().iter().filter(|record| record.is_open()).all(|record| {
             let (Some(asker), Some(side)) = (asker, record.side) else { return !is_full };
             let is_ours = record.terms.shard(side).contains(&asker);
-            match Some(asker) == self.myself().master {
+            match Some(asker) == self.myself().master && !mutation!(config, WithholdsCopyFromMaster) {
                 true => is_ours || record.terms.members().all(|id| id != asker),
                 false => is_ours && !is_full,
             }
@@ -65,6 +70,11 @@ impl NodeState {
     pub(crate) fn keeps_epoch(&self) -> bool {
         let is_open = |it: &Handover| it.is_in_doubt() || it.is_open() && self.is_master();
         self.handovers().iter().any(|record| record.side == Some(Role::Source) && is_open(record))
+    }
+
+    /// Whether my shard may still get slots whose keys I have. I must not leave it then.
+    pub(crate) fn awaits_slots(&self) -> bool {
+        self.handovers().iter().any(|record| record.is_open() && record.side == Some(Role::Target))
     }
 
     /// Whether this replica has to learn an outcome before it may replace its master. It asks the voters
@@ -123,6 +133,7 @@ impl NodeState {
         let is_busy = |it: &Handover| it.is_in_doubt() || it.is_open() && self.is_master();
         let is_refused = match command {
             Command::Reset { .. } => self.handovers().iter().any(|it| is_busy(it) || it.outcome.is_none()),
+            Command::Replicate(_) if self.awaits_slots() => true,
             Command::AddSlots(_)
             | Command::DelSlots(_)
             | Command::FlushSlots

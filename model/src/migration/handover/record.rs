@@ -75,13 +75,19 @@ pub enum Outcome {
     Moved(Epoch),
 }
 
+impl Outcome {
+    pub(crate) fn epoch(self) -> Option<Epoch> {
+        if let Self::Moved(epoch) = self { Some(epoch) } else { None }
+    }
+}
+
 /// A proposal with the number of its ballot.
-pub(super) type Proposal = (u64, Outcome);
+pub(crate) type Proposal = (u64, Outcome);
 
 /// A ballot that this node leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub(super) enum Lead {
+pub(crate) enum Lead {
     /// It collects promises. The value is the latest proposal that one of them has named.
     Preparing(Option<Proposal>),
     /// It collects votes for the proposal that it has accepted itself.
@@ -92,20 +98,20 @@ pub(super) enum Lead {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Handover {
-    pub(super) terms: Terms,
+    pub(crate) terms: Terms,
     /// The shard for which this node acts. It is set only by the job or by the replication stream, so a
     /// late call can make a node vote, but never move a slot or delete a key.
-    pub(super) side: Option<Role>,
+    pub(crate) side: Option<Role>,
     /// This node votes in no ballot below this one. If it leads a ballot, it is this one.
-    pub(super) promised: u64,
-    pub(super) accepted: Option<Proposal>,
-    pub(super) outcome: Option<Outcome>,
+    pub(crate) promised: u64,
+    pub(crate) accepted: Option<Proposal>,
+    pub(crate) outcome: Option<Outcome>,
     /// Whether the data and the slots of this node need nothing more from the record.
-    pub(super) is_applied: bool,
+    pub(crate) is_applied: bool,
     /// A restart loses this field and the next one.
-    pub(super) lead: Option<Lead>,
+    pub(crate) lead: Option<Lead>,
     /// The nodes that have answered what this node asks at the moment.
-    pub(super) heard: BTreeSet<NodeId>,
+    pub(crate) heard: BTreeSet<NodeId>,
 }
 
 impl Handover {
@@ -154,7 +160,7 @@ impl Handover {
 
     /// The epoch of the move, if this node knows that the slots move.
     pub(crate) fn moved_at(&self) -> Option<Epoch> {
-        if let Some(Outcome::Moved(epoch)) = self.outcome { Some(epoch) } else { None }
+        self.outcome?.epoch()
     }
 
     /// Whether the slots move, and this node still has to act on that for this side.
@@ -179,7 +185,7 @@ impl NodeState {
         self.handovers().iter().map(|record| record.terms.job).collect()
     }
 
-    pub(super) fn record(&self, job: JobName) -> Option<&Handover> {
+    pub(crate) fn record(&self, job: JobName) -> Option<&Handover> {
         self.handovers().iter().find(|record| record.terms.job == job)
     }
 
@@ -206,7 +212,7 @@ impl NodeState {
 
 impl Digested for Outcome {
     fn add_to(&self, h: &mut Hash) {
-        if let Self::Moved(epoch) = self { Some(*epoch) } else { None }.add_to(h);
+        self.epoch().add_to(h);
     }
 }
 

@@ -42,7 +42,11 @@ impl NodeState {
         let is_gone =
             known().all(|peer| record.heard.contains(&peer.id) || master_has_none && peer.is_fail());
         let is_arriving = self.job(&record.terms.job.of_second_copy()).is_some();
-        self.lacks_data(record) && (is_arriving || !is_gone) && !mutation!(cx.config, TakesSlotsWithoutData)
+        // Keys without a job are those of an import that my master has finished.
+        let is_empty = || !record.terms.slots.iter().any(|slot| self.has_keys(slot, cx));
+        self.lacks_data(record)
+            && (is_arriving || !is_gone && is_empty())
+            && !mutation!(cx.config, TakesSlotsWithoutData)
     }
 
     /// Returns the node to ask for the second copy. A master has the latest writes of its shard.
@@ -69,8 +73,10 @@ impl NodeState {
     }
 
     pub(super) fn source_has_none(&mut self, job: JobName, node: NodeId) {
-        if self.record(job).is_some_and(|it| self.lacks_data(it) && it.terms.source.contains(&node)) {
-            self.record_mut(job).into_iter().for_each(|record| drop(record.heard.insert(node)));
+        if self.record(job).is_some_and(|it| self.lacks_data(it) && it.terms.source.contains(&node))
+            && let Some(record) = self.record_mut(job)
+        {
+            record.heard.insert(node);
         }
     }
 
