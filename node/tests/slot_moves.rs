@@ -1,7 +1,10 @@
 //! Atomic migrations between real nodes: what clients see, and what arrives.
 
 mod bad_input;
+mod crashes;
 mod files;
+mod obstacles;
+mod pace;
 mod stage;
 mod valkey;
 
@@ -91,15 +94,10 @@ fn clients_of_a_frozen_slot_wait_and_get_one_redirection() {
     assert!((0..5).any(|_| redirects_frozen_clients()), "each hand-over was undone");
 }
 
-/// Drops the calls of hand-overs at a node, so that no ballot ends, or lets them pass again.
-fn drop_calls(node: &Node, drops: bool) {
-    node.ok(&format!("DEBUG DROP-CLUSTER-PACKET-FILTER {}", if drops { 9 } else { -1 }));
-}
-
 /// Returns false if the hand-over was undone.
 fn redirects_frozen_clients() -> bool {
     let (source, target, relay) = Relay::between("", "", "FROZEN");
-    drop_calls(&target, true);
+    target.drop_calls(true);
     fill(&source);
     let mut clients: [_; 6] = std::array::from_fn(|_| source.client());
     let [popper, queued, reader, writer, script, subscriber] = &mut clients;
@@ -118,7 +116,7 @@ fn redirects_frozen_clients() -> bool {
     let reaches_out =
         source.client().run_args(&[b"EVAL", b"return redis.call('incr', '{a}n')", b"1", b"{b}"]);
     assert!(reaches_out.contains("non local key"), "{reaches_out}");
-    drop_calls(&target, false);
+    target.drop_calls(false);
     relay.go_on();
     if source.outcome()[0] != "success" {
         return false;
@@ -136,7 +134,7 @@ fn redirects_frozen_clients() -> bool {
 #[test]
 fn a_cancelled_hand_over_serves_its_waiting_clients() {
     let (source, target, relay) = Relay::between("", "", "FROZEN");
-    drop_calls(&target, true);
+    target.drop_calls(true);
     fill(&source);
     source.migrate(&target);
     relay.has_stopped();
@@ -144,7 +142,7 @@ fn a_cancelled_hand_over_serves_its_waiting_clients() {
     say(&mut writer, "INCR {a}n");
     blocked(&source, 1);
     source.ok("CLUSTER CANCELSLOTMIGRATIONS");
-    drop_calls(&target, false);
+    target.drop_calls(false);
     assert_eq!(writer.reply(), ":8");
     assert_eq!(source.outcome()[0], "cancelled");
     relay.go_on();

@@ -9,7 +9,8 @@ use slotproof_model::{Link, Message, NodeId, To, wire};
 use super::bus::clocks::Millis;
 use super::{Cluster, roll};
 use crate::engine::Server;
-use crate::persistence::Barrier;
+use crate::persistence::{Barrier, Waiter};
+use crate::replication::CurrentData;
 use crate::trace::{Event, frame_hash};
 
 /// The shortest time between two lines in the log about calls that are dropped.
@@ -20,8 +21,10 @@ const WARNING_GAP_MS: Millis = 10_000;
 pub(super) struct Records {
     /// The records without an outcome.
     undecided: BTreeMap<JobName, Undecided>,
-    /// The records as they were at the last cron, and the writes up to their last change.
-    last_change: Option<(String, Barrier)>,
+    /// For each record on which this node has acted: the data that its files need before the record may go.
+    closed: BTreeMap<JobName, Barrier>,
+    /// The origin of the data that these barriers cover.
+    origin: Option<CurrentData>,
     warned: Option<Millis>,
 }
 
@@ -82,19 +85,47 @@ impl Cluster {
     /// Runs in each cron: fires what is overdue, repeats calls, and asks whether records can go.
     pub(super) fn tend_records(&mut self, server: &mut Server<'_>) {
         self.watch_undecided(server);
-        let Some(saved) = self.core.saved_handovers() else {
-            self.records.last_change = None;
-            return;
-        };
-        if self.core.handovers().iter().any(|record| record.outcome().is_none()) {
+        self.report_to_master(server);
+        if self.core.handovers().iter().any(|record| record.is_open() || record.outcome().is_none()) {
             self.job_input(server, JobInput::Repeat);
         }
-        let unchanged = self.records.last_change.take().filter(|(last, _)| *last == saved);
-        let (_, barrier) =
-            self.records.last_change.insert(unchanged.unwrap_or_else(|| (saved, server.aof_barrier())));
-        if server.reach_barrier(barrier) && self.unsaved.is_none() {
-            self.job_input(server, JobInput::Tidy);
+        let ready = self.records_in_files(server);
+        if ready.is_empty() || self.unsaved.is_some() {
+            return;
         }
+        if ready.len() == self.core.handovers().len() {
+            self.job_input(server, JobInput::Tidy);
+        } else {
+            for job in ready {
+                self.job_input(server, JobInput::TidyUp(job));
+            }
+        }
+    }
+
+    /// Returns the records that a start from the data files would not need. Each has a barrier of its
+    /// own, so later jobs do not delay it.
+    fn records_in_files(&mut self, server: &mut Server<'_>) -> Vec<JobName> {
+        let (mut before, origin) = (std::mem::take(&mut self.records.closed), server.control.current_data());
+        if std::mem::replace(&mut self.records.origin, origin) != origin {
+            before.clear();
+        }
+        let mut ready = Vec::new();
+        for record in self.core.handovers() {
+            let job = record.terms().job;
+            if record.side().is_none() || record.is_open() {
+                // The core forgets no open record.
+                ready.push(job);
+            } else if origin.is_some() {
+                self.records.closed.insert(job, before.remove(&job).unwrap_or_else(|| server.barrier()));
+            }
+        }
+        for (job, barrier) in &mut self.records.closed {
+            // The log has the reason of a failure.
+            if server.reach_barrier(barrier, Waiter::Record) == Ok(true) {
+                ready.push(*job);
+            }
+        }
+        ready
     }
 
     fn watch_undecided(&mut self, server: &mut Server<'_>) {

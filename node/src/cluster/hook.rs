@@ -210,6 +210,21 @@ impl ClusterHook for Hook {
         2 * (self.node.borrow().core.peers().len() - 1)
     }
 
+    fn name(&self) -> Option<NodeId> {
+        Some(self.node.borrow().core.me())
+    }
+
+    fn may_feed(&self, asker: Option<NodeId>, is_full: bool) -> bool {
+        let cluster = self.node.borrow();
+        cluster.core.may_feed(&cluster.config, asker, is_full)
+    }
+
+    fn slots_for_replicas(&self) -> Option<String> {
+        let Cluster { core, config, .. } = &*self.node.borrow();
+        let reports = config.rules.replicas_know_open_slots && core.myself().is_master();
+        reports.then(|| core.own_slots().to_string())
+    }
+
     fn info(&self, control: &Control) -> Vec<(&'static str, String)> {
         self.node.borrow().handover_info(control)
     }

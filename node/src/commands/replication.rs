@@ -9,7 +9,7 @@ use super::{Spec, text};
 use crate::config::key;
 use crate::engine::{Call, DumpContents, ReplyMode};
 use crate::replication::Backlog;
-use crate::replication::{Link, Replication, backlog_size};
+use crate::replication::{Link, Replication, Report, backlog_size, named_node};
 use crate::resp::parse_i64;
 
 /// The commands of this family.
@@ -113,6 +113,10 @@ fn synchronise(call: &mut Call<'_>, from: Option<(&[u8], i64)>) {
     if handshake.wants != DumpContents::All && !handshake.eof {
         return call.reply.error("Filtered replica requires EOF capability");
     }
+    // A full copy waits until it may begin.
+    if from.is_some_and(|(id, _)| id != b"?") && !call.control.may_feed(call.client, false) {
+        return call.reply.error("-NOMASTERLINK Can't SYNC while a hand-over of slots is being decided");
+    }
     // From now on this client receives only the replication stream.
     call.forget();
     call.session_mut().reply_mode = ReplyMode::On;
@@ -122,7 +126,11 @@ fn synchronise(call: &mut Call<'_>, from: Option<(&[u8], i64)>) {
         if call.server().continue_replica(client, id, offset).is_some() {
             call.control.stats.continued += 1;
             let id = call.control.replication.lineage().history().id();
-            let answer = if handshake.psync2 { format!("CONTINUE {id}") } else { "CONTINUE".to_owned() };
+            let answer = match (handshake.psync2, call.session().node) {
+                (true, Some(_)) => format!("CONTINUE {id} {}", call.control.replication_offset()),
+                (true, None) => format!("CONTINUE {id}"),
+                (false, _) => "CONTINUE".to_owned(),
+            };
             return call.reply.status(&answer);
         }
         // A replica that sends `?` expects a full synchronization, so that is not counted.
@@ -143,7 +151,7 @@ fn replconf(call: &mut Call<'_>) {
                 // There is no reply, because it would become part of the stream.
                 let client = call.client;
                 if let Some(offset) = parse_i64(value) {
-                    call.server().acknowledge(client, offset);
+                    call.server().acknowledge(client, offset, Report::parse(args.from(i + 2)));
                 }
                 return;
             }
@@ -168,6 +176,7 @@ fn replconf(call: &mut Call<'_>) {
             }
             // Unknown capabilities are ignored.
             () if args.is(i, "capa") => {
+                call.session_mut().node = named_node(value).or(call.session().node);
                 let handshake = &mut call.session_mut().handshake;
                 handshake.eof |= value.eq_ignore_ascii_case(b"eof");
                 handshake.psync2 |= value.eq_ignore_ascii_case(b"psync2");

@@ -24,7 +24,7 @@ const IN_PROGRESS: &str = "Background save already in progress";
 
 /// Saves all keys. Only this client waits, not the server.
 fn save(call: &mut Call<'_>) {
-    if call.control.is_saving() {
+    if call.control.refuses_save() {
         return call.reply.error(IN_PROGRESS);
     }
     let id = call.session().id;
@@ -46,7 +46,7 @@ fn bgsave(call: &mut Call<'_>) {
         // The snapshot must include the later commands of the transaction.
         call.control.schedule_save();
         call.reply.status("Background saving scheduled");
-    } else if call.control.is_saving() {
+    } else if call.control.refuses_save() {
         call.reply.error(IN_PROGRESS);
     } else if call.server().spawn_save(Vec::new(), true) {
         call.reply.status("Background saving started");

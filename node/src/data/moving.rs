@@ -86,6 +86,11 @@ impl Keyspace {
         count
     }
 
+    /// Whether keys of slots that have left still take memory.
+    pub(crate) fn has_left_keys(&self) -> bool {
+        !self.moving.left.is_empty()
+    }
+
     /// Frees some keys of a slot that has left. Returns the request that deletes them elsewhere, or
     /// `None` if all are freed.
     pub(crate) fn free_left_keys(&mut self) -> Option<OwnedArgs> {

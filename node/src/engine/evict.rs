@@ -74,6 +74,25 @@ impl Server<'_> {
         self.control.limits.max_memory != usize::MAX && self.evict_some() == Room::Later
     }
 
+    /// Whether the imports of hand-overs have to fail, because they may not evict keys.
+    pub(crate) fn import_lacks_room(&self) -> bool {
+        self.control.moves.may_drop_import && !self.has_room()
+    }
+
+    /// Whether room is made by giving up the import of a hand-over, and by freeing its keys.
+    fn spares_keys(&mut self) -> bool {
+        if !self.control.moves.spares_keys {
+            return false;
+        }
+        if self.import_lacks_room() {
+            self.control.moves.wake_jobs();
+        }
+        let is_freeing = self.data.dbs[0].has_left_keys() || self.control.garbage.pending() > 0;
+        let moves = &mut self.control.moves;
+        moves.spares_keys = moves.may_drop_import || is_freeing;
+        moves.spares_keys
+    }
+
     fn evict_some(&mut self) -> Room {
         // Whatever is added while no key may be evicted is removed step by step later.
         let ceiling = std::mem::replace(&mut self.control.limits.ceiling, usize::MAX);
@@ -85,6 +104,9 @@ impl Server<'_> {
             && self.control.config.yes(key::REPLICA_IGNORE_MAXMEMORY)
         {
             // The master decides which keys are evicted.
+            return Room::Enough;
+        }
+        if self.spares_keys() {
             return Room::Enough;
         }
         let found = self.evict(ceiling);

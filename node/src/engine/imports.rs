@@ -6,10 +6,13 @@ use slotproof_model::migration::{JobInput, Message};
 
 use super::access::Origin;
 use super::dispatch::run;
-use super::moves::message_words;
+use super::moves::{message_words, probe_number};
 use super::{Blocked, Flag, Place, Server, Waiting};
 use crate::data::Overdue;
 use crate::resp::{Args, Reply};
+
+/// Why an import fails at `maxmemory`.
+pub(crate) const IMPORT_LACKS_MEMORY: &str = "Ran out of memory (OOM) during slot import";
 
 impl Server<'_> {
     /// Runs a request of the source of an import. Returns false if it has to wait.
@@ -32,6 +35,9 @@ impl Server<'_> {
             Some(Ok(None)) => None,
             Some(message) => {
                 let message = message.ok().flatten().unwrap_or(Message::Unknown);
+                if let Some(inflow) = &mut self.control.clients[client].inflow {
+                    inflow.probe = probe_number(request).or(inflow.probe);
+                }
                 self.tell_jobs(JobInput::Received { job, message });
                 None
             }
@@ -72,8 +78,10 @@ impl Server<'_> {
         if let Some(why) = self.refusal_by_rights(client, command, request, Origin::Client) {
             return Err(refused(why.trim_start_matches('-')));
         }
-        if self.control.limits.max_memory != usize::MAX && !self.make_room() && command.has(Flag::DenyOom) {
-            return Err("Ran out of memory (OOM) during slot import".to_owned());
+        let is_short =
+            self.control.limits.max_memory != usize::MAX && (!self.make_room() || self.import_lacks_room());
+        if is_short && command.has(Flag::DenyOom) {
+            return Err(IMPORT_LACKS_MEMORY.to_owned());
         }
         if let Some(why) = self.control.refused_by_aof(client, command) {
             return Err(refused(why.trim_start_matches('-')));

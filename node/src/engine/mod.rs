@@ -59,9 +59,12 @@ pub use clients::{Clients, Place};
 pub use command::{Command, Flag, Handler, Spec};
 pub use databases::Data;
 pub use dispatch::dispatch;
+pub(crate) use imports::IMPORT_LACKS_MEMORY;
 pub use limits::Pause;
 pub(crate) use long_values::Offer;
-pub(crate) use moves::{Outflow, is_write_of_job, message_words, notice_request, notice_text, parse_notice};
+pub(crate) use moves::{
+    Outflow, is_write_of_job, message_words, notice_request, notice_text, parse_notice, probe_number,
+};
 pub use names::{Commands, Table};
 pub(crate) use needs::Needs;
 pub use outbox::Outbox;
@@ -306,6 +309,22 @@ pub trait ClusterHook {
     /// Handles what a stream, the master or a command has for the jobs of atomic migrations.
     fn job_input(&mut self, server: &mut Server<'_>, input: JobInput) {
         let _ = (server, input);
+    }
+
+    /// Returns the name of this node.
+    fn name(&self) -> Option<NodeId> {
+        None
+    }
+
+    /// Whether a full or a partial synchronisation may begin for a server that has given this name.
+    fn may_feed(&self, asker: Option<NodeId>, is_full: bool) -> bool {
+        let _ = (asker, is_full);
+        true
+    }
+
+    /// Returns what a replica of this master gives to [`Self::handle_master_slots`] with a full copy.
+    fn slots_for_replicas(&self) -> Option<String> {
+        None
     }
 
     /// Returns further fields for the section `cluster` of INFO.

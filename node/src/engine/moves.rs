@@ -29,8 +29,10 @@ pub(crate) struct Moves {
     pub(crate) imports: Vec<Notice>,
     /// Whether a job pauses all writes.
     pub(super) pauses_writes: bool,
-    /// Whether full copies for replicas have to wait.
-    pub(crate) withholds_copies: bool,
+    /// Whether this node is the target of a hand-over that it may still give up.
+    pub(crate) may_drop_import: bool,
+    /// Whether the keys of such an import may still take memory. No key is evicted meanwhile.
+    pub(crate) spares_keys: bool,
     /// Whether the running request has deleted all keys.
     pub(crate) was_flushed: bool,
     /// Wakes the task that attends to the jobs.
@@ -44,6 +46,8 @@ pub(crate) struct Outflow {
     pub(crate) slots: Option<SlotSet>,
     pieces: VecDeque<Vec<u8>>,
     len: usize,
+    /// How many bytes were ever added.
+    pub(crate) total: u64,
     most: usize,
     /// Whether more than `most` bytes have waited. The writes are lost then, and the job has to fail.
     pub(crate) is_cut: bool,
@@ -55,7 +59,16 @@ pub(crate) struct Outflow {
 impl Outflow {
     pub(crate) fn new(control: &Control) -> Self {
         let (most, aside) = (control.most_for_replicas(), control.garbage.unevictable.set_aside(0));
-        Self { slots: None, pieces: VecDeque::new(), len: 0, most, is_cut: false, aside, wake: Rc::default() }
+        Self {
+            slots: None,
+            pieces: VecDeque::new(),
+            len: 0,
+            total: 0,
+            most,
+            is_cut: false,
+            aside,
+            wake: Rc::default(),
+        }
     }
 
     /// Returns how many bytes wait.
@@ -78,6 +91,7 @@ impl Outflow {
         let before = last.len();
         write_request(last, request.iter());
         self.len += last.len() - before;
+        self.total += (last.len() - before) as u64;
         if self.len > self.most {
             (self.is_cut, self.pieces, self.len) = (true, VecDeque::new(), 0);
             self.wake.notify_one();
@@ -95,6 +109,13 @@ impl Outflow {
 }
 
 impl Moves {
+    /// Lets the jobs look at what they wait for, if there are any.
+    pub(crate) fn wake_jobs(&self) {
+        if !self.imports.is_empty() || !self.outflows.is_empty() {
+            self.wake.notify_one();
+        }
+    }
+
     /// Gives a write to the export that has the slot of `key`. All keys of a write are in one slot.
     pub(super) fn forward(&mut self, key: &[u8], request: Args<'_>) {
         let slot = key_slot(key);
@@ -137,6 +158,12 @@ fn ping_text(request: Args<'_>) -> Option<&[u8]> {
 /// Returns the words of a request after CLUSTER SYNCSLOTS, or `None` for any other request.
 pub(crate) fn message_words(request: Args<'_>) -> Option<Vec<&[u8]>> {
     (request.is(0, "cluster") && request.is(1, "syncslots")).then(|| request.from(2).iter().collect())
+}
+
+/// Returns the number of a probe or of its answer: CLUSTER SYNCSLOTS ACK with a further word.
+pub(crate) fn probe_number(request: Args<'_>) -> Option<u64> {
+    let number = request.get(3).filter(|_| request.is(2, "ack"))?;
+    u64::try_from(parse_i64(number)?).ok()
 }
 
 /// Whether files keep this notice. The others are only for replicas.

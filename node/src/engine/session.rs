@@ -113,13 +113,15 @@ pub(crate) struct Inflow {
     pub(crate) takes_data: bool,
     /// How many requests have run.
     pub(crate) requests: usize,
+    /// The number of a probe that has arrived and has no answer yet.
+    pub(crate) probe: Option<u64>,
     /// Why a request of the stream was refused.
     pub(crate) refusal: Option<String>,
 }
 
 impl Inflow {
     pub(crate) fn new(job: JobName, slots: SlotSet) -> Self {
-        Self { job, slots, takes_data: false, requests: 0, refusal: None }
+        Self { job, slots, takes_data: false, requests: 0, probe: None, refusal: None }
     }
 }
 
@@ -173,6 +175,8 @@ pub struct Session {
     pub handshake: Handshake,
     /// The form in which it reads hashes with expiring fields in a dump.
     pub(crate) dialect: crate::rdb::Dialect,
+    /// The cluster node as which it has named itself with REPLCONF.
+    pub(crate) node: Option<slotproof_model::NodeId>,
     /// Present if it is a replica, or takes a dump.
     pub replica: Option<Box<Replica>>,
     /// Present if it is the source of an import.
@@ -245,6 +249,7 @@ impl Session {
             monitor: false,
             handshake: Handshake::default(),
             dialect: crate::rdb::Dialect::default(),
+            node: None,
             replica: None,
             inflow: None,
             last_write: Some(0),

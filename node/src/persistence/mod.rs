@@ -20,7 +20,8 @@ pub(crate) mod version;
 mod writing;
 
 pub use appending::Aof;
-pub(crate) use appending::{Barrier, Requests, RewriteOutcome, load_aof, write_gathered};
+pub(crate) use appending::{Requests, RewriteOutcome, load_aof, write_gathered};
+pub(crate) use barrier::{Barrier, Waiter};
 pub use dump::{Dump, DumpStep};
 pub(crate) use loading::{LOADING, load_at_start};
 pub use loading::{Loading, load_rdb};

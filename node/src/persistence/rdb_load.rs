@@ -14,7 +14,7 @@ use crate::data::{Expiry, Overdue, UseNote};
 use crate::engine::{Server, parse_notice};
 use crate::observe::{Level, unix_micros};
 use crate::persistence::version;
-use crate::rdb::{BadFile, IMPORT_FIELD, Item, RdbReader};
+use crate::rdb::{BadFile, IMPORT_FIELD, Item, RdbReader, SLOTS_FIELD};
 
 /// What was loaded so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -78,6 +78,8 @@ pub struct RdbLoad {
     pub(crate) start: Option<Start>,
     /// The imports that were open when the file was written.
     pub(crate) imports: Vec<Notice>,
+    /// The slots of the master that has given this full copy.
+    pub(crate) slots: Option<Vec<u8>>,
 }
 
 impl RdbLoad {
@@ -95,6 +97,7 @@ impl RdbLoad {
             db: None,
             start: None,
             imports: Vec::new(),
+            slots: None,
         }
     }
 
@@ -214,6 +217,7 @@ impl RdbLoad {
                 server.lineage_step(Event::Loaded(FilePlace::Mark(Origin::parse(value).unwrap_or_default())));
             }
             _ if name == Start::FIELD.as_bytes() => self.start = Start::parse(value),
+            _ if name == SLOTS_FIELD.as_bytes() => self.slots = Some(value.to_vec()),
             _ if name == IMPORT_FIELD.as_bytes() => {
                 self.imports.extend(parse_notice(value).filter(|_| self.imports.len() < usize::from(SLOTS)));
             }

@@ -5,6 +5,7 @@
 //! pieces (see [`crate::persistence`]). SAVE differs from BGSAVE only in that its client waits for
 //! the end.
 
+mod barrier;
 mod locks;
 
 use std::path::{Path, PathBuf};
@@ -16,7 +17,7 @@ use slotproof_model::Progress;
 use tokio::sync::Notify;
 
 use super::rdb_load::delay;
-use super::{Dump, DumpStep};
+use super::{Dump, DumpStep, Waiter};
 use crate::config::key;
 use crate::engine::{Control, Pause, Server, Shared};
 use crate::observe::unix_micros;
@@ -38,6 +39,7 @@ pub struct Saves {
     scheduled: bool,
     /// How many saves have begun. This is also the number of the running save.
     last_number: u64,
+    results: barrier::Results,
     /// How many changes there had been when the data was last saved.
     saved_changes: u64,
     /// The file that `dir` and `dbfilename` named at the start. The next start will probably load it,
@@ -67,6 +69,7 @@ impl Default for Saves {
             running: None,
             scheduled: false,
             last_number: 0,
+            results: barrier::Results::default(),
             saved_changes: 0,
             first_path: PathBuf::new(),
             progress: Progress::default(),
@@ -87,7 +90,12 @@ struct Running {
     number: u64,
     /// Whether it is a background save: BGSAVE or a save point.
     in_background: bool,
+    /// Present if a barrier has begun it.
+    waiter: Option<Waiter>,
     started_unix: i64,
+    /// When it began, and when it last made a piece ready.
+    begun: Instant,
+    advanced: Instant,
     /// How many changes there had been when it began.
     changes: u64,
     /// How far its data goes, if it writes [`Saves::first_path`].
@@ -289,11 +297,14 @@ impl Server<'_> {
         let (delay, now) = (delay(config.int(key::RDB_KEY_SAVE_DELAY)), unix_micros() / 1_000_000);
         self.control.stats.saves += 1;
         self.control.saves.tried_unix = now;
+        self.control.saves.last_number += 1;
+        let number = self.control.saves.last_number;
         let locked = self.control.lock_snapshot(&replacement.path).map_err(std::io::Error::other);
         let writer = match locked.and_then(|()| FileWriter::start(replacement, &self.control.garbage)) {
             Ok(writer) => writer,
             Err(e) => {
                 self.control.saves.failed |= in_background;
+                self.control.saves.results.note_failed(number, e.to_string());
                 self.control.log.warning(&format!("Can't save in background: {e}"));
                 self.answer_saved(all, false);
                 return None;
@@ -307,12 +318,13 @@ impl Server<'_> {
         dump.expect_breaks(delay);
         let progress = is_first_path.then(|| self.progress());
         let (changes, saves) = (self.data.changes(), &mut self.control.saves);
-        saves.last_number += 1;
-        let number = saves.last_number;
         saves.running = Some(Running {
             number,
             in_background,
+            waiter: None,
             started_unix: now,
+            begun,
+            advanced: begun,
             changes,
             progress,
             is_aside: other_name.is_some(),
@@ -388,6 +400,7 @@ impl Server<'_> {
         } else {
             let (begun, before) = (Instant::now(), running.dump.keys().0);
             let step = self.go_on_with_dump(&mut running.dump);
+            running.advanced = begun;
             self.spike("rdb-save-piece", begun);
             let keys = u32::try_from(running.dump.keys().0 - before).unwrap_or(u32::MAX);
             match step {
@@ -446,6 +459,7 @@ impl Server<'_> {
             Ok(()) if running.is_aside => {}
             Ok(()) => {
                 log.notice("DB saved on disk");
+                saves.results.note_saved(number, running.begun.elapsed());
                 saves.saved_changes = running.changes;
                 saves.progress = running.progress.unwrap_or(saves.progress);
                 saves.saved_unix = now;
@@ -455,6 +469,7 @@ impl Server<'_> {
                 let (place, temporary) = (running.place.display(), temporary_file());
                 let name = self.control.config.text(key::DBFILENAME);
                 let why = &e.error;
+                saves.results.note_failed(number, why.to_string());
                 log.warning(&match e.step {
                     "open" => format!(
                         "Failed opening the temp RDB file {temporary} (in server root dir {place}) for saving: {why}"

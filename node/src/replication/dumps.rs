@@ -236,10 +236,8 @@ impl Server<'_> {
 
     /// Starts a dump for the replicas that wait for one.
     pub(super) fn start_dump_for_replicas(&mut self) {
-        if self.control.moves.withholds_copies {
-            return;
-        }
-        let waiting = self.replicas_at(Stage::Waiting);
+        let mut waiting = self.replicas_at(Stage::Waiting);
+        waiting.retain(|&client| self.control.may_feed(client, true));
         let handshake = |place: Place| &self.control.clients[place].handshake;
         let Some(contents) = waiting.first().map(|&place| handshake(place).wants) else { return };
         // Replicas of Redis and of Valkey cannot share a dump that has hashes with expiring fields.
@@ -293,6 +291,8 @@ impl Server<'_> {
             let start = self.control.replication.lineage().start().map(Start::text);
             let mut fields = vec![("aof-base", &b"0"[..])];
             fields.extend(start.as_deref().map(|text| (Start::FIELD, text)));
+            let slots = self.control.cluster.as_ref().and_then(|cluster| cluster.slots_for_replicas());
+            fields.extend(slots.as_ref().map(|text| (crate::rdb::SLOTS_FIELD, text.as_bytes())));
             dump.source = Some(self.start_dump_in(dialect, &fields, Arc::clone(&wake)));
         }
         self.control.replication.dump = Some(dump);
@@ -308,11 +308,12 @@ impl Server<'_> {
         let replication = &self.control.replication;
         let session = &self.control.clients[client];
         let only_dump = session.replica.as_ref().is_some_and(|replica| replica.only_dump);
-        let can_join = replication.dump.as_ref().is_some_and(|dump| {
-            let is_kept =
-                replication.backlog.as_ref().is_some_and(|backlog| backlog.start() <= dump.position);
-            dump.is_collected && dump.contents == session.handshake.wants && (only_dump || is_kept)
-        });
+        let can_join = self.control.may_feed(client, true)
+            && replication.dump.as_ref().is_some_and(|dump| {
+                let is_kept =
+                    replication.backlog.as_ref().is_some_and(|backlog| backlog.start() <= dump.position);
+                dump.is_collected && dump.contents == session.handshake.wants && (only_dump || is_kept)
+            });
         if can_join {
             self.control.log.notice("Waiting for end of BGSAVE for SYNC");
             self.begin_dump_of(client);

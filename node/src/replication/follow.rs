@@ -72,8 +72,14 @@ pub struct Master {
     pub(super) db: usize,
     /// Whether the master has asked for the offset of this server.
     pub(super) ack_requested: bool,
+    /// The offset that the master had when it accepted this connection. Absent if it is still starting.
+    pub(super) accepted_at: Option<u64>,
     task: Option<AbortHandle>,
 }
+
+/// Names a time in which a server has kept its role, and no other data has replaced its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CurrentData(u64);
 
 impl Master {
     /// The database that is selected in the stream.
@@ -91,6 +97,17 @@ impl Control {
     /// Returns the state of the connection with the master, or `None` if this server has no master.
     pub fn link(&self) -> Option<Link> {
         self.replication.master.as_ref().map(|master| master.link)
+    }
+
+    /// Returns `None` while the data may be behind what this server had before a restart: it is a replica
+    /// that has not caught up with its master.
+    pub(crate) fn current_data(&self) -> Option<CurrentData> {
+        let replication = &self.replication;
+        let has_caught_up = |master: &Master| {
+            master.link == Link::Connected
+                && master.accepted_at.is_some_and(|at| at <= replication.position())
+        };
+        replication.master.as_ref().is_none_or(has_caught_up).then_some(CurrentData(replication.breaks))
     }
 
     /// Returns how long ago this server last received a part of its master's stream, in milliseconds.
@@ -186,6 +203,7 @@ impl Server<'_> {
             client: None,
             db,
             ack_requested: false,
+            accepted_at: None,
             task,
         });
         // From now on the stream consists of the master's bytes.
@@ -295,6 +313,7 @@ impl Server<'_> {
     pub(super) fn link_down(&mut self) {
         let now = self.data.now_ms;
         self.lineage_step(Event::LinkDown);
+        self.control.replication.breaks += 1;
         let Some(master) = &mut self.control.replication.master else { return };
         let Some(client) = master.client.take() else { return };
         (master.link, master.down_since_ms) = (Link::Connect, Some(now));

@@ -272,6 +272,10 @@ pub(super) async fn receive_dump(
     if beside || is_quick {
         server.lineage_step(Event::DataDropped);
     }
+    // If the master dies before its next report, this replica must not replace it with older slots.
+    if let Some(slots) = load.slots.filter(|_| server.control.link().is_some()) {
+        server.with_cluster(|cluster, server| cluster.handle_master_slots(server, &slots));
+    }
     server.take_over(&mut hidden, id, position, load.imports);
     if let Some(file) = collected {
         server.keep_received_file(file);

@@ -16,12 +16,13 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::full_sync::receive_dump;
+use super::report::NAME_CAPABILITY;
 use super::{Link, Master, Repeater, with_server};
 use crate::config::key;
 use crate::engine::{Close, Shared};
 use crate::net::{Client, Dialer, Login, is_timeout, line, probe};
 use crate::observe::{Log, unix_micros};
-use crate::resp::{parse_i64, write_request};
+use crate::resp::parse_i64;
 use crate::trace::ShardEvent;
 
 /// How long the next attempt waits after a failure.
@@ -50,8 +51,8 @@ pub(super) enum Ended {
 
 /// What the master answers to PSYNC.
 pub(super) enum Answer {
-    /// The stream continues where it was.
-    Continue,
+    /// The stream continues where it was. The value is for [`Master::accepted_at`].
+    Continue(Option<u64>),
     /// A dump follows. After it, the stream continues at this position, in the history with this
     /// id.
     Dump { id: String, position: u64 },
@@ -127,13 +128,15 @@ async fn connect(shared: &Shared, host: &str, port: u16) -> Result<Infallible, E
         .and_then(|it| Some((it.required_name_of_master()?, it.bus_port_of_master())));
     let (mut wire, answer) = begin_sync(shared, host, port, name).await?;
     let db = match answer {
-        Answer::Continue => {
+        Answer::Continue(accepted_at) => {
+            with_master(shared, |master| master.accepted_at = accepted_at);
             log.notice("MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.");
             with_master(shared, |master| master.db)
         }
         Answer::Dump { id, position } => {
             shared.borrow_mut().server().lineage_step(Event::DumpBegins(id.clone()));
             with_master(shared, |master| {
+                master.accepted_at = Some(position);
                 (master.link, master.dump_size, master.dump_read) = (Link::Transfer, 0, 0)
             });
             receive_dump(shared, &mut wire, &id, position).await?
@@ -300,7 +303,10 @@ async fn shake_hands(
     }
     let port = [&b"REPLCONF"[..], b"listening-port", port.as_bytes()];
     let ip = [&b"REPLCONF"[..], b"ip-address", &ip];
-    let abilities = [&b"REPLCONF"[..], b"capa", b"eof", b"capa", b"psync2"];
+    let me = shared.borrow().control.cluster.as_ref().and_then(|cluster| cluster.name());
+    let me = me.map(|me| format!("{NAME_CAPABILITY}{me}"));
+    let mut abilities = vec![&b"REPLCONF"[..], b"capa", b"eof", b"capa", b"psync2"];
+    abilities.extend(me.iter().flat_map(|me| [&b"capa"[..], me.as_bytes()]));
     // Valkey sends hashes with expiring fields only to a replica of version 9 or later.
     let version = [&b"REPLCONF"[..], b"version", b"9.0.0"];
     for request in [&port[..], &ip, &abilities, &version] {
@@ -409,7 +415,7 @@ async fn ask_for_stream(shared: &Shared, wire: &mut Wire) -> Result<Answer, Ende
                 Answer::Dump { id: id.to_owned(), position }
             })
         }
-        (Some("+CONTINUE"), id, None) => {
+        (Some("+CONTINUE"), id, end) if end.is_none_or(|end| end.parse::<u64>().is_ok()) => {
             let id = id.filter(|id| is_id(id));
             let outcome = shared.borrow_mut().server().lineage_step(Event::Continues(id.map(str::to_owned)));
             (outcome != Outcome::Refused).then(|| {
@@ -417,7 +423,8 @@ async fn ask_for_stream(shared: &Shared, wire: &mut Wire) -> Result<Answer, Ende
                 if let Some(id) = id.filter(|_| outcome == Outcome::DisconnectReplicas) {
                     log.warning(&format!("Master replication ID changed to {id}"));
                 }
-                Answer::Continue
+                // A master that starts names no id. Only Slotproof nodes name their offset.
+                Answer::Continue(id.map(|_| end.and_then(|end| end.parse().ok()).unwrap_or(0)))
             })
         }
         _ => None,
@@ -513,8 +520,7 @@ async fn repeat_stream(
             next_ack = Instant::now() + Duration::from_secs(1);
             // An acknowledgement of any offset would count for `min-replicas-to-write`.
             if !shared.borrow().control.replication.lineage().lacks_write() {
-                let mut request = Vec::new();
-                write_request(&mut request, ["REPLCONF", "ACK", &offset.to_string()].iter());
+                let request = shared.borrow().control.replication.report.acknowledgement(offset);
                 wire.offer(&request);
             }
         }

@@ -18,6 +18,7 @@ mod lineage;
 mod link;
 mod repeater;
 mod replicas;
+mod report;
 mod shutdown;
 mod shutdown_failover;
 mod unapplied;
@@ -34,12 +35,14 @@ use crate::resp::OwnedArgs;
 pub use crate::released::replication::*;
 pub use backlog::Backlog;
 pub(crate) use copy_from_replica::copy_from_replica;
+pub(crate) use follow::CurrentData;
 pub use follow::{Link, Master};
 pub(crate) use held_replies::SetSlotStep;
 pub(crate) use lineage::seed;
 pub use repeater::Repeater;
 pub(crate) use replicas::MASTERDOWN;
 pub use replicas::{Replica, Stage};
+pub(crate) use report::{Report, named_node};
 pub(crate) use shutdown::let_replicas_catch_up;
 pub(crate) use shutdown_failover::fail_over_before_shutdown;
 
@@ -72,6 +75,10 @@ pub struct Replication {
     dump: Option<SharedDump>,
     /// The master that this server follows.
     master: Option<Master>,
+    /// What this node tells its master with each acknowledgement.
+    report: Report,
+    /// How often the connection with a master has ended, or the role has changed.
+    breaks: u64,
     failover: Option<Failover>,
     /// Whether all writes wait, because a replica takes over by CLUSTER FAILOVER.
     holds_writes: bool,

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use slotproof_model::shard::{FullSync, Mismatch};
 
 use super::dumps::SharedDump;
-use super::{Link, Replication};
+use super::{Link, Replication, Report};
 use crate::config::key;
 use crate::engine::{Blocked, Close, Command, Control, Flag, Place, Server, Session, Unblocked, Waiting};
 use crate::replication::Backlog;
@@ -48,6 +48,10 @@ pub struct Replica {
     pub acknowledged: i64,
     /// When the server last heard from it, as Unix time in milliseconds.
     pub heard_ms: i64,
+    /// When it last acknowledged more than before, or all that there is, as Unix time in milliseconds.
+    pub(crate) advanced_ms: i64,
+    /// What it has said with its last acknowledgement.
+    pub(crate) report: Report,
     /// When it last took something, as Unix time in milliseconds.
     pub(super) taken_ms: i64,
     /// Whether it connected with SYNC. Then it need not acknowledge anything.
@@ -68,6 +72,8 @@ impl Replica {
             position,
             acknowledged: 0,
             heard_ms: now_ms,
+            advanced_ms: now_ms,
+            report: Report::default(),
             taken_ms: now_ms,
             is_old: false,
             only_dump: false,
@@ -334,12 +340,17 @@ impl Server<'_> {
     }
 
     /// Notes the offset that a replica acknowledges.
-    pub(crate) fn acknowledge(&mut self, client: Place, offset: i64) {
-        let now = self.data.now_ms;
+    pub(crate) fn acknowledge(&mut self, client: Place, offset: i64, report: Report) {
+        let (now, end) = (self.data.now_ms, self.control.replication_offset());
         // It may have taken all of its dump a moment ago.
         self.end_taken_dumps();
         let session = &mut self.control.clients[client];
         let Some(replica) = &mut session.replica else { return };
+        if offset > replica.acknowledged || offset >= end {
+            replica.advanced_ms = now;
+        }
+        replica.report = report;
+        self.control.moves.wake_jobs();
         replica.acknowledged = replica.acknowledged.max(offset);
         replica.heard_ms = now;
         if replica.stage == Stage::Online {

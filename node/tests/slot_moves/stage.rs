@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex};
 
 use tempfile::TempDir;
 
@@ -18,7 +19,7 @@ pub(super) struct Node {
     pub(super) server: TestServer,
     pub(super) id: String,
     pub(super) dir: TempDir,
-    bus: u16,
+    pub(super) bus: u16,
     program: std::ffi::OsString,
     options: Vec<String>,
 }
@@ -48,9 +49,24 @@ impl Node {
 
     /// Kills the process and starts another one on its files.
     pub(super) fn restart(&mut self) {
+        self.kill();
+        self.server = spawn(&self.program, &self.options, self.server.port);
+    }
+
+    pub(super) fn kill(&mut self) {
         self.server.child.kill().expect("killed");
         self.server.child.wait().expect("ended");
-        self.server = spawn(&self.program, &self.options, self.server.port);
+    }
+
+    /// Drops the calls of hand-overs at this node, so that it gives no vote, or lets them pass again.
+    pub(super) fn drop_calls(&self, drops: bool) {
+        self.ok(&format!("DEBUG DROP-CLUSTER-PACKET-FILTER {}", if drops { 9 } else { -1 }));
+    }
+
+    /// Waits until the node serves clients and has no record.
+    pub(super) fn has_settled(&self) {
+        self.shows("INFO cluster", "handover_records:0");
+        self.shows("CLUSTER INFO", "cluster_state:ok");
     }
 
     /// Sends one request on a new connection.
@@ -83,7 +99,7 @@ impl Node {
         wait_for(&format!("the slot has {keys} keys"), || self.run(&request) == format!(":{keys}"));
     }
 
-    fn meet(&self, other: &Self) {
+    pub(super) fn meet(&self, other: &Self) {
         self.ok(&format!("CLUSTER MEET 127.0.0.1 {} {}", other.server.port, other.bus));
         self.shows("CLUSTER NODES", &other.id);
         other.shows("CLUSTER NODES", &self.id);
@@ -181,7 +197,8 @@ pub(super) fn blocked(node: &Node, clients: usize) {
     });
 }
 
-/// Carries one stream to a target, which announces the port of the relay.
+/// Carries the connections to a target, which announces the port of the relay. It can stop the first
+/// stream of a job.
 pub(super) struct Relay {
     stopped: Receiver<()>,
     next: Sender<&'static str>,
@@ -189,31 +206,17 @@ pub(super) struct Relay {
 
 impl Relay {
     /// Starts a source and a target. The stream stops before it brings `word`.
-    pub(super) fn between(source: &str, target: &str, mut word: &'static str) -> (Node, Node, Self) {
+    pub(super) fn between(source: &str, target: &str, word: &'static str) -> (Node, Node, Self) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = listener.local_addr().expect("its address").port();
         let target = Node::start(&format!("--cluster-announce-port {port} {target}"));
         let (real, (stop, stopped), (next, words)) = (target.server.port, channel(), channel());
-        std::thread::spawn(move || -> Option<()> {
-            let (mut from, _) = listener.accept().ok()?;
-            let mut to = TcpStream::connect(("127.0.0.1", real)).ok()?;
-            let (mut answers, mut back) = (to.try_clone().ok()?, from.try_clone().ok()?);
-            std::thread::spawn(move || {
-                let _ = std::io::copy(&mut answers, &mut back);
-                back.shutdown(Shutdown::Both)
-            });
-            let (mut seen, mut piece) = (Vec::new(), vec![0; 1 << 16]);
-            while let Ok(len @ 1..) = from.read(&mut piece) {
-                seen.drain(..seen.len().saturating_sub(32));
-                seen.extend_from_slice(&piece[..len]);
-                if memchr::memmem::find(&seen, word.as_bytes()).is_some() {
-                    let _ = stop.send(());
-                    let Ok(next) = words.recv() else { break };
-                    word = next;
-                }
-                to.write_all(&piece[..len]).ok()?;
+        let gate = Arc::new(Mutex::new(Some(Gate { word, stop, words })));
+        std::thread::spawn(move || {
+            for from in listener.incoming().map_while(Result::ok) {
+                let gate = Arc::clone(&gate);
+                std::thread::spawn(move || carry(from, real, &gate));
             }
-            to.shutdown(Shutdown::Both).ok()
         });
         let (source, target) = pair(Node::start(source), target);
         (source, target, Self { stopped, next })
@@ -224,8 +227,54 @@ impl Relay {
     }
 
     pub(super) fn go_on(&self) {
-        self.next.send("no stream has this text").expect("the relay runs");
+        self.go_on_until("no stream has this text");
     }
+
+    pub(super) fn go_on_until(&self, word: &'static str) {
+        self.next.send(word).expect("the relay runs");
+    }
+}
+
+/// The end of a [`Relay`] that the stream has.
+struct Gate {
+    word: &'static str,
+    stop: Sender<()>,
+    words: Receiver<&'static str>,
+}
+
+fn carry(mut from: TcpStream, port: u16, unused: &Mutex<Option<Gate>>) -> Option<()> {
+    let mut to = TcpStream::connect(("127.0.0.1", port)).ok()?;
+    from.set_nodelay(true).and(to.set_nodelay(true)).ok()?;
+    let (mut answers, mut back) = (to.try_clone().ok()?, from.try_clone().ok()?);
+    std::thread::spawn(move || {
+        let _ = std::io::copy(&mut answers, &mut back);
+        back.shutdown(Shutdown::Both)
+    });
+    let (mut seen, mut piece, mut gate) = (Vec::new(), vec![0; 1 << 16], None);
+    while let Ok(len @ 1..) = from.read(&mut piece) {
+        seen.drain(..seen.len().saturating_sub(32));
+        seen.extend_from_slice(&piece[..len]);
+        let has = |word: &str| memchr::memmem::find(&seen, word.as_bytes()).is_some();
+        if gate.is_none() && has("ESTABLISH") {
+            gate = unused.lock().ok()?.take();
+        }
+        if let Some(gate) = gate.as_mut().filter(|gate| has(gate.word)) {
+            let _ = gate.stop.send(());
+            let Ok(next) = gate.words.recv() else { break };
+            gate.word = next;
+        }
+        to.write_all(&piece[..len]).ok()?;
+    }
+    to.shutdown(Shutdown::Both).ok()
+}
+
+/// Starts a replica for each of two masters. All four nodes know each other.
+pub(super) fn replicas_of(source: &Node, target: &Node) -> [Node; 2] {
+    let replicas = [Node::start(""), Node::start("")];
+    replicas[0].meet(&replicas[1]);
+    replicas[0].follow(source, target);
+    replicas[1].follow(target, source);
+    replicas
 }
 
 /// Keys of all types in the slot of `{a}`.

@@ -1,9 +1,9 @@
-//! The task that fires the timers of jobs, sends their acknowledgements, and ends the waits of a target.
+//! The task that fires the timers of jobs, sends their acknowledgements, and ends their waits.
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use slotproof_model::migration::{JobInput, JobName, JobTimer, Message, Role, Wait};
+use slotproof_model::migration::{JobInput, JobName, JobTimer, Message};
 use tokio::sync::Notify;
 
 use crate::cluster::Cluster;
@@ -11,21 +11,11 @@ use crate::cluster::bus::clocks::Millis;
 use crate::cluster::bus::tasks::{CRON, Node};
 use crate::config::key;
 use crate::engine::{Server, Shared};
-use crate::persistence::Barrier;
 
 /// The time between two acknowledgements. It leaves room within the shortest `repl-timeout`.
 const BETWEEN_ACKS_MS: Millis = 500;
-/// How long a target waits at most for its replicas and its file before it asks for the last writes.
-const CATCH_UP_MS: Millis = 1000;
-/// How often a target looks at its replicas and its file while it waits for them.
+/// How often a job looks at the files while it waits.
 const LOOK: Duration = Duration::from_millis(1);
-
-/// The data of a target when a wait began.
-pub(super) struct Progress {
-    file: Barrier,
-    offset: i64,
-    since: Millis,
-}
 
 pub(super) async fn run(shared: Shared, node: Node, wake: Rc<Notify>) {
     loop {
@@ -45,39 +35,10 @@ impl Cluster {
         server.tick();
         for job in self.transfers.open.keys().copied().collect::<Vec<_>>() {
             self.end_late_pause(server, job);
-            if self.may_proceed(server, job) {
-                self.job_input(server, JobInput::Proceed(job));
-            }
+            self.attend_to_wait(server, job);
             self.watch_stream(server, job);
         }
-        self.transfers.open.values().map(|it| if it.awaited.is_some() { LOOK } else { CRON }).min()
-    }
-
-    /// Whether a target has what it waits for.
-    fn may_proceed(&mut self, server: &mut Server<'_>, name: JobName) -> bool {
-        let wait =
-            self.core.job(&name).filter(|job| job.role == Role::Target).and_then(|job| job.waits_for());
-        let now = self.now();
-        let (Some(wait @ (Wait::CaughtUp | Wait::Durable)), Some(transfer)) =
-            (wait, self.transfers.open.get_mut(&name))
-        else {
-            return wait == Some(Wait::EndOfTurn);
-        };
-        let awaited = transfer.awaited.get_or_insert_with(|| {
-            let file = server.aof_barrier();
-            let offset = server.control.replication_offset();
-            if wait == Wait::CaughtUp {
-                server.ask_for_offsets();
-            }
-            Progress { file, offset, since: now }
-        });
-        let is_durable = server.reach_barrier(&mut awaited.file);
-        let replicas = server.control.replicas().filter(|(_, replica)| replica.is_online()).count();
-        let is_copied = server.control.acknowledgements(awaited.offset) >= replicas as i64;
-        match wait {
-            Wait::Durable => is_durable,
-            _ => is_durable && is_copied || now - awaited.since >= CATCH_UP_MS,
-        }
+        self.transfers.open.values().map(|it| if it.waits.current.is_some() { LOOK } else { CRON }).min()
     }
 
     /// Notices a source that has gone or a side that is silent, and shows the other side that this one lives.

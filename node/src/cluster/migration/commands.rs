@@ -166,7 +166,8 @@ fn open(cluster: &mut Cluster, call: &mut Call<'_>, words: &[&[u8]]) -> Result<(
             refused("CLUSTER SYNCSLOTS ESTABLISH needs a connection of its own")
         }
         Some(Message::Establish { job, .. })
-            if cluster.transfers.ended.iter().any(|it| it.job.name == job) =>
+            if !cluster.core.is_second_copy(&job)
+                && cluster.transfers.ended.iter().any(|it| it.job.name == job) =>
         {
             refused("A slot migration with this name has ended already")
         }

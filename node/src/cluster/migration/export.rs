@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use slotproof_model::Address;
-use slotproof_model::migration::{Job, JobInput, JobName, Message, Stage, Wait};
+use slotproof_model::migration::{End, Job, JobInput, JobName, Message, Stage, Wait};
 use tokio::sync::Notify;
 
 use super::snapshot::SlotSnapshot;
@@ -14,7 +14,7 @@ use crate::cluster::Cluster;
 use crate::cluster::bus::tasks::Node;
 use crate::config::key;
 use crate::data::Progress;
-use crate::engine::{Server, Shared, message_words};
+use crate::engine::{Server, Shared, message_words, probe_number};
 use crate::net::tls::is_tls_error;
 use crate::net::{Client, Dialer, Login, handshake, line};
 use crate::resp::{Limits, Parser, write_request};
@@ -25,9 +25,8 @@ const TURN: Duration = Duration::from_micros(300);
 const MAX_MESSAGE: usize = 4096;
 /// How many messages of the target are handled in one turn.
 const MOST_MESSAGES: usize = 16;
-
-const TOO_SLOW: &str = "The target is too slow: more data waits for it than client-output-buffer-limit allows \
-                        for a replica";
+/// How long the source waits for the reason of a target that has ended the job.
+const REASON_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An open connection.
 struct Stream {
@@ -35,6 +34,10 @@ struct Stream {
     /// The bytes that are being sent, and how many of them have left.
     piece: Vec<u8>,
     sent: usize,
+    /// The name and the address of the target.
+    target: String,
+    /// The number of the last probe that the target has answered.
+    answered: Option<u64>,
 }
 
 /// What the task does after a turn.
@@ -63,15 +66,22 @@ pub(super) async fn run(shared: Shared, node: Node, job: JobName, address: Addre
         let input = JobInput::ConnectionLost(job);
         node.borrow_mut().fail(&mut shared.borrow_mut().server(), input, job, reason);
     };
+    let target = node.borrow().describe_peer(job);
     let mut stream = match open(dialer, login, &address, Duration::from_secs(limit)).await {
-        Ok(client) => Stream { client, piece: Vec::new(), sent: 0 },
+        Ok(client) => Stream { client, piece: Vec::new(), sent: 0, target, answered: None },
         Err(reason) => return lose(Lost(Some(reason))),
     };
     loop {
         let next = node.borrow_mut().export_turn(&mut shared.borrow_mut().server(), job, &mut stream);
         match next {
+            Err(Lost(None)) => return lose(Lost(stream.last_reason().await)),
             Err(lost) => return lose(lost),
-            Ok(Next::Ends) => return,
+            Ok(Next::Ends) => {
+                if let Some(reason) = stream.last_reason().await {
+                    node.borrow_mut().add_reason(job, reason);
+                }
+                return;
+            }
             Ok(Next::GoesOn) => {}
             Ok(Next::Waits) => tokio::select! {
                 () = wake.notified() => {}
@@ -103,6 +113,20 @@ fn printable(text: &[u8]) -> String {
 }
 
 impl Stream {
+    /// Reads the rest of the connection, and returns the reason for which the target has closed it.
+    async fn last_reason(&mut self) -> Option<String> {
+        let read = async {
+            loop {
+                match self.next_message(Stage::Frozen) {
+                    Err(Lost(reason)) => return reason,
+                    Ok(None) if !matches!(self.client.fill().await, Ok(1..)) => return None,
+                    Ok(_) => tokio::task::coop::consume_budget().await,
+                }
+            }
+        };
+        tokio::time::timeout(REASON_TIMEOUT, read).await.ok().flatten()
+    }
+
     /// Returns the next message, if it has arrived. The first one is the reply to ESTABLISH.
     fn next_message(&mut self, stage: Stage) -> Result<Option<Message>, Lost> {
         let malformed = || Lost(Some("The target has sent something that is not a message".to_owned()));
@@ -117,7 +141,9 @@ impl Stream {
                 (Stage::Establishing, Some(text)) => Ok(Some(Message::Refused(text.into()))),
                 (Stage::Establishing, None) if line == b"+OK handover" => Ok(Some(Message::Offered)),
                 (Stage::Establishing, None) if line.starts_with(b"+") => Ok(Some(Message::Established)),
-                (_, Some(text)) => Err(Lost(Some(format!("The target has ended the job: {text}")))),
+                (_, Some(text)) => {
+                    Err(Lost(Some(format!("The target {} has ended the job: {text}", self.target))))
+                }
                 (_, None) => Err(malformed()),
             };
         }
@@ -131,6 +157,7 @@ impl Stream {
             Some(Ok(message)) => message.unwrap_or(Message::Ack),
             _ => Message::Unknown,
         };
+        self.answered = probe_number(parser.args(rest)).or(self.answered);
         self.client.consume(len);
         Ok(Some(message))
     }
@@ -147,6 +174,17 @@ fn moved(result: io::Result<usize>) -> Result<Option<usize>, Lost> {
 }
 
 impl Cluster {
+    /// Gives the reason of the target to a job that the voters have undone.
+    fn add_reason(&mut self, job: JobName, reason: String) {
+        let entry = self.transfers.ended.iter_mut().rfind(|entry| entry.job.name == job);
+        if let Some(entry) = entry.filter(|entry| entry.job.stage == Stage::Frozen)
+            && let Some((End::Failed, message)) = &mut entry.end
+        {
+            *message = format!("The hand-over was undone. {reason}");
+            self.log.warning(&entry.summary());
+        }
+    }
+
     fn export_turn(
         &mut self,
         server: &mut Server<'_>,
@@ -155,12 +193,8 @@ impl Cluster {
     ) -> Result<Next, Lost> {
         server.tick();
         let has_messages = self.read_messages(server, job, stream)?;
-        let has_output = match self.write_output(server, job, stream) {
-            Ok(has_output) => has_output,
-            // The target may have said why it has closed the connection.
-            Err(Lost(None)) => return self.read_messages(server, job, stream).and(Err(Lost(None))),
-            Err(lost) => return Err(lost),
-        };
+        self.transfers.open.entry(job).and_modify(|it| it.waits.probes.answered = stream.answered);
+        let has_output = self.write_output(server, job, stream)?;
         self.end_late_pause(server, job);
         let Some(outflow) = server.control.moves.outflows.get(&job) else { return Ok(Next::Ends) };
         let has_snapshot = self.transfers.open.get(&job).is_some_and(|it| it.snapshot.is_some());
@@ -171,7 +205,6 @@ impl Cluster {
             Some(Wait::SnapshotPossible | Wait::OutputDrained) => {
                 is_drained.then_some(JobInput::Proceed(job))
             }
-            Some(Wait::Voters) => Some(JobInput::Voters { job, able: self.able_peers() }),
             Some(Wait::SnapshotSent) => (!has_snapshot).then_some(JobInput::Proceed(job)),
             _ => None,
         };
@@ -211,7 +244,10 @@ impl Cluster {
         let Some(transfer) = self.transfers.open.get_mut(&job) else { return Ok(false) };
         let is_cut = server.control.moves.outflows.get(&job).is_some_and(|outflow| outflow.is_cut);
         if is_cut || transfer.snapshot.as_ref().is_some_and(SlotSnapshot::is_cut) {
-            return Err(Lost(Some(TOO_SLOW.to_owned())));
+            return Err(Lost(Some(format!(
+                "The target is too slow: more data waits for {} than client-output-buffer-limit allows for a replica",
+                stream.target
+            ))));
         }
         loop {
             while stream.sent < stream.piece.len() {
@@ -222,8 +258,8 @@ impl Cluster {
                     return Ok(true);
                 }
             }
-            // The writes wait until the snapshot has ended.
-            let piece = match transfer.snapshot.as_ref().map(|snapshot| snapshot.next(server)) {
+            // The writes wait until the batch has ended, and the next batch waits for them.
+            let piece = match transfer.snapshot.as_mut().and_then(|snapshot| snapshot.next(server)) {
                 Some((piece, Progress::More)) => Some(piece),
                 Some((mut piece, Progress::Done)) => {
                     transfer.snapshot = None;
@@ -236,7 +272,17 @@ impl Cluster {
             let is_idle = piece.is_none();
             (stream.piece, stream.sent) = (piece.unwrap_or_default(), 0);
             if is_idle {
-                return Ok(false);
+                let Some(snapshot) = transfer.snapshot.as_mut().filter(|_| server.control.loading.is_none())
+                else {
+                    return Ok(false);
+                };
+                snapshot.begin_batch(server);
+                server
+                    .control
+                    .moves
+                    .outflows
+                    .entry(job)
+                    .and_modify(|it| it.slots = Some(snapshot.begun().clone()));
             }
         }
     }

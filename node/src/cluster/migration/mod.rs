@@ -5,7 +5,8 @@
 //! | `commands.rs` | the subcommands of CLUSTER, and the log of jobs |
 //! | `export.rs` | the connection of a source |
 //! | `snapshot.rs` | the keys of the slots as requests |
-//! | `attend.rs` | timers, acknowledgements, and the waits of a target |
+//! | `attend.rs` | timers and acknowledgements |
+//! | `waits.rs` | the waits of a hand-over, with `probes.rs` for the lag and `replicas.rs` for the shard |
 //! | `counters.rs` | the fields of INFO |
 //!
 //! The stream of an import arrives on the connection of a client, and the engine executes it. After
@@ -15,7 +16,10 @@ mod attend;
 mod commands;
 mod counters;
 mod export;
+mod probes;
+mod replicas;
 mod snapshot;
+mod waits;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -31,11 +35,11 @@ use super::bus::clocks::Millis;
 use super::bus::tasks::Node;
 use crate::engine::{Close, Inflow, Outflow, Place, Server, Shared};
 use crate::resp::{OwnedArgs, write_request};
-use attend::Progress;
 use commands::Entry;
 pub(super) use commands::command;
 use counters::{Counted, Counters};
 use snapshot::SlotSnapshot;
+use waits::Waits;
 
 /// How many ended jobs CLUSTER GETSLOTMIGRATIONS shows.
 const MOST_ENDED: usize = 1000;
@@ -73,8 +77,7 @@ struct Transfer {
     /// At a target: the id of the source's client, and how many requests and further bytes had come
     /// from it at the last look.
     client: Option<(u64, [usize; 2])>,
-    /// At a target: how far the data has to go in replicas and files for the current wait.
-    awaited: Option<Progress>,
+    waits: Waits,
 }
 
 /// Starts the work for jobs. The imports that the files have named become jobs.
@@ -145,10 +148,7 @@ impl Cluster {
         }
         self.job_input(server, input);
         // After the decision has begun, a job goes on without its connection.
-        if let Some(transfer) = self.transfers.open.get_mut(&job) {
-            transfer.reason = None;
-            self.close_stream(server, job);
-        }
+        self.close_stream(server, job);
     }
 
     /// Fires the time limit of a pause if it is over.
@@ -178,16 +178,20 @@ impl Cluster {
     /// Ends a step of either kind: executes its effects for jobs, and shows the engine the result.
     pub(super) fn run_job_effects(&mut self, server: &mut Server<'_>) {
         let Transfers { open, held, .. } = &self.transfers;
-        let was_idle = open.is_empty() && held.is_none() && !server.control.moves.withholds_copies;
+        let was_idle = open.is_empty() && held.is_none();
         let is_idle = self.core.jobs().is_empty() && self.core.gives_full_copies();
         if was_idle && is_idle && self.job_queue.effects.is_empty() {
             return;
         }
         self.note_jobs(server);
+        self.note_failures(server);
         let has_effects = !self.job_queue.effects.is_empty();
         while let Some(effect) = self.job_queue.effects.pop_front() {
             self.job_effect(server, effect);
         }
+        // A full copy ends an import, and can begin it again under its name.
+        self.note_jobs(server);
+        self.report_to_master(server);
         self.publish_jobs(server);
         self.publish_records(server);
         // A transaction or a script hands its writes over when it is complete.
@@ -213,12 +217,32 @@ impl Cluster {
                     task: None,
                     snapshot: None,
                     client: None,
-                    awaited: None,
+                    waits: Waits::default(),
                 }
             });
             if transfer.entry.job != *job {
                 transfer.entry.update(job, now_s);
-                transfer.awaited = None;
+                transfer.waits.current = None;
+            }
+        }
+    }
+
+    /// Notes why hand-overs have failed in this step, before their connections are closed. The reason for
+    /// which frozen slots stay is known at the target, so the source goes on reading for a moment.
+    fn note_failures(&mut self, server: &Server<'_>) {
+        for effect in &self.job_queue.effects {
+            let JobEffect::Ended { job, end: End::Failed, message } = effect else { continue };
+            let transfer = self.transfers.open.get_mut(&job.name);
+            let Some(transfer) = transfer.filter(|it| job.is_handover && it.reason.is_none()) else {
+                continue;
+            };
+            transfer.entry.job.is_handover = true;
+            transfer.reason = Some(message.to_string());
+            if let Some(outflow) =
+                server.control.moves.outflows.get(&job.name).filter(|_| job.stage == Stage::Frozen)
+            {
+                transfer.task = None;
+                outflow.wake.notify_one();
             }
         }
     }
@@ -231,11 +255,16 @@ impl Cluster {
             SlotSet::from_words(slots.words().iter().zip(mine.words()).map(|(a, b)| a & !b).collect())
         };
         server.keyspace().set_hidden(imported.map(foreign));
-        server.control.moves.imports = self.core.job_notices();
+        let moves = &mut server.control.moves;
+        moves.imports = self.core.job_notices();
+        moves.may_drop_import =
+            jobs.iter().any(|job| job.role == Role::Target && job.is_handover && job.may_give_up());
+        moves.spares_keys |= moves.may_drop_import;
         server.propagate_dropped();
         for (name, outflow) in &mut server.control.moves.outflows {
             let job = self.core.job(name).filter(|job| job.forwards_writes());
-            outflow.slots = job.map(|job| job.slots.clone());
+            let snapshot = self.transfers.open.get(name).and_then(|transfer| transfer.snapshot.as_ref());
+            outflow.slots = job.map(|job| snapshot.map_or(&job.slots, SlotSnapshot::begun).clone());
             outflow.wake.notify_one();
         }
         server.propagate_to_exports(jobs.iter().any(Job::forwards_writes));
@@ -244,7 +273,6 @@ impl Cluster {
 
     /// Tells the engine what the records of hand-overs forbid. Clients of released slots try again.
     fn publish_records(&mut self, server: &mut Server<'_>) {
-        server.control.moves.withholds_copies = !self.core.gives_full_copies();
         let mut held = SlotSet::new(SLOTS);
         let open = self.core.handovers().iter().filter(|record| record.is_open());
         for slot in open.flat_map(|record| record.terms().slots.iter()) {
@@ -284,8 +312,10 @@ impl Cluster {
             }
             JobEffect::Send { job, message } => self.send_message(server, job, &message),
             JobEffect::SendSnapshot { job, slots } => {
+                let in_batches =
+                    self.core.job(&job).is_some_and(|it| it.is_handover && !self.core.is_second_copy(&job));
                 if let Some(transfer) = self.transfers.open.get_mut(&job) {
-                    transfer.snapshot = Some(SlotSnapshot::start(server, &slots));
+                    transfer.snapshot = Some(SlotSnapshot::start(server, slots, in_batches));
                 }
             }
             JobEffect::Close(job) => self.close_stream(server, job),
@@ -324,23 +354,33 @@ impl Cluster {
     }
 
     fn send_message(&self, server: &mut Server<'_>, job: JobName, message: &Message) {
-        let request = message.words(job).map(|words| {
-            OwnedArgs::new(["CLUSTER", "SYNCSLOTS"].into_iter().chain(words.iter().map(String::as_str)))
-        });
+        match (message.words(job), self.client_of(server, &job)) {
+            (Some(words), _) => self.send_words(server, job, &words),
+            (None, Some(client)) if *message == Message::Offered => server.send(client, b"+OK handover\r\n"),
+            (None, Some(client)) => server.send(client, b"+OK\r\n"),
+            (None, None) => {}
+        }
+    }
+
+    /// Sends CLUSTER SYNCSLOTS with these words to the other side.
+    fn send_words(&self, server: &mut Server<'_>, job: JobName, words: &[String]) {
+        let request =
+            OwnedArgs::new(["CLUSTER", "SYNCSLOTS"].into_iter().chain(words.iter().map(String::as_str)));
         if let Some(client) = self.client_of(server, &job) {
             let mut bytes = Vec::new();
-            match request {
-                Some(request) => write_request(&mut bytes, request.args().iter()),
-                None if *message == Message::Offered => bytes.extend_from_slice(b"+OK handover\r\n"),
-                None => bytes.extend_from_slice(b"+OK\r\n"),
-            }
+            write_request(&mut bytes, request.args().iter());
             return server.send(client, &bytes);
         }
         // The deletions of expired keys come before the message.
         server.propagate_dropped();
-        if let (Some(outflow), Some(request)) = (server.control.moves.outflows.get_mut(&job), request) {
+        if let Some(outflow) = server.control.moves.outflows.get_mut(&job) {
             outflow.push(request.args());
         }
+    }
+
+    /// Returns the name and the address of the other side of a job.
+    fn describe_peer(&self, job: JobName) -> String {
+        self.core.job(&job).and_then(|job| job.peer).map(|id| self.describe(id)).unwrap_or_default()
     }
 
     fn close_stream(&mut self, server: &mut Server<'_>, job: JobName) {
@@ -356,6 +396,7 @@ impl Cluster {
             let session = &mut server.control.clients[client];
             // Valkey would take the reason for a command.
             if let Some(reason) = transfer.reason.as_ref().filter(|_| transfer.entry.job.is_handover) {
+                let reason = reason.replace(char::is_control, " ");
                 session.outbox.send(format!("-ERR {reason}\r\n").as_bytes());
             }
             if session.close == Close::Open {

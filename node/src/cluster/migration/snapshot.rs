@@ -8,10 +8,14 @@
 //! | collections | RESTORE |
 //! | large values | APPEND, RPUSH, SADD, HMSET, ZADD or XADD for each part |
 //! | hashes with expiring fields | HMSET, and HPEXPIREAT, which needs Redis 7.4 or Valkey 9 |
+//!
+//! Writes wait in memory while the keys of their slot are sent. So a hand-over copies its slots in
+//! *batches*, and sends the waiting writes between them. The writes to a slot whose batch has not begun
+//! are not sent at all. At the end the target has the same keys as after one snapshot and its writes.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use slotproof_model::{Slot, SlotSet, key_slot};
+use slotproof_model::{SLOTS, Slot, SlotSet, key_slot};
 
 use crate::data::{EncodingLimits, Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef};
 use crate::engine::Server;
@@ -24,18 +28,26 @@ const PIECE: usize = 32 * 1024;
 /// If more bytes than this are kept of large values that clients have changed, these come first.
 const MOST_KEPT: usize = 4 * 1024 * 1024;
 
+/// A batch has at least this share of the keys, unless it is the last one.
+const BATCHES: usize = 64;
+
 /// A snapshot of some slots that is being sent.
 #[derive(Debug)]
 pub(super) struct SlotSnapshot {
-    id: u64,
+    slots: SlotSet,
+    /// The slots whose batch has begun.
+    begun: SlotSet,
+    batch_keys: usize,
+    /// The snapshot of the keyspace for the current batch. Absent between two batches.
+    id: Option<u64>,
     encoder: Arc<Mutex<Encoder>>,
 }
 
 impl SlotSnapshot {
-    pub(super) fn start(server: &mut Server<'_>, slots: &SlotSet) -> Self {
+    pub(super) fn start(server: &mut Server<'_>, slots: SlotSet, in_batches: bool) -> Self {
         let encoder = Arc::new(Mutex::new(Encoder {
             bytes: Vec::new(),
-            batch: Batch::default(),
+            mset: Mset::default(),
             parts: Requests::default(),
             limits: server.data.encoding_limits,
             kept: 0,
@@ -43,16 +55,42 @@ impl SlotSnapshot {
             is_cut: false,
             aside: server.control.garbage.unevictable.set_aside(0),
         }));
-        server.control.dumps += 1;
-        let id = server.control.dumps;
-        server.keyspace().start_snapshot_of(slots, id, encoder.clone());
-        Self { id, encoder }
+        let keys: usize = slots.iter().map(|slot| server.data.dbs[0].slot_len(slot)).sum();
+        let batch_keys = if in_batches { keys / BATCHES + 1 } else { usize::MAX };
+        let mut snapshot = Self { slots, begun: SlotSet::new(SLOTS), batch_keys, id: None, encoder };
+        snapshot.begin_batch(server);
+        snapshot
     }
 
-    /// Returns the next requests, and whether more follow.
-    pub(super) fn next(&self, server: &mut Server<'_>) -> (Vec<u8>, Progress) {
-        let progress = server.keyspace().go_on_with_snapshot(self.id);
-        (self.encoder().take(), progress)
+    /// The slots whose writes have to be forwarded.
+    pub(super) fn begun(&self) -> &SlotSet {
+        &self.begun
+    }
+
+    pub(super) fn begin_batch(&mut self, server: &mut Server<'_>) {
+        let (mut batch, mut keys) = (SlotSet::new(SLOTS), 0);
+        for slot in self.slots.iter_differing(&self.begun.clone()) {
+            if keys >= self.batch_keys {
+                break;
+            }
+            keys += server.data.dbs[0].slot_len(slot);
+            batch.insert(slot);
+            self.begun.insert(slot);
+        }
+        // Earlier deletions must not follow the keys.
+        server.propagate_dropped();
+        server.control.dumps += 1;
+        let id = *self.id.insert(server.control.dumps);
+        server.keyspace().start_snapshot_of(&batch, id, self.encoder.clone());
+    }
+
+    /// Returns the next requests, and whether more follow. Returns `None` between two batches.
+    pub(super) fn next(&mut self, server: &mut Server<'_>) -> Option<(Vec<u8>, Progress)> {
+        let mut progress = server.keyspace().go_on_with_snapshot(self.id?);
+        if progress == Progress::Done && self.begun.len() < self.slots.len() {
+            (self.id, progress) = (None, Progress::More);
+        }
+        Some((self.encoder().take(), progress))
     }
 
     /// Whether clients have changed more than may wait in memory.
@@ -61,7 +99,9 @@ impl SlotSnapshot {
     }
 
     pub(super) fn end(self, server: &mut Server<'_>) {
-        server.keyspace().end_snapshot(self.id);
+        if let Some(id) = self.id {
+            server.keyspace().end_snapshot(id);
+        }
     }
 
     /// Only one thread uses the encoder, so this lock never waits.
@@ -72,13 +112,13 @@ impl SlotSnapshot {
 
 /// The arguments of an MSET that is not complete.
 #[derive(Debug, Default)]
-struct Batch {
+struct Mset {
     slot: Option<Slot>,
     words: usize,
     bytes: Vec<u8>,
 }
 
-impl Batch {
+impl Mset {
     fn add(&mut self, word: &[u8]) {
         self.words += 1;
         self.bytes.push(b'$');
@@ -101,7 +141,7 @@ impl Batch {
 #[derive(Debug)]
 struct Encoder {
     bytes: Vec<u8>,
-    batch: Batch,
+    mset: Mset,
     parts: Requests,
     limits: EncodingLimits,
     /// How many bytes the snapshot has copied of large values, and not handed over yet.
@@ -113,7 +153,7 @@ struct Encoder {
 
 impl Encoder {
     fn ready(&self) -> usize {
-        self.bytes.len() + self.batch.bytes.len() + self.parts.ready()
+        self.bytes.len() + self.mset.bytes.len() + self.parts.ready()
     }
 
     fn weigh(&mut self) {
@@ -123,7 +163,7 @@ impl Encoder {
     }
 
     fn take(&mut self) -> Vec<u8> {
-        self.batch.finish(&mut self.bytes);
+        self.mset.finish(&mut self.bytes);
         let (mut piece, parts) = (std::mem::take(&mut self.bytes), self.parts.take());
         match piece.is_empty() {
             true => piece = parts,
@@ -142,12 +182,12 @@ impl SnapshotSink for Encoder {
         match (value, expiry) {
             (ValueRef::Str(text), None) => {
                 let slot = Some(key_slot(key));
-                if self.batch.slot != slot || self.batch.bytes.len() >= PIECE {
-                    self.batch.finish(&mut self.bytes);
-                    self.batch.slot = slot;
+                if self.mset.slot != slot || self.mset.bytes.len() >= PIECE {
+                    self.mset.finish(&mut self.bytes);
+                    self.mset.slot = slot;
                 }
-                self.batch.add(key);
-                self.batch.add(&text.bytes());
+                self.mset.add(key);
+                self.mset.add(&text.bytes());
             }
             (ValueRef::Str(text), Some(_)) => {
                 write_request(&mut self.bytes, [b"SET", key, &text.bytes(), b"PXAT", time].iter());

@@ -34,7 +34,7 @@ use crate::engine::{Command, Control, Flag, Place, PropagatedWrites, Server};
 use crate::persistence::aof::{Directory, Manifest};
 use crate::persistence::{NameLocks, version};
 
-pub(crate) use barrier::Barrier;
+pub(crate) use barrier::AofBarrier;
 use groups::{Done, Flight, Handoff, Target};
 pub(crate) use load::load_aof;
 pub(crate) use requests::Requests;

@@ -1,0 +1,98 @@
+//! What a cluster node tells its master for hand-overs, in words that other servers ignore.
+//!
+//! It names itself as a capability of REPLCONF. Its report follows the offset of REPLCONF ACK, as pairs
+//! of words: `saving JOB`, `saved JOB` and `fault TEXT`.
+
+use std::collections::BTreeMap;
+
+use slotproof_model::NodeId;
+use slotproof_model::migration::{JobName, MAX_RECORDS};
+
+use crate::engine::{Control, Place};
+use crate::resp::{Args, write_request};
+
+/// How the capability begins that has the name of a node.
+pub(crate) const NAME_CAPABILITY: &str = "slotproof-node=";
+/// The greatest length of a fault, in bytes.
+const MAX_FAULT: usize = 256;
+
+/// How far a replica is with the hand-overs of its master.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Report {
+    /// The imports whose snapshot it has, each with whether that is in its files.
+    pub(crate) imports: BTreeMap<JobName, bool>,
+    /// Why it can't write a file that a hand-over needs.
+    pub(crate) fault: Option<String>,
+}
+
+impl Report {
+    /// Reads the words after the offset. Unknown pairs are ignored.
+    pub(crate) fn parse(words: Args<'_>) -> Self {
+        let mut report = Self::default();
+        for at in (1..words.len()).step_by(2).take(MAX_RECORDS) {
+            let (value, is_saved) = (&words[at], words.is(at - 1, "saved"));
+            if words.is(at - 1, "fault") {
+                let text = String::from_utf8_lossy(&value[..value.len().min(MAX_FAULT)]);
+                report.fault = Some(text.replace(char::is_control, " "));
+            } else if is_saved || words.is(at - 1, "saving") {
+                report.imports.extend(JobName::parse(value).map(|job| (job, is_saved)));
+            }
+        }
+        report
+    }
+
+    /// Returns the request that acknowledges an offset.
+    pub(super) fn acknowledgement(&self, offset: i64) -> Vec<u8> {
+        let (offset, mut request) = (offset.to_string(), Vec::new());
+        let mut words = vec!["REPLCONF", "ACK", &offset];
+        words.extend(self.fault.iter().flat_map(|why| ["fault", why]));
+        for (job, is_saved) in &self.imports {
+            words.extend([if *is_saved { "saved" } else { "saving" }, job.as_str()]);
+        }
+        write_request(&mut request, words.iter());
+        request
+    }
+}
+
+/// Returns the node that a capability names.
+pub(crate) fn named_node(capability: &[u8]) -> Option<NodeId> {
+    NodeId::parse(capability.strip_prefix(NAME_CAPABILITY.as_bytes())?).ok()
+}
+
+impl Control {
+    /// Sets the report of this node. Its master hears a change at once.
+    pub(crate) fn set_report(&mut self, report: Report) {
+        if self.replication.report == report {
+            return;
+        }
+        self.replication.report = report;
+        self.replication.note_ack_request();
+        if let Some(client) = self.replication.master.as_ref().and_then(|master| master.client) {
+            self.clients[client].outbox.wake.notify_one();
+        }
+    }
+
+    /// Whether the records of hand-overs let a full or a partial synchronisation of this client begin.
+    pub(crate) fn may_feed(&self, client: Place, is_full: bool) -> bool {
+        match &self.cluster {
+            Some(cluster) => cluster.may_feed(self.clients[client].node, is_full),
+            // The hook is absent while it runs.
+            None => !self.cluster_enabled(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resp::OwnedArgs;
+
+    #[test]
+    fn a_report_is_read_within_limits() {
+        let (job, fault) = ("j".repeat(40), "a\r\n".repeat(200));
+        let words = OwnedArgs::new(["fack", "7", "saved", "short", "saving", &job, "fault", &fault, "saved"]);
+        let report = Report::parse(words.args());
+        assert_eq!(report.imports.into_values().collect::<Vec<_>>(), [false]);
+        assert_eq!(report.fault.as_deref(), Some(&"a  ".repeat(200)[..MAX_FAULT]));
+    }
+}
