@@ -6,10 +6,11 @@ use slotproof_model::migration::{JobInput, Message};
 
 use super::access::Origin;
 use super::dispatch::run;
-use super::moves::{message_words, probe_number};
+use super::moves::{GROUP_BEGINS, GROUP_ENDS, message_words, probe_number};
 use super::{Blocked, Flag, Place, Server, Waiting};
+use crate::config::key;
 use crate::data::Overdue;
-use crate::resp::{Args, Reply};
+use crate::resp::{Args, OwnedArgs, Reply};
 
 /// Why an import fails at `maxmemory`.
 pub(crate) const IMPORT_LACKS_MEMORY: &str = "Ran out of memory (OOM) during slot import";
@@ -31,8 +32,15 @@ impl Server<'_> {
             self.control.clients[client].blocked = Some(Blocked { why: Waiting::Imports, until_ms });
             return false;
         }
+        let is_in_group = self.control.clients[client].inflow.as_ref().is_some_and(|it| it.group.is_some());
         let refusal = match message_words(request).map(|words| Message::parse(&words)) {
-            Some(Ok(None)) => None,
+            _ if is_in_group => self.import_in_group(client, reply, request).err(),
+            Some(Ok(None)) => {
+                if let Some(inflow) = &mut self.control.clients[client].inflow {
+                    inflow.group = request.iter().eq(GROUP_BEGINS.map(str::as_bytes)).then(Default::default);
+                }
+                None
+            }
             Some(message) => {
                 let message = message.ok().flatten().unwrap_or(Message::Unknown);
                 if let Some(inflow) = &mut self.control.clients[client].inflow {
@@ -51,6 +59,28 @@ impl Server<'_> {
         }
         self.control.clients[client].outbox.follow(reply);
         true
+    }
+
+    /// Adds a write to the open group. At its end all writes run, and reach replicas and files as one
+    /// transaction.
+    fn import_in_group(&mut self, client: Place, reply: &mut Reply, request: Args<'_>) -> Result<(), String> {
+        /// What a word takes beside its bytes, roughly.
+        const OVERHEAD: usize = 32;
+        let Some(inflow) = &mut self.control.clients[client].inflow else { return Ok(()) };
+        let (mut writes, mut bytes) = inflow.group.take().unwrap_or_default();
+        if request.iter().eq(GROUP_ENDS.map(str::as_bytes)) {
+            let first = self.control.propagation.mark();
+            let result = writes.iter().try_for_each(|write| self.import_data(client, reply, write.args()));
+            self.control.propagation.group(first);
+            return result;
+        }
+        bytes += request.iter().map(|word| word.len() + OVERHEAD).sum::<usize>();
+        if bytes as u64 > self.control.config.int(key::CLIENT_QUERY_BUFFER_LIMIT).unsigned_abs() {
+            return Err("A transaction of the slot migration exceeds client-query-buffer-limit".to_owned());
+        }
+        writes.push(OwnedArgs::new(request.iter()));
+        inflow.group = Some((writes, bytes));
+        Ok(())
     }
 
     /// Executes a write of the stream. The error says why the import has to fail.

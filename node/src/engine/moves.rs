@@ -20,6 +20,11 @@ use crate::resp::{Args, OwnedArgs, parse_i64, write_request};
 const NOTICE: &[u8] = b"slotproof-job ";
 const SLOT_LEFT: &[u8] = b"slotproof-drop ";
 
+/// The requests around a *group*: writes of a hand-over that the target executes at once, so that no
+/// file has only a part of a transaction. Earlier releases ignore CAPA, and would refuse MULTI.
+pub(super) const GROUP_BEGINS: [&str; 4] = ["CLUSTER", "SYNCSLOTS", "CAPA", "MULTI"];
+pub(super) const GROUP_ENDS: [&str; 4] = ["CLUSTER", "SYNCSLOTS", "CAPA", "EXEC"];
+
 /// The part of the jobs that commands and files need.
 #[derive(Debug, Default)]
 pub(crate) struct Moves {
@@ -44,6 +49,9 @@ pub(crate) struct Moves {
 pub(crate) struct Outflow {
     /// The slots whose writes are forwarded now.
     pub(crate) slots: Option<SlotSet>,
+    /// Whether the job is a hand-over, and whether a group of its writes is open.
+    pub(crate) has_groups: bool,
+    is_in_group: bool,
     pieces: VecDeque<Vec<u8>>,
     len: usize,
     /// How many bytes were ever added.
@@ -61,6 +69,8 @@ impl Outflow {
         let (most, aside) = (control.most_for_replicas(), control.garbage.unevictable.set_aside(0));
         Self {
             slots: None,
+            has_groups: false,
+            is_in_group: false,
             pieces: VecDeque::new(),
             len: 0,
             total: 0,
@@ -76,8 +86,20 @@ impl Outflow {
         self.len
     }
 
-    /// Adds a request, unless earlier ones are lost.
+    /// Adds a request that belongs to no group.
     pub(crate) fn push(&mut self, request: Args<'_>) {
+        self.set_group(false);
+        self.append(request);
+    }
+
+    fn set_group(&mut self, is_open: bool) {
+        if self.has_groups && std::mem::replace(&mut self.is_in_group, is_open) != is_open {
+            self.append(OwnedArgs::new(if is_open { GROUP_BEGINS } else { GROUP_ENDS }).args());
+        }
+    }
+
+    /// Adds a request, unless earlier ones are lost.
+    fn append(&mut self, request: Args<'_>) {
         const PIECE: usize = 60 * 1024;
         if self.is_cut {
             return;
@@ -101,6 +123,7 @@ impl Outflow {
 
     /// Takes the oldest bytes.
     pub(crate) fn take(&mut self) -> Option<Vec<u8>> {
+        self.set_group(false);
         let piece = self.pieces.pop_front()?;
         self.len -= piece.len();
         self.aside.resize(self.len);
@@ -117,10 +140,19 @@ impl Moves {
     }
 
     /// Gives a write to the export that has the slot of `key`. All keys of a write are in one slot.
-    pub(super) fn forward(&mut self, key: &[u8], request: Args<'_>) {
+    /// `is_part` says that the write is only a part of what a client has asked for.
+    pub(super) fn forward(&mut self, key: &[u8], request: Args<'_>, is_part: bool) {
         let slot = key_slot(key);
         let has_slot = |outflow: &&mut Outflow| outflow.slots.as_ref().is_some_and(|it| it.contains(slot));
-        self.outflows.values_mut().filter(has_slot).for_each(|outflow| outflow.push(request));
+        for outflow in self.outflows.values_mut().filter(has_slot) {
+            outflow.set_group(is_part);
+            outflow.append(request);
+        }
+    }
+
+    /// Ends the open groups, because no request is running.
+    pub(super) fn end_groups(&mut self) {
+        self.outflows.values_mut().for_each(|outflow| outflow.set_group(false));
     }
 }
 

@@ -308,6 +308,9 @@ impl Server<'_> {
         self.finish_invalidations();
         self.propagate_dropped();
         self.ask_replicas();
+        if self.control.propagation.for_exports && !self.is_within_request() {
+            self.control.moves.end_groups();
+        }
         if !self.control.propagation.writes.is_empty() {
             let writes = self.control.propagation.take();
             if writes.has_change {
@@ -355,7 +358,8 @@ impl Server<'_> {
     fn propagate_deletion(&mut self, db: usize, request: Args<'_>) {
         self.control.propagation.add(db, request);
         if self.control.propagation.for_exports {
-            self.control.moves.forward(&request[1], request);
+            let is_part = self.is_within_request();
+            self.control.moves.forward(&request[1], request, is_part);
         }
     }
 
@@ -364,13 +368,14 @@ impl Server<'_> {
     pub(super) fn propagate_command(&mut self, command: &Command, args: Args<'_>, before: u64) {
         // Expired keys were deleted before the command wrote to them.
         self.propagate_dropped();
+        let is_part = self.is_within_request() || self.control.propagation.instead.len() > 1;
         let (propagation, moves) = (&mut self.control.propagation, &mut self.control.moves);
         let instead = std::mem::take(&mut propagation.instead);
         // A target needs each write, whatever readers a script has chosen.
         let key = if propagation.for_exports { command.keys(args).next() } else { None };
         let mut add = |request: Args<'_>| {
             propagation.add_chosen(self.data.selected, request);
-            key.inspect(|key| moves.forward(key, request));
+            key.inspect(|key| moves.forward(key, request, is_part));
         };
         if !instead.is_empty() {
             instead.iter().for_each(|request| add(request.args()));

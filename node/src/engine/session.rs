@@ -113,6 +113,8 @@ pub(crate) struct Inflow {
     pub(crate) takes_data: bool,
     /// How many requests have run.
     pub(crate) requests: usize,
+    /// The writes of an open group, and the memory that they take.
+    pub(super) group: Option<(Vec<crate::resp::OwnedArgs>, usize)>,
     /// The number of a probe that has arrived and has no answer yet.
     pub(crate) probe: Option<u64>,
     /// Why a request of the stream was refused.
@@ -121,7 +123,7 @@ pub(crate) struct Inflow {
 
 impl Inflow {
     pub(crate) fn new(job: JobName, slots: SlotSet) -> Self {
-        Self { job, slots, takes_data: false, requests: 0, probe: None, refusal: None }
+        Self { job, slots, takes_data: false, requests: 0, group: None, probe: None, refusal: None }
     }
 }
 

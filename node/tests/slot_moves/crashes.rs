@@ -129,6 +129,27 @@ fn a_record_stays_until_no_snapshot_has_the_moved_keys() {
 }
 
 #[test]
+fn the_target_never_has_half_a_transaction_that_it_could_save() {
+    let (source, target, relay) = Relay::between("", "", "SNAPSHOT-EOF");
+    source.ok("SET {a}k old");
+    source.migrate(&target);
+    relay.has_stopped();
+    let (mut client, long) = (source.client(), "v".repeat(200_000));
+    for request in ["MULTI", "DEL {a}k", &format!("RPUSH {{a}}k {long} last"), "EXEC"] {
+        assert!(!client.run(request).starts_with('-'));
+    }
+    relay.go_on_until("last");
+    relay.has_stopped();
+    // Only the long element takes so many bytes, and it follows the deletion.
+    let has_most = |word: &str| word.strip_prefix("qbuf=").is_some_and(|bytes| bytes.len() >= 6);
+    wait_for("the target has read the deletion", || target.run("CLIENT LIST").split(' ').any(has_most));
+    assert_eq!(target.run(&format!("CLUSTER COUNTKEYSINSLOT {A}")), ":1");
+    relay.go_on();
+    source.succeeds("handover");
+    assert_eq!(target.run("LLEN {a}k"), ":2");
+}
+
+#[test]
 fn the_records_of_b8132e00_open_and_end() {
     let files = [
         include_str!("../released/b8132e00/frozen-source.conf"),

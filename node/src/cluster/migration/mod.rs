@@ -263,6 +263,7 @@ impl Cluster {
         server.propagate_dropped();
         for (name, outflow) in &mut server.control.moves.outflows {
             let job = self.core.job(name).filter(|job| job.forwards_writes());
+            outflow.has_groups |= job.is_some_and(|job| job.is_handover);
             let snapshot = self.transfers.open.get(name).and_then(|transfer| transfer.snapshot.as_ref());
             outflow.slots = job.map(|job| snapshot.map_or(&job.slots, SlotSnapshot::begun).clone());
             outflow.wake.notify_one();
