@@ -104,6 +104,9 @@ fn ask(client: &mut TestClient, request: &str, own: &[(String, &str)]) -> String
     let me = client.run("cluster myid").trim_matches('"').to_owned();
     let request = request.replace("ZZ", &"z".repeat(40)).replace("ME", &me);
     let reply = client.run(&request).replace(&me, "<me>");
+    // Redis has no hand-over, and so no such fields in INFO.
+    let reply: String =
+        reply.split_inclusive("\\r\\n").filter(|line| !line.starts_with("handover_")).collect();
     own.iter().fold(reply, |reply, (text, name)| reply.replace(text, name))
 }
 
