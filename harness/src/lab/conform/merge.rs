@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use slotproof_model::check::properties::{
     NodeStep, s4_epoch_monotone, s5_applies, s5_fail_quorum, s9_no_stale_owner_serve, voters_among,
 };
+use slotproof_model::migration::JobInput;
 use slotproof_model::{Effect, Effects, Epoch, Input, NodeId, Note, Slot, SlotSet};
 use slotproof_node::trace::{Entry, Event, JobEvent, Record, TraceReader};
 
@@ -78,6 +79,8 @@ struct TraceCursor {
     taken_over: Vec<(Epoch, SlotSet)>,
     /// The deletions that no earlier record explains.
     unexplained: Vec<Deletion>,
+    /// The frame that the last record has taken from those that were sent.
+    received: Option<Frame>,
     last_us: u64,
     done: bool,
 }
@@ -96,6 +99,7 @@ impl TraceCursor {
             keys: BTreeMap::new(),
             taken_over: Vec::new(),
             unexplained: Vec::new(),
+            received: None,
             last_us: wall_us,
             done: false,
         };
@@ -233,9 +237,16 @@ fn take(
     let now = lane.time();
     let Some(next) = lane.next.take() else { return Ok(()) };
     lane.last_us = now;
+    let received = lane.received.take();
     let record = match next {
         Next::Bus(record) => record,
-        Next::Job(_, event) => return take_job(lane, &event, jobs, report),
+        Next::Job(_, event) => {
+            if let (Some(call), JobEvent::Step { input: JobInput::Called { .. }, .. }) = (received, &event) {
+                // A call that was sent once may arrive any number of times.
+                *sent.entry(call).or_default() += 1;
+            }
+            return take_job(lane, &event, jobs, report);
+        }
     };
     if let Event::NodeTimeout(ms) = &record.what {
         lane.timeout(*ms);
@@ -261,6 +272,7 @@ fn take(
         Replayed::Sent(frame) => *sent.entry((lane.replay.state().me(), frame)).or_default() += 1,
         Replayed::Received(from, frame) => match sent.get_mut(&(from, frame)) {
             Some(n) if *n > 0 || sender_goes_on(lanes, &from) => {
+                lanes[at].received = (*n > 0).then_some((from, frame));
                 *n -= 1;
                 report.frames += 1;
             }
