@@ -18,6 +18,7 @@ pub(crate) struct Bench {
     against: Vec<String>,
     /// Measure only the atomic migration: the hand-over of this server, and the migrations of Valkey 9 and
     /// Redis 8.4 or later. One job moves --keys keys in --slots slots (at most 5000), while two clients write.
+    /// It runs without replicas and files, and then with both under steady writes.
     #[arg(long, conflicts_with_all = ["requests", "svg"])]
     atomic: bool,
     /// Measure only SET and GET, over TLS. The servers get this certificate and this key.
@@ -105,11 +106,20 @@ fn table_of_jobs(report: &atomic::Report) {
     row(&format!("{} keys in {} slots", report.keys, report.slots), &|it| it.contestant.name.clone());
     row("version", &|it| it.contestant.version.clone());
     row("protocol", &|it| it.protocol.into());
-    row("keys a second", &|it| format!("{:.0}", it.median.keys_per_second));
-    row("longest extra wait, other slots (ms)", &|it| format!("{:.1}", it.median.other_slots_wait_ms));
-    row("longest extra wait, moving slots (ms)", &|it| format!("{:.1}", it.median.moving_slots_wait_ms));
-    row("growth of the source (% of what moves)", &|it| format!("{:.1}", it.median.source_memory_percent));
-    row("growth of the target beyond the keys (%)", &|it| format!("{:.1}", it.median.target_memory_percent));
+    let rows = |of: fn(&atomic::Measured) -> atomic::Figures| {
+        row("keys a second", &|it| format!("{:.0}", of(it).keys_per_second));
+        row("longest extra wait, other slots (ms)", &|it| format!("{:.1}", of(it).other_slots_wait_ms));
+        row("longest extra wait, moving slots (ms)", &|it| format!("{:.1}", of(it).moving_slots_wait_ms));
+        row("growth of the source (% of what moves)", &|it| format!("{:.1}", of(it).source_memory_percent));
+        row("growth of the target beyond the keys (%)", &|it| format!("{:.1}", of(it).target_memory_percent));
+    };
+    rows(|it| it.median);
+    out::line("");
+    out::line(format_args!(
+        "With a replica and append-only files on both sides, under {} writes a second:",
+        atomic::WRITES_PER_SECOND
+    ));
+    rows(|it| it.replicated_median);
 }
 
 /// Prints the medians. Each other server also gets a factor, which says how many times as good this

@@ -17,7 +17,8 @@ fn measures(against: &[&str], protocols: &[&str]) -> io::Result<()> {
     let report: Json = serde_json::from_str(&out.stdout)?;
     let all = report["contestants"].as_array().expect("contestants");
     assert_eq!(all.iter().map(|it| &it["protocol"]).collect::<Vec<_>>(), protocols, "{report}");
-    for figures in all.iter().map(|it| it["median"].as_object().expect("figures")) {
+    let medians = all.iter().flat_map(|it| [&it["median"], &it["replicated_median"]]);
+    for figures in medians.map(|it| it.as_object().expect("figures")) {
         assert!(figures.len() == 5 && figures.values().all(|it| it.as_f64() >= Some(0.0)), "{report}");
         assert!(figures["keys_per_second"].as_f64() > Some(0.0), "{report}");
     }

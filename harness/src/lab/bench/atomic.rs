@@ -1,10 +1,14 @@
 //! Measures the atomic migration of each server: its speed, what clients notice, and the memory that
-//! it needs. One job moves all slots between two of three masters without replicas.
+//! it needs. One job moves all slots between two of three masters. It runs once without replicas and
+//! files, and once with both, under steady writes.
 
 mod probe;
+mod replicas;
+mod writer;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
@@ -18,10 +22,13 @@ use crate::admin::manager::jobs::Phase;
 use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
 use crate::lab::cluster::{Cluster, Node, Program};
+use crate::lab::random::Random;
 use probe::Probe;
 
 /// The greatest number of slots that move. The source owns some more.
 pub const MAX_SLOTS: u16 = 5000;
+/// How many of the moving keys a client overwrites in a second, in the cluster with replicas.
+pub const WRITES_PER_SECOND: u32 = 20_000;
 /// The pause between two looks at the owner and at the memory, and between two looks at the job.
 const LOOK_PAUSE: Duration = Duration::from_millis(2);
 const JOB_PAUSE: Duration = Duration::from_millis(500);
@@ -34,7 +41,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Plan {
-    /// The number of rounds. Each server is measured once in each round.
+    /// The number of rounds. In each one, each server moves the keys once in each of two clusters.
     pub rounds: u32,
     /// The number of keys that move. Each has a value of 64 bytes.
     pub keys: u64,
@@ -66,6 +73,19 @@ pub struct Figures {
     pub target_memory_percent: f64,
 }
 
+impl Figures {
+    fn median(rounds: &[Self]) -> Self {
+        let of = |figure: fn(&Self) -> f64| median(&rounds.iter().map(figure).collect::<Vec<_>>());
+        Self {
+            keys_per_second: of(|it| it.keys_per_second),
+            other_slots_wait_ms: of(|it| it.other_slots_wait_ms),
+            moving_slots_wait_ms: of(|it| it.moving_slots_wait_ms),
+            source_memory_percent: of(|it| it.source_memory_percent),
+            target_memory_percent: of(|it| it.target_memory_percent),
+        }
+    }
+}
+
 /// The result of one server.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
@@ -75,10 +95,15 @@ pub struct Measured {
     pub contestant: Contestant,
     /// Its migration, as its job has named it: `handover`, `valkey` or `redis`.
     pub protocol: &'static str,
-    /// The median of each figure.
+    /// The median of each figure, without replicas and files.
     pub median: Figures,
     /// The figures, round by round.
     pub rounds: Vec<Figures>,
+    /// The median of each figure with a replica and append-only files on both sides, under
+    /// [`WRITES_PER_SECOND`].
+    pub replicated_median: Figures,
+    /// These figures, round by round.
+    pub replicated_rounds: Vec<Figures>,
 }
 
 /// The result of a comparison.
@@ -103,35 +128,36 @@ pub fn compare(contestants: Vec<Contestant>, plan: &Plan, mut told: impl FnMut(&
             "1 to {MAX_SLOTS} slots can move, with at least one key and one round"
         )));
     }
-    let mut results = vec![(Atomic::HandOver, Vec::new()); contestants.len()];
+    let mut results = vec![(Atomic::HandOver, [Vec::new(), Vec::new()]); contestants.len()];
     for round in 1..=plan.rounds {
         for (contestant, (atomic, rounds)) in contestants.iter().zip(&mut results) {
             told(&format!("round {round} of {}: {}", plan.rounds, contestant.name));
             let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", contestant.name));
-            let (used, figures) = measure(&contestant.program, plan).map_err(named)?;
-            *atomic = used;
-            rounds.push(figures);
+            for (is_replicated, rounds) in [false, true].into_iter().zip(rounds) {
+                let (used, figures) = measure(&contestant.program, plan, is_replicated).map_err(named)?;
+                *atomic = used;
+                rounds.push(figures);
+            }
         }
     }
-    let measured = |(contestant, (atomic, rounds)): (Contestant, (Atomic, Vec<Figures>))| {
-        let of = |figure: fn(&Figures) -> f64| median(&rounds.iter().map(figure).collect::<Vec<_>>());
-        let median = Figures {
-            keys_per_second: of(|it| it.keys_per_second),
-            other_slots_wait_ms: of(|it| it.other_slots_wait_ms),
-            moving_slots_wait_ms: of(|it| it.moving_slots_wait_ms),
-            source_memory_percent: of(|it| it.source_memory_percent),
-            target_memory_percent: of(|it| it.target_memory_percent),
-        };
-        Measured { contestant, protocol: atomic.name(), median, rounds }
+    let measured = |(contestant, (atomic, both)): (Contestant, (Atomic, [Vec<Figures>; 2]))| {
+        let [median, replicated_median] = both.each_ref().map(|rounds| Figures::median(rounds));
+        let [rounds, replicated_rounds] = both;
+        Measured { contestant, protocol: atomic.name(), median, rounds, replicated_median, replicated_rounds }
     };
     let contestants = contestants.into_iter().zip(results).map(measured).collect();
     Ok(Report { keys: plan.keys, slots: plan.slots, contestants })
 }
 
 /// Starts a cluster, and measures one job. Also returns the migration that the job has used.
-fn measure(program: &Program, plan: &Plan) -> io::Result<(Atomic, Figures)> {
-    let cluster = Cluster::start(3, program, &[], false)?;
-    cluster.form(3)?;
+fn measure(program: &Program, plan: &Plan, is_replicated: bool) -> io::Result<(Atomic, Figures)> {
+    let cluster = if is_replicated {
+        replicas::start(program)?
+    } else {
+        let cluster = Cluster::start(3, program, &[], false)?;
+        cluster.form(3)?;
+        cluster
+    };
     let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
     let mut job = Job::new(source, target)?;
     let (tags, empty) = (tags(plan.slots + 1), source.resident_bytes()?);
@@ -145,21 +171,31 @@ fn measure(program: &Program, plan: &Plan) -> io::Result<(Atomic, Figures)> {
     }
     let key = |slot: u16| format!("{{{}}}:probe", tags[&slot]);
     let probes = [Probe::new(source, target, key(plan.slots))?, Probe::new(source, target, key(0))?];
+    let moving_key = |random: &mut Random| {
+        let n = random.below(plan.keys);
+        format!("{{{}}}:{}", tags[&((n % slots) as u16)], n / slots)
+    };
+    if is_replicated {
+        replicas::wait_until_idle(&cluster)?;
+    }
     let before = [source.resident_bytes()?, target.resident_bytes()?];
     let is_over = AtomicBool::new(false);
-    let (run, [other, moving]) = std::thread::scope(|scope| {
+    let (run, written, [other, moving]) = std::thread::scope(|scope| {
         let probes = probes.map(|probe| scope.spawn(|| probe.run(&is_over)));
+        let writer =
+            is_replicated.then(|| scope.spawn(|| writer::run([source, target], moving_key, &is_over)));
         let run = job.run(plan.slots, &key(0));
         is_over.store(true, Ordering::Relaxed);
-        (
-            run,
-            probes.map(|probe| probe.join().unwrap_or_else(|_| Err(io::Error::other("a client has failed")))),
-        )
+        (run, writer.map_or(Ok(()), joined), probes.map(joined))
     });
     let run = run?;
+    written?;
     let arrived = Info::read(&mut job.peers[1])?.keys() as u64;
     if arrived != plan.keys + 1 {
         return Err(io::Error::other(format!("{arrived} of {} keys have arrived", plan.keys + 1)));
+    }
+    if is_replicated {
+        replicas::wait_until_idle(&cluster)?;
     }
     // Few keys may fit into memory that the source had already.
     let moved = before[0].saturating_sub(empty).max(plan.keys * 64);
@@ -172,6 +208,10 @@ fn measure(program: &Program, plan: &Plan) -> io::Result<(Atomic, Figures)> {
         target_memory_percent: percent(run.peaks[1].saturating_sub(before[1] + moved)),
     };
     Ok((job.protocol()?, figures))
+}
+
+fn joined<T>(client: ScopedJoinHandle<'_, io::Result<T>>) -> io::Result<T> {
+    client.join().unwrap_or_else(|_| Err(io::Error::other("a client has failed")))
 }
 
 /// A job between two masters. Each pair begins with the source.
