@@ -38,7 +38,8 @@ pub(crate) struct Torture {
     /// Keep the traces and logs of the nodes in this directory. After a violation they are kept in any case.
     #[arg(long)]
     keep: Option<PathBuf>,
-    /// Start hand-overs in every round, and let the fault begin at a random step of one of them.
+    /// Start hand-overs in every round, and let the fault begin at a random step of one of them. The seed
+    /// also chooses the data files, the number of replicas, and calls that are lost, late or repeated.
     #[arg(long, conflicts_with = "no_replay")]
     handovers: bool,
     /// With --handovers: the number of clusters that run at the same time.

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use slotproof::lab::cluster::Cluster;
-use slotproof::lab::torture::handover::{self, Phase, Summary};
+use slotproof::lab::torture::handover::{self, CallCounts, Phase, Summary};
 use slotproof::lab::torture::{AnyFault, Plan};
 
 use super::out;
@@ -31,8 +31,9 @@ pub(super) fn run(
         keep(cluster, &directory)?;
         let ports: Vec<String> = cluster.nodes.iter().map(|node| node.port.to_string()).collect();
         out::line(format_args!(
-            "The traces and logs of seed {seed} are in {}. The nodes 0 to 5 are {}.",
+            "The traces and logs of seed {seed} are in {}. The nodes 0 to {} are {}.",
             directory.display(),
+            ports.len() - 1,
             ports.join(", ")
         ));
         Ok(())
@@ -54,15 +55,22 @@ fn tell(summary: &Summary) {
     let rounds: u64 = of_phase.values().sum();
     out::line(format_args!("{rounds} rounds, by the phase in which the fault began: {}", phases.join(", ")));
     of_fault.iter().for_each(|(fault, phases)| out::line(format_args!("  {fault:?}: {}", phases.join(", "))));
+    summary.setups.iter().for_each(|(setup, n)| out::line(format_args!("{n} rounds with {setup}")));
     for (shape, [moved, stayed]) in &summary.moves {
         out::line(format_args!("{shape:?}: {moved} moves took place, and {stayed} did not"));
     }
+    let CallCounts { sent, lost, late, repeated, .. } = summary.calls;
+    out::line(format_args!("{sent} calls on the bus: {lost} lost, {late} late, {repeated} repeated"));
     out::line(format_args!(
-        "{} changes, of which a replica had confirmed {}",
-        summary.changes, summary.confirmed
+        "{} saved keys compared, {} files written during jobs, {} crashes of all nodes after the jobs",
+        summary.saved_keys, summary.files_written, summary.crashes_afterwards
     ));
     out::line(format_args!(
-        "{} masters were replaced without their consent, which cost {} changes and caused {} reads of old values",
+        "{} changes, of which the replicas had confirmed {}, and {} appends to large lists",
+        summary.changes, summary.confirmed, summary.appends
+    ));
+    out::line(format_args!(
+        "{} masters were replaced without their consent. That and crashes with snapshots cost {} changes and caused {} reads of old values",
         summary.replaced, summary.excused.changes, summary.excused.reads
     ));
     out::line(format_args!("Replayed {} steps of the nodes through the model. Among them:", summary.steps));

@@ -42,6 +42,8 @@ pub struct Node {
     /// The thread that writes the trace of the process to its file.
     tracer: Option<JoinHandle<io::Result<u64>>>,
     lives: u32,
+    /// A time just before its latest process started.
+    pub(crate) started: Instant,
 }
 
 /// Nodes that run on this machine.
@@ -108,7 +110,17 @@ impl Cluster {
             extra.push("--trace".into());
         }
         let (program, leash) = (program.clone(), self.watchdog.leash());
-        Ok(Node { program, port, dir, extra, leash, process: None, tracer: None, lives: 0 })
+        Ok(Node {
+            program,
+            port,
+            dir,
+            extra,
+            leash,
+            process: None,
+            tracer: None,
+            lives: 0,
+            started: Instant::now(),
+        })
     }
 
     /// Returns the directory that contains those of all nodes.
@@ -242,6 +254,7 @@ pub struct Seen {
 impl Node {
     fn start(&mut self) -> io::Result<()> {
         self.lives += 1;
+        self.started = Instant::now();
         let log = File::create(self.dir.join(format!("log-{}", self.lives)))?;
         let program = match &self.program {
             Program::Slotproof(path, leading) => {

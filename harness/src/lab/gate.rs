@@ -38,18 +38,26 @@ pub struct Gate {
 struct Shared {
     state: Mutex<State>,
     changed: Condvar,
-    inspector: OnceLock<Inspector>,
+    inspector: OnceLock<Arc<dyn Inspector>>,
 }
 
-/// Sees a frame before it passes. It holds the frame by waiting, and cuts the connection by an error.
-type Inspect = dyn Fn(&[u8]) -> io::Result<()> + Send + Sync;
+/// Sees each frame at a gate.
+pub(crate) trait Inspector: std::fmt::Debug + Send + Sync {
+    /// Holds a frame that has arrived by waiting, or cuts its connection by an error.
+    fn hold(&self, frame: &[u8]) -> io::Result<()>;
 
-struct Inspector(Box<Inspect>);
+    /// Returns the frames that leave the open gate in the place of this one.
+    fn deliver(&self, route: Route, frame: &[u8]) -> Vec<u8>;
+}
 
-impl std::fmt::Debug for Inspector {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Inspector")
-    }
+/// The two ends and the direction of a frame. A new connection has the route of the one that it replaces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Route {
+    /// The bus port behind the gate.
+    pub(crate) gate: u16,
+    /// The node that has opened the connection.
+    pub(crate) peer: Option<NodeId>,
+    pub(crate) is_inward: bool,
 }
 
 #[derive(Debug, Default)]
@@ -106,9 +114,9 @@ impl Gate {
         Ok(Self { port: proxy.port(), shared, _proxy: proxy })
     }
 
-    /// Shows all further frames to a function. Only the first call has an effect.
-    pub(crate) fn inspect(&self, inspect: impl Fn(&[u8]) -> io::Result<()> + Send + Sync + 'static) {
-        let _ = self.shared.inspector.set(Inspector(Box::new(inspect)));
+    /// Shows all further frames to an inspector. Only the first call has an effect.
+    pub(crate) fn inspect(&self, inspector: Arc<dyn Inspector>) {
+        let _ = self.shared.inspector.set(inspector);
     }
 
     /// Sets the passage for all peers that have no passage of their own.
@@ -146,14 +154,14 @@ fn join(shared: &Arc<Shared>, near: TcpStream, bus: u16) {
     state.connections.retain(|c| c.strong_count() > 0);
     state.connections.push(Arc::downgrade(&connection));
     let shared = Arc::clone(shared);
-    pair.forward(Unit::Frames, move |frame| pass(&shared, &connection, frame));
+    pair.forward(Unit::Frames, move |frame| pass(&shared, bus, &connection, frame));
 }
 
-fn pass(shared: &Shared, connection: &Connection, frame: Part<'_>) -> io::Result<()> {
+fn pass(shared: &Shared, bus: u16, connection: &Connection, frame: Part<'_>) -> io::Result<()> {
     if frame.is_inward && connection.peer.get().is_none() {
         let _ = connection.peer.set(decode(frame.bytes).map_err(io::Error::other)?.header.sender);
     }
-    shared.inspector.get().map_or(Ok(()), |inspector| inspector.0(frame.bytes))?;
+    shared.inspector.get().map_or(Ok(()), |inspector| inspector.hold(frame.bytes))?;
     // The lock is kept while the frame is written, so that no frame passes once the gate is held.
     let is_held = |state: &mut State| state.passage(connection) == Passage::Held;
     let state = shared.changed.wait_while(shared.state(), is_held);
@@ -161,7 +169,10 @@ fn pass(shared: &Shared, connection: &Connection, frame: Part<'_>) -> io::Result
     if state.passage(connection) == Passage::Cut {
         return Err(io::ErrorKind::ConnectionAborted.into());
     }
-    frame.pass()
+    let Some(inspector) = shared.inspector.get() else { return frame.pass() };
+    let route = Route { gate: bus, peer: connection.peer.get().copied(), is_inward: frame.is_inward };
+    let bytes = inspector.deliver(route, frame.bytes);
+    frame.replace(&bytes)
 }
 
 /// Puts a gate in front of each node of a running cluster, and waits until all peers use the gates.

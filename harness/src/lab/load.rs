@@ -78,6 +78,7 @@ pub struct Load {
     seeds: Vec<String>,
     aliases: Vec<String>,
     pause: Duration,
+    replicas: usize,
     epoch: Instant,
 }
 
@@ -86,7 +87,7 @@ impl Load {
     /// [`Operation::node`] is a position in this list.
     pub fn new(plan: Plan, seeds: Vec<String>) -> Self {
         let plan = Plan { clients: plan.clients.max(1), ..plan };
-        Self { plan, seeds, aliases: Vec::new(), pause: Duration::ZERO, epoch: Instant::now() }
+        Self { plan, seeds, aliases: Vec::new(), pause: Duration::ZERO, replicas: 1, epoch: Instant::now() }
     }
 
     /// Lets each client pause before each request. `aliases` are the addresses that the nodes announce.
@@ -94,7 +95,13 @@ impl Load {
         Self { aliases, pause, ..self }
     }
 
-    fn client(&self) -> io::Result<Client> {
+    /// Lets a change count as confirmed only when this number of replicas has it.
+    pub(crate) fn confirmed_by(self, replicas: usize) -> Self {
+        Self { replicas, ..self }
+    }
+
+    /// Returns a client that numbers the nodes as the history does.
+    pub(crate) fn client(&self) -> io::Result<Client> {
         Client::gentle(&self.seeds, 5 * self.pause, &self.aliases)
     }
 
@@ -139,6 +146,7 @@ impl Load {
             let worker = Worker {
                 client: self.client()?,
                 pause: self.pause,
+                replicas: self.replicas,
                 versions: vec![Some(1); self.plan.keys as usize],
                 own: mine(&mut (0..self.plan.keys)),
                 own_hot: mine(&mut self.plan.hot.iter().copied()),
@@ -228,6 +236,7 @@ impl Drop for Running {
 struct Worker {
     client: Client,
     pause: Duration,
+    replicas: usize,
     /// The number of each key's last change, or `None` if the key must not be changed any more.
     versions: Vec<Option<u32>>,
     own: Vec<u32>,
@@ -304,11 +313,12 @@ impl Worker {
         }
     }
 
-    /// Waits until a replica has confirmed the change. If none does so in time, nothing is
+    /// Waits until the replicas have confirmed the change. If they do not in time, nothing is
     /// recorded.
     fn confirm(&mut self, key: u32, number: u32) {
         let start_ns = nanos(self.epoch);
-        if matches!(self.client.call_there(&["WAIT", "1", CONFIRM_LIMIT_MS]), Ok(Value::Int(1..))) {
+        let reply = self.client.call_there(&["WAIT", &self.replicas.to_string(), CONFIRM_LIMIT_MS]);
+        if matches!(reply, Ok(Value::Int(n)) if n >= self.replicas as i64) {
             self.note(key, What::Confirmed(number), start_ns, true);
         }
     }

@@ -122,8 +122,14 @@ pub struct Part<'a> {
 
 impl Part<'_> {
     /// Writes the part to its receiver.
-    pub fn pass(mut self) -> io::Result<()> {
-        io::Write::write_all(&mut self.to, self.bytes)
+    pub fn pass(self) -> io::Result<()> {
+        let bytes = self.bytes;
+        self.replace(bytes)
+    }
+
+    /// Writes these bytes to its receiver, in the place of the part.
+    pub(crate) fn replace(mut self, bytes: &[u8]) -> io::Result<()> {
+        io::Write::write_all(&mut self.to, bytes)
     }
 }
 

@@ -10,8 +10,10 @@ mod evidence;
 mod fault;
 pub mod handover;
 mod operator;
+mod outage;
 mod repair;
 mod revived;
+mod setup;
 mod strain;
 
 use std::collections::BTreeMap;
@@ -26,18 +28,20 @@ use slotproof_model::key_slot;
 use self::evidence::with_views;
 pub use self::fault::{AnyFault, Fault};
 use self::fault::{Striker, Struck};
+pub use self::outage::Outage;
 use self::repair::{healed, repair};
+pub use self::setup::{Files, Setup};
 pub use self::strain::Strain;
 use crate::admin::reshard::ranges;
 use crate::lab::client::Client;
-use crate::lab::cluster::{Cluster, Node, Process, Program, wait_for};
+use crate::lab::cluster::{Cluster, Node, Process, wait_for};
 use crate::lab::gate::{Gate, gates_before};
 use crate::lab::history::{Excused, Verdict, check_with};
 use crate::lab::load::{Load, Plan as LoadPlan, Record, key_name};
 use crate::lab::random::Random;
 use crate::lab::roles::RoleWatch;
 
-/// The number of masters. Each has one replica.
+/// The number of masters.
 const SHARDS: usize = 3;
 /// The number of clients that read and write at the same time.
 const CLIENTS: u32 = 4;
@@ -131,10 +135,10 @@ pub fn run(tool: &Path, plan: &Plan, told: impl FnMut(&str)) -> io::Result<(Repo
 }
 
 /// Like [`run`], with the faults of `among` in the place of [`Plan::faults`]. If it is empty, the
-/// faults of all families may happen.
+/// faults of all families but [`Outage`] may happen.
 ///
 /// # Errors
-/// As [`run`].
+/// As [`run`], and when `among` has only outages.
 pub fn run_among(
     tool: &Path,
     plan: &Plan,
@@ -142,8 +146,13 @@ pub fn run_among(
     mut told: impl FnMut(&str),
 ) -> io::Result<Outcome> {
     let among = if among.is_empty() { AnyFault::value_variants() } else { among };
+    let among: Vec<AnyFault> =
+        among.iter().copied().filter(|it| !matches!(it, AnyFault::Outage(_))).collect();
+    if among.is_empty() {
+        return Err(io::Error::other("these faults strike only hand-overs: add --handovers"));
+    }
     let (mut rounds, mut revived) = (BTreeMap::new(), 0);
-    let mut cluster = start(tool, plan)?;
+    let mut cluster = Setup::PLAIN.start(tool, plan.node_timeout_ms)?;
     let gates = gates_before(&mut cluster)?;
     let mut report = Report::default();
     let (begun, mut random) = (Instant::now(), Random::new(plan.seed));
@@ -178,19 +187,6 @@ pub fn run_among(
     cluster.nodes.iter_mut().try_for_each(|node| node.terminate().map(drop))?;
     report.traces = cluster.traces()?;
     Ok(Outcome { report, rounds, revived, cluster })
-}
-
-/// Starts a cluster in which each master has a replica.
-fn start(tool: &Path, plan: &Plan) -> io::Result<Cluster> {
-    let program = Program::Slotproof(tool.to_path_buf(), vec!["node".into()]);
-    let timeout = plan.node_timeout_ms.to_string();
-    let options =
-        ["--cluster-node-timeout", &timeout, "--appendonly", "yes", "--repl-diskless-sync-delay", "0"];
-    let cluster = Cluster::start(2 * SHARDS, &program, &options, true)?;
-    let mut words: Vec<String> = ["cluster", "create", "--replicas", "1", "--yes"].map(Into::into).into();
-    words.extend(cluster.nodes.iter().map(Node::address));
-    finished(tool, &words)?;
-    Ok(cluster)
 }
 
 /// Runs the tool until it ends. An error contains its output.

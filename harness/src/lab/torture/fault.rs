@@ -12,7 +12,7 @@ use clap::builder::PossibleValue;
 use slotproof_model::NodeId;
 
 use super::handover::Trap;
-use super::{Strain, finished, with_role};
+use super::{Outage, Strain, finished, with_role};
 use crate::lab::cluster::{Cluster, Node, wait_for};
 use crate::lab::gate::{Gate, Passage};
 use crate::lab::random::Random;
@@ -59,6 +59,8 @@ pub enum AnyFault {
     Basic(Fault),
     /// A fault that strains a node, or takes its place.
     Strain(Strain),
+    /// A crash of several nodes during a hand-over.
+    Outage(Outage),
 }
 
 impl fmt::Debug for AnyFault {
@@ -66,6 +68,7 @@ impl fmt::Debug for AnyFault {
         match self {
             Self::Basic(fault) => fault.fmt(f),
             Self::Strain(strain) => strain.fmt(f),
+            Self::Outage(outage) => write!(f, "{outage:?}Killed"),
         }
     }
 }
@@ -74,7 +77,11 @@ impl ValueEnum for AnyFault {
     fn value_variants<'a>() -> &'a [Self] {
         static ALL: LazyLock<Vec<AnyFault>> = LazyLock::new(|| {
             let basic = Fault::value_variants().iter().copied().map(AnyFault::Basic);
-            basic.chain(Strain::value_variants().iter().copied().map(AnyFault::Strain)).collect()
+            let strains = Strain::value_variants().iter().copied().map(AnyFault::Strain);
+            basic
+                .chain(strains)
+                .chain(Outage::value_variants().iter().copied().map(AnyFault::Outage))
+                .collect()
         });
         &ALL
     }
@@ -83,6 +90,7 @@ impl ValueEnum for AnyFault {
         match self {
             Self::Basic(fault) => fault.to_possible_value(),
             Self::Strain(strain) => strain.to_possible_value(),
+            Self::Outage(outage) => outage.to_possible_value(),
         }
     }
 }
@@ -128,6 +136,7 @@ impl Striker<'_> {
         let fault = match fault {
             AnyFault::Basic(fault) => fault,
             AnyFault::Strain(strain) => return self.strain(strain, &mut struck).map(|()| struck),
+            AnyFault::Outage(outage) => return self.outage(outage).map(|()| struck),
         };
         match fault {
             // The master of a hand-over may also be back before a replica replaces it.

@@ -8,6 +8,22 @@ use slotproof_model::key_slot;
 use super::moves::slots_of;
 use crate::admin::resp::Value;
 use crate::lab::cluster::{Cluster, Node, wait_for};
+use crate::lab::torture::repair::{healed, masters_and_replicas};
+
+/// Waits until the cluster is up, and each master has this number of replicas. Returns the nodes of each
+/// shard.
+pub(super) fn shards_are_whole(cluster: &Cluster, replicas: usize) -> io::Result<Vec<Vec<u16>>> {
+    healed(cluster)?;
+    let mut shards = Vec::new();
+    wait_for("each shard has all its replicas", || {
+        shards = masters_and_replicas(cluster)?;
+        let whole = shards.iter().filter(|(_, of)| of.len() == replicas).count();
+        Ok(whole * (1 + replicas) == cluster.nodes.len())
+    })?;
+    let nodes =
+        |(master, of): (usize, Vec<usize>)| [master].into_iter().chain(of).map(|at| at as u16).collect();
+    Ok(shards.into_iter().map(nodes).collect())
+}
 
 /// Waits until no node has a job that has not ended, or a record of a hand-over in its nodes.conf.
 pub(super) fn no_job_is_open(cluster: &Cluster) -> io::Result<()> {

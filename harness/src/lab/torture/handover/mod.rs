@@ -1,14 +1,19 @@
 //! Rounds in which every fault strikes a hand-over.
 //!
 //! An operator starts hand-overs while clients write. Proxies hold the messages of a job at a random
-//! step, and the fault begins there. No operator repairs a job afterwards. A move excuses nothing: a
-//! change may be lost only if no replica had confirmed it, and the master that executed it was replaced.
+//! step, and the fault begins there. No operator repairs a job afterwards. Keys that were saved before the
+//! move must survive every fault, and `judge` says which later changes a fault may cost.
 //!
-//! A *series* is a number of rounds on one new cluster. Its traces are replayed at its end.
+//! A *series* is a number of rounds on one new cluster, whose [`Setup`] follows from its seed. Its traces
+//! are replayed at its end.
 
+mod calls;
+mod judge;
 mod leftovers;
 mod moves;
 mod round;
+mod saved;
+mod steady;
 mod trap;
 
 use std::collections::BTreeMap;
@@ -20,19 +25,20 @@ use std::time::Instant;
 
 use clap::ValueEnum;
 
+pub use self::calls::CallCounts;
 pub use self::moves::Shape;
 use self::round::Round;
 pub use self::trap::Phase;
 pub(super) use self::trap::Trap;
 use super::evidence::with_views;
-use super::{AnyFault, Plan, start};
+use super::{AnyFault, Outage, Plan, Setup};
 use crate::lab::cluster::Cluster;
 use crate::lab::conform::{Coverage, conform};
 use crate::lab::history::Excused;
 use crate::lab::random::Random;
 
-/// The number of rounds of a series. It limits the size of the traces.
-const SERIES_ROUNDS: u64 = 25;
+/// The number of rounds of a series. It limits the size of the traces, and gives each setup its turn.
+const SERIES_ROUNDS: u64 = 10;
 
 /// What happened in some rounds with hand-overs.
 #[derive(Debug, Default)]
@@ -42,13 +48,25 @@ pub struct Summary {
     pub rounds: BTreeMap<(AnyFault, Phase), u64>,
     /// For each shape of a round, how many of its moves took place, and how many did not.
     pub moves: BTreeMap<Shape, [u64; 2]>,
+    /// The number of finished rounds in each kind of cluster.
+    pub setups: BTreeMap<Setup, u64>,
+    /// What has happened to the calls on the bus.
+    pub calls: CallCounts,
+    /// The number of keys that were saved before a round, and compared after it.
+    pub saved_keys: usize,
+    /// The number of snapshots and rewrites that an operator has begun during a job.
+    pub files_written: usize,
+    /// The number of rounds after whose jobs all nodes crashed.
+    pub crashes_afterwards: u64,
+    /// The number of acknowledged appends to large lists that were to move.
+    pub appends: usize,
     /// The number of acknowledged writes and deletions.
     pub changes: usize,
-    /// The number of changes that a replica had confirmed.
+    /// The number of changes that all replicas of their master had confirmed.
     pub confirmed: usize,
     /// The number of masters that were replaced without their consent.
     pub replaced: usize,
-    /// What these masters have lost, because replication is asynchronous.
+    /// What these masters have lost, and nodes that crashed with snapshots.
     pub excused: Excused,
     /// The number of steps that were replayed through the model.
     pub steps: u64,
@@ -65,6 +83,12 @@ impl Summary {
             let sum = self.moves.entry(shape).or_default();
             *sum = [sum[0] + moved, sum[1] + stayed];
         }
+        other.setups.into_iter().for_each(|(setup, n)| *self.setups.entry(setup).or_default() += n);
+        self.calls.add(other.calls);
+        self.saved_keys += other.saved_keys;
+        self.files_written += other.files_written;
+        self.crashes_afterwards += other.crashes_afterwards;
+        self.appends += other.appends;
         self.changes += other.changes;
         self.confirmed += other.confirmed;
         self.replaced += other.replaced;
@@ -119,7 +143,11 @@ fn series(
     told: &dyn Fn(&str),
 ) -> io::Result<(Summary, Cluster)> {
     let (begun, mut random) = (Instant::now(), Random::new(plan.seed));
-    let mut cluster = start(tool, plan)?;
+    let setup = Setup::of_seed(plan.seed, among);
+    // Outages are drawn twice as often, because only they make a whole shard start from its files.
+    let outages = among.iter().filter(|fault| matches!(fault, AnyFault::Outage(_)));
+    let among: Vec<AnyFault> = among.iter().chain(outages).copied().filter(|it| setup.admits(*it)).collect();
+    let mut cluster = setup.start(tool, plan.node_timeout_ms)?;
     let proxies = trap::Proxies::before(&mut cluster)?;
     let mut summary = Summary::default();
     for number in 1..=plan.rounds {
@@ -127,17 +155,27 @@ fn series(
             break;
         }
         let fault = among[random.below(among.len() as u64) as usize];
-        // What a round draws depends on its races, so each round has numbers of its own.
-        let random = Random::new(random.bits());
-        let round = Round { tool, proxies: &proxies, random, node_timeout_ms: plan.node_timeout_ms };
         let (since, mut what) = (Instant::now(), format!("{fault:?}"));
-        let result = round.run(&mut cluster, fault, &mut summary, &mut what);
-        let name = format!("seed {}, round {number} ({what})", plan.seed);
+        let round = Round {
+            tool,
+            cluster: &mut cluster,
+            setup,
+            proxies: &proxies,
+            // What a round draws depends on its races, so each round has numbers of its own.
+            random: Random::new(random.bits()),
+            node_timeout_ms: plan.node_timeout_ms,
+            ends_with_crash: random.below(3) == 0 && among.contains(&AnyFault::Outage(Outage::AllNodes)),
+            summary: &mut summary,
+            what: &mut what,
+        };
+        let result = round.run(fault);
+        let name = format!("seed {}, {setup}, round {number} ({what})", plan.seed);
         summary.violations.extend(result.err().map(|e| with_views(&cluster, number, &e).to_string()));
         summary.violations.iter_mut().for_each(|text| *text = format!("{name}: {text}"));
         let (seconds, violations) = (since.elapsed().as_secs_f64(), summary.violations.len());
         told(&format!("{name}: {seconds:.1} s, {violations} violations"));
     }
+    summary.calls = proxies.trap.calls().counts;
     for node in &mut cluster.nodes {
         // After an error a node may be paused or dead.
         if node.resume().and_then(|()| node.terminate()).is_err() {

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use slotproof_model::{SLOTS, Slot};
+use slotproof_model::{SLOTS, Slot, key_slot};
 
 use crate::admin::reshard::ranges;
 use crate::admin::resp::Connection;
@@ -95,6 +95,12 @@ impl Moves {
         self.jobs.iter().any(|(_, _, slots)| slots.contains(&u16::from(slot)))
     }
 
+    /// Returns a key with this prefix in the slots of the first job.
+    pub(super) fn key(&self, prefix: &str) -> String {
+        let mut names = (0..u32::MAX).map(|n| format!("{prefix}:{n}"));
+        names.find(|name| self.jobs[0].2.contains(&u16::from(key_slot(name.as_bytes())))).unwrap_or_default()
+    }
+
     /// Returns the positions of the source and of the target of the first job.
     pub(super) fn masters(&self) -> [usize; 2] {
         [self.jobs[0].0.at, self.jobs[0].1.at]
@@ -119,18 +125,22 @@ impl Moves {
         }
     }
 
-    /// Returns for each job whether its slots have moved. The master of a shard may have changed.
-    pub(super) fn results(&self, cluster: &Cluster) -> io::Result<Vec<bool>> {
+    /// Returns the slots, the source and the target of each job whose slots have moved. The master of a
+    /// shard may have changed.
+    pub(super) fn results(&self, cluster: &Cluster) -> io::Result<Vec<(RangeInclusive<u16>, u16, u16)>> {
         let view = cluster.nodes[0].view()?;
         let owner = |slot: u16| view.iter().position(|seen| slots_of(seen).contains(&slot));
         let is_at =
             |slots: &RangeInclusive<u16>, master: &Master| owner(*slots.start()) == owner(master.anchor);
-        let has_moved = |(n, (source, target, slots)): (usize, &(Master, Master, _))| match n {
+        let has_moved = |&(n, (source, target, slots)): &(usize, &(Master, Master, _))| match n {
             // The slots may have moved on from there.
             0 => !is_at(slots, source),
             _ => is_at(slots, target),
         };
-        Ok(self.jobs.iter().enumerate().map(has_moved).collect())
+        let moved = self.jobs.iter().enumerate().filter(has_moved);
+        Ok(moved
+            .map(|(_, (source, target, slots))| (slots.clone(), source.at as u16, target.at as u16))
+            .collect())
     }
 }
 

@@ -9,15 +9,15 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use slotproof_model::migration::Call;
-use slotproof_model::wire;
 
+use super::calls::{Calls, call_of};
 use crate::lab::cluster::{Cluster, Node};
-use crate::lab::gate::{Gate, gates_before};
+use crate::lab::gate::{Gate, Inspector, Route, gates_before};
 use crate::lab::proxy::{Pair, Proxy, Unit};
 use crate::lab::random::Random;
 
 /// How long a round waits for a job to reach the step.
-const REACH_LIMIT: Duration = Duration::from_secs(2);
+const REACH_LIMIT: Duration = Duration::from_secs(10);
 /// The longest time for which messages are held.
 const HOLD_LIMIT: Duration = Duration::from_millis(300);
 /// The longest time for which they are still held after the fault has been injected, in milliseconds.
@@ -41,10 +41,12 @@ pub enum Phase {
     Outside,
 }
 
-/// A message of a job that is under way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A message of a job that is under way, in the order of the protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Step {
+    LargeValue,
     SnapshotEnd,
+    Copied,
     PauseRequest,
     TermsOfSource,
     Frozen,
@@ -55,8 +57,10 @@ pub(super) enum Step {
     Settled,
 }
 
-const STEPS: [(Step, Phase); 9] = [
+const STEPS: [(Step, Phase); 11] = [
+    (Step::LargeValue, Phase::Copy),
     (Step::SnapshotEnd, Phase::Copy),
+    (Step::Copied, Phase::Copy),
     (Step::PauseRequest, Phase::Copy),
     (Step::TermsOfSource, Phase::Announcement),
     (Step::Frozen, Phase::Freeze),
@@ -72,6 +76,7 @@ const STEPS: [(Step, Phase); 9] = [
 pub(crate) struct Trap {
     state: Mutex<State>,
     changed: Condvar,
+    calls: Mutex<Calls>,
 }
 
 #[derive(Debug, Default)]
@@ -88,12 +93,17 @@ struct State {
 
 impl Trap {
     /// Chooses the step of one of the next `jobs` jobs at which the trap springs.
-    pub(super) fn set(&self, random: &mut Random, jobs: u64) -> Step {
-        let (step, phase) = STEPS[random.below(STEPS.len() as u64) as usize];
+    pub(super) fn set(&self, random: &mut Random, jobs: u64, has_replicas: bool) -> Step {
+        let mut steps = STEPS.to_vec();
+        steps.retain(|(step, _)| {
+            has_replicas || !matches!(step, Step::Copied | Step::TermsOfSource | Step::TermsOfTarget)
+        });
+        let (step, phase) = steps[random.below(steps.len() as u64) as usize];
         // Several voters get each of these calls. Two votes, with that of the target, are a majority.
         let each = match step {
             Step::Proposal | Step::Vote => 2,
-            Step::Outcome => 3,
+            Step::Outcome if has_replicas => 3,
+            Step::LargeValue => 3,
             _ => 1,
         };
         *self.state() = State {
@@ -126,6 +136,10 @@ impl Trap {
         let mut state = self.state();
         state.has_frozen |= step == Step::Frozen;
         let step = if step == Step::TermsOfSource && state.has_frozen { Step::TermsOfTarget } else { step };
+        if step >= Step::Proposal && !state.has_frozen {
+            // This is about an earlier job, or about one that has failed.
+            return Ok(());
+        }
         let mut cuts = false;
         if let Some((_, earlier)) = state.awaited.filter(|(awaited, _)| *awaited == step) {
             state.awaited = earlier.checked_sub(1).map(|earlier| (step, earlier));
@@ -141,32 +155,54 @@ impl Trap {
         if cuts { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
     }
 
+    /// Returns the calls that pass the gates.
+    pub(super) fn calls(&self) -> MutexGuard<'_, Calls> {
+        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Returns the step that these bytes of a stream contain. A word that is split over two reads passes.
-fn step_of_stream(bytes: &[u8]) -> Option<Step> {
-    const WORDS: [(&str, Step); 6] = [
+impl Inspector for Trap {
+    fn hold(&self, frame: &[u8]) -> io::Result<()> {
+        step_of_frame(frame).map_or(Ok(()), |step| self.pass(step))
+    }
+
+    fn deliver(&self, route: Route, frame: &[u8]) -> Vec<u8> {
+        let is_call = call_of(frame).is_some();
+        self.calls().deliver(route, frame, is_call, Instant::now())
+    }
+}
+
+/// Returns the steps that these bytes of a stream contain. A word that is split over two reads passes.
+fn steps_of_stream(bytes: &[u8]) -> impl Iterator<Item = Step> + use<> {
+    const WORDS: [(&str, Step); 10] = [
+        ("HMSET", Step::LargeValue),
+        ("SADD", Step::LargeValue),
+        ("ZADD", Step::LargeValue),
         ("SNAPSHOT-EOF", Step::SnapshotEnd),
+        ("COPIED", Step::Copied),
         ("REQUEST-PAUSE", Step::PauseRequest),
         ("FROZEN", Step::Frozen),
         ("TERMS", Step::TermsOfSource),
         ("DECIDED", Step::Outcome),
         ("SETTLED", Step::Settled),
     ];
+    // Only the beginnings of lines are searched, because long values are most of the bytes.
     let text = String::from_utf8_lossy(bytes);
-    WORDS.into_iter().find(|(word, _)| text.contains(word)).map(|(_, step)| step)
+    let text: String = text.split_inclusive('\n').map(|line| line.get(..64).unwrap_or(line)).collect();
+    WORDS.into_iter().filter(move |(word, _)| text.contains(word)).map(|(_, step)| step)
 }
 
 /// Returns the step of a call on the bus.
 fn step_of_frame(frame: &[u8]) -> Option<Step> {
-    wire::packet_type(frame).filter(|it| wire::TYPE_NAMES.get(usize::from(*it)) == Some(&"module"))?;
-    match Call::from_body(&wire::decode(frame).ok()?.body)?.ok()? {
+    match call_of(frame)? {
         Call::Accept { .. } => Some(Step::Proposal),
         Call::Accepted { .. } => Some(Step::Vote),
         Call::Decided { .. } => Some(Step::Outcome),
+        Call::Settled(_) => Some(Step::Settled),
         _ => None,
     }
 }
@@ -184,8 +220,7 @@ impl Proxies {
     pub(super) fn before(cluster: &mut Cluster) -> io::Result<Self> {
         let (trap, gates, mut of_clients) = (Arc::new(Trap::default()), gates_before(cluster)?, Vec::new());
         for (node, gate) in cluster.nodes.iter_mut().zip(&gates) {
-            let of_gate = Arc::clone(&trap);
-            gate.inspect(move |frame| step_of_frame(frame).map_or(Ok(()), |step| of_gate.pass(step)));
+            gate.inspect(trap.clone());
             let proxy = before_clients(node.port, Arc::clone(&trap))?;
             node.set("cluster-announce-port", &proxy.port().to_string())?;
             of_clients.push(proxy);
@@ -209,7 +244,7 @@ fn before_clients(port: u16, trap: Arc<Trap>) -> io::Result<Proxy> {
         let Ok(pair) = Pair::new(near, port) else { return };
         let trap = Arc::clone(&trap);
         pair.forward(Unit::Bytes, move |part| {
-            step_of_stream(part.bytes).map_or(Ok(()), |step| trap.pass(step))?;
+            steps_of_stream(part.bytes).try_for_each(|step| trap.pass(step))?;
             part.pass()
         });
     }))
