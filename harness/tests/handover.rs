@@ -1,6 +1,7 @@
 //! Tests of the tool with the hand-over between Slotproof nodes. A target that has paused its writes reads
 //! nothing of a job, so no test depends on speed.
 
+mod default_files;
 mod measured;
 
 use std::io::{self, BufRead, BufReader};
@@ -97,13 +98,18 @@ fn a_plan_takes_the_hand_over_and_says_what_is_left_of_its_promise() -> io::Resu
 }
 
 #[test]
-fn a_replica_that_is_down_is_named() -> io::Result<()> {
+fn a_replica_that_is_not_in_sync_or_down_is_named() -> io::Result<()> {
     let (mut cluster, from, to) = masters(&[slotproof(), slotproof(), slotproof(), slotproof()])?;
     let (replica, id) = (cluster.nodes[3].address(), cluster.nodes[3].id()?);
+    cluster.nodes[1].ask("CONFIG SET repl-diskless-sync-delay 3600")?;
     cluster.nodes[3].ask(&format!("CLUSTER REPLICATE {}", cluster.nodes[1].id()?))?;
     cluster.wait("all know the replica", |c| {
         c.all(|n| Ok(n.view()?.iter().any(|seen| seen.flags.contains("slave"))))
     })?;
+    let why = format!("because the replica {replica} of {to} is not in sync");
+    assert!(planned(&from, &to)?["verdict"].to_string().contains(&why));
+    let out = refused(&moving(&from, &to, &["--stall-time", "1s"]), &why);
+    assert!(!out.stdout.contains("Starting a job"), "{}", out.text());
     cluster.nodes[3].kill();
     let out =
         refused(&moving(&from, &to, &["--migration", "atomic"]), &format!("the replica {replica} of {to}"));

@@ -2,6 +2,7 @@
 //! large one that is scripted.
 
 mod checks;
+mod theorem;
 mod ways;
 
 use std::io;
@@ -28,7 +29,8 @@ fn plan(words: &[&str]) -> io::Result<Output> {
 /// What INFO of redis-server, of Valkey and of a Slotproof node says.
 const REDIS: &str = "redis_version:7.0.15\r\n";
 const VALKEY: &str = "redis_version:7.2.4\r\nvalkey_version:9.1.2\r\n";
-const OWN: &str = "redis_version:7.0.15\r\nslotproof_version:0.1.0\r\n";
+const OWN: &str = "redis_version:7.0.15\r\nslotproof_version:0.1.0\r\nmaster_link_status:up\r\n\
+                   handover_version:2\r\nhandover_files:snapshot\r\nhandover_open_records:0\r\n";
 
 fn id(node: usize) -> String {
     format!("{node:040x}")
@@ -163,7 +165,8 @@ fn a_reshard_is_tried_with_a_late_heartbeat_and_slow_replicas() -> io::Result<()
 #[test]
 fn a_search_that_is_not_complete_is_not_called_safe() -> io::Result<()> {
     let entry = described(3, &[0, 1], OWN)?;
-    let out = plan_in_time(&[&entry, "reshard", "--from", &id(0), "--to", &id(1), "--max-time", "0s"])?;
+    let words = [&entry, "reshard", "--from", &id(0), "--to", &id(1), "--migration", "key-by-key"];
+    let out = plan_in_time(&[&words[..], &["--max-time", "0s"]].concat())?;
     says(&out, &["\nUNKNOWN against one crash: ", "(the time was over)"]);
     assert!(out.status.code() == Some(3) && !out.stdout.contains("SAFE"), "{}", out.text());
     Ok(())
@@ -268,7 +271,7 @@ fn a_forced_failover_is_safe_only_if_the_master_is_down() -> io::Result<()> {
 
 #[test]
 fn a_plan_names_masters_that_lose_keys_in_a_restart() -> io::Result<()> {
-    let volatile = planned(&[], "slotproof_version:0.1.0\r\naof_enabled:0\r\n", &[])?;
+    let volatile = planned(&[], OWN, &[])?;
     says(
         &volatile,
         &[
@@ -277,7 +280,7 @@ fn a_plan_names_masters_that_lose_keys_in_a_restart() -> io::Result<()> {
         ],
     );
     says(
-        &planned(&[], "slotproof_version:0.1.0\r\naof_enabled:1\r\n", &[])?,
+        &planned(&[], "slotproof_version:0.1.0\r\naof_enabled:1\r\n", &["--migration", "key-by-key"])?,
         &["\nSAFE against one crash: "],
     );
     Ok(())

@@ -28,7 +28,7 @@ Exit status:
   0  safe: clients find every key that they have written
   1  not safe
   2  wrong arguments, the change is not possible, or a node does not answer
-  3  nothing was found, but the time was over, or a node has refused a check";
+  3  nothing was found, but the time was over, a node has refused a check, or the theorem of the hand-over does not apply";
 
 /// The exit status if not everything was explored.
 const NOT_FINISHED: u8 = 3;
@@ -37,6 +37,7 @@ const NOT_FINISHED: u8 = 3;
 ///
 /// The cluster is not changed. Its state becomes the start of small models, in which the orders of
 /// messages, commands, requests of clients and faults are explored. The answer lists what they leave out.
+/// A hand-over between Slotproof nodes needs no search: the plan checks the assumptions of its theorem.
 #[derive(Args, Debug)]
 #[command(after_help = STATUSES)]
 pub(crate) struct Plan {
@@ -74,7 +75,7 @@ pub(crate) struct Plan {
     #[arg(long, global = true)]
     json: bool,
     /// Write the small models as scenario files into this directory. `slotproof check` can explore
-    /// them.
+    /// them. A hand-over has none.
     #[arg(long, value_name = "DIR", global = true)]
     worlds: Option<PathBuf>,
 }
@@ -178,6 +179,9 @@ fn work(args: &Plan) -> io::Result<ExitCode> {
 fn show(args: &Plan, report: &Report) -> io::Result<ExitCode> {
     if let Some(dir) = &args.worlds {
         write_worlds(dir, &report.answer)?;
+        if report.theorem.is_some() {
+            out::aside("A hand-over has no worlds to write. slotproof prove checks its theorem.");
+        }
     }
     if args.json {
         out::line(serde_json::to_string_pretty(report)?);

@@ -234,7 +234,8 @@ fn a_replica_that_lacks_a_write_is_not_counted_on() -> io::Result<()> {
     let (entry, _) = described_with(3, &[2], OWN, broken)?;
     let why = "(HSETEX). It confirms nothing and cannot be promoted";
     both_refuse(&entry, &id(0), &id(2), &[why, "del-node"])?;
-    let out = plan(&[&[&entry, "reshard"][..], &moving(&id(0), &id(1))].concat())?;
+    let out =
+        plan(&[&[&entry, "reshard"][..], &moving(&id(0), &id(1)), &["--migration", "key-by-key"]].concat())?;
     says(&out, &[why, "another master ends for good, and is not replaced"]);
     let replica = out.stdout.split("The replica ").nth(1).and_then(|rest| rest.split(' ').next());
     let out = plan(&[replica.expect("it is named"), "failover", "--force"])?;

@@ -3,8 +3,10 @@
 //!
 //! A job has succeeded when all nodes that answer name the target as the owner (`owners.rs`). A failed
 //! job is started again if a master has ended or was replaced meanwhile. A hand-over is also repeated
-//! after other failures, because its nodes undo it whenever one of them is slow.
+//! after other failures, because its nodes undo it whenever one of them is slow. It starts only when all
+//! its nodes are ready, and is given up when two jobs in a row fail for the same reasons.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -14,7 +16,7 @@ use slotproof_model::{NodeId, SlotSet};
 use super::owners::{Place, Transfer, node_timeout};
 use super::watch::{Cause, Watch};
 use crate::admin::manager::info::Info;
-use crate::admin::manager::jobs::{self, Job, MAX_ATTEMPTS, Phase, called, shown};
+use crate::admin::manager::jobs::{self, Job, Lack, MAX_ATTEMPTS, Phase, called, shown};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{AGREEMENT, Console, Progress, Survey, counted, failed, set_of, within};
 use crate::admin::reshard::Move;
@@ -24,6 +26,9 @@ use crate::admin::resp::Value;
 const MAX_JOBS: usize = 5;
 /// The pause before a hand-over is repeated for the first time. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
+/// The least time that a replica gets to become known and to begin its synchronisation. A master delays
+/// that by 5 s by default.
+const LINK_LIMIT: Duration = Duration::from_secs(15);
 /// How long the target may take to learn the epoch of the source.
 const EPOCH_LIMIT: Duration = Duration::from_secs(15);
 
@@ -47,7 +52,7 @@ impl<'a> Migration<'a> {
     /// When a job fails, or the operator stops the run. The error says where the slots are.
     pub(super) fn run(mut self, atomic: Atomic, moves: &[Move], targets_were_empty: bool) -> io::Result<()> {
         let mut pairs: Vec<(NodeId, NodeId)> = moves.iter().map(|it| (it.from, it.to)).collect();
-        let mut seen = std::collections::BTreeSet::new();
+        let mut seen = BTreeSet::new();
         pairs.retain(|pair| seen.insert(*pair));
         let transfer = |&(from, to): &(NodeId, NodeId)| {
             let slots = moves.iter().filter(|it| (it.from, it.to) == (from, to)).map(|it| it.slot);
@@ -94,6 +99,10 @@ impl<'a> Migration<'a> {
         is_fresh: bool,
     ) -> io::Result<()> {
         let (mut place, mut jobs) = (transfer.settle(self.console, self.survey, is_fresh)?, 0);
+        if atomic != Atomic::Redis {
+            place = self.until_ready(transfer, place)?;
+        }
+        let mut last_reasons = None;
         while let Place::Source { from, to } = place {
             if self.console.stopped() {
                 return Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: no job is under way"));
@@ -104,16 +113,21 @@ impl<'a> Migration<'a> {
             place = self.until_settled(&mut watch, transfer)?;
             jobs += 1;
             let is_disturbed = watch.was_silent || place != Place::Source { from, to };
+            let reasons = watch.reasons().filter(|_| !is_disturbed);
+            let is_lasting = reasons.is_some() && reasons == last_reasons;
+            last_reasons = reasons;
             match (place, started) {
                 (Place::Target(owner), _) => return self.succeeded(&watch, owner),
-                (_, started) if is_repeated(&watch) && jobs < MAX_JOBS && !self.console.stopped() => {
+                (_, started) if is_repeated(&watch) && !is_lasting && jobs < MAX_JOBS && !self.console.stopped() => {
                     let job = watch.named(self.survey);
                     let why = match started {
                         Err(e) if watch.id.is_none() => format!("It was not possible to start {job}: {e}"),
                         _ => format!("The nodes have undone {job}. {}", watch.said(self.survey)),
                     };
                     self.console.say(format_args!("[WARNING] {why}\nThe slots have not moved, so a new job follows."));
-                    place = self.until_ready(transfer, FIRST_PAUSE * (1 << (jobs - 1)))?;
+                    std::thread::park_timeout(FIRST_PAUSE * (1 << (jobs - 1)));
+                    place = transfer.settle(self.console, self.survey, false)?;
+                    place = self.until_ready(transfer, place)?;
                     // A master that has started again may have learned the decision only now.
                     if let Place::Target(owner) = place {
                         return self.succeeded(&watch, owner);
@@ -134,28 +148,35 @@ impl<'a> Migration<'a> {
         Ok(())
     }
 
-    /// Waits for `pause`, and then until all replicas of both shards answer, so that a hand-over can be
-    /// repeated. Returns where the slots are then.
+    /// Waits until all nodes of both shards are ready for a hand-over. Returns where the slots are then.
     ///
     /// # Errors
-    /// When a replica does not answer within the node timeout.
-    fn until_ready(&mut self, transfer: &Transfer, pause: Duration) -> io::Result<Place> {
-        let until = Instant::now() + node_timeout(self.survey);
-        let mut pause = pause;
-        loop {
-            std::thread::park_timeout(std::mem::replace(&mut pause, FIRST_PAUSE));
-            let place = transfer.settle(self.console, self.survey, false)?;
-            let Place::Source { from, to } = place else { return Ok(place) };
-            match jobs::missing_replica(self.survey, [from, to]) {
-                None => return Ok(place),
-                Some(_) if self.console.stopped() => return Ok(place),
-                Some(why) if Instant::now() >= until => {
-                    let (owner, slots) = (self.survey.called(&from), shown(&transfer.slots));
-                    return Err(failed(format!("{owner} still owns the {slots}, because {why}")));
-                }
-                Some(_) => {}
+    /// When a node is not ready in time. The error names it.
+    fn until_ready(&mut self, transfer: &Transfer, mut place: Place) -> io::Result<Place> {
+        let (begun, mut told) = (Instant::now(), BTreeSet::new());
+        while let Place::Source { from, to } = place {
+            let infos = jobs::infos(self.survey, &[from, to]);
+            let is_own = |id| infos.get(id).is_none_or(|info| info.field("slotproof_version").is_some());
+            let first = jobs::unready(self.survey, [from, to], |id| infos.get(id)).into_iter().next();
+            let Some(node) = first.filter(|_| is_own(&from) && is_own(&to) && !self.console.stopped()) else {
+                break;
+            };
+            let limit = match node.lack {
+                Lack::Silent | Lack::Unsaved => node_timeout(self.survey),
+                Lack::Disputed | Lack::Unlinked => node_timeout(self.survey).max(LINK_LIMIT),
+                Lack::Copying => self.stall_time,
+            };
+            if begun.elapsed() >= limit.min(self.stall_time) {
+                let (owner, slots) = (self.survey.called(&from), shown(&transfer.slots));
+                return Err(failed(format!("{owner} still owns the {slots}, because {}", node.text)));
             }
+            if told.insert(node.lack) {
+                self.console.say(format_args!("The next job waits, because {}.", node.text));
+            }
+            std::thread::park_timeout(FIRST_PAUSE);
+            place = transfer.settle(self.console, self.survey, false)?;
         }
+        Ok(place)
     }
 
     fn start(&mut self, watch: &mut Watch, target_was_empty: bool) -> io::Result<()> {

@@ -76,7 +76,8 @@ impl MigrationOptions {
             }
             Some(why) => {
                 console.say(format_args!("The slots move key by key, because {why}."));
-                Ok(Strategy::KeyByKey)
+                // A plan finds the obstacle again, and names it as its reason.
+                Ok(if self.moves.plan_first == PlanFirst::Nothing { Strategy::KeyByKey } else { wanted })
             }
         }
     }

@@ -96,6 +96,14 @@ impl Watch {
             self.was_silent = true;
             return None;
         };
+        // A target that has lost the keys of a decided hand-over gets them again, in a job of another name.
+        let is_second_copy = |r: &&Record| {
+            let is_new = Some(&r.id) != self.id.as_ref() && !self.older.contains(&r.id);
+            is_new && r.is_live() && r.is_import && r.sides.is_some() && r.slots() == self.slots
+        };
+        if let Some(copy) = records.iter().find(is_second_copy).filter(|_| self.atomic == Atomic::HandOver) {
+            self.older.extend(self.id.replace(copy.id.clone()));
+        }
         let record = records.into_iter().find(|r| match &self.id {
             Some(id) => r.id == *id,
             None => !self.older.contains(&r.id) && r.slots() == self.slots,
@@ -127,7 +135,7 @@ impl Watch {
     ) -> io::Result<()> {
         let (mut pause, mut copied, mut first_retry) = (FIRST_PAUSE, 0, None);
         let (mut phase, mut advanced, mut counted) = (Phase::Starting, Instant::now(), Instant::now());
-        let mut ending: Option<Instant> = None;
+        let (mut ending, mut looked) = (None::<Instant>, Instant::now());
         loop {
             let live = self.live_sides(survey);
             let Some(now) = live.iter().map(|r| r.phase).min() else { return Ok(()) };
@@ -157,10 +165,15 @@ impl Watch {
                 let retries = import.retries.saturating_sub(*first_retry.get_or_insert(import.retries));
                 retries.saturating_add(u64::from(import.phase == Phase::Failed))
             });
+            // The time in which the target's shard saves the keys does not count.
+            let passed = std::mem::replace(&mut looked, Instant::now()).elapsed();
+            if self.atomic == Atomic::HandOver && phase > Phase::Copying && self.target_saves(survey) {
+                advanced = Instant::now().min(advanced + passed);
+            }
             let cause = match () {
                 () if console.stopped() => Some(Cause::Stopped),
                 () if failures >= MAX_ATTEMPTS => Some(Cause::Repeats),
-                () => (advanced.elapsed() >= stall_time).then_some(Cause::Stalled),
+                () => (looked.saturating_duration_since(advanced) >= stall_time).then_some(Cause::Stalled),
             };
             match (ending, cause) {
                 (Some(since), _) if since.elapsed() >= END_LIMIT => {
@@ -209,6 +222,10 @@ impl Watch {
         }
     }
 
+    fn target_saves(&self, survey: &mut Survey) -> bool {
+        jobs::infos(survey, &[self.to]).values().any(Info::is_saving)
+    }
+
     /// Returns how many keys have reached the target. Redis hides them, and counts them only in INFO.
     fn copied(&self, survey: &mut Survey) -> io::Result<usize> {
         let target = survey.peer(&self.to)?;
@@ -216,6 +233,12 @@ impl Watch {
             return Ok(Info::read(target)?.keys().saturating_sub(self.keys_at_target));
         }
         Ok(target.keys_in_each(&self.slots)?.into_values().fold(0, usize::saturating_add))
+    }
+
+    /// Returns the reasons that the sides have given for the job's failure, if there are any.
+    pub(super) fn reasons(&self) -> Option<String> {
+        let all: String = self.export.iter().chain(&self.import).map(|r| r.reason.as_str()).collect();
+        Some(all).filter(|all| !all.is_empty())
     }
 
     /// Names the job, as a part of a sentence.
@@ -228,7 +251,7 @@ impl Watch {
     pub(super) fn said(&self, survey: &Survey) -> String {
         let side = |role, at, record: &Option<Record>| {
             let said = match record {
-                Some(record) => record.said(),
+                Some(record) => jobs::with_addresses(survey, &record.said()),
                 None if survey.member(at).is_none() => "it does not answer".into(),
                 None => "it has no record of the job".into(),
             };

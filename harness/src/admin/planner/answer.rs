@@ -6,6 +6,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::crashes::includes;
+use super::report::Notes;
 use super::snapshot::Snapshot;
 use super::trial::{Cause, Finding, Harm, Tried};
 use super::{Faults, Limits, Tool};
@@ -47,13 +48,13 @@ pub struct Answer {
     /// Whether clients lost or missed no key in anything that was explored. The change is known to be
     /// safe only if [`Self::complete`] is true too.
     pub safe: bool,
-    /// Whether all worlds were explored completely.
+    /// Whether all worlds were explored completely, and the theorem applies to each hand-over.
     pub complete: bool,
     /// The worst that can happen without any fault. A heartbeat may be late, and a replica slow.
     pub without_faults: Harm,
     /// The worst that can happen with or without a fault.
     pub with_faults: Harm,
-    /// The worlds that were explored.
+    /// The worlds that were explored, and results without a world, which have no states.
     pub trials: Vec<Tried>,
     /// The number of worlds that were left out, because they are equal to one of these.
     pub alike: usize,
@@ -69,14 +70,19 @@ pub struct Answer {
 }
 
 impl Answer {
-    pub(super) fn new(snapshot: &Snapshot, entry: &str, limits: &Limits, tool: Tool) -> Self {
+    pub(super) fn new(
+        snapshot: &Snapshot,
+        entry: &str,
+        limits: &Limits,
+        tool: Tool,
+        mut not_tried: Vec<String>,
+    ) -> Self {
         let mut servers = BTreeMap::new();
         snapshot
             .nodes
             .iter()
             .filter(|n| !n.is_down)
             .for_each(|n| *servers.entry(n.server.name.clone()).or_default() += 1);
-        let mut not_tried = limits.faults.not_tried();
         let followed: BTreeSet<_> =
             snapshot.nodes.iter().filter(|n| !n.is_down).filter_map(|n| n.master).collect();
         let lonely = snapshot.voters().filter(|n| !followed.contains(&n.id)).count();
@@ -141,11 +147,18 @@ impl Answer {
         let mut all: Vec<&Tried> = Vec::new();
         for tried in self.trials.iter().filter(|t| t.cause == Cause::Cluster && t.harm() >= Harm::Unreachable)
         {
-            if !all.iter().any(|known| known.harm() >= tried.harm() && includes(&tried.kinds, &known.kinds)) {
+            let covers =
+                |known: &&Tried| known.harm() >= tried.harm() && includes(&tried.kinds, &known.kinds);
+            if !tried.has_world() || !all.iter().any(covers) {
                 all.push(tried);
             }
         }
         all
+    }
+
+    /// Whether a world was explored. A plan that has only hand-overs has none.
+    pub(super) fn has_worlds(&self) -> bool {
+        self.trials.iter().any(Tried::has_world)
     }
 
     /// Computes the verdict from the explored worlds.
@@ -195,7 +208,8 @@ impl Answer {
         for fault in self.faults_without_remedy() {
             text += &format!("\n    {}, no way was found to avoid it.", if_fault(fault));
         }
-        let open: BTreeSet<&str> = self.trials.iter().filter(|t| !t.complete).map(|t| &*t.fault).collect();
+        let open: BTreeSet<&str> =
+            self.trials.iter().filter(|t| !t.complete && t.has_world()).map(|t| &*t.fault).collect();
         for fault in open.into_iter().filter(|_| self.safe) {
             text += &format!("\n    {}: not explored to the end.", if_fault(fault));
         }
@@ -221,23 +235,30 @@ impl Answer {
         } else {
             format!(" and {}", counted(others.len(), "other master"))
         };
+        let moved = match self.complete && !self.has_worlds() {
+            true => "as without a move. A target that saves snapshots saves one before it takes the slots",
+            false => "also keys that have just moved there. Set `appendonly yes` first",
+        };
         Some(format!(
             "[WARNING] A restart does not keep the data of {first}{others}: `appendonly` is off. What came after the last snapshot \
-             is lost then, also keys that have just moved there. Set `appendonly yes` first."
+             is lost then, {moved}."
         ))
     }
 
-    /// Returns the verdict, which names each harm. `is_checked` is false if a check of the real nodes has
-    /// no result.
-    pub(super) fn headline(&self, is_checked: bool) -> String {
+    /// Returns the verdict, which names each harm.
+    pub(super) fn headline(&self, notes: &Notes) -> String {
         let against = self.faults.against();
-        let far = if is_checked { "" } else { ", as far as it could be checked" };
-        let condition =
-            if self.without_append_only_file.is_empty() { "" } else { ", if a restart keeps the data" };
-        let except = match self.trials.iter().any(|tried| tried.unreplicated_writes_lost) {
-            true => ", except what a master had not sent to its replica when it ended",
-            false => "",
-        };
+        let far = if notes.unchecked.is_empty() { "" } else { ", as far as it could be checked" };
+        let restart = (!self.without_append_only_file.is_empty()).then_some("a restart keeps the data");
+        let conditions = restart.into_iter().chain(notes.conditions.iter().map(String::as_str));
+        let condition: String = conditions.map(|text| format!(", if {text}")).collect();
+        let unproved =
+            self.trials.iter().filter(|tried| !tried.has_world()).find_map(|tried| tried.bounds.first());
+        let except =
+            match notes.may_fail_over || self.trials.iter().any(|tried| tried.unreplicated_writes_lost) {
+                true => ", except what a master had not sent to its replica when it ended",
+                false => "",
+            };
         let unless = match self.harmful_in_any_case().is_empty() {
             true => "",
             false => ", unless the crashes would harm them without this change too",
@@ -245,11 +266,16 @@ impl Answer {
         let (first, named) = match (self.safe, self.without_faults >= Harm::Unreachable) {
             (true, _) if !self.complete => {
                 let open = self.trials.iter().filter(|tried| !tried.complete).count();
-                let text = format!(
-                    "UNKNOWN {against}: no loss was found as far as it was explored, but the search is not \
-                     complete in {open} of {}.",
-                    counted(self.trials.len(), "world")
-                );
+                let text = match unproved {
+                    Some(why) => format!(
+                        "UNKNOWN {against}: the theorem of the hand-over does not apply, because {why}."
+                    ),
+                    None => format!(
+                        "UNKNOWN {against}: no loss was found as far as it was explored, but the search is not \
+                         complete in {open} of {}.",
+                        counted(self.trials.len(), "world")
+                    ),
+                };
                 (text, Harm::None)
             }
             (true, _) => {
@@ -286,7 +312,7 @@ impl fmt::Display for Finding {
 
 impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write(f, &self.headline(true), self.restart_warning().as_slice())
+        self.write(f, &self.headline(&Notes::default()), self.restart_warning().as_slice())
     }
 }
 
@@ -334,7 +360,7 @@ impl Answer {
                 writeln!(f, "    {} ({}). The shortest way there:", worst.complaint, worst.property)?;
                 write!(f, "{worst}")?;
             }
-            if worst.harm == Harm::Unreachable {
+            if worst.harm == Harm::Unreachable && tried.has_world() {
                 writeln!(f, "    No key is lost: slotproof plan {} fix says how to repair it.", self.entry)?;
             }
             if let Some(hazard) = tried.hazard {
@@ -365,7 +391,7 @@ impl Answer {
         for tried in in_any_case {
             writeln!(f, "    {}: {}.", if_fault(&tried.fault), tried.harm().sentence())?;
         }
-        self.write_explored(f)?;
+        if self.has_worlds() { self.write_explored(f) } else { writeln!(f) }?;
         f.write_str(&self.left_out())
     }
 
@@ -373,7 +399,7 @@ impl Answer {
     /// for those that are complete, and one for the others.
     fn write_explored(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut lines: Vec<(String, Vec<&Tried>)> = Vec::new();
-        for tried in self.trials.iter().filter(|tried| !tried.scenario.is_empty()) {
+        for tried in self.trials.iter().filter(|tried| tried.has_world()) {
             let name = match tried.crashes {
                 0 | 1 if tried.fault.is_empty() => "no fault".into(),
                 0 | 1 => tried.fault.clone(),

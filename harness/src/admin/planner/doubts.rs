@@ -103,7 +103,7 @@ pub(super) fn assume_silent_replicas_run(snapshot: &mut Snapshot, notes: &mut No
 }
 
 /// Names the first of some nodes, and counts the others. Returns `None` if there is no node.
-fn several<'a>(mut nodes: impl Iterator<Item = &'a Node>) -> Option<String> {
+pub(super) fn several<'a>(mut nodes: impl Iterator<Item = &'a Node>) -> Option<String> {
     let first = &nodes.next()?.address;
     Some(match nodes.count() {
         0 => first.clone(),

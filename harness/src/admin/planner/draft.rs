@@ -62,8 +62,6 @@ pub(super) struct Draft<'a> {
     pub(super) unbinds_slots: bool,
     /// The rules for all nodes. `None` leaves each node its own rules.
     pub(super) rules: Option<&'static str>,
-    /// Whether it has a hand-over. Not all orders of its steps are explored then.
-    pub(super) is_handover: bool,
 }
 
 /// The name of the question whether a key is lost. A property only says that clients do not find
@@ -82,9 +80,6 @@ pub(super) const NOT_FINISHED: &str = "wait operator(1).done";
 
 /// The option with which commands, requests and faults wait until no message is under way.
 pub(super) const ONE_AT_A_TIME: &str = "one_at_a_time = true";
-
-/// The number of schedules of a world with a hand-over and replicas. All its orders are millions of states.
-pub(super) const SCHEDULES: u8 = 8;
 
 /// Options for worlds in which a node may be away for longer than the node timeout. They leave out how
 /// its failure is detected, and messages that change nothing.
@@ -120,7 +115,6 @@ impl<'a> Draft<'a> {
             goal: None,
             unbinds_slots: false,
             rules: None,
-            is_handover: false,
         }
     }
 
@@ -150,11 +144,6 @@ impl<'a> Draft<'a> {
         };
         let keys = masters.iter().zip(["key", "other"]).filter_map(key).collect();
         Self { keys, opened: None, script: Vec::new(), goal: None, ..self.clone() }
-    }
-
-    /// Whether it is explored under [`SCHEDULES`] schedules, and not in all orders.
-    pub(super) fn has_schedules(&self) -> bool {
-        self.is_handover && !self.script.is_empty() && self.cast.nodes.iter().any(|n| !n.is_master())
     }
 
     /// Returns the rules that each running server of the scenario gets.
@@ -264,11 +253,6 @@ impl<'a> Draft<'a> {
         }
         let _ = writeln!(text, "[options]\nepoch_capacity = {}", self.cast.epoch_capacity());
         self.options.iter().for_each(|line| text += &format!("{line}\n"));
-        if self.has_schedules() {
-            let _ = writeln!(text, "schedules = {SCHEDULES}");
-        } else if self.is_handover && !self.script.is_empty() {
-            text += "one_order = true\n";
-        }
         text += "[expect]\n";
         self.properties.iter().for_each(|name| text += &format!("{name} = \"holds\"\n"));
         text

@@ -22,6 +22,10 @@ pub struct Faults {
 pub(super) const REPLICATION_STREAM: &str =
     "the replication stream (a replica gets all keys of its master in one step)";
 
+const NO_MAJORITY: &str =
+    "crashes that leave no majority of the masters: the cluster is down then in any case";
+const NOT_ON_DISK: &str = "data that was not on disk: a power failure destroys it in any case";
+
 /// What the worlds of a plan leave out.
 const NOT_IN_WORLDS: [&str; 7] = [
     "several late heartbeats, or one together with another fault",
@@ -75,6 +79,17 @@ impl Faults {
         }
     }
 
+    /// Returns what a plan leaves out that has only hand-overs.
+    pub(super) fn beyond_theorem(self) -> Vec<String> {
+        let all = [
+            (true, "the loss of a shard or of half of a job's voters by more faults than the verdict names"),
+            (self.crashes > 1, NO_MAJORITY),
+            (self.power_failures > 0, NOT_ON_DISK),
+            (true, "the time and the memory that the copy takes"),
+        ];
+        all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.into()).collect()
+    }
+
     /// Returns the events that are not explored with these faults, whatever is planned.
     pub(super) fn not_tried(self) -> Vec<String> {
         let kinds = [
@@ -90,12 +105,9 @@ impl Faults {
             self.crashes > 0,
             "nodes that start again after the node timeout, but before the cluster has come to rest",
         );
-        add(
-            self.crashes > 1,
-            "crashes that leave no majority of the masters: the cluster is down then in any case",
-        );
+        add(self.crashes > 1, NO_MAJORITY);
         add(self.power_failures > 0, "nodes without power for longer than the node timeout");
-        add(self.power_failures > 0, "data that was not on disk: a power failure destroys it in any case");
+        add(self.power_failures > 0, NOT_ON_DISK);
         add(self.cuts > 0, "cuts that last longer than the node timeout");
         let different = kinds.iter().filter(|(times, ..)| *times > 0).count();
         add(different > 1, "faults of different kinds in one run");

@@ -5,7 +5,7 @@ use std::io;
 
 use super::moves::{Choice, Moves};
 use super::trial::Harm;
-use super::{By, Faults, Limits, Report, Strategy, Tool};
+use super::{By, Evidence, Faults, Limits, Report, Strategy, Tool};
 use crate::admin::manager::replacement::Replacement;
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, accepted};
 use crate::admin::reshard::Move;
@@ -105,7 +105,11 @@ fn judge(
     console.say(format_args!("{plan} shows the details, and has the options for other faults."));
     let answer = &report.answer;
     if answer.safe {
-        if !answer.complete {
+        if report.evidence == Evidence::None {
+            console.say(format_args!(
+                "[WARNING] It is not known whether this is safe: the theorem does not apply."
+            ));
+        } else if !answer.complete {
             console.say(format_args!(
                 "[WARNING] It is not known whether this is safe: not everything was explored in this time. --plan-time gives it more."
             ));

@@ -4,6 +4,8 @@
 //! commands of the change. The checker explores the orders of events in them, without faults and
 //! with them. `preflight` checks the real keys. The answer says that nothing is lost, or what is lost, with the shortest way to the
 //! loss and a way to avoid it. **Every proposal was explored like the change itself.**
+//!
+//! A hand-over has no worlds: `handover` checks the assumptions of its theorem.
 
 mod answer;
 mod cast;
@@ -16,10 +18,10 @@ mod draft;
 mod failover;
 mod faults;
 mod guard;
+mod handover;
 mod members;
 mod moves;
 mod preflight;
-mod promise;
 mod remedy;
 mod repair;
 mod replace;
@@ -49,12 +51,13 @@ use cluster::Cluster;
 pub use comparison::{Comparison, Loss, Outcome, Safer};
 pub use faults::Faults;
 pub(crate) use guard::{allow_replacement, choose};
+pub use handover::{Assumption, Theorem};
 pub(crate) use moves::Choice;
 use moves::Moves;
 pub(crate) use repair::{CheckedRepair, Checker};
 pub use repair::{Repair, Treatment, carry_out, plan_repair};
 pub use replace::report_replacement;
-pub use report::Report;
+pub use report::{Evidence, Report};
 pub use server::{RulesUsed, Server};
 pub use snapshot::{Node, Snapshot};
 pub use strategy::{Strategy, Tool};

@@ -12,7 +12,7 @@ use super::preflight::ByWay;
 use super::report::{Notes, Report};
 use super::snapshot::Facts;
 use super::strategy::{Strategy, Tool};
-use super::{Limits, Part, Way, doubts, preflight, promise, slots, study, unforwarded};
+use super::{Answer, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded};
 use crate::admin::manager::{Survey, jobs};
 use crate::admin::reshard::{Checked, Move};
 
@@ -89,10 +89,20 @@ impl<'a> Moves<'a> {
         let mut by_way = ByWay::default();
         if let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (&self.atomic, self.wanted) {
             by_way.atomic = unforwarded::check(survey, &self.cluster, self.moves, *atomic)?;
-            promise::check(survey, &self.cluster, self.moves, limits.faults, &mut by_way.atomic)?;
+            handover::check(survey, (&self.cluster, facts), self.moves, limits.faults, &mut by_way.atomic)?;
         }
-        let checked =
-            preflight::check(survey, &self.cluster, facts, self.moves, &mut self.notes, &mut by_way)?;
+        let only_hands_over = self.atomic == Ok(Atomic::HandOver)
+            && (self.wanted == Strategy::Atomic
+                || self.wanted == Strategy::Auto && self.tool.usual_way().is_none());
+        let effort = if only_hands_over { preflight::BRIEF } else { preflight::THOROUGH };
+        let checked = preflight::check(
+            survey,
+            &self.cluster,
+            facts,
+            (self.moves, effort),
+            &mut self.notes,
+            &mut by_way,
+        )?;
         let (report, atomic) = self.explore(&by_way, limits)?;
         Ok((report, Choice { atomic, checked }))
     }
@@ -144,16 +154,25 @@ impl<'a> Moves<'a> {
 
     fn one_way(&self, atomic: Option<Atomic>, by_way: &ByWay, limits: &Limits) -> io::Result<Report> {
         let way = Way { tool: self.tool, atomic, ..Way::default() };
-        let mut notes = self.notes.clone();
         let own = if atomic.is_some() { &by_way.atomic } else { &by_way.key_by_key };
-        notes.warnings.extend_from_slice(&own.warnings);
-        notes.unchecked.extend_from_slice(&own.unchecked);
-        notes.not_tried.extend_from_slice(&own.not_tried);
-        notes.losses.extend_from_slice(&own.losses);
-        notes.not_tried.extend(slots::not_in_worlds(&self.cluster, self.moves, &way, limits.faults));
-        let pairs = slots::pairs(self.moves).into_iter();
-        let parts: Vec<_> = pairs.map(|pair| Box::new(pair) as Box<dyn Part>).collect();
-        study::answer(&self.cluster, &self.entry, &parts, (limits, way), notes)
+        let mut notes = own.clone();
+        notes.warnings.splice(..0, self.notes.warnings.clone());
+        notes.unchecked.splice(..0, self.notes.unchecked.clone());
+        notes.not_tried.splice(..0, self.notes.not_tried.clone());
+        notes.losses.splice(..0, self.notes.losses.clone());
+        let mut pairs = slots::pairs(self.moves);
+        let change = pairs.iter().map(|pair| pair.sentence(&self.cluster)).collect();
+        pairs.retain(|pair| atomic.is_none() || !handover::is_between(&self.cluster, [pair.from, pair.to]));
+        let mut report = if pairs.is_empty() && notes.theorem.is_some() {
+            let not_tried = limits.faults.beyond_theorem();
+            Report::new(Answer::new(&self.cluster, &self.entry, limits, self.tool, not_tried), notes)
+        } else {
+            notes.not_tried.extend(slots::not_in_worlds(&self.cluster, self.moves, &way, limits.faults));
+            let parts: Vec<_> = pairs.into_iter().map(|pair| Box::new(pair) as Box<dyn Part>).collect();
+            study::answer(&self.cluster, &self.entry, &parts, (limits, way), notes)?
+        };
+        report.answer.change = change;
+        Ok(report)
     }
 
     fn with_comparison(

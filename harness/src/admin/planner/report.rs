@@ -1,12 +1,14 @@
 //! The whole result of a plan: its answer, the rules behind it, and what the nodes have reported.
 //! `slotproof plan` and `slotproof cluster` print their verdict from it, so that they cannot differ.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::Serialize;
 
 use super::Answer;
 use super::comparison::Comparison;
+use super::handover::Theorem;
 use super::server::RulesUsed;
 use super::trial::{Harm, Tried};
 
@@ -30,6 +32,26 @@ pub struct Report {
     /// The way in which slots move, and how it compares with the other one. `None` if no slots move.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migration: Option<Comparison>,
+    /// What the verdict rests on. If the parts of the change differ, it is the weakest kind.
+    pub evidence: Evidence,
+    /// The theorem of the hand-over with its assumptions. `None` if no slots move by hand-over.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub theorem: Option<Theorem>,
+}
+
+/// The kind of evidence for a verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Evidence {
+    /// The theorem of the hand-over applies to this cluster.
+    Proved,
+    /// Small worlds were explored to their ends.
+    Explored,
+    /// The search of a world is not complete.
+    CutOff,
+    /// An assumption of the theorem fails, or cannot be read.
+    None,
 }
 
 /// What was found out beside the worlds. Each text is a sentence without its full stop.
@@ -39,33 +61,49 @@ pub(super) struct Notes {
     pub(super) obstacles: Vec<String>,
     pub(super) warnings: Vec<String>,
     pub(super) unchecked: Vec<String>,
-    /// Losses that are known from real servers, and that no world has.
+    /// Results that need no world, such as losses that are known from real servers.
     pub(super) losses: Vec<Tried>,
     /// Additions to [`Answer::not_tried`].
     pub(super) not_tried: Vec<String>,
+    /// The conditions that a verdict SAFE names.
+    pub(super) conditions: Vec<String>,
+    /// Whether a replica may replace a master of a hand-over, which loses the writes that it lacks.
+    pub(super) may_fail_over: bool,
+    pub(super) rules: BTreeSet<RulesUsed>,
+    pub(super) theorem: Option<Theorem>,
 }
 
 impl Report {
-    pub(super) fn new(mut answer: Answer, rules: Vec<RulesUsed>, notes: Notes) -> Self {
-        answer.not_tried.extend(notes.not_tried);
-        if rules.iter().any(|used| !used.exact) {
+    pub(super) fn new(mut answer: Answer, mut notes: Notes) -> Self {
+        answer.trials.append(&mut notes.losses);
+        answer.judge();
+        answer.not_tried.append(&mut notes.not_tried);
+        if notes.rules.iter().any(|used| !used.exact) {
             answer
                 .not_tried
                 .push("the ways in which a server differs from the rules that stand in for it".into());
         }
-        let verdict = answer.headline(notes.unchecked.is_empty());
+        let verdict = answer.headline(&notes);
+        let evidence = match &notes.theorem {
+            Some(theorem) if !theorem.applies => Evidence::None,
+            Some(_) if !answer.has_worlds() => Evidence::Proved,
+            _ if answer.complete => Evidence::Explored,
+            _ => Evidence::CutOff,
+        };
         Self {
+            evidence,
+            theorem: notes.theorem,
             verdict,
             harms: answer.harms(),
             answer,
-            rules,
+            rules: notes.rules.into_iter().collect(),
             warnings: notes.warnings,
             unchecked: notes.unchecked,
             migration: None,
         }
     }
 
-    /// Whether all worlds were explored completely, and all checks have a result.
+    /// Whether all worlds were explored completely, the theorem applies to each hand-over, and all checks have a result.
     pub fn is_complete(&self) -> bool {
         self.answer.complete && self.unchecked.is_empty()
     }
@@ -76,7 +114,8 @@ impl Report {
         let rules = ways.chain(self.rules.iter().map(ToString::to_string));
         let warnings = self.warnings.iter().map(|text| format!("[WARNING] {text}."));
         let unchecked = self.unchecked.iter().map(|text| format!("[WARNING] It is not known {text}."));
-        rules.chain(self.answer.restart_warning()).chain(warnings).chain(unchecked).collect()
+        let theorem = self.theorem.iter().flat_map(Theorem::lines);
+        rules.chain(theorem).chain(self.answer.restart_warning()).chain(warnings).chain(unchecked).collect()
     }
 
     /// Returns the report without the steps of its counterexamples and the sizes of its worlds.

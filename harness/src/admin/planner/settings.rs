@@ -156,6 +156,11 @@ impl Settings {
         self
     }
 
+    /// Whether `cluster-start-asks-peers` is known to be on.
+    pub(super) fn start_asks_peers(self) -> bool {
+        self.0[START_ASKS_PEERS] == Some(1)
+    }
+
     /// Returns the names of the directives that are not known.
     pub(super) fn unknown(self) -> impl Iterator<Item = &'static str> {
         DIRECTIVES.iter().zip(self.0).filter(|(_, value)| value.is_none()).map(|(it, _)| it.name)

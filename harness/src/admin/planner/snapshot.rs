@@ -65,6 +65,11 @@ pub(super) struct Facts {
 }
 
 impl Facts {
+    /// Returns the reply of a node to INFO.
+    pub(super) fn info(&self, node: &NodeId) -> Option<&Info> {
+        self.fields.get(node).map(|[_, info]| info)
+    }
+
     /// Returns a field of a node, or `None` if the node has not reported it.
     pub(super) fn field(&self, node: &NodeId, name: &str) -> Option<&str> {
         self.fields.get(node)?.iter().find_map(|info| info.field(name))

@@ -60,7 +60,7 @@ pub(super) fn answer(
         parts,
         limits,
         laboratory: Laboratory::new(limits.time),
-        answer: Answer::new(snapshot, entry, limits, way.tool),
+        answer: Answer::new(snapshot, entry, limits, way.tool, limits.faults.not_tried()),
         way,
         rules: BTreeSet::new(),
     };
@@ -70,9 +70,8 @@ pub(super) fn answer(
     for group in worlds.chunk_by(|a, b| a.trial.round == b.trial.round) {
         study.explore(group)?;
     }
-    study.answer.trials.append(&mut notes.losses);
-    study.answer.judge();
-    Ok(Report::new(study.answer, study.rules.into_iter().collect(), notes))
+    notes.rules.extend(study.rules);
+    Ok(Report::new(study.answer, notes))
 }
 
 impl Study<'_> {

@@ -379,7 +379,7 @@ fn no_failover_removes_no_crash_from_the_search() {
 #[test]
 fn the_headline_names_a_deleted_key_that_comes_back() {
     let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, ONE_CUT);
-    let headline = answer.headline(true);
+    let headline = answer.headline(&Notes::default());
     assert!(answer.safe && headline.contains(Harm::KeyReturns.sentence()), "{headline}");
 }
 
@@ -392,41 +392,6 @@ fn a_migration_that_never_runs_is_not_called_safe() {
     let tried = explored(&[quiet]).remove(0);
     assert!(tried.harm() == Harm::None && !tried.complete, "{tried:?}");
     assert_eq!(tried.bounds, [trial::NEVER_MADE]);
-}
-
-/// Returns the worlds in which the first master hands these many slots over to the last.
-fn hand_over(masters: &[(std::ops::Range<u16>, u64)], slots: u16) -> Vec<Trial> {
-    let snapshot = cluster(masters, &Vec::from_iter(0..masters.len()), "hardened");
-    let (from, to) = (snapshot.nodes[0].id, snapshot.nodes[masters.len() - 1].id);
-    let moves: Vec<Move> = (0..slots).map(|slot| Move { slot, from, to }).collect();
-    pairs(&moves)[0].trials(&snapshot, ONE_CRASH, &Way { atomic: Some(Atomic::HandOver), ..Way::default() })
-}
-
-/// A new master and its replica get slots, and an old one gives away its last.
-#[test]
-fn hand_overs_that_grow_and_shrink_a_cluster_are_safe() {
-    let grows = hand_over(&[masters(3), vec![(0..0, 0)]].concat(), 10);
-    let trials = [grows, hand_over(&masters(4), 300)].concat();
-    for trial in &trials {
-        assert!(trial.crashes.is_empty() || trial.text.contains("\nreplica_of"), "{}", trial.text);
-    }
-    // Of the two masters that three leave, none can be replaced.
-    for tried in explored(&[trials, hand_over(&masters(3), 300)].concat()) {
-        assert!(tried.complete && tried.harm() == Harm::None, "{tried:?}");
-    }
-}
-
-/// The few schedules of a plan must still be able to find a loss.
-#[test]
-fn the_plan_of_a_hand_over_notices_seeded_faults() {
-    let trials = hand_over(&[masters(3), vec![(0..0, 0)]].concat(), 10);
-    for mutation in ["skips_target_replicas", "successor_takes_no_slots", "freezes_nothing"] {
-        let is_harmful = |trial: &Trial| {
-            let text = format!("mutation = {mutation:?}\n{}", trial.text);
-            explored(&[Trial { text, ..trial.clone() }])[0].harm() >= Harm::Unreachable
-        };
-        assert!(trials.iter().filter(|trial| trial.has_schedules).any(is_harmful), "{mutation}");
-    }
 }
 
 /// The source keeps other slots while it gives some to the first target, and none after the second.

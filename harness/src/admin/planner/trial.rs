@@ -4,7 +4,6 @@
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
@@ -21,9 +20,6 @@ use crate::report::check::{Checked, check};
 
 /// The greatest number of states of one world. They take about a gigabyte.
 const MAX_STATES: usize = 8_000_000;
-
-/// The stack of a thread that explores a world, as large as that of the main thread.
-const STACK: usize = 8 << 20;
 
 /// The reason for a search that was not finished.
 const TIME_WAS_OVER: &str = "the time was over";
@@ -107,8 +103,6 @@ pub(super) struct Trial {
     pub(super) round: Round,
     /// Whether commands, requests and crashes wait until the nodes have dealt with the last one.
     pub(super) one_at_a_time: bool,
-    /// Whether it is explored under a few schedules.
-    pub(super) has_schedules: bool,
     /// The text of a scenario with the same crashes, in which the change is not made.
     pub(super) without_change: Option<String>,
     /// The rules that stand for its servers.
@@ -186,6 +180,32 @@ pub struct Tried {
 }
 
 impl Tried {
+    /// Returns an empty result for a fault that is judged without a search.
+    pub(super) fn without_world(fault: String) -> Self {
+        Self {
+            fault,
+            findings: Vec::new(),
+            crashes: 0,
+            one_at_a_time: false,
+            round: Round::First,
+            kinds: Vec::new(),
+            cause: Cause::Change,
+            hazard: None,
+            states: 0,
+            complete: true,
+            depth: 0,
+            bounds: Vec::new(),
+            seconds: 0.0,
+            unreplicated_writes_lost: false,
+            scenario: String::new(),
+        }
+    }
+
+    /// Whether it is the result of a search.
+    pub(super) fn has_world(&self) -> bool {
+        !self.scenario.is_empty()
+    }
+
     /// Whether no node and no link fails in this world. A message or a replica may be slow.
     pub(super) fn is_without_fault(&self) -> bool {
         self.fault.is_empty() || self.round == Round::Delays && self.crashes == 0
@@ -220,7 +240,6 @@ impl Trial {
             crashes: Vec::new(),
             round: Round::First,
             one_at_a_time: draft.options.contains(&ONE_AT_A_TIME),
-            has_schedules: draft.has_schedules(),
             without_change: None,
             rules: draft.rules_used(),
             spares_a_death: false,
@@ -268,7 +287,6 @@ impl Laboratory {
     /// # Errors
     /// When a scenario is invalid, which is a bug of the planner.
     pub(super) fn explore(&mut self, trials: &[Trial], keep: Duration) -> io::Result<Vec<Tried>> {
-        self.side_by_side(trials, self.left().saturating_sub(keep) / 2);
         let mut all = Vec::with_capacity(trials.len());
         for (n, trial) in trials.iter().enumerate() {
             let share = self.left().saturating_sub(keep) / (trials.len() - n) as u32;
@@ -288,30 +306,6 @@ impl Laboratory {
             }
         }
         Ok(all)
-    }
-
-    /// Explores the worlds with schedules within this time, one in each thread, and remembers the results.
-    /// Their levels are too narrow to keep several threads busy.
-    fn side_by_side(&mut self, trials: &[Trial], time: Duration) {
-        let (begun, next) = (Instant::now(), AtomicUsize::new(0));
-        let is_wanted = |trial: &&Trial| trial.has_schedules && !self.known.contains_key(&trial.text);
-        let texts: Vec<&String> = trials.iter().filter(is_wanted).map(|trial| &trial.text).collect();
-        let work = || {
-            let mine = std::iter::from_fn(|| texts.get(next.fetch_add(1, Ordering::Relaxed)));
-            let explore = |text: &&String| {
-                let checked = search(text, 1, time.checked_sub(begun.elapsed())?).ok()?;
-                Some(((*text).clone(), Result::new(checked)))
-            };
-            mine.filter_map(explore).collect::<Vec<_>>()
-        };
-        std::thread::scope(|scope| {
-            let others: Vec<_> = (1..self.threads.min(texts.len()))
-                .filter_map(|_| std::thread::Builder::new().stack_size(STACK).spawn_scoped(scope, work).ok())
-                .collect();
-            self.known.extend(work());
-            // A world without a result is explored again, and its error is reported then.
-            self.known.extend(others.into_iter().filter_map(|thread| thread.join().ok()).flatten());
-        });
     }
 
     /// Explores one trial within this time.

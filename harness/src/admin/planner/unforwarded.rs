@@ -10,7 +10,7 @@ use slotproof_model::recipe::Atomic;
 
 use super::report::Notes;
 use super::snapshot::Snapshot;
-use super::trial::{Cause, Finding, Harm, Round, Tried};
+use super::trial::{Finding, Harm, Round, Tried};
 use crate::admin::manager::Survey;
 use crate::admin::reshard::Move;
 use crate::admin::reshard::info::Info;
@@ -108,22 +108,7 @@ impl Unforwarded {
                 format!("the target takes the slots, and {source} deletes their keys"),
             ],
         };
-        Tried {
-            fault: format!("a client sends {request} while the job runs"),
-            findings: vec![finding],
-            crashes: 0,
-            one_at_a_time: false,
-            round: Round::Delays,
-            kinds: Vec::new(),
-            cause: Cause::Change,
-            hazard: None,
-            states: 0,
-            complete: true,
-            depth: 0,
-            bounds: Vec::new(),
-            seconds: 0.0,
-            unreplicated_writes_lost: false,
-            scenario: String::new(),
-        }
+        let fault = format!("a client sends {request} while the job runs");
+        Tried { findings: vec![finding], round: Round::Delays, ..Tried::without_world(fault) }
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::time::Duration;
 
 use slotproof_model::rules::{Product, Version, parse_version};
 
@@ -67,6 +68,18 @@ impl Info {
     pub(crate) fn keys(&self) -> usize {
         let number = |line: &str| line.strip_prefix("keys=")?.split(',').next()?.parse().ok();
         self.field("db0").and_then(number).unwrap_or(0)
+    }
+
+    /// Whether the node writes all its data to a file at the moment.
+    pub(crate) fn is_saving(&self) -> bool {
+        ["rdb_bgsave_in_progress", "aof_rewrite_in_progress"].iter().any(|name| self.field(name) == Some("1"))
+    }
+
+    /// Returns the time since the node has finished its last snapshot.
+    pub(crate) fn since_save(&self) -> Option<Duration> {
+        let number = |name| self.field(name)?.parse().ok();
+        let now = Duration::from_micros(number("server_time_usec")?);
+        Some(now.saturating_sub(Duration::from_secs(number("rdb_last_save_time")?)))
     }
 
     /// Returns the first database other than 0 that has keys.

@@ -12,7 +12,7 @@ use crate::admin::manager::{Survey, counted, ranges_text};
 /// A Redis import counts as stuck after this number of failed attempts.
 pub(crate) const MAX_ATTEMPTS: u64 = 3;
 /// How long a job may stay in a state in which it copies no keys, and in one that blocks writes.
-const WAIT_LIMIT: Duration = Duration::from_secs(30);
+pub(super) const WAIT_LIMIT: Duration = Duration::from_secs(30);
 const PAUSE_LIMIT: Duration = Duration::from_secs(5);
 /// How long a Valkey target may send no ACK. It sends one each second.
 const ACK_LIMIT: Duration = Duration::from_secs(15);
@@ -151,12 +151,13 @@ impl Job {
     }
 
     /// Returns why a hand-over is stuck. Its nodes end it by themselves if one of them fails, so only
-    /// the time shows that they cannot.
+    /// the time shows that they cannot. The target's shard may take any time to save the keys.
     fn undecided(&self, phase: Phase) -> Option<String> {
         let unchanged = self.live_sides().map(|r| r.unchanged).min().flatten()?;
         let waits = format!("it has been {} for {} s", phase.doing(), unchanged.as_secs());
         match phase {
             _ if unchanged <= WAIT_LIMIT => None,
+            Phase::CatchingUp if self.records.iter().any(|r| r.is_import && r.saves) => None,
             Phase::Starting | Phase::CatchingUp => Some(waits),
             Phase::HandingOver => Some(format!(
                 "{waits}. A majority of its voters must decide: start those that are down. If they are lost for good, \
@@ -278,6 +279,15 @@ pub(crate) fn called(survey: &Survey, id: &NodeId) -> String {
     survey.absent.iter().find(|a| a.id == *id).map_or_else(|| survey.called(id), |a| a.address.clone())
 }
 
+/// Returns the text of a node with an address behind each name of a node.
+pub(crate) fn with_addresses(survey: &Survey, text: &str) -> String {
+    let word = |word: &str| match word.parse::<NodeId>().map(|id| called(survey, &id)) {
+        Ok(address) if address != word => format!("{word} ({address})"),
+        _ => word.to_string(),
+    };
+    text.split(' ').map(word).collect::<Vec<_>>().join(" ")
+}
+
 /// Returns what these nodes say about a job, as a part of a sentence.
 fn said<'a>(survey: &Survey, records: impl Iterator<Item = &'a Record>) -> String {
     let one = |r: &Record| {
@@ -286,7 +296,7 @@ fn said<'a>(survey: &Survey, records: impl Iterator<Item = &'a Record>) -> Strin
             (true, Some(_)) => "target",
             (true, None) => "replica",
         };
-        format!("{role} {}: {}", called(survey, &r.at), r.said())
+        format!("{role} {}: {}", called(survey, &r.at), with_addresses(survey, &r.said()))
     };
     records.map(one).collect::<Vec<_>>().join("; ")
 }

@@ -6,6 +6,7 @@
 mod cancel;
 mod judge;
 mod obstacle;
+mod ready;
 mod record;
 
 use std::collections::BTreeSet;
@@ -14,8 +15,9 @@ use std::io;
 use slotproof_model::NodeId;
 
 pub(crate) use cancel::{Cancel, cancel, remove_left_over};
-pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, judge, shown};
-pub(crate) use obstacle::{missing_replica, obstacle};
+pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, judge, shown, with_addresses};
+pub(crate) use obstacle::obstacle;
+pub(crate) use ready::{Lack, infos, shard, unready};
 pub(crate) use record::{Phase, Record};
 
 use super::shell::quote;

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
-use slotproof_model::{Flags, NodeId};
 
+use super::{Lack, unready};
 use crate::admin::manager::Survey;
 use crate::admin::manager::info::{directive, refusal};
-use crate::admin::manager::shell::quote;
 use crate::admin::reshard::{Access, Move, Peer, short};
 use crate::admin::resp::Value;
 
@@ -40,31 +40,15 @@ pub(crate) fn obstacle(
     }
     for (from, to) in pairs.iter().filter(|(from, _)| masters[from] != Atomic::Redis) {
         let is_handover = masters[from].with(masters[to]) == Some(Atomic::HandOver);
-        if let Some(why) = missing_replica(survey, [*from, *to]).filter(|_| is_handover) {
-            return Ok(Some(why));
+        let silent = unready(survey, [*from, *to], |_| None).into_iter().find(|it| it.lack == Lack::Silent);
+        if let Some(replica) = silent.filter(|_| is_handover) {
+            return Ok(Some(replica.text));
         }
         if let Some(why) = refused_login(survey, from, to, masters[from], doubts)? {
             return Ok(Some(why));
         }
     }
     Ok(None)
-}
-
-/// Returns why a hand-over between these masters would fail for want of a replica, as a part of a
-/// sentence. Each replica that one of them lists has to confirm, also one that is marked as failed.
-pub(crate) fn missing_replica(survey: &Survey, masters: [NodeId; 2]) -> Option<String> {
-    let views = masters.iter().filter_map(|id| survey.member(id)).flat_map(|master| &master.view);
-    let replicas = views.filter(|seen| seen.flags.any(Flags::REPLICA));
-    let (replica, master) = replicas
-        .filter_map(|seen| Some((seen.id, seen.master.filter(|id| masters.contains(id))?)))
-        .find(|(replica, _)| survey.member(replica).is_none())?;
-    Some(format!(
-        "the replica {} of {} does not answer, and a hand-over needs all replicas of both masters. Start it again, or \
-         remove it: slotproof cluster del-node {} {replica}",
-        super::called(survey, &replica),
-        survey.called(&master),
-        quote(&survey.entry)
-    ))
 }
 
 /// The source of a job logs in at the target like a replica, and sends the keys as commands. `atomic` is

@@ -8,6 +8,7 @@ use std::time::Duration;
 use slotproof_model::recipe::Atomic;
 use slotproof_model::{NodeId, SLOTS, SlotSet};
 
+use super::judge::WAIT_LIMIT;
 use crate::admin::manager::info::{Info, Told, refusal};
 use crate::admin::manager::set_of;
 use crate::admin::reshard::{Peer, short};
@@ -117,6 +118,8 @@ pub(crate) struct Record {
     pub(super) created_ms: u64,
     /// The time since the last change of state, if the node tells it.
     pub(super) unchanged: Option<Duration>,
+    /// Whether the node saves a snapshot, or has just saved one. A hand-over may have waited for it.
+    pub(super) saves: bool,
     /// The time since the other side of a Valkey job has last sent an ACK.
     pub(super) unheard: Option<Duration>,
 }
@@ -197,6 +200,7 @@ impl Record {
             retries: number("retries").unwrap_or(0),
             created_ms: ms("create_time").unwrap_or(0),
             unchanged: since(changed),
+            saves: false,
             unheard: since(ms("last_ack_time")),
         })
     }
@@ -303,7 +307,11 @@ impl Peer {
             let now_us = info.field("server_time_usec").and_then(|text| text.parse::<u64>().ok());
             return Ok(match self.call(listing(atomic))? {
                 reply if atomic == Atomic::HandOver && is_unknown(&reply) => Ok(Vec::new()),
-                reply => parse(at, atomic, &reply, now_us.map(|us| us / 1000)),
+                reply => parse(at, atomic, &reply, now_us.map(|us| us / 1000)).map(|mut records| {
+                    let saves = info.is_saving() || info.since_save().is_some_and(|time| time <= WAIT_LIMIT);
+                    records.iter_mut().for_each(|record| record.saves = saves);
+                    records
+                }),
             });
         }
         for atomic in [Atomic::Valkey, Atomic::Redis] {

@@ -5,15 +5,25 @@ use std::time::{Duration, Instant};
 
 use crate::admin::reshard::{Peer, Size};
 
-/// The greatest number of keys that a plan measures. Sources and slots share it equally.
-const MAX_KEYS: usize = 1_000_000;
+/// The limits for measuring the keys of one change.
+#[derive(Clone, Copy)]
+pub(in crate::admin::planner) struct Effort {
+    /// The greatest number of keys. Sources and slots share it equally.
+    keys: usize,
+    /// After this time only the first keys of each further source are measured.
+    time: Duration,
+}
+
+pub(in crate::admin::planner) const THOROUGH: Effort =
+    Effort { keys: 1_000_000, time: Duration::from_secs(10) };
+/// The effort for hand-overs. They send no MIGRATE, and a job whose keys do not fit is undone.
+pub(in crate::admin::planner) const BRIEF: Effort = Effort { keys: 50_000, time: Duration::from_millis(500) };
+
 /// The greatest number of keys of one slot that are measured. A node lists them in one step.
 const MAX_OF_SLOT: usize = 100_000;
 /// The number of keys that are listed with one pipeline, unless one slot has more.
 const KEYS_AT_ONCE: usize = 5000;
 const SLOTS_AT_ONCE: usize = 512;
-/// After this time only the first keys of each further source are measured.
-const TIME_LIMIT: Duration = Duration::from_secs(10);
 /// A key of at least this many bytes is large: it moves alone, and is never dumped for a check.
 const LARGE: u64 = 256 << 10;
 /// The greatest number of large keys of a source that are remembered.
@@ -29,8 +39,8 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    pub(super) fn new(transfers: usize) -> Self {
-        Self { keys: MAX_KEYS, transfers, until: Instant::now() + TIME_LIMIT }
+    pub(super) fn new(transfers: usize, effort: Effort) -> Self {
+        Self { keys: effort.keys, transfers, until: Instant::now() + effort.time }
     }
 }
 
@@ -158,7 +168,7 @@ mod tests {
     fn slots_share_the_budget() {
         assert_eq!(share(vec![10, 500, 20, 900], 330), 150);
         assert_eq!(share(vec![10, 20], 30), MAX_OF_SLOT);
-        assert_eq!(share(vec![5_000_000], MAX_KEYS), MAX_OF_SLOT);
+        assert_eq!(share(vec![5_000_000], THOROUGH.keys), MAX_OF_SLOT);
         assert_eq!(share(vec![7; 10], 3), 1);
     }
 

@@ -22,6 +22,7 @@ use super::snapshot::{Facts, Node, Snapshot};
 use super::{cast, doubts};
 use crate::admin::manager::{Survey, counted, set_of};
 use crate::admin::reshard::{Checked, Move};
+pub(super) use keys::{BRIEF, Effort, THOROUGH};
 use keys::{Budget, Keys};
 pub(super) use successor::replacement;
 
@@ -63,7 +64,7 @@ pub(super) fn check(
     survey: &mut Survey,
     snapshot: &Snapshot,
     facts: &Facts,
-    moves: &[Move],
+    (moves, effort): (&[Move], Effort),
     notes: &mut Notes,
     by_way: &mut ByWay,
 ) -> io::Result<Checked> {
@@ -71,7 +72,7 @@ pub(super) fn check(
     moves.iter().for_each(|it| slots.entry((it.to, it.from)).or_default().push(it.slot));
     let mut preflight = Preflight { survey, snapshot, facts, notes, versions: BTreeMap::new() };
     preflight.replicas_follow(&moves.iter().flat_map(|it| [it.from, it.to]).collect());
-    let (mut budget, mut transfers) = (Budget::new(slots.len()), Vec::new());
+    let (mut budget, mut transfers) = (Budget::new(slots.len(), effort), Vec::new());
     for ((to, from), slots) in &slots {
         let node = |id| snapshot.node(id).ok_or_else(|| io::Error::other(format!("{id} does not answer")));
         let (source, target) = (node(from)?, node(to)?);

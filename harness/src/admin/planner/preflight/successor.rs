@@ -62,7 +62,8 @@ impl Preflight<'_> {
         }
         let slots: Vec<u16> = source.slots.iter().map(u16::from).collect();
         let peer = self.survey.peer(&source.id)?;
-        let mut keys = Keys::examine(peer, source.server.is_slotproof(), &slots, &mut Budget::new(1))?;
+        let mut keys =
+            Keys::examine(peer, source.server.is_slotproof(), &slots, &mut Budget::new(1, super::THOROUGH))?;
         if !new.server.is_same_program(&source.server) || !source.server.is_slotproof() {
             keys.samples.extend(key_of_unknown_type(peer)?);
         }

@@ -83,10 +83,6 @@ impl<'a> Worlds<'a> {
         trials
     }
 
-    fn is_handover(&self) -> bool {
-        self.pair.hands_over(self.snapshot, self.way)
-    }
-
     fn has_slots(&self, master: &NodeId) -> bool {
         self.snapshot.voters().any(|n| n.id == *master)
     }
@@ -100,16 +96,10 @@ impl<'a> Worlds<'a> {
                 .is_some_and(|n| n.server.all_rules().slotless_masters_are_replaced)
     }
 
-    /// Returns the least number of masters with slots among which this one can end.
-    fn voters_with(&self, master: &NodeId) -> usize {
-        self.voters
-            - usize::from(*master != self.pair.from && self.pair.loses_a_voter(self.snapshot, self.way))
-    }
-
     /// Whether a replica replaces this master by itself. Two masters have no majority without one.
     fn is_replaceable(&self, master: &NodeId) -> bool {
         let is_new = !self.has_slots(master) && self.may_have_successor(master);
-        self.followed.contains(master) && (self.voters_with(master) > 2 || is_new)
+        self.followed.contains(master) && (self.voters > 2 || is_new)
     }
 
     /// Whether the source or the target can end for good without the loss of all its keys. This does not
@@ -117,7 +107,7 @@ impl<'a> Worlds<'a> {
     fn may_die(&self, master: &NodeId) -> bool {
         [self.pair.from, self.pair.to].contains(master)
             && self.snapshot.replica_of(master).is_some()
-            && (self.voters_with(master) > 2 || !self.has_slots(master))
+            && (self.voters > 2 || !self.has_slots(master))
     }
 
     /// Whether a replica may replace this master when it is away in these crashes. If the master ends for
@@ -134,14 +124,11 @@ impl<'a> Worlds<'a> {
         let ids = |nodes: &[&Node]| nodes.iter().map(|n| n.id).collect::<Vec<_>>();
         let masters = [&[pair.from, pair.to][..], &ids(self.observers)].concat();
         let text = match self.way.atomic {
-            _ if self.is_handover() => "a master ends and starts again at once",
             None => "a master ends and starts again at once",
             Some(_) => "a master ends and starts again, perhaps after the pause of the writes has run out",
         };
         let restart = Crash::new(("master", End::Restart), masters, text);
         let mut all = vec![Crash::of_operator(), restart];
-        // After its one command the operator has no part in a hand-over.
-        all.retain(|crash| !self.is_handover() || crash.kind.1 != End::Operator);
         let mut add = |kind, nodes: &[NodeId], text: String| {
             all.extend((!nodes.is_empty()).then(|| Crash::new(kind, nodes.to_vec(), text)));
         };
@@ -198,23 +185,13 @@ impl<'a> Worlds<'a> {
             let replicas = self.snapshot.replicas_of(&master);
             let ending = replicas.iter().filter(|n| away.contains(&n.id)).count();
             let needed = if kept.contains(&master) { 0 } else { ending + usize::from(is_replaced) };
-            // The replicas of both shards take part in a hand-over. A world with an election would be too
-            // large with a replica that only confirms and votes.
-            let takes_part = self.is_handover() && masters_away.is_empty();
-            let needed = needed.max(usize::from(takes_part));
             ids.extend(replicas.iter().take(needed).map(|n| n.id));
         }
-        let leaves = self.pair.loses_a_voter(self.snapshot, self.way) && masters_away != [self.pair.from];
-        let votes = |id: &&NodeId| {
-            self.has_slots(id)
-                && (voters != Voters::WithoutTarget || **id != self.pair.to)
-                && !(leaves && **id == self.pair.from)
-        };
+        let votes =
+            |id: &&NodeId| self.has_slots(id) && (voters != Voters::WithoutTarget || **id != self.pair.to);
         let needed = if voters == Voters::Five { MANY_VOTERS } else { 3 };
         let missing = match (masters_away.is_empty(), away.is_empty()) {
             (false, _) => needed.saturating_sub(ids.iter().filter(votes).count()),
-            // Such a master is only a further voter of a hand-over. Worlds without faults have it.
-            (true, _) if self.is_handover() && ids.len() > 2 => 0,
             (true, true) => self.present,
             (true, false) => usize::from(crashes.has(End::Restart)),
         };
@@ -246,10 +223,7 @@ impl<'a> Worlds<'a> {
         if masters_away.is_empty() {
             // No master acts on the suspicion of a replica.
             let mut trials = Trial::of_crashes(crashes, &quiet.with_unnoticed(crashes), &holders);
-            if self.way.atomic.is_some()
-                && !self.is_handover()
-                && crashes.kinds() == [("master", End::Restart)]
-            {
+            if self.way.atomic.is_some() && crashes.kinds() == [("master", End::Restart)] {
                 trials.iter_mut().for_each(|trial| trial.hazard = Some("H03"));
             }
             return trials;
@@ -310,16 +284,8 @@ impl<'a> Worlds<'a> {
         kept: &[NodeId],
         replaced: &[NodeId],
     ) -> Vec<Trial> {
-        let mut draft = quiet.with_noticed(crashes, kept);
-        if self.is_handover() && crashes.count() == 1 && draft.cast.nodes.iter().any(|n| !n.is_master()) {
-            draft.options.push(ONE_AT_A_TIME);
-        }
-        if self.voters_with(&self.pair.to) <= 2 && self.pair.loses_a_voter(self.snapshot, self.way) {
-            // The source becomes a replica of the target. Without a majority it would ask for votes for ever.
-            draft.faults.push("more_elections = 1".into());
-        }
+        let draft = quiet.with_noticed(crashes, kept);
         let trials = match *replaced {
-            _ if self.is_handover() => Trial::of_crashes(crashes, &draft, &[self.pair.from, self.pair.to]),
             [master] if crashes.count() == 1 && crashes.has(End::Death) => {
                 self.at_stage(crashes, &draft, "while the job runs", self.pair.hazard_of_failover(master))
             }

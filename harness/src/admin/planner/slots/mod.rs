@@ -2,14 +2,13 @@
 //! write and nodes fail.
 
 mod crashes;
-mod handover;
 mod jobs;
 mod script;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use slotproof_model::recipe::{Atomic, SlotMove, Step, Wait};
+use slotproof_model::recipe::{SlotMove, Step, Wait};
 use slotproof_model::{NodeId, Slot, SlotSet};
 
 use super::cast::{Cast, LEFT_OUT, shown};
@@ -81,9 +80,6 @@ pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way, fault
     let pairs: Vec<&Move> =
         moves.chunk_by(|a, b| (a.from, a.to) == (b.from, b.to)).map(|it| &it[0]).collect();
     let may_be_replaced = pairs.iter().any(|it| followed.contains(&it.from) || followed.contains(&it.to));
-    if way.atomic == Some(Atomic::HandOver) {
-        return handover::not_in_worlds(way.tool, may_be_replaced);
-    }
     if let Some(atomic) = way.atomic {
         return jobs::not_in_worlds(atomic, way.tool, faults, may_be_replaced);
     }
@@ -190,7 +186,7 @@ impl Part for Pair {
         if snapshot.voters().all(|n| n.id != self.to) && !has_replica(&self.to) {
             all.push("the end of a new master without a replica, which loses the keys that have moved there");
         }
-        let voters = snapshot.voters().count() - usize::from(self.loses_a_voter(snapshot, way));
+        let voters = snapshot.voters().count();
         if voters <= 2 && (has_replica(&self.from) || has_replica(&self.to)) {
             all.push("the end of one of only two masters with slots, whose replica no majority can elect");
         }
@@ -217,11 +213,6 @@ impl Pair {
         snapshot.node(&self.from).is_some_and(|n| n.slots.len() == self.slots.len() + self.given_before.len())
     }
 
-    /// Whether the source is no voter any more when another master ends after a hand-over.
-    fn loses_a_voter(&self, snapshot: &Cluster, way: &Way) -> bool {
-        self.hands_over(snapshot, way) && self.empties_source(snapshot)
-    }
-
     /// Returns its worlds. Those in which no master is replaced include the first `present`
     /// observers.
     pub(super) fn worlds(
@@ -232,9 +223,6 @@ impl Pair {
         observers: &[&Node],
         present: usize,
     ) -> Vec<Trial> {
-        if self.hands_over(snapshot, way) {
-            return self.handover_worlds(snapshot, faults, way, observers, present);
-        }
         let mut ids = vec![self.from, self.to];
         ids.extend(observers.iter().map(|n| n.id).take(present));
         let cast = self.cast(snapshot, &ids);
@@ -315,7 +303,6 @@ impl Pair {
             properties: ["S6"].into_iter().chain(PROPERTIES).collect(),
             goal: way.atomic.map(|_| commands.has_moved()),
             rules: way.rules,
-            is_handover: self.hands_over_in(cast, way),
             ..Draft::new(cast, "A slot moves, as slotproof plan was asked.")
         }
     }

@@ -1,0 +1,171 @@
+//! Checks the assumptions of the hand-over's theorem on a live cluster. An assumption that fails or cannot
+//! be read leaves the plan incomplete, so its verdict is never SAFE.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+use slotproof_model::NodeId;
+use slotproof_model::migration::MAX_VOTERS;
+
+use super::{Job, named};
+use crate::admin::manager::Survey;
+use crate::admin::manager::jobs::{Lack, unready};
+use crate::admin::planner::report::Notes;
+use crate::admin::planner::snapshot::{Facts, Node};
+use crate::admin::planner::trial::Tried;
+use crate::admin::reshard::short;
+
+/// The `handover_version` of INFO that the theorem is about.
+const VERSION: &str = "2";
+
+/// The greatest number of failures of one assumption that are printed. The JSON has all of them.
+const MAX_SHOWN: usize = 10;
+
+const PROVED: [&str; 5] = [
+    "each job has one outcome",
+    "the two shards never both accept writes",
+    "the slots move only when each node of the target's shard has each write, and the copied keys in its data files if it has any",
+    "the source deletes its keys only after that shard has taken the slots",
+    "no copy comes back",
+];
+
+const NOT_CHECKABLE: [&str; 4] = [
+    "each nodes.conf survives, and disks keep what they have confirmed",
+    "no node that all others have forgotten comes back to one of the shards",
+    "no operator sends CANCELSLOTMIGRATIONS FORCE or RESET, forgets a live node, or assigns these slots by SETSLOT or ADDSLOTS",
+    "what was checked still holds when each job begins",
+];
+
+/// The theorem of the hand-over, applied to one cluster. Each text is a part of a sentence.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Theorem {
+    /// Whether all checked assumptions hold.
+    pub applies: bool,
+    /// What the theorem says, if it applies.
+    pub statements: Vec<&'static str>,
+    /// The assumptions that were checked on this cluster.
+    pub checked: Vec<Assumption>,
+    /// The assumptions that no request to a node can check.
+    pub not_checkable: Vec<&'static str>,
+}
+
+/// An assumption of the theorem that was checked.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Assumption {
+    /// Its name for programs: `version`, `replicas-known`, `slots-at-rest` or `nodes-ready`.
+    pub name: &'static str,
+    /// What is assumed.
+    pub text: &'static str,
+    /// The nodes at which it fails or cannot be read, each with the reason. Empty if it holds.
+    pub failures: Vec<String>,
+}
+
+/// Adds the theorem to `notes`. Before any plan of moves, the tool has refused a cluster with a master that
+/// does not answer, an open slot, a job, or different views of the owners.
+pub(super) fn check(survey: &Survey, facts: &Facts, jobs: &[Job<'_>], notes: &mut Notes) {
+    let [mut version, mut known, mut at_rest, mut ready] = [(); 4].map(|()| BTreeSet::new());
+    for job in jobs {
+        for it in unready(survey, [job.source[0].id, job.target[0].id], |id| facts.info(id)) {
+            if it.lack == Lack::Disputed { &mut known } else { &mut ready }.insert(it.text);
+        }
+        if job.voters() > MAX_VOTERS {
+            ready.insert(format!(
+                "a job of {} would have more than {MAX_VOTERS} voters",
+                job.source[0].address
+            ));
+        }
+    }
+    // A master can end between that refusal and this plan, while the tool finishes earlier work.
+    let away = survey.absent.iter().filter(|absent| absent.is_master);
+    known.extend(away.map(|it| format!("{} does not answer, and may be a former master", it.address)));
+    let members: BTreeMap<NodeId, &Node> = jobs.iter().flat_map(Job::members).map(|n| (n.id, n)).collect();
+    let mut old = Vec::new();
+    for node in members.into_values() {
+        let (address, field) = (&node.address, |name| facts.field(&node.id, name));
+        version.extend(match field("handover_version") {
+            _ if !node.server.hands_over() => Some(format!("{address} runs {}", node.server.name)),
+            Some(VERSION) => None,
+            Some(other) => Some(format!(
+                "{address} has handover_version {}, which this tool does not know",
+                short(other)
+            )),
+            None => {
+                old.push(node);
+                Some(format!("{address} has the hand-over of release b8132e00"))
+            }
+        });
+        at_rest.extend(match (facts.unlisted_jobs.get(&node.id), field("handover_open_records")) {
+            (Some(why), _) => Some(format!("{address} does not list its jobs ({why})")),
+            (None, Some("0")) => None,
+            (None, Some(_)) => Some(format!("{address} has not finished an earlier hand-over")),
+            (None, None) => Some(format!("{address} does not show handover_open_records")),
+        });
+        if !node.is_master() && !matches!(field("master_link_status"), Some("up" | "down")) {
+            ready.insert(format!("the replica {address} does not show master_link_status"));
+        }
+    }
+    notes.warnings.extend((!old.is_empty()).then(|| {
+        format!(
+            "Upgrade {} first. With the hand-over of release b8132e00 a job works, and needs all replicas and a majority. \
+             But after a crash or a late call it can be decided twice, which loses writes. Without append-only files, a \
+             crash can also lose moved keys that the source had saved, or bring their old copy back",
+            named(old)
+        )
+    }));
+    let checked = [
+        (
+            "version",
+            "all nodes of both shards run this version of the hand-over, with the hardened rules",
+            version,
+        ),
+        (
+            "replicas-known",
+            "both masters know all replicas of both shards, and no former master is away",
+            known,
+        ),
+        ("slots-at-rest", "all nodes agree on the owners, and no slot is open or in another job", at_rest),
+        (
+            "nodes-ready",
+            "all nodes of both shards are up and in sync, and those of the target can save",
+            ready,
+        ),
+    ]
+    .map(|(name, text, failures)| Assumption { name, text, failures: failures.into_iter().collect() });
+    let bounds: Vec<String> = checked.iter().flat_map(|it| it.failures.clone()).collect();
+    let applies = bounds.is_empty();
+    notes.losses.extend((!applies).then(|| Tried {
+        complete: false,
+        bounds,
+        ..Tried::without_world(String::new())
+    }));
+    notes.theorem = Some(Theorem {
+        applies,
+        statements: PROVED.into(),
+        checked: checked.into(),
+        not_checkable: NOT_CHECKABLE.into(),
+    });
+}
+
+impl Theorem {
+    /// Returns it as lines of text.
+    pub(in crate::admin::planner) fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.applies {
+            lines.push("Proved of the hand-over, for any number of nodes, crashes, power failures and lost or late calls (slotproof prove):".into());
+            lines.extend(self.statements.iter().map(|text| format!("    - {text}")));
+        }
+        lines.push("Assumptions of the hand-over's theorem, checked on this cluster:".into());
+        for Assumption { text, failures, .. } in &self.checked {
+            lines.push(format!("    {} {text}", if failures.is_empty() { "yes:" } else { "NO: " }));
+            lines.extend(failures.iter().take(MAX_SHOWN).map(|why| format!("         - {why}")));
+            if failures.len() > MAX_SHOWN {
+                lines.push(format!("         - and {} more", failures.len() - MAX_SHOWN));
+            }
+        }
+        lines.push("Assumptions that no plan can check:".into());
+        lines.extend(self.not_checkable.iter().map(|text| format!("    - {text}")));
+        lines
+    }
+}

@@ -1,0 +1,119 @@
+//! Plans hand-overs without a search. Their theorem holds for any number of nodes and faults, so a plan
+//! checks its assumptions on the live cluster (`assumptions`). It also counts the nodes whose end does a
+//! harm that the theorem does not exclude (`risks`).
+
+mod assumptions;
+mod risks;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use slotproof_model::migration::MAX_WITNESSES;
+use slotproof_model::{Flags, NodeId};
+
+use super::Faults;
+use super::cluster::Cluster;
+use super::report::Notes;
+use super::snapshot::{Facts, Node};
+use crate::admin::manager::{Survey, jobs};
+use crate::admin::reshard::Move;
+pub use assumptions::{Assumption, Theorem};
+
+/// One hand-over, in the cluster that the earlier jobs of the change leave.
+struct Job<'a> {
+    /// The nodes of both shards that answer, each beginning with its master.
+    source: Vec<&'a Node>,
+    target: Vec<&'a Node>,
+    /// The other masters that can vote. At most [`MAX_WITNESSES`] of them do.
+    witnesses: Vec<&'a Node>,
+    /// The number of nodes that may have joined the two shards, because their own has lost its last slot.
+    joined: usize,
+    /// The number of masters with slots, before and after the job.
+    masters: [usize; 2],
+}
+
+impl<'a> Job<'a> {
+    fn members(&self) -> impl Iterator<Item = &'a Node> {
+        self.source.iter().chain(&self.target).copied()
+    }
+
+    /// Returns the number of voters, without the nodes that may have joined.
+    fn voters(&self) -> usize {
+        self.members().count() + self.witnesses.len().min(MAX_WITNESSES)
+    }
+}
+
+/// Whether these masters agree on the hand-over when one gives the other slots by atomic migration.
+pub(super) fn is_between(cluster: &Cluster, masters: [NodeId; 2]) -> bool {
+    masters.iter().all(|id| cluster.node(id).is_some_and(|n| n.server.hands_over()))
+}
+
+/// Judges those of these atomic moves that are hand-overs, and adds the results to `notes`.
+///
+/// # Errors
+/// When a node does not answer.
+pub(super) fn check(
+    survey: &mut Survey,
+    (cluster, facts): (&Cluster, &Facts),
+    moves: &[Move],
+    faults: Faults,
+    notes: &mut Notes,
+) -> io::Result<()> {
+    let jobs = jobs_of(survey, cluster, moves, notes);
+    if !jobs.is_empty() {
+        assumptions::check(survey, facts, &jobs, notes);
+        risks::check(survey, (cluster, facts), &jobs, faults, notes)?;
+        let members = jobs.iter().flat_map(Job::members);
+        notes.rules.extend(members.map(|n| n.server.judged_with(cluster.settings_of(n))));
+    }
+    // Several jobs can have a node in common.
+    for texts in [&mut notes.warnings, &mut notes.not_tried, &mut notes.conditions] {
+        let mut seen = BTreeSet::new();
+        texts.retain(|text| seen.insert(text.clone()));
+    }
+    let mut seen = BTreeSet::new();
+    notes.losses.retain(|it| seen.insert((it.fault.clone(), it.cause as u8)));
+    Ok(())
+}
+
+/// Returns the hand-overs in the order in which they run. Warns of pairs in which only one master has it.
+fn jobs_of<'a>(survey: &Survey, cluster: &'a Cluster, moves: &[Move], notes: &mut Notes) -> Vec<Job<'a>> {
+    let mut counts: BTreeMap<[NodeId; 2], usize> = BTreeMap::new();
+    moves.iter().for_each(|it| *counts.entry([it.from, it.to]).or_default() += 1);
+    let mut owned: BTreeMap<NodeId, usize> = cluster.voters().map(|n| (n.id, n.slots.len())).collect();
+    let (mut joined, mut all) = (BTreeMap::<NodeId, usize>::new(), Vec::new());
+    for ([from, to], slots) in moves.iter().filter_map(|it| counts.remove_entry(&[it.from, it.to])) {
+        let [source, target]: [Vec<&Node>; 2] =
+            [from, to].map(|id| jobs::shard(survey, id).iter().filter_map(|id| cluster.node(id)).collect());
+        let viewer = survey.member(&from);
+        let can_vote = |n: &&Node| {
+            let seen = viewer.and_then(|viewer| viewer.seen(&n.id));
+            n.server.hands_over() && seen.is_some_and(|it| !it.flags.any(Flags::FAIL.with(Flags::PFAIL)))
+        };
+        let others =
+            cluster.nodes.iter().filter(|n| owned.contains_key(&n.id) && ![from, to].contains(&n.id));
+        let witnesses = others.filter(can_vote).collect();
+        let (before, newcomers) = (owned.len(), [from, to].iter().filter_map(|id| joined.get(id)).sum());
+        *owned.entry(to).or_default() += slots;
+        match owned.remove(&from).unwrap_or(0).saturating_sub(slots) {
+            0 => *joined.entry(to).or_default() += source.len(),
+            left => _ = owned.insert(from, left),
+        }
+        if is_between(cluster, [from, to]) {
+            all.push(Job { source, target, witnesses, joined: newcomers, masters: [before, owned.len()] });
+        } else if source.first().into_iter().chain(target.first()).any(|n| n.server.hands_over()) {
+            notes.warnings.push(format!(
+                "{} and {} use the protocol of Valkey, in which no majority decides. The promise of the hand-over does \
+                 not hold for them",
+                cluster.address(&from),
+                cluster.address(&to)
+            ));
+        }
+    }
+    all
+}
+
+/// Returns the addresses of these nodes, with commas between them.
+fn named<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> String {
+    nodes.into_iter().map(|n| n.address.as_str()).collect::<Vec<_>>().join(", ")
+}

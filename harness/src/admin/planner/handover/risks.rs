@@ -1,0 +1,289 @@
+//! Finds the harm that the theorem of the hand-over does not exclude. After a move the keys are only as
+//! safe as the target's shard makes them, and without a majority of the voters the slots stay frozen.
+//! Both depend on the numbers of nodes and on their files, and not on the order of events.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use slotproof_model::NodeId;
+use slotproof_model::migration::MAX_WITNESSES;
+
+use super::{Job, named};
+use crate::admin::manager::{Survey, counted};
+use crate::admin::planner::Faults;
+use crate::admin::planner::cluster::Cluster;
+use crate::admin::planner::doubts::several;
+use crate::admin::planner::report::Notes;
+use crate::admin::planner::snapshot::{Facts, Node};
+use crate::admin::planner::trial::{Cause, Finding, Harm, Tried};
+
+/// With fewer nodes, a majority needs each of them.
+const ENOUGH_VOTERS: usize = 3;
+
+/// The values of `appendfsync`, from the least durable one.
+const FSYNC_POLICIES: [&str; 3] = ["no", "everysec", "always"];
+
+/// The data files of a node, from the least durable ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Files {
+    None,
+    Snapshots,
+    /// Holds the position in [`FSYNC_POLICIES`].
+    AppendOnly(usize),
+}
+
+/// The risks of the jobs of one change.
+struct Risks<'a> {
+    cluster: &'a Cluster,
+    /// The files of the nodes that take part, as far as they are known.
+    files: BTreeMap<NodeId, Files>,
+    /// The masters that have a replica which answers.
+    followed: BTreeSet<NodeId>,
+    faults: Faults,
+    notes: &'a mut Notes,
+}
+
+/// Adds the losses that these faults can cause, and warns of those that need more faults.
+///
+/// # Errors
+/// When a node does not answer.
+pub(super) fn check(
+    survey: &mut Survey,
+    (cluster, facts): (&Cluster, &Facts),
+    jobs: &[Job<'_>],
+    faults: Faults,
+    notes: &mut Notes,
+) -> io::Result<()> {
+    let members: BTreeMap<NodeId, &Node> = jobs.iter().flat_map(Job::members).map(|n| (n.id, n)).collect();
+    let mut files = BTreeMap::new();
+    for node in members.values() {
+        files.extend(Files::read(survey, facts, node)?.map(|it| (node.id, it)));
+    }
+    let unknown = several(members.into_values().filter(|n| !files.contains_key(&n.id)));
+    notes.unchecked.extend(unknown.map(|nodes| format!("how durable the data files of {nodes} are")));
+    if let Some(nodes) = several(cluster.voters().filter(|n| !n.server.hands_over())) {
+        notes.warnings.push(format!(
+            "The hand-over has no vote of {nodes}. Such a master learns the new owner by its own rules, of which the theorem says nothing"
+        ));
+    }
+    notes.may_fail_over = faults.crashes > 0 && jobs.iter().flat_map(Job::members).any(|n| !n.is_master());
+    let followed = cluster.nodes.iter().filter(|n| !n.is_down).filter_map(|n| n.master).collect();
+    let mut risks = Risks { cluster, files, followed, faults, notes };
+    for job in jobs {
+        risks.replicas(job);
+        risks.ends_of_shards(job);
+        risks.restarts(job);
+        risks.voters(job);
+        risks.elections(job);
+    }
+    Ok(())
+}
+
+impl Files {
+    fn read(survey: &mut Survey, facts: &Facts, node: &Node) -> io::Result<Option<Self>> {
+        let peer = survey.peer(&node.id)?;
+        Ok(match facts.field(&node.id, "handover_files") {
+            Some("none") => Some(Self::None),
+            Some("snapshot") => Some(Self::Snapshots),
+            None if node.is_volatile => peer
+                .directive("save")?
+                .map(|times| if times.is_empty() { Self::None } else { Self::Snapshots }),
+            None | Some("aof") => {
+                let value = peer.directive("appendfsync")?;
+                FSYNC_POLICIES.iter().position(|name| value.as_deref() == Some(name)).map(Self::AppendOnly)
+            }
+            Some(_) => None,
+        })
+    }
+
+    fn text(self) -> String {
+        match self {
+            Self::None => "none".into(),
+            Self::Snapshots => "snapshots".into(),
+            Self::AppendOnly(policy) => {
+                format!("an append-only file with appendfsync {}", FSYNC_POLICIES[policy])
+            }
+        }
+    }
+}
+
+impl Risks<'_> {
+    /// Warns of masters without a replica, and of a target whose replicas do less than those of the source.
+    fn replicas(&mut self, Job { source, target, .. }: &Job<'_>) {
+        let (from, to, warnings) = (&source[0].address, &target[0].address, &mut self.notes.warnings);
+        if source.len() == 1 {
+            warnings.push(format!(
+                "{from} has no replica. If it ends for good, the keys that have not left it are lost, as without a move"
+            ));
+        }
+        if target.len() == 1 {
+            let before = if source.len() == 1 { "" } else { ", although their source has a replica" };
+            warnings.push(format!(
+                "{to} has no replica. If it ends for good, the keys that have moved there are lost{before}"
+            ));
+        } else if target.len() < source.len() {
+            warnings.push(format!(
+                "{to} has {}, and {from} has {}. The keys that have moved survive the end of fewer nodes than before",
+                counted(target.len() - 1, "replica"),
+                source.len() - 1
+            ));
+        }
+        if target.len() > 1 && target[1..].iter().all(|n| n.no_failover) {
+            warnings.push(format!(
+                "No replica replaces {to} by itself. If it ends for good, clients miss its keys until CLUSTER FAILOVER FORCE"
+            ));
+        }
+    }
+
+    /// Adds the end of all nodes of a shard. The change causes that loss if the keys had more copies
+    /// before, or if the shard had no keys to lose.
+    fn ends_of_shards(&mut self, Job { source, target, .. }: &Job<'_>) {
+        let crashes = usize::from(self.faults.crashes);
+        let (is_smaller, is_new) = (target.len() < source.len(), target[0].slots.is_empty());
+        for (shard, is_added) in [(source, false), (target, is_smaller || is_new)] {
+            if shard.len() > crashes {
+                continue;
+            }
+            // No plan of one crash counts the end of a master without a replica. If only this one did, a
+            // move key by key would seem safer. So the verdict names that master as its condition.
+            if shard.len() == 1 && !(is_added && is_smaller && crashes > 1) {
+                self.notes
+                    .conditions
+                    .extend(is_added.then(|| format!("{} does not end for good", shard[0].address)));
+                continue;
+            }
+            let fault = format!("the whole shard of {} ends for good", shard[0].address);
+            let moves = is_added.then(|| taken(source, target));
+            let steps = moves.into_iter().chain(struck(shard, "ends for good")).collect();
+            self.add(fault, shard.len(), is_added, lost("no node of that shard is left", steps));
+        }
+    }
+
+    /// Compares what the two shards keep if their nodes start again.
+    fn restarts(&mut self, Job { source, target, .. }: &Job<'_>) {
+        let (from, to) = (&source[0].address, &target[0].address);
+        let asks = |n: &Node| self.cluster.settings_of(n).start_asks_peers();
+        if let Some(nodes) = several(target.iter().copied().filter(|n| target.len() > 1 && !asks(n))) {
+            self.notes.warnings.push(format!(
+                "cluster-start-asks-peers is not on at {nodes}. If such a master starts again, its replicas do not give \
+                 it what its files lack"
+            ));
+        }
+        let [old, new] = [source, target].map(|shard| {
+            shard.iter().map(|n| Some((*self.files.get(&n.id)?, &n.address))).collect::<Option<Vec<_>>>()
+        });
+        let Some((mut old, mut new)) = old.zip(new) else { return };
+        let masters = (old[0], new[0]);
+        [&mut old, &mut new].into_iter().for_each(|shard| shard.sort_by_key(|it| std::cmp::Reverse(it.0)));
+        let mut pairs = std::iter::once(masters).chain(old.iter().copied().zip(new.iter().copied()));
+        if let Some(((better, one), (worse, other))) = pairs.find(|(old, new)| new.0 < old.0) {
+            self.notes.warnings.push(format!(
+                "As data files, {one} has {}, and {other} has {}. The keys that have moved are only as durable as the other \
+                 keys of {to}: a restart or a power failure of its whole shard can lose more of them than before",
+                better.text(),
+                worse.text()
+            ));
+        }
+        let restarts = usize::from(self.faults.crashes.max(self.faults.power_failures));
+        // A master that does not ask its replicas makes them copy its empty keyspace.
+        let (nodes, best) =
+            if asks(target[0]) { (&target[..], new[0].0) } else { (&target[..1], masters.1.0) };
+        if best == Files::None && old[0].0 > Files::None && nodes.len() <= restarts {
+            let steps =
+                [taken(source, target)].into_iter().chain(struck(nodes, "ends, and starts again empty"));
+            let why = format!("the shard of {from} has data files, and {to} has none");
+            let fault = format!("the shard of {to} starts again without data files");
+            let crashes = nodes.len().min(self.faults.crashes.into());
+            self.add(fault, crashes, true, lost(&why, steps.collect()));
+        }
+    }
+
+    /// Adds the end of half of the voters. The change causes that harm if each shard keeps a node.
+    fn voters(&mut self, job: &Job<'_>) {
+        let (from, to) = (&job.source[0].address, &job.target[0].address);
+        if job.voters() < ENOUGH_VOTERS {
+            self.notes.warnings.push(format!(
+                "Only {from} and {to} vote on their hand-over, so a decision needs both. If one of them ends meanwhile, no key is lost \
+                 by the move, but clients may wait for the moving slots until it runs again. If it is lost for good, send \
+                 CLUSTER CANCELSLOTMIGRATIONS FORCE to the other. A replica or a third Slotproof master avoids this"
+            ));
+        }
+        let is_replaced = |n: &&&Node| job.masters[0] >= ENOUGH_VOTERS && self.followed.contains(&n.id);
+        let witnesses = job.witnesses.iter().filter(is_replaced).take(MAX_WITNESSES);
+        let spare: Vec<&Node> =
+            job.source[1..].iter().chain(&job.target[1..]).chain(witnesses).copied().collect();
+        let half = |joined: usize| (job.voters() + joined).div_ceil(2);
+        let mut possible = (0..=job.joined).filter(|joined| half(*joined) <= self.faults.crashes.into());
+        let Some(joined) = possible.find(|joined| half(*joined) <= spare.len() + joined) else {
+            if half(0) <= self.faults.crashes.into() {
+                self.notes.not_tried.push(
+                    "the end of half of the voters of a job, among them a master that no replica can replace: its slots stay frozen then".into(),
+                );
+            }
+            return;
+        };
+        let (voters, deaths) = (job.voters() + joined, half(joined));
+        let newcomers =
+            std::iter::repeat("a node that an earlier job has made a replica ends for good (fault)".into());
+        let ends = struck(&spare, "ends for good").chain(newcomers).take(deaths);
+        let finding = Finding {
+            harm: Harm::Unreachable,
+            property: "L1".into(),
+            complaint: format!(
+                "no majority is left, so the slots stay frozen until CLUSTER CANCELSLOTMIGRATIONS FORCE. The voters include {}",
+                named(job.members().chain(job.witnesses.iter().copied()))
+            ),
+            steps: [format!("{from} freezes the slots, and {to} proposes the move")]
+                .into_iter()
+                .chain(ends)
+                .collect(),
+        };
+        let fault =
+            format!("{deaths} of the {voters} voters end for good while {from} hands slots over to {to}");
+        self.add(fault, deaths, true, finding);
+    }
+
+    /// Says where too few masters are left to elect a replica.
+    fn elections(&mut self, job: &Job<'_>) {
+        let [before, after] = job.masters;
+        if self.followed.is_empty() || before.min(after) >= ENOUGH_VOTERS {
+            return;
+        }
+        if before >= ENOUGH_VOTERS {
+            self.notes.warnings.push(format!(
+                "{} gives its last slot away, and two masters with slots remain. If one of them ends, no majority can \
+                 elect its replica",
+                job.source[0].address
+            ));
+        }
+        if self.faults.crashes > 0 {
+            self.notes.conditions.push("no master ends for good while fewer than three have slots".into());
+            self.notes.not_tried.push(
+                "the end of one of only two masters with slots, whose replica no majority can elect".into(),
+            );
+        }
+    }
+
+    /// Adds a harm. `is_added` is false if the faults do as much harm without the change.
+    fn add(&mut self, fault: String, crashes: usize, is_added: bool, finding: Finding) {
+        let cause = if is_added { Cause::Change } else { Cause::Cluster };
+        self.notes.losses.push(Tried {
+            findings: vec![finding],
+            crashes,
+            cause,
+            ..Tried::without_world(fault)
+        });
+    }
+}
+
+fn taken(source: &[&Node], target: &[&Node]) -> String {
+    format!("{} takes the slots, and {} deletes their keys", target[0].address, source[0].address)
+}
+
+fn struck(nodes: &[&Node], event: &str) -> impl Iterator<Item = String> {
+    nodes.iter().map(move |n| format!("{} {event} (fault)", n.address))
+}
+
+fn lost(why: &str, steps: Vec<String>) -> Finding {
+    Finding { harm: Harm::KeyLost, property: "S6".into(), complaint: why.into(), steps }
+}
