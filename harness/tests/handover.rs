@@ -38,7 +38,7 @@ fn moving<'a>(from: &'a str, to: &'a str, more: &[&'a str]) -> Vec<&'a str> {
 fn planned(from: &str, to: &str) -> io::Result<Json> {
     let options = ["--crashes", "0", "--max-time", PLAN_LIMIT, "--json"];
     let out =
-        slotproof_says(&[&["plan", from, "reshard", "--from", from, "--to", to][..], &options].concat())?;
+        slotproof_says(&[&["plan", from, "reshard", "--ranges", "0-1", "--to", to][..], &options].concat())?;
     serde_json::from_str(&out.stdout).map_err(|_| io::Error::other(out.text()))
 }
 

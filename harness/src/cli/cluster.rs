@@ -359,9 +359,9 @@ impl Shares {
 
 /// The slots of `--ranges`.
 #[derive(Clone, Debug)]
-struct SlotList(Vec<u16>);
+pub(super) struct SlotList(pub(super) Vec<u16>);
 
-fn slot_ranges(text: &str) -> Result<SlotList, String> {
+pub(super) fn slot_ranges(text: &str) -> Result<SlotList, String> {
     let slots = slotproof::admin::reshard::ranges(text);
     slots.map(SlotList).ok_or_else(|| "ranges of slots from 0 to 16383 are wanted, such as 0-99,200".into())
 }

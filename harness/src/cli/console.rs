@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Read};
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
-use slotproof::admin::manager::{Console, JobProgress, Progress};
+use slotproof::admin::manager::{Console, JobProgress, MAX_LISTED_SLOTS, Progress};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::out;
@@ -129,6 +129,17 @@ impl Console for Terminal {
         } else if self.job.as_ref().is_none_or(|(said, when)| said != doing || when.elapsed() >= JOB_PERIOD) {
             out::line(format_args!("Job from {from} to {to}: {doing} ({copied} of {keys} keys)"));
             self.job = Some((doing.into(), Instant::now()));
+        }
+    }
+
+    fn job_done(&mut self, slots: &[Progress<'_>]) {
+        match slots {
+            [.., last] if self.watched => self.progress(last),
+            [.., Progress { from, to, slots: (_, all), .. }] if *all > MAX_LISTED_SLOTS => {
+                let keys = slots.iter().map(|slot| slot.keys).fold(0, usize::saturating_add);
+                out::line(format_args!("Moved {} slots with {keys} keys from {from} to {to}", slots.len()));
+            }
+            _ => slots.iter().for_each(|slot| self.progress(slot)),
         }
     }
 

@@ -10,12 +10,12 @@ use clap::{Args, Subcommand};
 use slotproof::admin::manager::{Add, Reshard, Way};
 use slotproof::admin::planner::{
     Answer, By, Change, Faults, Limits, Report, Strategy, Tool, carry_out, plan_repair, report_for,
-    report_replacement,
+    report_replacement, report_slots,
 };
 use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
 
-use super::cluster::Shares;
+use super::cluster::{Shares, SlotList, slot_ranges};
 use super::console::Terminal;
 use super::entry::Login;
 use super::out;
@@ -85,14 +85,17 @@ enum What {
     /// Move slots to a node.
     Reshard {
         /// Ids or addresses of the nodes that give slots, separated by commas, or all.
-        #[arg(long, alias = "cluster-from", value_name = "IDS")]
-        from: String,
+        #[arg(long, alias = "cluster-from", value_name = "IDS", required_unless_present = "ranges")]
+        from: Option<String>,
         /// Id or address of the node that receives the slots.
         #[arg(long, alias = "cluster-to", value_name = "ID")]
         to: String,
         /// Number of slots to move.
         #[arg(long, alias = "cluster-slots", value_name = "N", default_value_t = 1)]
         slots: usize,
+        /// The slots to move, in place of --from and --slots: 0-99,200.
+        #[arg(long, value_name = "RANGES", conflicts_with_all = ["from", "slots"], value_parser = slot_ranges)]
+        ranges: Option<SlotList>,
     },
     /// Move slots so that each master owns its share.
     Rebalance {
@@ -157,8 +160,14 @@ fn work(args: &Plan) -> io::Result<ExitCode> {
         What::Replace { node } => {
             return show(args, &report_replacement(&args.entry, node, &access, &limits)?);
         }
-        What::Reshard { from, to, slots } => {
-            Change::Reshard(Reshard { from: Some(from.clone()), to: Some(to.clone()), slots: Some(*slots) })
+        What::Reshard { to, ranges: Some(SlotList(slots)), .. } => {
+            return show(
+                args,
+                &report_slots(&args.entry, &access, (slots, to), &limits, args.by, args.migration)?,
+            );
+        }
+        What::Reshard { from, to, slots, .. } => {
+            Change::Reshard(Reshard { from: from.clone(), to: Some(to.clone()), slots: Some(*slots) })
         }
         What::Rebalance { shares } => Change::Rebalance(shares.wanted()),
         What::AddNode { node, slave, master_id } => Change::AddNode(Add {

@@ -39,6 +39,7 @@ fn a_reshard_under_load_keeps_all_data_at_masters_and_replicas() -> io::Result<(
             &out,
             &["[OK] SAFE against one crash", "\nProved of", &format!("{to} owns the 3000 slots [0-2999]")],
         );
+        assert!(!out.stdout.contains("Moving slot "), "{}", out.text());
         let before = running.operations();
         wait_for("clients use the new owner", || Ok(running.operations() > before + 200))?;
     }

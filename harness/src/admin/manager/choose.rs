@@ -7,7 +7,7 @@ use slotproof_model::{NodeId, SLOTS, SlotSet};
 
 use super::failed;
 use super::plan::{Transfer, balance, portions, take_lowest};
-use super::survey::{Member, Survey};
+use super::survey::{Member, Survey, set_of};
 use crate::admin::reshard::Move;
 
 /// The slots to move. A missing part is asked for.
@@ -98,6 +98,25 @@ pub(crate) fn taken(survey: &Survey, from: &[NodeId], to: NodeId, slots: usize) 
     let sets: Vec<&SlotSet> = masters.iter().map(|m| &m.slots).collect();
     let portions = portions(&sets, slots).into_iter();
     portions.map(|(i, slot)| Move { slot, from: masters[i].id, to }).collect()
+}
+
+/// Returns the set of these slots, or an error if one of the numbers is too great.
+pub(crate) fn existing(slots: &[u16]) -> io::Result<SlotSet> {
+    match slots.iter().find(|slot| **slot >= SLOTS) {
+        Some(slot) => Err(failed(format!("there is no slot {slot}: the last one is {}", SLOTS - 1))),
+        None => Ok(set_of(slots.iter().copied())),
+    }
+}
+
+/// Returns the moves that bring these slots to `to`, from whichever other masters own them.
+pub(crate) fn gathered(survey: &Survey, slots: &SlotSet, to: NodeId) -> Vec<Move> {
+    let mut moves = Vec::new();
+    for source in survey.masters().filter(|m| m.id != to) {
+        let given = source.slots.iter().filter(|slot| slots.contains(*slot));
+        moves.extend(given.map(|slot| Move { slot: slot.into(), from: source.id, to }));
+    }
+    moves.sort_by_key(|it| it.slot);
+    moves
 }
 
 /// The masters among which the slots are distributed, and the number of slots that must move

@@ -45,6 +45,9 @@ pub(crate) use strangers::{bus_port, introduce};
 pub use survey::{Absent, Member, Seen, Survey};
 pub(crate) use survey::{ranges_text, set_of};
 
+/// The greatest number of slots that get a line each, in a proposal and after a job.
+pub const MAX_LISTED_SLOTS: usize = 64;
+
 /// How long nodes may take to agree before a disagreement is reported.
 pub(crate) const AGREEMENT: Duration = Duration::from_secs(3);
 /// How long nodes may take to learn of each other after MEET.
@@ -66,9 +69,13 @@ pub trait Console {
     /// Reports progress of a slot that moves.
     fn progress(&mut self, at: &Progress<'_>);
 
-    /// Reports progress of a job of an atomic migration, several times a second. When the job is done,
-    /// [`Self::progress`] hears of each of its slots.
+    /// Reports progress of a job of an atomic migration, several times a second.
     fn job_progress(&mut self, _: &JobProgress<'_>) {}
+
+    /// Reports the slots that a job has moved. By default [`Self::progress`] hears of each of them.
+    fn job_done(&mut self, slots: &[Progress<'_>]) {
+        slots.iter().for_each(|slot| self.progress(slot));
+    }
 
     /// Whether the work shall end after the current step. From the first call on, a request to stop
     /// waits for the end of a step.

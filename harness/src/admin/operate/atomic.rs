@@ -301,18 +301,12 @@ impl<'a> Migration<'a> {
         let (from, to) = (called(self.survey, &watch.from), called(self.survey, &owner));
         let held = self.survey.peer(&owner).and_then(|target| target.keys_in_each(&watch.slots));
         let held = held.unwrap_or_default();
-        for slot in watch.slots.iter().map(u16::from) {
+        let progress = |slot: u16| {
             self.done.0 += 1;
             let keys = held.get(&slot).copied().unwrap_or(0);
-            self.console.progress(&Progress {
-                slot,
-                from: &from,
-                to: &to,
-                keys,
-                done: true,
-                slots: self.done,
-            });
-        }
+            Progress { slot, from: &from, to: &to, keys, done: true, slots: self.done }
+        };
+        self.console.job_done(&watch.slots.iter().map(u16::from).map(progress).collect::<Vec<_>>());
         let slots = shown(&watch.slots);
         let ended = watch.export.as_ref().map(|export| export.phase);
         // The voters of a hand-over have decided, whatever has become of its two jobs.

@@ -14,8 +14,8 @@ use crate::admin::manager::choose::{self, all_sources, master, number, taken, un
 use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
-    Console, Health, Member, MoveOptions, OpenSlot, Progress, Rebalance, Reshard, Survey, accepted, counted,
-    failed, jobs, ranges_text, set_of, wait_for_agreement,
+    Console, Health, MAX_LISTED_SLOTS, Member, MoveOptions, OpenSlot, Progress, Rebalance, Reshard, Survey,
+    accepted, counted, failed, jobs, ranges_text, set_of, wait_for_agreement,
 };
 use crate::admin::planner::{self, Choice};
 use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator};
@@ -65,8 +65,12 @@ pub fn reshard_with(
     console.say(format_args!("  Destination node:"));
     survey.member(&to).into_iter().for_each(|m| show(console, m));
     console.say(format_args!("  Resharding plan:"));
-    for it in &plan {
-        console.say(format_args!("    Moving slot {} from {}", it.slot, it.from));
+    for run in plan.chunk_by(|a, b| plan.len() > MAX_LISTED_SLOTS && a.from == b.from) {
+        let slots = match run {
+            [one] => format!("slot {}", one.slot),
+            _ => jobs::shown(&set_of(run.iter().map(|it| it.slot))),
+        };
+        console.say(format_args!("    Moving {slots} from {}", run[0].from));
     }
     if plan.is_empty() {
         return Err(failed("the source nodes have no slots"));
@@ -89,17 +93,10 @@ pub fn move_slots(
     (slots, to): (&[u16], &str),
     options: &MigrationOptions,
 ) -> io::Result<()> {
-    if let Some(slot) = slots.iter().find(|slot| **slot >= SLOTS) {
-        return Err(failed(format!("there is no slot {slot}: the last one is {}", SLOTS - 1)));
-    }
+    let slots = choose::existing(slots)?;
     let mut survey = in_order(console, entry, access, options, "resharding")?;
-    let (to, slots) = (target(console, &survey, Some(to))?, set_of(slots.iter().copied()));
-    let mut plan = Vec::new();
-    for source in survey.masters().filter(|m| m.id != to) {
-        let given = source.slots.iter().filter(|slot| slots.contains(*slot));
-        plan.extend(given.map(|slot| Move { slot: slot.into(), from: source.id, to }));
-    }
-    plan.sort_by_key(|it| it.slot);
+    let to = target(console, &survey, Some(to))?;
+    let plan = choose::gathered(&survey, &slots, to);
     let (name, count) = (survey.called(&to), counted(plan.len(), "slot"));
     if plan.is_empty() {
         console.say(format_args!("[OK] {name} owns the {} already.", jobs::shown(&slots)));

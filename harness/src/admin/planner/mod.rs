@@ -169,26 +169,11 @@ pub fn report_for(
     strategy: Strategy,
 ) -> io::Result<Report> {
     let way = Way { tool, ..Way::default() };
-    let plan_moves = |survey: &mut Survey, moves: &[Move]| {
-        let (moves, facts) = Moves::read(survey, moves, tool, strategy)?;
-        Ok(moves.plan(survey, &facts, limits)?.0)
-    };
-    let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
-    // No world of a plan begins with a job.
-    manager::jobs::none_under_way(&mut survey)?;
+    let (mut survey, health) = at_rest(entry, access)?;
+    let how = (limits, tool, strategy);
     let part: Box<dyn Part> = match change {
-        Change::Reshard(wanted) => {
-            in_order(&survey, &health)?;
-            survey.uses_one_database()?;
-            let moves = wanted.moves(&survey)?;
-            return plan_moves(&mut survey, &moves);
-        }
-        Change::Rebalance(wanted) => {
-            in_order(&survey, &health)?;
-            survey.uses_one_database()?;
-            let moves = wanted.moves(&survey)?;
-            return plan_moves(&mut survey, &moves);
-        }
+        Change::Reshard(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
+        Change::Rebalance(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
         Change::AddNode(wanted) => {
             in_order(&survey, &health)?;
             return members::add(&mut survey, wanted, limits, way);
@@ -198,6 +183,48 @@ pub fn report_for(
     };
     let (snapshot, facts) = Cluster::read(&mut survey)?;
     answer(&snapshot, entry, &[part], (limits, way), doubts::notes(&snapshot, &facts))
+}
+
+/// Like [`report_for`], for `reshard --ranges`: these slots move to the master `to`.
+///
+/// # Errors
+/// As [`report_for`], and when that master owns all these slots.
+pub fn report_slots(
+    entry: &str,
+    access: &Access,
+    (slots, to): (&[u16], &str),
+    limits: &Limits,
+    tool: Tool,
+    strategy: Strategy,
+) -> io::Result<Report> {
+    use manager::choose::{existing, gathered, master, unknown};
+    let (slots, (survey, health)) = (existing(slots)?, at_rest(entry, access)?);
+    let moves = |survey: &Survey| {
+        let target = master(survey, to).ok_or_else(|| io::Error::other(unknown(to)))?;
+        let moves = Some(gathered(survey, &slots, target)).filter(|moves| !moves.is_empty());
+        moves.ok_or_else(|| io::Error::other(format!("no slot has to move: {to} owns them already")))
+    };
+    plan_moves(survey, &health, moves, (limits, tool, strategy))
+}
+
+/// Surveys a cluster. Returns an error if a job is under way, because no plan begins with one.
+fn at_rest(entry: &str, access: &Access) -> io::Result<(Survey, Health)> {
+    let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
+    manager::jobs::none_under_way(&mut survey)?;
+    Ok((survey, health))
+}
+
+fn plan_moves(
+    mut survey: Survey,
+    health: &Health,
+    moves: impl FnOnce(&Survey) -> io::Result<Vec<Move>>,
+    (limits, tool, strategy): (&Limits, Tool, Strategy),
+) -> io::Result<Report> {
+    in_order(&survey, health)?;
+    survey.uses_one_database()?;
+    let moves = moves(&survey)?;
+    let (moves, facts) = Moves::read(&mut survey, &moves, tool, strategy)?;
+    Ok(moves.plan(&mut survey, &facts, limits)?.0)
 }
 
 /// Returns an error if slots cannot be moved in this cluster.
