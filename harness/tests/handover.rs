@@ -120,6 +120,15 @@ fn a_replica_that_is_not_in_sync_or_down_is_named() -> io::Result<()> {
 }
 
 #[test]
+fn a_job_that_fails_twice_for_one_reason_is_not_repeated() -> io::Result<()> {
+    let (cluster, from, to) = masters(&[slotproof(), slotproof(), slotproof()])?;
+    cluster.nodes[0].ask("CONFIG SET masterauth wrong")?;
+    let out = refused(&moving(&from, &to, &[]), &format!("source {from}: failed, \""));
+    assert_eq!(out.stdout.matches("Starting a job").count(), 2, "{}", out.text());
+    Ok(())
+}
+
+#[test]
 #[ignore = "needs Valkey 9.1"]
 fn a_slotproof_node_and_a_valkey_node_use_the_protocol_of_valkey() -> io::Result<()> {
     let (cluster, from, to) = masters(&[slotproof(), valkey(), slotproof()])?;

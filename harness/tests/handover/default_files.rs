@@ -40,6 +40,9 @@ fn a_reshard_under_load_keeps_all_data_at_masters_and_replicas() -> io::Result<(
             &["[OK] SAFE against one crash", "\nProved of", &format!("{to} owns the 3000 slots [0-2999]")],
         );
         assert!(!out.stdout.contains("Moving slot "), "{}", out.text());
+        cluster.wait("all records are closed", |c| {
+            c.all(|n| Ok(n.ask("INFO cluster")?.text().is_some_and(|it| it.contains("open_records:0"))))
+        })?;
         let before = running.operations();
         wait_for("clients use the new owner", || Ok(running.operations() > before + 200))?;
     }

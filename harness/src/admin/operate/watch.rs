@@ -99,7 +99,7 @@ impl Watch {
         // A target that has lost the keys of a decided hand-over gets them again, in a job of another name.
         let is_second_copy = |r: &&Record| {
             let is_new = Some(&r.id) != self.id.as_ref() && !self.older.contains(&r.id);
-            is_new && r.is_live() && r.is_import && r.sides.is_some() && r.slots() == self.slots
+            is_new && r.imports(&self.slots)
         };
         if let Some(copy) = records.iter().find(is_second_copy).filter(|_| self.atomic == Atomic::HandOver) {
             self.older.extend(self.id.replace(copy.id.clone()));

@@ -160,7 +160,7 @@ impl Job {
             Phase::CatchingUp if self.records.iter().any(|r| r.is_import && r.saves) => None,
             Phase::Starting | Phase::CatchingUp => Some(waits),
             Phase::HandingOver => Some(format!(
-                "{waits}. A majority of its voters must decide: start those that are down. If they are lost for good, \
+                "{waits}. A majority of its voters must decide, and the target's shard must run: start the nodes that are down. If they are lost for good, \
                  send CLUSTER CANCELSLOTMIGRATIONS FORCE to its masters"
             )),
             _ => None,
@@ -169,6 +169,9 @@ impl Job {
 
     /// Returns what has become of the job, or `None` if there is nothing to report.
     fn judged(&self, survey: &Survey, read: &BTreeSet<NodeId>, all: &Grouped<'_>) -> Option<Status> {
+        if self.awaits_second_copy(all) {
+            return Some(Status::Running);
+        }
         if self.is_under_way() {
             return Some(self.obstacle(survey, read).map_or(Status::Running, Status::Stuck));
         }
@@ -203,6 +206,13 @@ impl Job {
             _ => export == Some(Phase::Cancelled),
         };
         Some(if is_cancelled { Status::Cancelled } else { Status::Failed })
+    }
+
+    /// Whether it is a hand-over whose source waits while another job brings the keys to the target again.
+    fn awaits_second_copy(&self, all: &Grouped<'_>) -> bool {
+        self.atomic == Atomic::HandOver
+            && self.export().is_some_and(|export| export.phase == Phase::HandingOver)
+            && all.values().flatten().any(|r| r.id != self.id && r.imports(&self.slots))
     }
 
     /// Whether each slot of a failed job has left its source since, or a later job has taken it on.

@@ -34,7 +34,7 @@ pub(crate) enum Phase {
     Unknown,
     /// A Valkey target deletes the keys of a failed import.
     CleaningUp,
-    /// A Valkey replica follows an import of its master.
+    /// A replica follows an import of its master, or saves it.
     Tracking,
     Done,
     Failed,
@@ -132,6 +132,11 @@ impl Record {
     /// Whether the node still works on the job. A Redis target repeats a failed import without end.
     pub(crate) fn is_live(&self) -> bool {
         self.phase < Phase::Done || self.phase == Phase::Failed && self.is_import && self.is_redis()
+    }
+
+    /// Whether its node is a target that still imports exactly these slots.
+    pub(crate) fn imports(&self, slots: &SlotSet) -> bool {
+        self.is_live() && self.is_import && self.sides.is_some() && self.slots() == *slots
     }
 
     /// Whether this is a failed export that Redis keeps. The node refuses SETSLOT for its slots.
@@ -341,6 +346,8 @@ mod tests {
             Securing,
             Confirming,
             Deciding,
+            Saving,
+            Saved,
         ] {
             let has = |(_, names): &(Phase, &str)| names.split(' ').any(|name| name == stage.name());
             assert!(VALKEY_STATES.iter().any(has), "{stage:?}");
