@@ -111,6 +111,9 @@ pub(crate) struct Inflow {
     pub(super) slots: SlotSet,
     /// Whether the stream is between its first message and its last write.
     pub(crate) takes_data: bool,
+    /// Whether messages wait for the append-only file like replies. They do in Valkey's protocol. A
+    /// hand-over has barriers, and must be able to say that the file can't be written.
+    pub(crate) waits_for_file: bool,
     /// How many requests have run.
     pub(crate) requests: usize,
     /// The writes of an open group, and the memory that they take.
@@ -123,7 +126,16 @@ pub(crate) struct Inflow {
 
 impl Inflow {
     pub(crate) fn new(job: JobName, slots: SlotSet) -> Self {
-        Self { job, slots, takes_data: false, requests: 0, group: None, probe: None, refusal: None }
+        Self {
+            job,
+            slots,
+            takes_data: false,
+            waits_for_file: false,
+            requests: 0,
+            group: None,
+            probe: None,
+            refusal: None,
+        }
     }
 }
 

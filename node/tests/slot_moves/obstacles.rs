@@ -1,5 +1,7 @@
 //! A hand-over that can't succeed holds no client and evicts no key. Its source names the node and the reason.
 
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
+
 use super::stage::{JOB, Node, Relay, fill, pair, replicas_of, say};
 use crate::support::field;
 
@@ -53,6 +55,16 @@ fn a_node_that_cannot_save_is_named_and_goes_on_serving() {
         assert_eq!(target.client().run_args(&[b"SET", b"", b"own"]), "+OK");
         std::fs::remove_dir(&path).expect("removed");
     }
+}
+
+#[test]
+fn a_target_whose_append_only_file_is_full_says_so() {
+    let (source, target) = pair(Node::start(""), Node::start("--appendonly yes"));
+    fill(&source);
+    let full = Rlimit { current: Some(0), ..getrlimit(Resource::Fsize) };
+    prlimit(Some(Pid::from_child(&target.server.child)), Resource::Fsize, full).expect("a limit");
+    source.migrate(&target);
+    fails_early(&source, &target.id, "File too large");
 }
 
 #[test]

@@ -132,12 +132,14 @@ impl Cluster {
             transfer.entry.acknowledged_s = server.data.now_ms / 1000;
         }
         let stage = transfer.entry.job.stage;
+        let agrees_on_valkey = stage == Stage::WaitingForAck && message != Message::HandOver;
         let ends_data = matches!(message, Message::Paused | Message::Frozen { .. });
         self.job_input(server, JobInput::Received { job, message });
         let has_moved_on = self.core.job(&job).is_some_and(|job| job.stage != stage);
         if let Some(inflow) = self.inflow(server, &job).filter(|_| has_moved_on) {
             inflow.takes_data |= stage == Stage::WaitingForAck;
             inflow.takes_data &= !ends_data;
+            inflow.waits_for_file |= agrees_on_valkey;
         }
     }
 

@@ -374,7 +374,9 @@ impl Server<'_> {
             // Writes that are not gathered yet will join the current group. Otherwise they are in
             // the group of the last writes.
             let group = if self.control.propagation.has_writes() { aof.group } else { aof.last_group };
-            if group > aof.kept && self.control.clients[client].outbox.hold(from, group) {
+            let session = &mut self.control.clients[client];
+            let waits = session.inflow.as_ref().is_none_or(|inflow| inflow.waits_for_file);
+            if waits && group > aof.kept && session.outbox.hold(from, group) {
                 aof.waiting.push_back((group, client));
             }
         }
