@@ -1,12 +1,14 @@
 //! Tests the plan of a hand-over, which checks the assumptions of its theorem and explores nothing.
 
 use std::io;
+use std::sync::OnceLock;
 
 use serde_json::Value as Json;
+use slotproof::admin::resp::Connection;
 
 use super::{OWN, REDIS, VALKEY, described, described_with, directive, id, plan, plan_in_time};
 use crate::support::script::bulk;
-use crate::support::{operate, says};
+use crate::support::{LIMIT, operate, says};
 
 /// Plans a move from the first master to the second, and checks the verdict and the exit status.
 #[track_caller]
@@ -80,6 +82,20 @@ fn an_assumption_that_fails_or_cannot_be_read_names_its_node() -> io::Result<()>
     // `valkey-cli` starts a job although a replica does not answer.
     let (entry, _) = described_with(3, &[1], OWN, |node, _| (node == 3).then(|| "-NOAUTH no\r\n".into()))?;
     judged(&entry, &["--by", "valkey-cli", "--migration", "atomic"], "UNKNOWN")?;
+    Ok(())
+}
+
+#[test]
+fn a_replica_that_its_master_does_not_know_is_named() -> io::Result<()> {
+    static VIEW: OnceLock<String> = OnceLock::new();
+    let (entry, _) = described_with(3, &[2], OWN, |node, request| {
+        VIEW.get().filter(|_| node == 3 && request == "CLUSTER NODES").map(|view| bulk(view))
+    })?;
+    let replica = address(&entry, 3)?;
+    let view = Connection::open(&replica, LIMIT)?.ask(&["CLUSTER", "NODES"])?.text().unwrap_or_default();
+    VIEW.get_or_init(|| view.replace(&format!("slave {}", id(2)), &format!("slave {}", id(0))));
+    let known = &judged(&entry, &[], "UNKNOWN")?["theorem"]["checked"][1];
+    assert!(known["name"] == "replicas-known" && known["failures"].to_string().contains(&replica), "{known}");
     Ok(())
 }
 
