@@ -31,7 +31,7 @@ pub struct Gate {
     /// The port at which peers reach the node through the gate.
     pub port: u16,
     shared: Arc<Shared>,
-    _proxy: Proxy,
+    pub(crate) proxy: Proxy,
 }
 
 #[derive(Debug, Default)]
@@ -111,7 +111,7 @@ impl Gate {
         let shared = Arc::new(Shared::default());
         let of_proxy = Arc::clone(&shared);
         let proxy = Proxy::listen()?.serve(move |near| join(&of_proxy, near, bus));
-        Ok(Self { port: proxy.port(), shared, _proxy: proxy })
+        Ok(Self { port: proxy.port(), shared, proxy })
     }
 
     /// Shows all further frames to an inspector. Only the first call has an effect.

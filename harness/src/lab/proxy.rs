@@ -5,11 +5,13 @@
 
 use std::io::{self, Read};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
 use slotproof_model::wire::frame_length;
+
+use crate::lab::ports::ReservedPort;
 
 /// A connection with a longer frame is closed.
 const MAX_FRAME: usize = 64 << 20;
@@ -17,44 +19,83 @@ const MAX_FRAME: usize = 64 << 20;
 /// A port on the loopback address, at which a proxy accepts connections until this value is dropped.
 #[derive(Debug)]
 pub struct Proxy {
-    port: u16,
-    /// Present until [`Self::serve`] gives it to the thread.
+    /// Present until [`Self::serve`] gives it to the acceptor.
     listener: Option<TcpListener>,
-    thread: Option<JoinHandle<()>>,
-    is_stopped: Arc<AtomicBool>,
+    handler: Option<Handler>,
+    acceptor: Mutex<Option<Acceptor>>,
+    port: ReservedPort,
+}
+
+/// The function that gets each connection.
+#[derive(Clone)]
+struct Handler(Arc<Mutex<dyn FnMut(TcpStream) + Send>>);
+
+impl std::fmt::Debug for Handler {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Handler")
+    }
 }
 
 impl Proxy {
     /// Listens on a port that the system chooses. Connections wait until [`Self::serve`] is called.
     pub fn listen() -> io::Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let port = listener.local_addr()?.port();
-        Ok(Self { port, listener: Some(listener), thread: None, is_stopped: Arc::default() })
+        let port = ReservedPort::any()?;
+        let listener = Some(TcpListener::bind((Ipv4Addr::LOCALHOST, port.number))?);
+        Ok(Self { listener, handler: None, acceptor: Mutex::default(), port })
     }
 
     /// Returns the port.
     pub fn port(&self) -> u16 {
-        self.port
+        self.port.number
     }
 
     /// Gives each connection to `accepted`, in a thread of the proxy. Only the first call has an effect.
     #[must_use]
-    pub fn serve(mut self, mut accepted: impl FnMut(TcpStream) + Send + 'static) -> Self {
+    pub fn serve(mut self, accepted: impl FnMut(TcpStream) + Send + 'static) -> Self {
         let Some(listener) = self.listener.take() else { return self };
-        let is_stopped = Arc::clone(&self.is_stopped);
-        self.thread = Some(thread::spawn(move || {
-            let incoming = listener.incoming().take_while(|_| !is_stopped.load(Ordering::SeqCst));
-            for near in incoming.filter_map(Result::ok) {
-                // Without this option the connection is only slower.
-                let _ = near.set_nodelay(true);
-                accepted(near);
-            }
-        }));
+        let handler = self.handler.insert(Handler(Arc::new(Mutex::new(accepted)))).clone();
+        self.acceptor = Mutex::new(Some(Acceptor::start(listener, self.port(), handler)));
         self
+    }
+
+    /// Lets the system refuse new connections, as it does for a server that is down, or ends that.
+    pub(crate) fn set_refusing(&self, refuses: bool) -> io::Result<()> {
+        let mut acceptor = self.acceptor.lock().unwrap_or_else(PoisonError::into_inner);
+        if refuses {
+            *acceptor = None;
+        } else if let (None, Some(handler)) = (&*acceptor, &self.handler) {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, self.port()))?;
+            *acceptor = Some(Acceptor::start(listener, self.port(), handler.clone()));
+        }
+        Ok(())
     }
 }
 
-impl Drop for Proxy {
+/// A thread that accepts connections until this value is dropped.
+#[derive(Debug)]
+struct Acceptor {
+    port: u16,
+    thread: Option<JoinHandle<()>>,
+    is_stopped: Arc<AtomicBool>,
+}
+
+impl Acceptor {
+    fn start(listener: TcpListener, port: u16, handler: Handler) -> Self {
+        let is_stopped = Arc::new(AtomicBool::new(false));
+        let of_thread = Arc::clone(&is_stopped);
+        let thread = thread::spawn(move || {
+            let incoming = listener.incoming().take_while(|_| !of_thread.load(Ordering::SeqCst));
+            for near in incoming.filter_map(Result::ok) {
+                // Without this option the connection is only slower.
+                let _ = near.set_nodelay(true);
+                handler.0.lock().unwrap_or_else(PoisonError::into_inner)(near);
+            }
+        });
+        Self { port, thread: Some(thread), is_stopped }
+    }
+}
+
+impl Drop for Acceptor {
     fn drop(&mut self) {
         self.is_stopped.store(true, Ordering::SeqCst);
         // A connection wakes the thread, so that it ends.

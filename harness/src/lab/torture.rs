@@ -257,7 +257,7 @@ impl Round<'_> {
             random: self.random,
             node_timeout_ms: self.node_timeout_ms,
             moving: &moving,
-            trap: None,
+            proxies: None,
         };
         let Struck { takeover, handed_over, emptied, has_stale_source, written, mut violations } =
             striker.strike(fault)?;

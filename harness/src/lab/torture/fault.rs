@@ -11,7 +11,7 @@ use clap::ValueEnum;
 use clap::builder::PossibleValue;
 use slotproof_model::NodeId;
 
-use super::handover::Trap;
+use super::handover::Proxies;
 use super::{Outage, Strain, finished, with_role};
 use crate::lab::cluster::{Cluster, Node, wait_for};
 use crate::lab::gate::{Gate, Passage};
@@ -122,14 +122,14 @@ pub(super) struct Striker<'a> {
     pub(super) node_timeout_ms: u64,
     /// The positions of the source and of the target, if slots move.
     pub(super) moving: &'a [usize],
-    /// Holds the messages of a hand-over until the fault has been injected.
-    pub(super) trap: Option<&'a Trap>,
+    /// They hold the messages of a hand-over until the fault has been injected.
+    pub(super) proxies: Option<&'a Proxies>,
 }
 
 impl Striker<'_> {
     /// Injects a fault, and undoes it.
     pub(super) fn strike(&mut self, fault: AnyFault) -> io::Result<Struck> {
-        if self.trap.is_none() {
+        if self.proxies.is_none() {
             self.wait(300);
         }
         let mut struck = Struck::default();
@@ -140,7 +140,7 @@ impl Striker<'_> {
         };
         match fault {
             // The master of a hand-over may also be back before a replica replaces it.
-            Fault::MasterKilled if self.trap.is_some() => {
+            Fault::MasterKilled if self.proxies.is_some() => {
                 let victim = self.one_of(with_role(self.cluster, true)?);
                 self.cluster.nodes[victim].kill();
                 self.wait(4 * self.node_timeout_ms);
@@ -188,7 +188,7 @@ impl Striker<'_> {
 
     /// Waits for a random time.
     pub(super) fn wait(&mut self, most_ms: u64) {
-        self.trap.into_iter().for_each(Trap::release);
+        self.proxies.into_iter().for_each(|proxies| proxies.trap.release());
         thread::sleep(Duration::from_millis(100 + self.random.below(most_ms)));
     }
 

@@ -35,6 +35,9 @@ impl Striker<'_> {
             Outage::AllNodes => (0..self.cluster.nodes.len()).collect(),
         };
         victims.iter().for_each(|victim| self.cluster.nodes[*victim].kill());
+        let proxies = self.proxies;
+        let set_down = |node, is_down| proxies.map_or(Ok(()), |it| it.set_down(node, is_down));
+        victims.iter().try_for_each(|victim| set_down(*victim, true))?;
         // Only nodes that run can notice how long the others are down.
         self.wait(if outage == Outage::AllNodes { 0 } else { 3 * self.node_timeout_ms });
         while !victims.is_empty() {
@@ -42,6 +45,7 @@ impl Striker<'_> {
             if victims.is_empty() && self.random.below(3) == 0 {
                 self.wait(4 * self.node_timeout_ms);
             }
+            set_down(next, false)?;
             self.cluster.nodes[next].restart()?;
         }
         Ok(())

@@ -29,7 +29,7 @@ pub use self::calls::CallCounts;
 pub use self::moves::Shape;
 use self::round::Round;
 pub use self::trap::Phase;
-pub(super) use self::trap::Trap;
+pub(super) use self::trap::Proxies;
 use super::evidence::with_views;
 use super::{AnyFault, Outage, Plan, Setup};
 use crate::lab::cluster::Cluster;
@@ -148,7 +148,7 @@ fn series(
     let outages = among.iter().filter(|fault| matches!(fault, AnyFault::Outage(_)));
     let among: Vec<AnyFault> = among.iter().chain(outages).copied().filter(|it| setup.admits(*it)).collect();
     let mut cluster = setup.start(tool, plan.node_timeout_ms)?;
-    let proxies = trap::Proxies::before(&mut cluster)?;
+    let proxies = Proxies::before(&mut cluster)?;
     let mut summary = Summary::default();
     for number in 1..=plan.rounds {
         if begun.elapsed() >= plan.time || !summary.violations.is_empty() {

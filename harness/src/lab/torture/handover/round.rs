@@ -179,7 +179,7 @@ impl Round<'_> {
             random: &mut self.random,
             node_timeout_ms: self.node_timeout_ms,
             moving,
-            trap: Some(&self.proxies.trap),
+            proxies: Some(self.proxies),
         }
     }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use slotproof_model::migration::Call;
 
 use super::calls::{Calls, call_of};
-use crate::lab::cluster::{Cluster, Node};
+use crate::lab::cluster::{Cluster, Node, wait_for};
 use crate::lab::gate::{Gate, Inspector, Route, gates_before};
 use crate::lab::proxy::{Pair, Proxy, Unit};
 use crate::lab::random::Random;
@@ -209,8 +209,8 @@ fn step_of_frame(frame: &[u8]) -> Option<Step> {
 
 /// The proxies in front of the nodes of a cluster.
 #[derive(Debug)]
-pub(super) struct Proxies {
-    pub(super) trap: Arc<Trap>,
+pub(crate) struct Proxies {
+    pub(crate) trap: Arc<Trap>,
     pub(super) gates: Vec<Gate>,
     of_clients: Vec<Proxy>,
 }
@@ -231,6 +231,15 @@ impl Proxies {
         };
         cluster.wait("all nodes are reached through their proxies", |c| c.all(knows_all))?;
         Ok(Self { trap, gates, of_clients })
+    }
+
+    /// Lets both proxies of a node refuse connections, or accept them again. A master that starts waits
+    /// for each replica whose ports accept, so only then it joins with its own files.
+    pub(crate) fn set_down(&self, node: usize, is_down: bool) -> io::Result<()> {
+        // A child process that is being started may hold the closed socket for a moment.
+        let set =
+            |proxy: &Proxy| wait_for("a proxy listens again", || proxy.set_refusing(is_down).map(|()| true));
+        set(&self.gates[node].proxy).and_then(|()| set(&self.of_clients[node]))
     }
 
     /// Returns the address that each node announces to clients.
