@@ -251,7 +251,10 @@ fn take(
     if let Event::NodeTimeout(ms) = &record.what {
         lane.timeout(*ms);
     }
-    match lane.replay.take(record)? {
+    let replayed = lane.replay.take(record)?;
+    // A step that only renews a report changes no state.
+    lane.reported.extend(lane.replay.renewed.drain(..).map(|report| (report, now)));
+    match replayed {
         Replayed::Step(input, out) => {
             let asks = s5_applies(&node_step(&lanes[at], &input, &out));
             let voters = if asks { voters(lanes, at, now) } else { BTreeSet::new() };
@@ -395,13 +398,7 @@ fn judge(
 ) -> Option<String> {
     for peer in lane.replay.state().peers() {
         for r in &peer.reports {
-            let fresh = out.0.iter().any(|e| {
-                matches!(e, Effect::Arm { timer: slotproof_model::Timer::ReportExpires { subject, reporter }, .. }
-                    if *subject == peer.id && *reporter == r.reporter)
-            });
-            if fresh || !lane.reported.contains_key(&(peer.id, r.reporter)) {
-                lane.reported.insert((peer.id, r.reporter), now);
-            }
+            lane.reported.entry((peer.id, r.reporter)).or_insert(now);
         }
     }
     let step = node_step(lane, input, out);

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use slotproof_model::migration::{JobEffect, JobInput};
-use slotproof_model::{Body, Config, Effect, Effects, Input, Keyspace, NodeId, NodeState, Slot, wire};
+use slotproof_model::{Body, Config, Effect, Effects, Input, Keyspace, NodeId, NodeState, Slot, Timer, wire};
 use slotproof_node::trace::{Answer, Beginning, Event, JobEvent, Record, ShardEvent, frame_hash, release_of};
 
 use super::coverage::Coverage;
@@ -16,6 +16,8 @@ pub struct Replay {
     name: String,
     /// The format of the trace.
     version: u32,
+    /// The failure reports that the last step of the bus has added or renewed, by subject and reporter.
+    pub(super) renewed: Vec<(NodeId, NodeId)>,
     config: Config,
     state: NodeState,
     /// The state before the last step that changed it.
@@ -92,6 +94,7 @@ impl Replay {
         let digest = state.digest_of_format(beginning.version);
         Self {
             name,
+            renewed: Vec::new(),
             version: beginning.version,
             config: beginning.config,
             before: state.clone(),
@@ -364,6 +367,13 @@ impl Replay {
         }
         let (out, moved) = self.step(Cause::Bus(&input), told)?;
         self.coverage.step(&input, &out, &self.before, &self.state, moved);
+        let report = |effect: &Effect| match effect {
+            Effect::Arm { timer: Timer::ReportExpires { subject, reporter }, .. } => {
+                Some((*subject, *reporter))
+            }
+            _ => None,
+        };
+        self.renewed = out.0.iter().filter_map(report).collect();
         Ok(if moved { Replayed::Step(Box::new(input), out) } else { Replayed::Quiet })
     }
 
