@@ -36,8 +36,7 @@ impl NodeState {
         let Some(&Effect::Persist { fsync }) = out.0.get(start) else { return };
         let Err(why) = save(self, fsync) else { return };
         if let JobInput::FromMaster(Notice::Settled { .. }) | JobInput::Loaded(_) = input {
-            out.0.remove(start);
-            return;
+            return self.keep_unsaved(start, out);
         }
         *self = before;
         self.scratch.jobs = Default::default();
@@ -46,11 +45,22 @@ impl NodeState {
         match input {
             JobInput::Command { .. } => out.push(Effect::Reply(Reply::Error(why.into()))),
             JobInput::Received { job, .. } | JobInput::Proceed(job) | JobInput::Voters { job, .. } => {
-                let Some(job) = self.job(&job).cloned() else { return };
+                let Some(job) = self.job(&job).filter(|it| it.role != Role::Tracking).cloned() else {
+                    return;
+                };
                 let cx = &mut StepContext { config, keys, out };
                 self.with_jobs(cx, |node, cx| node.fail_job(&job, &why, cx));
+                self.keep_unsaved(start, out);
             }
             _ => {}
+        }
+    }
+
+    /// Keeps a step that cannot be saved, except for what it has promised.
+    fn keep_unsaved(&mut self, start: usize, out: &mut Effects) {
+        if let Some(Effect::Persist { .. }) = out.0.get(start) {
+            out.0.remove(start);
+            self.take_back_promise(start, out);
         }
     }
 
@@ -120,6 +130,7 @@ impl NodeState {
         let (was_paused, was_master, before) =
             (self.jobs_pause_writes(), self.is_master(), self.before_job_step());
         (self.scratch.successor, self.scratch.has_news) = (None, false);
+        self.scratch.promise = Default::default();
         change(self, cx);
         self.trim_and_start(cx);
         self.before_sleep(start, cx);

@@ -83,7 +83,7 @@ impl NodeState {
 
     /// Takes back what the last step did in an election, gives back the epoch that it took, and
     /// drops the messages that announce it.
-    fn take_back_promise(&mut self, start: usize, out: &mut Effects) {
+    pub(crate) fn take_back_promise(&mut self, start: usize, out: &mut Effects) {
         if let Some((effects, before)) = self.scratch.promise.whole.take() {
             *self = *before;
             out.0.truncate(effects);

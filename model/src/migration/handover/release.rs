@@ -52,6 +52,7 @@ impl NodeState {
                     self.end_election(cx);
                 }
                 self.rebind(&terms, epoch, cx);
+                self.note_masters_claim(job);
             }
             // A master that has stopped its writes adds nothing to its stream. Its replica asks.
             Outcome::Stayed if self.reports_slots(&cx.config.rules) => {

@@ -101,20 +101,27 @@ impl NodeState {
         }
     }
 
-    /// Leaves a record to my master, which has acted on it. Its last report of its slots can be from before
-    /// it took the new ones, and must not keep me from taking them over.
+    /// Leaves a record to my master, which has acted on it.
     fn follow_outcome(&mut self, job: JobName) {
         let Some(record) = self.record_mut(job).filter(|it| it.side.is_some() && !it.is_applied) else {
             return;
         };
         record.is_applied = true;
         record.heard.retain(|_| record.outcome.is_none());
-        let taken = record.side == Some(Role::Target) && matches!(record.outcome, Some(Outcome::Moved(_)));
-        for slot in record.terms.slots.clone().iter().filter(|_| taken) {
+        self.note_masters_claim(job);
+        self.save_fsync();
+    }
+
+    /// Notes that my master claims the slots, if it has taken them. Its last report can be from before that,
+    /// and must not keep me from taking them over.
+    pub(super) fn note_masters_claim(&mut self, job: JobName) {
+        let is_taken =
+            |it: &&Handover| it.side == Some(Role::Target) && it.is_applied && it.moved_at().is_some();
+        let Some(slots) = self.record(job).filter(is_taken).map(|it| it.terms.slots.clone()) else { return };
+        for slot in slots.iter() {
             if self.owner(slot).is_some_and(|owner| Some(owner.id) == self.myself().master) {
                 self.set_not_claiming(slot, false);
             }
         }
-        self.save_fsync();
     }
 }
