@@ -10,4 +10,5 @@ mod renamed;
 pub mod retrace;
 pub mod scenario;
 pub mod simulate;
+pub mod spec;
 pub mod world;

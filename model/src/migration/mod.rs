@@ -79,6 +79,8 @@ mod vocabulary;
 mod words;
 
 pub(crate) use bus::JobScratch;
+#[cfg(feature = "check")]
+pub(crate) use handover::Lead;
 pub use handover::{Call, Handover, MAX_RECORDS, MAX_VOTERS, MAX_WITNESSES, Outcome, Terms};
 pub(crate) use job::Jobs;
 pub use job::{Job, JobName, Role, Stage, Wait};

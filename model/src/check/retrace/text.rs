@@ -161,7 +161,7 @@ fn violated(line: &str) -> Option<(String, String)> {
     let line =
         line.strip_prefix("(expected) ").or_else(|| line.strip_prefix("(NOT EXPECTED) ")).unwrap_or(line);
     let (name, complaint) = line.split_once(" is violated: ")?;
-    let is_name = crate::check::scenario::PROPERTIES.contains(&name);
+    let is_name = crate::check::scenario::PROPERTIES.contains(&name) || name == "S20";
     is_name.then(|| (name.to_string(), complaint.to_string()))
 }
 

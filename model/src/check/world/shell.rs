@@ -7,7 +7,7 @@ pub(super) mod jobs;
 use std::sync::Arc;
 
 use self::executed::{Executed, Version};
-use self::jobs::{ForJobs, Stepping, save};
+use self::jobs::{ForJobs, Stepping};
 use super::state::{Actor, FULL_DISK};
 use super::store::contents::{Contents, Facts};
 use super::verdict::ballots::{Ballot, ballot};
@@ -197,7 +197,8 @@ impl In {
 pub(crate) const WRONG: [(&str, u8); 3] = [("S4", 1), ("S9", 4), ("S15", 8)];
 /// The bit of [`Outcome::wrong`] for steps that S5 has to judge, with the states of all nodes.
 pub(crate) const S5_APPLIES: u8 = 2;
-/// The bit that says that S10 has to judge this step, because it deletes the keys of a slot.
+/// The bit that says that S10 has to judge this step, because it deletes the keys of a slot. A step
+/// that violates S20 has it too.
 pub(crate) const S10_APPLIES: u8 = 16;
 /// Properties of elections, as bits. Whether a step violates them depends on all votes so far.
 pub(crate) const OF_ELECTIONS: [(&str, u8); 2] = [("S2", 32), ("S3", 64)];
@@ -236,6 +237,8 @@ pub(crate) struct Outcome {
     /// The data of the node belongs to another shard than its new master.
     pub(crate) joins_shard: bool,
     pub(crate) tells_replicas: bool,
+    /// The step violates S20.
+    pub(crate) is_unrefined: bool,
     /// What the shell has to do for jobs, after all other effects.
     pub(crate) jobs: Vec<JobEffect>,
 }
@@ -249,6 +252,7 @@ pub(crate) struct Taken {
     pub(crate) effects: Effects,
     job_effects: Vec<JobEffect>,
     unsaved: bool,
+    pub(crate) unrefined: Option<String>,
     asked_by: Option<(u8, u8)>,
     /// The shell before it executes the effects.
     shell: Executed,
@@ -369,18 +373,17 @@ impl Contents {
             job_effects: &mut job_effects,
             is_disk_full: mask & FULL_DISK != 0,
             unsaved: false,
+            unrefined: None,
         };
         if let In::Restart(_) = key {
             step.load_files(&before);
         }
         match self.input_of_jobs(key) {
             Some(input) => step.handle(&input),
-            None => step.node.step_and_save(config, input.clone(), &keys, step.effects, |_, _| {
-                save(step.is_disk_full, &mut step.unsaved)
-            }),
+            None => step.give_to_bus(&input),
         }
         step.finish();
-        let unsaved = step.unsaved;
+        let Stepping { unsaved, unrefined, .. } = step;
         let asked_by = match (&input, key) {
             (Input::Receive { message, .. }, In::HandshakeRequest(_, of)) => {
                 position_of(&message.header.sender).map(|from| (from, of))
@@ -388,7 +391,7 @@ impl Contents {
             _ => None,
         };
         let input = (!matches!(key, In::Restart(_))).then_some(input);
-        Taken { before, input, after, effects, job_effects, unsaved, asked_by, shell }
+        Taken { before, input, after, effects, job_effects, unsaved, unrefined, asked_by, shell }
     }
 
     pub(crate) fn compute(&self, actor: Actor, key: In) -> Outcome {
@@ -408,6 +411,7 @@ impl Contents {
             replicates: None,
             joins_shard: false,
             tells_replicas: false,
+            is_unrefined: taken.unrefined.is_some(),
             jobs: taken.job_effects.clone(),
             refused: None,
             wrong: WRONG
@@ -427,6 +431,9 @@ impl Contents {
                 JobEffect::DeleteKeys(_) => outcome.wrong |= S10_APPLIES,
                 _ => {}
             }
+        }
+        if outcome.is_unrefined {
+            outcome.wrong |= S10_APPLIES;
         }
         let differing = shell.end_step(&taken.after, &self.configs[actor.at]).map(Arc::new);
         if differing.is_some() {

@@ -1,11 +1,14 @@
 //! The part of a node's shell that gives inputs to its jobs. The node never has to wait for itself:
 //! a snapshot, a drained buffer and the end of a turn are part of the step that causes them.
 
+use crate::check::spec::{Cause, RealStep, check_step};
 use crate::check::world::node_id;
 use crate::config::{Config, Keyspace};
-use crate::effect::{Effect, Effects};
+use crate::effect::Effects;
+use crate::input::Input;
 use crate::migration::{JobEffect, JobInput, JobName, JobTimer, Message, Notice, Wait};
 use crate::state::NodeState;
+use crate::types::slot::Slot;
 
 /// What the jobs of a node handle in one step of a world.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -27,10 +30,12 @@ pub(super) struct Stepping<'a> {
     pub(super) is_disk_full: bool,
     /// Whether its state had to be saved, and the disk was full.
     pub(super) unsaved: bool,
+    /// What the step does against the specification of the hand-over (S20).
+    pub(super) unrefined: Option<String>,
 }
 
 /// Saves the state of a node, or notes that it could not.
-pub(super) fn save(is_disk_full: bool, unsaved: &mut bool) -> Result<(), Box<str>> {
+fn save(is_disk_full: bool, unsaved: &mut bool) -> Result<(), Box<str>> {
     *unsaved = is_disk_full;
     if is_disk_full { Err("the disk is full".into()) } else { Ok(()) }
 }
@@ -56,9 +61,8 @@ impl Stepping<'_> {
         }
     }
 
-    /// Lets all jobs go on that wait for the node itself, and collects the effects of the last step.
+    /// Lets all jobs go on that wait for the node itself.
     pub(super) fn finish(&mut self) {
-        self.job_effects.append(&mut self.node.take_job_effects());
         if let Some(job) = self.node.jobs().iter().find(|job| job.waits_for() == Some(Wait::Voters)) {
             let able = (0..self.configs.len()).filter(|&node| self.configs[node].rules.hands_over);
             self.give(JobInput::Voters { job: job.name, able: able.map(node_id).collect() });
@@ -72,19 +76,45 @@ impl Stepping<'_> {
                 }
             }
         } else if self.node.jobs().iter().any(|job| job.waits_for().is_some()) {
-            self.node.proceed_promptly(self.config, self.keys, self.effects);
-            self.job_effects.append(&mut self.node.take_job_effects());
+            self.checked(Cause::Waits, |it| it.node.proceed_promptly(it.config, it.keys, it.effects));
         }
     }
 
+    pub(super) fn give_to_bus(&mut self, input: &Input) {
+        self.checked(Cause::Bus(input), |it| {
+            let save = |_: &NodeState, _| save(it.is_disk_full, &mut it.unsaved);
+            it.node.step_and_save(it.config, input.clone(), it.keys, it.effects, save);
+        });
+    }
+
     fn give(&mut self, input: JobInput) {
-        if self.is_disk_full {
-            let fails = |_: &NodeState, _| save(true, &mut self.unsaved);
-            self.node.job_step_and_save(self.config, input, self.keys, self.effects, fails);
-            self.effects.0.retain(|effect| !matches!(effect, Effect::Persist { .. }));
-        } else {
-            self.node.job_step(self.config, input, self.keys, self.effects);
+        self.checked(Cause::Job(&input), |it| match it.is_disk_full {
+            true => {
+                let fails = |_: &NodeState, _| save(true, &mut it.unsaved);
+                it.node.job_step_and_save(it.config, input.clone(), it.keys, it.effects, fails);
+            }
+            false => it.node.job_step(it.config, input.clone(), it.keys, it.effects),
+        });
+    }
+
+    /// Takes one step of the core, collects its effects for jobs, and checks it against the specification.
+    fn checked(&mut self, cause: Cause<'_>, step: impl FnOnce(&mut Self)) {
+        let before = cause.may_concern(self.node, self.config).then(|| self.node.clone());
+        let start = self.effects.0.len();
+        step(self);
+        let mut job_effects = self.node.take_job_effects();
+        if let Some(before) = before.filter(|_| self.unrefined.is_none()) {
+            let slots = (0..before.slot_count()).map(Slot::new);
+            let with_keys: Vec<Slot> = slots.filter(|slot| self.keys.keys_in_slot(*slot) > 0).collect();
+            let step = RealStep::new(
+                self.config,
+                cause,
+                [&before, self.node],
+                &self.effects.0[start..],
+                &job_effects,
+            );
+            self.unrefined = check_step(&step, &with_keys).err();
         }
-        self.job_effects.append(&mut self.node.take_job_effects());
+        self.job_effects.append(&mut job_effects);
     }
 }

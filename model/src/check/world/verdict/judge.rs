@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::data::of_data;
 use super::effects::S16;
+use super::refinement::S20;
 use crate::check::explore::Property;
 use crate::check::properties::{self as named, Cluster, Copy, KeyView, NodeStep, NodeView, Violation};
 use crate::check::questions::Asks;
@@ -69,10 +70,10 @@ pub fn judge_nodes(all: &Cluster<'_>, name: &str) -> Violation {
 
 impl World {
     /// Returns the properties and the questions of the scenario, in the form that the explorer
-    /// takes. S16 is among them even if the scenario does not name it.
+    /// takes. S16 is among them even if the scenario does not name it, and so is S20 in a world with jobs.
     pub fn all_properties(&self) -> Vec<Property<Self>> {
         let named = self.scenario.expect.keys().filter_map(|name| self.property(name));
-        let named = named.chain([Self::effects_match_state()]);
+        let named = named.chain([Self::effects_match_state()]).chain(self.refines_specification());
         let named = named.chain(self.own_properties());
         named.chain((0..self.questions.len()).map(|n| self.property_of_question(n))).collect()
     }
@@ -189,6 +190,7 @@ impl World {
             "S9" => self.each_node(from, step, to, named::s9_no_stale_owner_serve),
             "S10" => self.s10(from, step, to),
             "S15" => self.each_node(from, step, to, named::s15_promise_kept),
+            S20 if self.expected_refinement().is_some() => self.unrefined(from, step, to),
             _ => self.own_step_complaint(name, from, step, to),
         };
         // The text has the protocol names of the nodes. They are replaced by the names in the
@@ -296,7 +298,7 @@ impl World {
         self.contents.step(acted.actor, acted.input)
     }
 
-    fn retake(&self, acted: Acted) -> Taken {
+    pub(super) fn retake(&self, acted: Acted) -> Taken {
         self.contents.take(acted.actor, acted.input)
     }
 

@@ -10,5 +10,6 @@ pub(super) mod for_stateright;
 mod jobs;
 pub(super) mod judge;
 pub(super) mod moment;
+mod refinement;
 mod served;
 pub(super) mod tried;

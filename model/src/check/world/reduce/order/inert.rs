@@ -152,24 +152,24 @@ impl<'w> Judge<'w> {
 /// kind of effect cannot be overlooked.
 fn only_sends(outcome: &Outcome, before: u32) -> bool {
     matches!(
-        outcome,
-        Outcome {
-            to,
-            epoch_beyond: false,
-            persist: None,
-            unsaved: false,
-            sent: _,
-            drops: 0,
-            flushes: false,
-            closed: 0,
-            refused: None,
-            wrong: 0,
-            ballot: None,
-            demotes: false,
-            replicates: None,
-            joins_shard: false,
-            tells_replicas: false,
-            jobs,
-        } if *to == before && jobs.is_empty()
-    )
+            outcome,
+            Outcome {
+                to,
+                epoch_beyond: false,
+                persist: None,
+                unsaved: false,
+                sent: _,
+                drops: 0,
+                flushes: false,
+                closed: 0,
+                refused: None,
+                wrong: 0,
+                ballot: None,
+                demotes: false,
+                replicates: None,
+                joins_shard: false,
+                tells_replicas: false,
+    is_unrefined: false, jobs,
+            } if *to == before && jobs.is_empty()
+        )
 }

@@ -1,0 +1,44 @@
+//! The proof of the hand-over. `docs/proof.md` explains the method.
+//!
+//! The specification is written once, in the three files `*.spec`, and read in three ways.
+//!
+//! | entry | what it shows |
+//! |---|---|
+//! | [`Part::obligations`] | a solver proves the invariant by induction, for any size |
+//! | [`Part::small_model`] | Stateright explores all orders of a small cluster, where each job also ends |
+//! | [`check_step`], [`RoleSearch`] | each step of a real node is a sequence of its actions |
+
+mod finite;
+mod language;
+mod parse;
+mod part;
+mod refine;
+mod roles;
+mod small;
+mod smt;
+
+pub use finite::Bits;
+pub use part::Part;
+pub use refine::{Cause, RealStep, check_step};
+pub use roles::{RoleReport, RoleSearch};
+pub use small::SmallModel;
+pub use smt::Obligation;
+
+/// A run that ends in something that must not happen.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Broken {
+    /// The steps, in words.
+    pub steps: Vec<String>,
+    /// What is wrong at their end.
+    pub why: String,
+}
+
+impl core::fmt::Display for Broken {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        (1..).zip(&self.steps).try_for_each(|(number, step)| writeln!(f, "{number:3}  {step}"))?;
+        write!(f, "     {}", self.why.replace('\n', "\n     "))
+    }
+}
+
+impl std::error::Error for Broken {}

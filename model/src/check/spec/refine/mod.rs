@@ -1,0 +1,225 @@
+//! Refinement: whether one step of one real node is a sequence of actions of the specification.
+//!
+//! A node is mapped to its `state` relations, which are read from its *disk* if they must survive a
+//! crash. What it has in memory, receives and sends is mapped to facts. The step refines the
+//! specification if actions of that node lead from its state and known facts to its new state, and
+//! establish all that it remembers or sends. No guard stands here: they are those of the `*.spec` files.
+
+mod ballots;
+mod explain;
+mod shards;
+
+pub(super) use shards::History;
+
+use std::collections::BTreeSet;
+
+use crate::config::Config;
+use crate::effect::Effect;
+use crate::input::Input;
+use crate::migration::{Call, Handover, Job, JobCommand, JobEffect, JobInput, JobName, Stage, Terms};
+use crate::state::NodeState;
+use crate::types::id::{Epoch, NodeId};
+use crate::types::slot::Slot;
+
+/// What has caused a step.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Cause<'a> {
+    /// The input of [`NodeState::step`].
+    Bus(&'a Input),
+    /// The input of [`NodeState::job_step`].
+    Job(&'a JobInput),
+    /// [`NodeState::proceed_promptly`].
+    Waits,
+    /// The node has read its files after a crash.
+    Restart,
+    /// The state has reached the disk for another reason.
+    Saved,
+}
+
+impl Cause<'_> {
+    /// Whether a step of this node may have to be checked, so that its state before is needed.
+    pub fn may_concern(self, node: &NodeState, config: &Config) -> bool {
+        config.rules.hands_over && !(matches!(self, Self::Bus(_)) && node.handovers().is_empty())
+    }
+}
+
+/// One step of a real node.
+#[derive(Clone, Copy)]
+pub struct RealStep<'a> {
+    config: &'a Config,
+    cause: Cause<'a>,
+    before: &'a NodeState,
+    after: &'a NodeState,
+    effects: &'a [Effect],
+    job_effects: &'a [JobEffect],
+}
+
+impl<'a> RealStep<'a> {
+    /// Describes a step by the states before and after it, and by its effects of both kinds.
+    pub fn new(
+        config: &'a Config,
+        cause: Cause<'a>,
+        [before, after]: [&'a NodeState; 2],
+        effects: &'a [Effect],
+        job_effects: &'a [JobEffect],
+    ) -> Self {
+        Self { config, cause, before, after, effects, job_effects }
+    }
+
+    pub(super) fn is_durable(&self) -> bool {
+        self.effects.contains(&Effect::Persist { fsync: true })
+    }
+
+    /// Returns the slots whose keys the step deletes.
+    pub(super) fn deleted(&self) -> impl Iterator<Item = Slot> {
+        let dropped = self
+            .effects
+            .iter()
+            .filter_map(|it| if let Effect::DropKeys(slot) = it { Some(*slot) } else { None });
+        let sets = self
+            .job_effects
+            .iter()
+            .filter_map(|it| if let JobEffect::DeleteKeys(slots) = it { Some(slots) } else { None });
+        dropped.chain(sets.flat_map(|slots| slots.iter()))
+    }
+}
+
+/// Checks a step for each hand-over of which the node has a record. `with_keys` are the slots that had
+/// keys before the step, as far as the step has asked.
+///
+/// It takes the state before the step to be on disk. Once the record is closed, it leaves the slots to
+/// later jobs. The specification has neither FORCE nor a forgotten node, so such steps pass.
+///
+/// # Errors
+/// What the step does that the specification does not allow.
+pub fn check_step(step: &RealStep<'_>, with_keys: &[Slot]) -> Result<(), String> {
+    if let Cause::Job(JobInput::Command { command: JobCommand::DecideAlone, .. }) = step.cause {
+        return Ok(());
+    }
+    if step.job_effects.is_empty() && step.deleted().next().is_none() && step.before == step.after {
+        return Ok(());
+    }
+    let new = step.after.handovers().iter().filter(|it| step.before.record(it.terms.job).is_none());
+    for terms in step.before.handovers().iter().chain(new).map(Handover::terms) {
+        if terms.members().any(|id| step.after.peer(&id).is_none()) {
+            continue;
+        }
+        let deleted: BTreeSet<Slot> = step.deleted().collect();
+        let mut keys = with_keys.iter().filter(|slot| terms.slots.contains(**slot)).peekable();
+        let keys = [keys.peek().is_some(), keys.any(|slot| !deleted.contains(slot))];
+        // What is not saved now may be saved by any later step.
+        for disk in [step.after, step.before].into_iter().take(if step.is_durable() { 1 } else { 2 }) {
+            Seen::new(*step, terms, [step.before, disk], keys, None).check()?;
+        }
+    }
+    Ok(())
+}
+
+/// A node before or after a step, as far as one job is concerned.
+#[derive(Clone, Copy)]
+struct Moment<'a> {
+    memory: &'a NodeState,
+    disk: &'a NodeState,
+    job: Option<&'a Job>,
+    /// The record in memory, and the one on disk.
+    record: Option<&'a Handover>,
+    saved: Option<&'a Handover>,
+    has_keys: bool,
+}
+
+/// A step, as far as one job is concerned.
+pub(super) struct Seen<'a> {
+    step: RealStep<'a>,
+    terms: &'a Terms,
+    /// The position of the node among the voters.
+    me: usize,
+    before: Moment<'a>,
+    after: Moment<'a>,
+    /// Present if all steps of the node are seen, and no other job concerns the slots.
+    history: Option<History>,
+}
+
+/// A step that the specification allows.
+pub(super) struct Allowed {
+    pub(super) history: History,
+    /// The actions of `ballots` and of `shards` that it consists of, as bits.
+    pub(super) actions: [u64; 2],
+}
+
+impl<'a> Seen<'a> {
+    pub(super) fn new(
+        step: RealStep<'a>,
+        terms: &'a Terms,
+        disks: [&'a NodeState; 2],
+        keys: [bool; 2],
+        history: Option<History>,
+    ) -> Self {
+        let [before, after] = [0, 1].map(|at| {
+            let (memory, disk, job) = ([step.before, step.after][at], disks[at], terms.job);
+            Moment {
+                memory,
+                disk,
+                job: memory.job(&job),
+                record: memory.record(job),
+                saved: disk.record(job),
+                has_keys: keys[at],
+            }
+        });
+        let me = terms.voters().position(|id| id == step.before.me()).unwrap_or(0);
+        Self { step, terms, me, before, after, history }
+    }
+
+    /// Returns `None` if the invariant shows that the input cannot reach a node with this history.
+    pub(super) fn check(&self) -> Result<Option<Allowed>, String> {
+        let ballots = self.check_ballots();
+        let shards = self.check_shards(ballots.as_ref().ok().and_then(|(chosen, _)| *chosen)).transpose();
+        let Some(shards) = shards else { return Ok(None) };
+        let ((_, of_ballots), (history, of_shards)) = (ballots?, shards?);
+        Ok(Some(Allowed { history, actions: [of_ballots, of_shards] }))
+    }
+
+    fn position(&self, node: &NodeId) -> Option<usize> {
+        self.terms.voters().position(|id| id == *node)
+    }
+
+    /// The position of the target. The source has the position 0.
+    fn target(&self) -> usize {
+        self.terms.source.len()
+    }
+
+    fn node_name(&self, at: usize) -> String {
+        role_letter(self.terms, at)
+    }
+
+    /// Returns the call about this job that has arrived, with its sender.
+    fn received(&self) -> Option<(usize, &'a Call)> {
+        let Cause::Job(JobInput::Called { from, call }) = self.step.cause else { return None };
+        Some((self.position(from)?, call)).filter(|_| call.job() == self.terms.job)
+    }
+
+    /// Returns the calls about this job that leave, each with its receiver.
+    fn sent(&self) -> impl Iterator<Item = (usize, &'a Call)> {
+        self.step.job_effects.iter().filter_map(|effect| match effect {
+            JobEffect::Call { to, call } if call.job() == self.terms.job => Some((self.position(to)?, call)),
+            _ => None,
+        })
+    }
+
+    /// Returns the epoch at which the step proposes the move of an import.
+    fn offer(&self, job: JobName) -> Option<Epoch> {
+        self.step.before.job(&job).filter(|it| matches!(it.stage, Stage::Securing | Stage::Confirming))?;
+        let record = self.step.after.record(job)?;
+        record.outcome.or(record.accepted())?.epoch()
+    }
+}
+
+/// Names a voter: the source S, the target T, their replicas R and Q, or a witness W.
+pub(super) fn role_letter(terms: &Terms, at: usize) -> String {
+    let (target, witnesses) = (terms.source.len(), terms.members().count());
+    let firsts = [("W", witnesses), ("Q", target + 1), ("T", target), ("R", 1)];
+    match firsts.into_iter().find(|(_, first)| *first <= at).unwrap_or(("S", 0)) {
+        (letter, first) if first == at => letter.into(),
+        (letter, first) => format!("{letter}{}", at - first + 1),
+    }
+}
