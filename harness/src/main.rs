@@ -35,6 +35,7 @@ enum Command {
     Man(cli::shell::Man),
     Replay(cli::replay::Replay),
     Plan(cli::plan::Plan),
+    Prove(cli::prove::Prove),
     #[command(hide = true)]
     Reshard(cli::reshard::Reshard),
     Simulate(cli::simulate::Simulate),
@@ -73,6 +74,7 @@ fn main() -> ExitCode {
         Command::Man(args) => cli::shell::man(&args, Cli::command()),
         Command::Replay(args) => cli::replay::run(&args),
         Command::Plan(args) => cli::plan::run(&args),
+        Command::Prove(args) => cli::prove::run(&args),
         Command::Reshard(args) => cli::reshard::run(&args),
         Command::Simulate(args) => cli::simulate::run(&args),
         Command::Torture(args) => cli::torture::run(&args),

@@ -24,6 +24,7 @@ mod partial_order;
 mod planned;
 mod planned_repair;
 mod prompt;
+mod prove;
 mod recycled;
 mod redis_cli;
 mod rejoin;

@@ -8,11 +8,11 @@ use crate::Row;
 use crate::built_in;
 use crate::counterexamples::links;
 use crate::pages::{read, table};
-use crate::seeded::Caught;
+use crate::seeded::{BY_PROOF, Caught, story_file};
 
 /// Rules without a counterexample, each with the reason and with the test that compares it with
 /// Redis.
-pub const NOT_SHOWN: [(&str, &str); 5] = [
+pub const NOT_SHOWN: [(&str, &str); 4] = [
     (
         "is_best_candidate",
         "the fault breaks no property. `slotproof check valkey-late-fail` prints the steps",
@@ -30,11 +30,6 @@ pub const NOT_SHOWN: [(&str, &str); 5] = [
         "set_config_epoch",
         "the only known fault was mended in Redis 3.0.0 ([H32](hazards.md#h32-set-config-epoch-leaves-the-current-epoch-behind)). \
          The same test compares the answers with those of Redis",
-    ),
-    (
-        "own_successor",
-        "the fault breaks no property. The world asks for it with `[[never]]`, and `slotproof check failover-source-leaves` \
-         prints the steps",
     ),
 ];
 
@@ -96,6 +91,13 @@ pub fn entry(card: &Card, rows: &[Row], caught: &[Caught]) -> String {
     text.push_str(&format!("- **Worlds**: {}\n", worlds.join("; ")));
     if !card.faults.is_empty() {
         let faults = card.faults.iter().map(|named| {
+            if named.1 == BY_PROOF {
+                return format!(
+                    "`{}`, caught by [the proof](seeded-faults/{})",
+                    named.0,
+                    story_file(&named.0)
+                );
+            }
             let row = caught.iter().find(|row| row.is_on_card(named));
             let place = row.map_or(String::new(), |row| format!(" in {}", row.links()));
             format!("`{}`, caught by {}{place}", named.0, named.1)

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use slotproof_model::check::cards::faults;
+use slotproof_model::check::cards::{cards, faults};
 use slotproof_model::check::scenario::{Expect, Scenario};
 
 use crate::Explored;
@@ -91,7 +91,8 @@ fn broken_rule(scenario: &Scenario) -> (String, String) {
 pub fn compare_names(caught: &[Caught]) {
     let files =
         |row: &Caught| [format!("{}/world.toml", row.world), format!("{}/{}.txt", row.world, row.property)];
-    let wanted: BTreeSet<String> = caught.iter().flat_map(files).collect();
+    let wanted: BTreeSet<String> =
+        caught.iter().flat_map(files).chain(of_proof().iter().map(|fault| story_file(fault))).collect();
     compare_list("seeded-faults", &wanted, COMMAND);
 }
 
@@ -104,5 +105,49 @@ pub fn index(caught: &[Caught]) -> String {
         let found = format!("[{property}]({world}/{property}.txt)");
         [format!("`{fault}`"), meaning, format!("[{}]({world}/world.toml)", scenario.about), found]
     });
-    table(["seeded fault", "what is broken", "world", "violated"], lines)
+    let proved = faults().into_iter().filter(|fault| of_proof().contains(&fault.name)).map(|fault| {
+        let found = format!("[the proof]({})", story_file(&fault.name));
+        [format!("`{}`", fault.name), fault.text, "none: one node alone".into(), found]
+    });
+    table(["seeded fault", "what is broken", "world", "violated"], lines.chain(proved))
+}
+
+/// What a card names in place of a property, if `slotproof prove` catches a fault that has no world.
+pub const BY_PROOF: &str = "prove";
+
+/// Returns the seeded faults that have no world.
+pub fn of_proof() -> &'static [String] {
+    static ALL: std::sync::LazyLock<Vec<String>> = std::sync::LazyLock::new(|| {
+        cards()
+            .into_iter()
+            .flat_map(|card| card.faults)
+            .filter(|(_, by)| by == BY_PROOF)
+            .map(|(fault, _)| fault)
+            .collect()
+    });
+    &ALL
+}
+
+/// Returns the name of a seeded fault in lower case, with `_` between its words.
+pub fn key(fault: &str) -> String {
+    let letters =
+        fault.chars().flat_map(|it| it.is_uppercase().then_some('_').into_iter().chain(it.to_lowercase()));
+    letters.skip(1).collect()
+}
+
+pub(crate) fn story_file(fault: &str) -> String {
+    format!("{}/{BY_PROOF}.txt", key(fault).replace('_', "-"))
+}
+
+/// Compares the broken step of a fault without a world with its file.
+///
+/// # Panics
+/// If they differ. With `SLOTPROOF_WRITE_TABLES` in the environment the file is written instead.
+pub fn compare_story(fault: &str, story: &str) {
+    let new = format!(
+        "The protocol does not do this. One of its rules is broken on purpose, to test the proof.\n\
+         See it again: slotproof prove --fault {}\n\n{story}\n",
+        key(fault)
+    );
+    compare_file(&format!("seeded-faults/{}", story_file(fault)), &new, COMMAND);
 }

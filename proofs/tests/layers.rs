@@ -36,7 +36,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "model",
         folder: "check",
-        order: "limits < cards < explore < properties < language questions scenario < world < renamed < retrace < simulate",
+        order: "limits < cards < spec < explore < properties < language questions scenario < world < renamed < retrace < simulate",
         // A scenario is checked by building its world, and its scripts name the nodes of that world.
         exceptions: &["check/scenario.rs -> world", "check/scenario/script.rs -> world"],
     },
@@ -87,7 +87,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "harness",
         folder: "lab",
-        order: "ports < watchdog < launcher < proxy < random < client < cluster < gate < tools < history < load < roles < takeover < timings \
+        order: "ports < watchdog < launcher < proxy < random < client < cluster < gate < tools < solver < history < load < roles < takeover < timings \
                 < conform < replay < bench < demo < torture",
         exceptions: &[],
     },

@@ -11,6 +11,7 @@ mod exchangeable;
 mod failure_detection;
 mod faults;
 mod findings;
+mod handover;
 mod hazards;
 mod language;
 mod layers;

@@ -23,7 +23,9 @@ fn mistakes(card: &slotproof_model::check::cards::Card) -> Vec<String> {
     wrong.extend(no_switch.map(|s| format!("no switch {s}")));
     let no_fault = card.faults.iter().filter(|(f, _)| !faults.iter().any(|item| item.name == *f));
     wrong.extend(no_fault.map(|(f, _)| format!("no fault {f}")));
-    let not_caught = card.faults.iter().filter(|named| !CAUGHT.iter().any(|row| row.is_on_card(named)));
+    // `handover.rs` has the faults without a world.
+    let of_worlds = card.faults.iter().filter(|(_, by)| by != slotproof_proofs::seeded::BY_PROOF);
+    let not_caught = of_worlds.filter(|named| !CAUGHT.iter().any(|row| row.is_on_card(named)));
     wrong.extend(not_caught.map(|(f, property)| format!("no test in faults.rs catches {f} by {property}")));
     if card.worlds.is_empty() {
         wrong.push("no world".into());

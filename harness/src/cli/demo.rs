@@ -75,7 +75,11 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
         out::line(format_args!("   {}", summary(&checked)));
         good &= checked.as_expected();
     }
-    out::line(format_args!("2. Run a real cluster on this protocol (seed {}).", args.seed));
+    out::line(
+        "2. Prove the hand-over of slots, and check the node against it. `slotproof prove` runs all parts.",
+    );
+    good &= super::prove::in_short()?;
+    out::line(format_args!("3. Run a real cluster on this protocol (seed {}).", args.seed));
     let plan =
         Plan { keys: args.keys, slots: args.slots.max(3), clients: args.clients.max(1), seed: args.seed };
     let tool = std::env::current_exe()?;
@@ -86,7 +90,7 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
     ));
     tell_clients(&report);
     good &= report.verdict.violations.is_empty() && report.slots_at_target == usize::from(plan.slots);
-    out::line("3. Replay through the model what the nodes did.");
+    out::line("4. Replay through the model what the nodes did.");
     let found = report.traces()?;
     if let Some(keep) = &args.keep {
         std::fs::create_dir_all(keep)?;

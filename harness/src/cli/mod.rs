@@ -14,6 +14,7 @@ mod interrupt;
 pub(crate) mod out;
 mod pages;
 pub(crate) mod plan;
+pub(crate) mod prove;
 mod replace;
 pub(crate) mod replay;
 pub(crate) mod reshard;

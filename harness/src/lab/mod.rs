@@ -15,6 +15,7 @@ pub mod proxy;
 pub mod random;
 pub mod replay;
 pub mod roles;
+pub mod solver;
 pub mod takeover;
 pub mod timings;
 pub mod tools;

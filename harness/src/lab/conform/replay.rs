@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
+use slotproof_model::check::spec;
 use slotproof_model::migration::{JobEffect, JobInput};
 use slotproof_model::{Body, Config, Effect, Effects, Input, Keyspace, NodeId, NodeState, Slot, Timer, wire};
 use slotproof_node::trace::{Answer, Beginning, Event, JobEvent, Record, ShardEvent, frame_hash, release_of};
@@ -382,6 +383,11 @@ impl Replay {
         let Told { answers, unsaved, effects, digest } = told;
         let keys = Recorded { answers, next: RefCell::new(Asked { at: 0, other: None }) };
         let mut out = Effects::new();
+        let of_spec = match cause {
+            Cause::Bus(input) => spec::Cause::Bus(input),
+            Cause::Job(input) => spec::Cause::Job(input),
+        };
+        let before = of_spec.may_concern(&self.state, &self.config).then(|| self.state.clone());
         let mut tried = false;
         let save = |_: &NodeState, _| {
             tried = true;
@@ -454,6 +460,20 @@ impl Replay {
             }
         }
         let of_jobs = self.state.take_job_effects();
+        if let Some(before) = before {
+            let with_keys: Vec<Slot> = answers
+                .iter()
+                .filter_map(|it| if let Answer::InSlot(slot, 1..) = it { Some(*slot) } else { None })
+                .collect();
+            let step = spec::RealStep::new(&self.config, of_spec, [&before, &self.state], &out.0, &of_jobs);
+            spec::check_step(&step, &with_keys).map_err(|why| {
+                let problem = "S20: the step leaves the specification of the hand-over";
+                self.difference(problem, Some(why.replace('\n', " ")), Some(brief(cause)))
+            })?;
+            if before.handovers() != self.state.handovers() {
+                self.coverage.note("hand-over: a change of a record refined the specification");
+            }
+        }
         if !of_jobs.is_empty() {
             self.duties.push_back(Duty::Jobs(of_jobs));
         }

@@ -1,0 +1,191 @@
+//! `slotproof prove`: runs the three checks of the hand-over's proof, and says what each has shown.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{Args, ValueEnum};
+use slotproof::lab::solver::Solver;
+use slotproof_model::check::spec::{Part, RoleSearch};
+use slotproof_model::mutation::Mutation;
+
+use super::out;
+
+const NO_SOLVER: &str = "LEFT OUT: z3 was not found. Install it, or name another solver with --solver.";
+
+/// Prove the hand-over for any cluster, and check the code of the node against that proof.
+#[derive(Args, Debug)]
+pub(crate) struct Prove {
+    /// The SMT solver with its options, such as "cvc5 --finite-model-find". The default is z3, if it is installed.
+    #[arg(long, value_name = "COMMAND")]
+    solver: Option<String>,
+    /// Run only one of the three checks.
+    #[arg(long, value_name = "CHECK")]
+    only: Option<Check>,
+    /// Check a node with this seeded fault, such as promise_is_not_saved, and print its broken step.
+    #[arg(long, value_name = "NAME", value_parser = fault, conflicts_with_all = ["only", "solver"])]
+    fault: Option<Mutation>,
+    /// Write the specification and its obligations (SMT-LIB) into this directory, and check nothing.
+    #[arg(long, value_name = "DIR", exclusive = true)]
+    write: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+enum Check {
+    Induction,
+    Exploration,
+    Refinement,
+}
+
+fn fault(name: &str) -> Result<Mutation, &'static str> {
+    serde_json::from_value(name.replace('-', "_").into())
+        .map_err(|_| "there is no such seeded fault: docs/rules.md names them")
+}
+
+pub(crate) fn run(args: &Prove) -> ExitCode {
+    match args.write.as_deref().map_or_else(|| prove(args), |directory| write(directory).map(|()| true)) {
+        Ok(holds) => ExitCode::from(u8::from(!holds)),
+        Err(e) => {
+            out::mistake(e);
+            ExitCode::from(2)
+        }
+    }
+}
+
+fn prove(args: &Prove) -> io::Result<bool> {
+    let only = args.fault.map(|_| Check::Refinement).or(args.only);
+    let (parts, mut left_out) = (Part::all(), Vec::new());
+    for check in Check::value_variants() {
+        let holds = match check {
+            _ if only.is_some_and(|it| it != *check) => None,
+            Check::Induction => {
+                let solver = solver(args.solver.as_deref().or(only.map(|_| "z3")))?;
+                out::line(
+                    "Induction: the specification, for any number of replicas, witnesses, ballots, crashes and jobs.",
+                );
+                induction(solver.as_ref(), &parts)
+            }
+            Check::Exploration => {
+                out::line(
+                    "Exploration: the specification for a small cluster, in all orders, by Stateright.",
+                );
+                Some(exploration(&parts))
+            }
+            Check::Refinement => {
+                out::line("Refinement: the code of each role alone, against its inputs in all orders.");
+                Some(refinement(&RoleSearch::all(), args.fault))
+            }
+        };
+        match holds {
+            Some(true) => {}
+            Some(false) => {
+                out::line("NOT PROVED.");
+                return Ok(false);
+            }
+            None => left_out.push(format!("the {check:?}").to_lowercase()),
+        }
+    }
+    out::line(match left_out.is_empty() {
+        true => "PROVED: the theorems hold for any size, and the code refines the specification within its bounds.".into(),
+        false => format!("Nothing has failed, but this is not the whole proof. Left out: {}.", left_out.join(" and ")),
+    });
+    out::line("docs/handover.md has all assumptions, and what stays unproved.");
+    Ok(true)
+}
+
+/// Runs a share of the proof that takes seconds. Returns whether it holds.
+pub(super) fn in_short() -> io::Result<bool> {
+    let shards: Vec<Part> = Part::all().into_iter().filter(|part| part.name() == "shards").collect();
+    let mut searches = RoleSearch::all();
+    let theme = searches[0].theme();
+    searches.retain(|search| search.theme() == theme);
+    Ok(induction(solver(None)?.as_ref(), &shards).unwrap_or_else(|| exploration(&shards))
+        && refinement(&searches, None))
+}
+
+/// Only the default solver may be missing.
+fn solver(named: Option<&str>) -> io::Result<Option<Solver>> {
+    match Solver::new(named.unwrap_or("z3")) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound && named.is_none() => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+fn induction(solver: Option<&Solver>, parts: &[Part]) -> Option<bool> {
+    let Some(solver) = solver else {
+        out::line(format_args!("   {NO_SOLVER}"));
+        return None;
+    };
+    let prove = |part: &Part| {
+        let (name, theorems) = (part.name(), part.theorems().collect::<Vec<_>>().join("\n      - "));
+        let count = solver.prove(part).map_err(|why| format!("{name}: {why}"))?;
+        Ok(format!("{name}: proved by {count} obligations, and each action is possible\n      - {theorems}"))
+    };
+    let assumed = "nodes.conf survives; nodes do not lie; the terms name each node that can replace a master; \
+                   no operator forces the job";
+    Some(each(parts, prove, assumed))
+}
+
+fn exploration(parts: &[Part]) -> bool {
+    let explore = |part: &Part| {
+        let (name, model) = (part.name(), part.small_model());
+        let about = model.about();
+        let states = model.explore().map_err(|story| format!("{name} is BROKEN:\n{story}"))?;
+        Ok(format!(
+            "{name}: {states} states, explored to the end ({about})\n      - its theorems hold, and in the end {}",
+            part.goal().unwrap_or_default()
+        ))
+    };
+    each(
+        parts,
+        explore,
+        "to reach the end, faults and new ballots stop, and each node takes the steps that stay possible",
+    )
+}
+
+fn refinement(searches: &[RoleSearch], fault: Option<Mutation>) -> bool {
+    let search = |search: &RoleSearch| {
+        let name = format!("{} ({})", search.role(), search.theme());
+        let report = search.run(fault).map_err(|story| format!("{name} is BROKEN:\n{story}"))?;
+        Ok(format!("{name}: {} steps from {} states refine it", report.steps, report.states))
+    };
+    let assumed =
+        format!("the shell keeps its promises about files and streams.\n   Bounds: {}", RoleSearch::BOUNDS);
+    each(searches, search, &assumed)
+}
+
+/// Runs checks on all processors, and prints their results in order, up to the first failure.
+fn each<T: Sync>(items: &[T], check: impl Fn(&T) -> Result<String, String> + Sync, assumed: &str) -> bool {
+    let holds = items.chunks(std::thread::available_parallelism().map_or(1, usize::from)).all(|items| {
+        std::thread::scope(|scope| {
+            let threads: Vec<_> = items.iter().map(|item| scope.spawn(|| check(item))).collect();
+            threads.into_iter().all(|thread| {
+                let result = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+                out::line(format_args!("   {}", result.as_ref().unwrap_or_else(|why| why)));
+                result.is_ok()
+            })
+        })
+    });
+    if holds {
+        out::line(format_args!("   Assumed: {assumed}."));
+    }
+    holds
+}
+
+fn write(directory: &Path) -> io::Result<()> {
+    let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", directory.display()));
+    std::fs::create_dir_all(directory).map_err(named)?;
+    for part in Part::all() {
+        std::fs::write(directory.join(format!("{}.spec", part.name())), part.text()).map_err(named)?;
+        for it in part.obligations() {
+            let answer = if it.is_satisfiable { "sat" } else { "unsat" };
+            std::fs::write(directory.join(format!("{}-{}.{answer}.smt2", part.name(), it.action)), it.text)
+                .map_err(named)?;
+        }
+    }
+    out::line(format_args!(
+        "{} has the specification. The name of each obligation has its expected answer.",
+        directory.display()
+    ));
+    Ok(())
+}
