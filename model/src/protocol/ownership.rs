@@ -131,6 +131,7 @@ impl NodeState {
             && none_left
             && let Some(master) =
                 self.own_successor(cx).or((cx.config.allow_replica_migration || all_came()).then_some(sender))
+            && self.may_follow(master)
         {
             self.turn_to(master, cx);
         } else if let Some(above) = above {
@@ -380,13 +381,13 @@ impl NodeState {
     }
 
     /// Makes this node a replica of `master`. Nothing happens if that is the node itself, or if it
-    /// owns slots. Redis would end the process then.
+    /// owns slots. Redis would end the process then. An open hand-over can forbid it too.
     ///
     /// - **Source**: `clusterSetMaster` (7.0:4602)
     /// - **Switches**: `new_replicas_announce`, `old_votes_count`
     /// - **Worlds**: `failover-there-and-back`, `hardened-there-and-back`, `migration-last-slot`
     pub(crate) fn set_master(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
-        if master != self.me && self.myself().slot_count == 0 {
+        if master != self.me && self.myself().slot_count == 0 && self.may_follow(master) {
             self.close_all_slots();
             self.follow(master, cx);
         }
@@ -530,7 +531,9 @@ impl NodeState {
         let me = self.myself();
         let master = self.peer(&me.master.filter(|_| me.is_replica())?)?;
         let above = self.peer(&master.master.filter(|id| master.is_replica() && *id != self.me)?)?;
-        (above.is_voting() || !cx.config.rules.any_heartbeat_moves_replicas).then_some(above.id)
+        (above.is_voting() || !cx.config.rules.any_heartbeat_moves_replicas)
+            .then_some(above.id)
+            .filter(|id| self.may_follow(*id))
     }
 }
 

@@ -44,7 +44,7 @@ impl NodeState {
         let me = self.myself();
         let mine = me.master.filter(|_| me.is_replica() && cx.config.allow_replica_migration)?;
         let of_mine = self.replicas_of(&mine).filter(|p| !p.is_fail());
-        if of_mine.clone().count() < 2 || !self.state_ok || self.awaits_slots() {
+        if of_mine.clone().count() < 2 || !self.state_ok {
             return None;
         }
         if of_mine.clone().filter(|p| !p.is_pfail()).count() as u64 <= cx.config.migration_barrier {
@@ -64,7 +64,7 @@ impl NodeState {
             true => self.replicas_of(&mine).find(|p| p.id != self.me)?,
             false => orphan,
         };
-        (first == Some(self.me)).then_some(to.id)
+        (first == Some(self.me) && self.may_follow(to.id)).then_some(to.id)
     }
 
     fn replicas_of(&self, master: &NodeId) -> impl Iterator<Item = &Peer> + Clone {

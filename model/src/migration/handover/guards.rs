@@ -72,9 +72,20 @@ impl NodeState {
         self.handovers().iter().any(|record| record.side == Some(Role::Source) && is_open(record))
     }
 
-    /// Whether my shard may still get slots whose keys I have. I must not leave it then.
-    pub(crate) fn awaits_slots(&self) -> bool {
-        self.handovers().iter().any(|record| record.is_open() && record.side == Some(Role::Target))
+    /// Whether I may become the replica of a node, whose full copy would replace my keys and close my records.
+    /// With an open record, that node must have the record too, or have joined after its master had acted.
+    /// Otherwise I stay in my shard, even if it has no slot left.
+    pub(crate) fn may_follow(&self, master: NodeId) -> bool {
+        self.scratch.successor == Some(master)
+            || self.handovers().iter().filter(|record| record.is_open()).all(|record| {
+                let Handover { terms, side, .. } = record;
+                let has_slots =
+                    || terms.slots.iter().all(|slot| self.owner(slot).is_some_and(|it| it.id == master));
+                match terms.source.contains(&master) {
+                    true => *side == Some(Role::Source) || record.moved_at().is_some() && has_slots(),
+                    false => terms.target.contains(&master) || has_slots(),
+                }
+            })
     }
 
     /// Whether this replica has to learn an outcome before it may replace its master. It asks the voters
@@ -133,12 +144,11 @@ impl NodeState {
         let is_busy = |it: &Handover| it.is_in_doubt() || it.is_open() && self.is_master();
         let is_refused = match command {
             Command::Reset { .. } => self.handovers().iter().any(|it| is_busy(it) || it.outcome.is_none()),
-            Command::Replicate(_) if self.awaits_slots() => true,
+            Command::Replicate(_) => self.handovers().iter().any(Handover::is_open),
             Command::AddSlots(_)
             | Command::DelSlots(_)
             | Command::FlushSlots
             | Command::SetSlot { .. }
-            | Command::Replicate(_)
             | Command::Failover(Failover::Takeover) => self.handovers().iter().any(is_busy),
             _ => false,
         };

@@ -102,13 +102,6 @@ impl NodeState {
         if self.successor().is_some() {
             return Err(BEING_REPLACED.into());
         }
-        // Without slots I would become a replica, and lose an import that may have been decided.
-        let is_leaving = |slot| self.exports().any(|export| export.slots.contains(slot));
-        if self.awaits_slots() && self.myself().slots.iter().all(is_leaving) {
-            return Err(
-                "These are the last slots of this node, and it is taking other slots. Try again".into()
-            );
-        }
         self.require_whole_shard(job)?;
         let (source, target) = (self.shard_led_by(self.me), self.shard_led_by(target));
         if let Some(id) = source.iter().chain(&target).find(|id| **id != self.me && !able.contains(id)) {

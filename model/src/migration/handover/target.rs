@@ -100,6 +100,10 @@ impl NodeState {
     /// - **Worlds**: `handover-crossing`, `handover-ring`
     /// - **Seeded faults**: `TakesSlotsWhileFrozen` (S9)
     fn propose_move(&mut self, job: &Job, cx: &mut StepContext<'_>) -> Result<(), String> {
+        // I have been replaced in this step, which turns the job into that of a replica.
+        if !self.is_master() {
+            return Ok(());
+        }
         if self.keeps_epoch() && !mutation!(cx.config, TakesSlotsWhileFrozen) {
             let waits = Some(self.me) < job.peer;
             return waits
@@ -108,6 +112,7 @@ impl NodeState {
         }
         self.require_same_shard(&self.record(job.name).ok_or(NO_ROOM)?.terms.target)?;
         let epoch = self.max_epoch().next().ok_or("There is no greater epoch")?;
+        self.promises_all(cx.out);
         self.enter(job, Stage::Deciding);
         self.propose(job.name, Outcome::Moved(epoch), cx);
         Ok(())

@@ -7,7 +7,7 @@ use crate::check::spec::part::SHARDS;
 use crate::migration::{
     Call, End, Handover, JobEffect, JobInput, Lead, Message, Notice, Outcome, Role, Stage, Wait,
 };
-use crate::state::NodeState;
+use crate::state::{NodeState, Peer};
 
 /// What a node has known, although a crash or the end of its record may have made it forget.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -211,8 +211,13 @@ impl<'a> Picture<'a> {
             picture.of_node(if node < seen.target() { "source" } else { "target" }, node, true);
         }
         let (saved, stage) = (moment.saved.filter(|it| it.side.is_some()), moment.job.map(|job| job.stage));
+        // A source that has given its last slots away joins the target's shard, and can be elected there.
+        let is_later = |it: &Peer| {
+            it.id != moment.disk.me()
+                && saved.and_then(Handover::moved_at).is_some_and(|epoch| it.config_epoch > epoch)
+        };
         let is_at_source =
-            |slot| moment.disk.owner(slot).is_some_and(|owner| terms.source.contains(&owner.id));
+            |slot| moment.disk.owner(slot).is_some_and(|it| terms.source.contains(&it.id) && !is_later(it));
         let has_import =
             || moment.has_keys && saved.is_some_and(Handover::is_open) && !seen.has_second_copy(moment);
         let is_late = matches!(stage, None | Some(Stage::Frozen | Stage::Withdrawing | Stage::Deciding));

@@ -35,8 +35,9 @@ pub(super) struct Cluster {
     pub(super) other: JobName,
 }
 
+/// Each target has a smaller name than its source. So it waits for an export of its own, and may still give up.
 pub(super) fn id(node: usize) -> NodeId {
-    NodeId::parse(&[b'0' + node as u8; 40]).expect("forty digits")
+    NodeId::parse(&[b"2301456"[node]; 40]).expect("forty digits")
 }
 
 pub(super) fn slots(numbers: &[u16]) -> SlotSet {
@@ -117,7 +118,7 @@ impl Cluster {
                     JobInput::Proceed(job),
                 ],
             );
-        } else if crosses {
+        } else if crosses && self.me == T {
             self.export(&mut node, 2, W);
             self.give(&mut node, [JobInput::Proceed(job), received(Message::RequestPause)]);
         }

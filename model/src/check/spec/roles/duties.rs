@@ -3,7 +3,7 @@
 
 use super::cluster::{MASTERS, S, SLOT, T, W, id};
 use super::inputs::Now;
-use crate::migration::Handover;
+use crate::migration::{Handover, JobInput};
 
 impl Now<'_> {
     /// Returns what the node fails to do. `knows_successor` says that it has heard of a failover in its
@@ -20,7 +20,14 @@ impl Now<'_> {
                 || shard().any(|it| Some(it) != master && node.may_feed(&cluster.config, Some(it), true))
         };
         let is_alone = node.handovers().len() == 1;
+        let miscounts =
+            |it: &Handover| !it.heard.contains(&node.me()) || it.heard.len() >= it.terms.majority();
         let failures = [
+            (
+                self.record().is_some_and(|it| it.lead.is_some() && miscounts(it)),
+                "It waits for more than a majority.",
+            ),
+            (self.waits_in_silence(), "The outcome is overdue, and it asks no voter."),
             (
                 master.is_some() && !has_left && !node.may_feed(&cluster.config, master, true),
                 "It refuses a full copy to its own master, which cannot start without one.",
@@ -38,8 +45,8 @@ impl Now<'_> {
                 "It has been replaced, and does not follow its successor.",
             ),
             (
-                self.is_of(T) && is_open && has_left && !history.stays,
-                "It leaves its shard, which may still get the slot.",
+                is_open && (self.is_of(T) && has_left || master == Some(id(W))),
+                "It follows a node without the record, whose full copy would replace its keys.",
             ),
             (has_acted && holds(), "It holds the slot although the job is over."),
             (
@@ -60,6 +67,15 @@ impl Now<'_> {
             ),
         ];
         failures.into_iter().find_map(|(fails, words)| fails.then_some(words))
+    }
+
+    fn waits_in_silence(&self) -> bool {
+        let job = self.cluster.terms.job;
+        self.record().is_some_and(|record| record.outcome.is_none()) && {
+            let mut node = self.node.clone();
+            self.cluster.give(&mut node, [JobInput::Overdue(job), JobInput::Repeat]);
+            node.take_job_effects().is_empty() && node.record(job).is_some_and(|it| it.outcome.is_none())
+        }
     }
 
     /// Whether the node is a master that has not acted on the job, or has a former master that may not have.

@@ -1,5 +1,5 @@
-//! All that can reach the explored node. Only the promises of its shell and of the bus restrict an
-//! input here. What the other nodes cannot send is excluded by the invariant.
+//! All that can reach the explored node. `when` restricts an input by a promise of the shell or of the
+//! bus, or as a bound. What the other nodes cannot send is excluded by the invariant.
 
 use super::Theme;
 use super::cluster::{Cluster, EPOCH, MASTERS, NAMES, Q, R, S, SLOT, T, W, id, slots};
@@ -279,7 +279,10 @@ impl Alphabet<'_> {
     }
 
     fn other_job(&mut self) {
-        let job = self.cluster.other;
+        let (job, master) = (self.cluster.other, MASTERS[self.cluster.me]);
+        // The other slot of the shard has moved by any protocol.
+        self.heartbeat(W, ELECTED, &[master as u16, 3]).when = |now| now.record().is_some();
+        self.command("REPLICATE W", Command::Replicate(Ok(id(W)))).when = |now| now.is_open();
         self.job("the other job goes on", JobInput::Proceed(job));
         self.call(self.cluster.me + 1, Call::Confirmed(job));
         self.call(W, Call::Accepted { job, ballot: 0 });

@@ -1,7 +1,7 @@
 //! Explores one real node alone, against all that the others may send it, in all orders.
 //!
-//! `inputs.rs` lists the inputs. Each may come at any time and any number of times, unless the proved
-//! invariant excludes it. The power may fail after each step, and the disk may be full in each.
+//! `inputs.rs` lists the inputs. Each may come at any time and any number of times, unless that list or the
+//! proved invariant excludes it. The power may fail after each step, and the disk may be full in each.
 
 mod cluster;
 mod duties;
@@ -48,14 +48,15 @@ pub struct RoleReport {
 
 impl RoleSearch {
     /// Says where each search ends.
-    pub const BOUNDS: &str = "five or seven voters; one ballot of each other node and two own ones; two new own \
-        epochs; a disk that is full for one step at a time; any number of power failures";
+    pub const BOUNDS: &str = "a chosen list of inputs, whose five sets are not combined; one moving slot; five or \
+        seven voters in one order of names; one ballot of each other node and two own ones; two new own epochs; a \
+        disk that is full for one step at a time; any number of power failures";
 
     /// Returns all searches.
     pub fn all() -> Vec<Self> {
         let themes: [(Theme, &[usize]); 5] = [
             (Theme::Data, &[S, R, T, Q]),
-            (Theme::OtherJob, &[S, T]),
+            (Theme::OtherJob, &[S, R, T, Q]),
             (Theme::Elections, &[R, Q]),
             (Theme::Heartbeats, &[S, R, T, Q]),
             (Theme::Ballots, &[W, S, R, T, Q]),
@@ -83,7 +84,7 @@ impl RoleSearch {
             Theme::Heartbeats => "heartbeats and failovers",
             Theme::Elections => "its election",
             Theme::Data => "two replicas, the last slot, a second copy",
-            Theme::OtherJob => "a crossing job",
+            Theme::OtherJob => "other moves of its shard",
         }
     }
 
