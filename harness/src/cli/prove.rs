@@ -72,7 +72,9 @@ fn prove(args: &Prove) -> io::Result<bool> {
                 Some(exploration(&parts))
             }
             Check::Refinement => {
-                out::line("Refinement: the code of each role alone, against its inputs in all orders.");
+                out::line(
+                    "Refinement of ballots and shards: the code of each role alone, against its inputs in all orders.",
+                );
                 Some(refinement(&RoleSearch::all(), args.fault))
             }
         };
@@ -89,6 +91,9 @@ fn prove(args: &Prove) -> io::Result<bool> {
         true => "PROVED: the theorems hold for any size, and the code refines the specification within its bounds.".into(),
         false => format!("Nothing has failed, but this is not the whole proof. Left out: {}.", left_out.join(" and ")),
     });
+    out::line(
+        "After the proposal the keys are as safe as the target's shard makes them: a snapshot lacks later writes and deletions.",
+    );
     out::line("docs/handover.md has all assumptions, and what stays unproved.");
     Ok(true)
 }
@@ -122,7 +127,7 @@ fn induction(solver: Option<&Solver>, parts: &[Part]) -> Option<bool> {
         Ok(format!("{name}: proved by {count} obligations, and each action is possible\n      - {theorems}"))
     };
     let assumed = "nodes.conf survives; nodes do not lie; the terms name each node that can replace a master; \
-                   no operator forces the job";
+                   no operator forces the job; the parts fit together, which is argued and not checked";
     Some(each(parts, prove, assumed))
 }
 
