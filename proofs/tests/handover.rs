@@ -113,7 +113,10 @@ fn each_role_refines_the_specification() {
     let states: Vec<usize> = reports.iter().map(|report| report.states).collect();
     assert_eq!(
         states,
-        [}, }, }, }, }, }, }, }, }, }, }, }, }, }, }, }, }, }, }]
+        [
+            637, 190, 96, 709, 3692, 339, 1310, 580, 1357, 2714, 2785, 753, 5116, 2257, 364, 2294, 1699, 742,
+            3166
+        ]
     );
     let taken: BTreeSet<String> = reports.into_iter().flat_map(|report| report.actions).collect();
     assert_eq!(taken, RoleSearch::all_actions(), "the code takes each action");
