@@ -1,6 +1,7 @@
 //! The jobs of both atomic migrations, driven by a small shell as `migration`'s contract says.
 
 mod handover;
+mod handover_duties;
 mod redis;
 mod valkey;
 mod words;
