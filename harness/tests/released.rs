@@ -2,7 +2,8 @@
 //!
 //! `released/RELEASE` holds the files. They never change; a new format gets a new folder. The traces
 //! are of three masters and a replica: the nodes meet, move a slot with a key, change a directive, and
-//! lose a master. In the last step of `e9cefd9`'s trace `a`, nodes.conf can't be written.
+//! lose a master. In the last step of `e9cefd9`'s trace `a`, nodes.conf can't be written. Those of
+//! `b8132e00` are of two masters, with and without a hand-over.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -56,6 +57,20 @@ fn traces_are_replayed_under_their_own_rules() {
         );
         assert!(report.violations.is_empty() && report.cut_off.is_empty(), "{run}: {report}");
     }
+}
+
+#[test]
+fn traces_of_b8132e00_are_read_whole_and_differ_only_in_a_hand_over() {
+    let report = conform(&files("b8132e00/traces/plain")).unwrap();
+    assert_eq!((report.steps, report.frames, report.violations.len()), (30, 14, 0));
+    let moved = files("b8132e00/traces/handover");
+    for file in &moved {
+        let (_, mut reader) = TraceReader::new(fs::File::open(file).unwrap()).unwrap();
+        let read = std::iter::from_fn(|| reader.next_entry()).collect::<Result<Vec<_>, _>>().unwrap();
+        assert_eq!(1 + read.len(), records(&fs::read(file).unwrap()).len());
+    }
+    let difference = conform(&moved).unwrap_err();
+    assert!(difference.problem.contains("release b8132e00 wrote this trace, in format 18"), "{difference}");
 }
 
 #[test]

@@ -48,7 +48,9 @@ fn violations(outcome: Outcome, target_begins_us: u64) -> Vec<String> {
     let job = JobName::parse(&[b'a'; 40]).unwrap();
     let begin = |me: u128, side: &str, begins_us: u64| {
         let mut state = member(me, &config);
-        state.load_handovers(&format!("{side}/0/-/-/0/{job}/5-5/{}/{}/{}", id(3), id(2), id(1))).unwrap();
+        // The record of the source only votes. An open one would keep the key until the target has settled.
+        let acts = if side == "source" { "-" } else { side };
+        state.load_handovers(&format!("{acts}/0/-/-/0/{job}/5-5/{}/{}/{}", id(3), id(2), id(1))).unwrap();
         let path = dir.path().join(side);
         (TraceWriter::create(path.to_str().unwrap(), begins_us, 1000, &config, &state).unwrap(), state)
     };
