@@ -68,7 +68,7 @@ const WORLDS: [(&str, usize); 8] = [
     ("fd-5-pause", 4_207),
     ("shard-restart-power", 3_311),
     ("atomic-valkey-crossing", 2_976),
-    ("handover-same-slot", 1_931),
+    ("handover-same-slot", 3_237),
     ("failover-demoted-voter", 1_876),
 ];
 

@@ -143,7 +143,7 @@ pub enum Mutation {
     BallotIsNotDurable,
     /// The leader of a ballot proposes that the slots stay, although a voter has accepted the move (S6).
     IgnoresAcceptedMove,
-    /// A replica asks for votes although it does not know the outcome of a hand-over (S10).
+    /// A replica asks for votes although it does not know the outcome of a hand-over (S9).
     StandsInDoubt,
     /// A promoted replica of the target does not take the slots that have moved to its shard (S6m).
     SuccessorTakesNoSlots,

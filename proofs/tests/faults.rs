@@ -162,7 +162,7 @@ seeded_faults! {
         s10_when_a_handover_has_the_fault_skips_target_replicas: "skips-target-replicas", "S10";
         s10_when_a_handover_has_the_fault_record_is_not_durable: "record-is-not-durable", "S10";
         s10_when_a_handover_has_the_fault_ballot_is_not_durable: "ballot-is-not-durable", "S10";
-        s10_when_a_handover_has_the_fault_stands_in_doubt: "stands-in-doubt", "S10";
+        s9_when_a_handover_has_the_fault_stands_in_doubt: "stands-in-doubt", "S9";
         s9_when_a_handover_has_the_fault_takes_slots_while_frozen: "takes-slots-while-frozen", "S9";
         s10_when_a_handover_has_the_fault_forgets_record_early: "forgets-record-early", "S10";
         s2_when_a_master_votes_twice: "votes-twice", "S2";

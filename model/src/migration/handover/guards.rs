@@ -94,7 +94,7 @@ impl NodeState {
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
     /// - **Worlds**: `handover-source-dies`, `handover-target-dies`, `handover-source-failover`
-    /// - **Seeded faults**: `StandsInDoubt` (S10)
+    /// - **Seeded faults**: `StandsInDoubt` (S9)
     pub(crate) fn awaits_outcome(&mut self, cx: &mut StepContext<'_>) -> bool {
         if mutation!(cx.config, StandsInDoubt) {
             return false;
