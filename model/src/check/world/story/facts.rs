@@ -244,9 +244,9 @@ impl World {
         if self.contents.facts(cell.state).shell.awaits_full_sync {
             list.condition("", "waiting for the data of its master");
         }
-        for field in
-            state.added_fields().filter(|field| !matches!(field.name, "shards" | "shard_draws" | "jobs"))
-        {
+        // Saved counterexamples are compared with these words, and those of releases lack `replaced_by`.
+        let untold = ["shards", "shard_draws", "jobs", "replaced_by"];
+        for field in state.added_fields().filter(|field| !untold.contains(&field.name)) {
             if let Some(value) = field.value {
                 list.condition(field.name.replace('_', " "), self.with_names(value));
             }
