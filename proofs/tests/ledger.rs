@@ -617,7 +617,9 @@ fn a_counterexample_is_the_same_with_any_number_of_threads() {
 /// Compares the number of states with that of Stateright's own search, for worlds whose number of
 /// states is in this range.
 fn by_stateright(sizes: std::ops::Range<usize>, threads: usize) {
-    for (name, stale, states, ..) in LEDGER.iter().filter(|row| sizes.contains(&row.2)) {
+    // A state of a hand-over takes several times as long as others.
+    let fits = |row: &Row| !row.0.starts_with("handover") || row.2 < 20_000 || sizes.end == usize::MAX;
+    for (name, stale, states, ..) in LEDGER.iter().filter(|row| sizes.contains(&row.2) && fits(row)) {
         let mut scenario = built_in(name);
         scenario.stale_headers = *stale;
         let world = World::new(scenario).expect("a world");
@@ -632,7 +634,7 @@ fn stateright_counts_the_same() {
 }
 
 /// Without `SLOTPROOF_LONG`, worlds with more than 250,000 states are left out, because they take
-/// minutes.
+/// minutes. For hand-overs that limit is 20,000.
 #[test]
 #[ignore = "takes minutes"]
 fn stateright_counts_the_same_of_large_worlds() {
