@@ -201,12 +201,13 @@ fn kill_rounds(rounds: u64, first_seed: u64, fsync: &str, ends: impl Fn(&Home)) 
                     scope.spawn(move || write_until_killed(port, client, written, total, is_over));
                 }
                 let mut operator = TestClient::connect(port);
-                while total.load(Ordering::Relaxed) < kill_after {
-                    if total.load(Ordering::Relaxed) == rewrite_after {
-                        operator.run("BGREWRITEAOF");
-                    }
-                    std::thread::yield_now();
+                let wait_for_writes =
+                    |count| wait_for("clients have written", || total.load(Ordering::Relaxed) >= count);
+                if rewrite_after < kill_after {
+                    wait_for_writes(rewrite_after);
+                    operator.run("BGREWRITEAOF");
                 }
+                wait_for_writes(kill_after);
                 server.child.kill().expect("killed");
                 server.child.wait().expect("it ends");
                 is_over.store(true, Ordering::Relaxed);

@@ -2,7 +2,7 @@
 
 use std::io::{Read, Write};
 
-use crate::support::{TestClient, TestServer};
+use crate::support::{TestClient, TestServer, wait_for};
 
 /// Runs lines and checks their replies.
 fn check(client: &mut TestClient, script: &[(&str, &str)]) {
@@ -292,7 +292,7 @@ fn expired_keys_are_deleted_in_the_background() {
         c.run(&format!("SET k{i} v PX 1"));
     }
     // No client accesses the keys, so only the expire cycle can delete them.
-    while c.run("DBSIZE") != ":0" {}
+    wait_for("all keys are deleted", || c.run("DBSIZE") == ":0");
     assert!(c.run("INFO stats").contains("expired_keys:100"));
 }
 

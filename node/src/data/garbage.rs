@@ -202,7 +202,7 @@ mod tests {
     /// Waits until the thread is done, and returns the memory in use, without what it has freed.
     fn balance(garbage: &Garbage) -> isize {
         while garbage.pending() > 0 {
-            std::thread::yield_now();
+            std::thread::park_timeout(std::time::Duration::from_millis(1));
         }
         garbage.take_freed();
         memory::balance()

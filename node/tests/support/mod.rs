@@ -35,6 +35,8 @@ pub struct TestServer {
 
 /// The line of the log after which a server serves clients.
 const READY: &str = "Ready to accept connections";
+/// The pause between two looks at a condition.
+const POLL_PAUSE: Duration = Duration::from_millis(2);
 /// How many ports stay reserved. Each of them takes a file descriptor.
 const MAX_RESERVED: usize = 128;
 
@@ -221,7 +223,7 @@ pub fn wait_for(what: &str, mut happened: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !happened() {
         assert!(Instant::now() < deadline, "waited in vain until {what}");
-        std::thread::yield_now();
+        std::thread::park_timeout(POLL_PAUSE);
     }
 }
 
