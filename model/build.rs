@@ -16,6 +16,11 @@ fn main() -> io::Result<()> {
     }
     list += "]\n";
     println!("cargo::rerun-if-changed=scenarios");
+    // The workspace builds this crate without debug assertions, for speed. Its own stay on by this name.
+    println!("cargo::rustc-check-cfg=cfg(debug_profile)");
+    if env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
+        println!("cargo::rustc-cfg=debug_profile");
+    }
     let out = env::var_os("OUT_DIR").ok_or_else(|| io::Error::other("OUT_DIR is not set"))?;
     fs::write(Path::new(&out).join("built_in.rs"), list)
 }

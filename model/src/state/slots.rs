@@ -47,7 +47,8 @@ impl NodeState {
     /// Gives a slot without an owner to the node at `i` (cluster.c `clusterAddSlot`,
     /// `clusterNodeSetSlotBit`, 7.0:4326).
     pub(crate) fn bind(&mut self, slot: Slot, i: usize) {
-        debug_assert!(self.owner_index(slot).is_none(), "a slot is unbound before it is bound");
+        #[cfg(any(debug_assertions, debug_profile))]
+        assert!(self.owner_index(slot).is_none(), "a slot is unbound before it is bound");
         let id = self.peers[i].id;
         self.set_former_owner(slot, None);
         self.owners[slot.index()] = i as u16;

@@ -349,7 +349,7 @@ impl FaultKind {
 
     /// Returns the bit with which this kind marks a node: see [`Row::marks`].
     pub(crate) fn mark(self) -> u8 {
-        debug_assert!(self.row().marks, "the row of {self:?} asks for no mark");
+        assert!(self.row().marks, "the row of {self:?} asks for no mark");
         1 << TABLE[..self as usize].iter().filter(|row| row.marks).count()
     }
 
