@@ -16,6 +16,10 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
+        with:
+          # The number of commits selects the share of the long tests.
+          fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
       - run: scripts/test-all
 

@@ -1,7 +1,6 @@
 //! Tests of the forms in which operators and nodes give addresses.
 
 use std::io;
-use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 use crate::support::{checked, done, says, slotproof, tool};
@@ -20,11 +19,8 @@ fn a_node_joins_a_node_that_announces_a_name() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "needs IPv6"]
 fn an_ipv6_address_in_brackets_names_a_node() -> io::Result<()> {
-    if TcpListener::bind("[::1]:0").is_err() {
-        eprintln!("left out: this machine has no IPv6");
-        return Ok(());
-    }
     let (dir, mut nodes, mut addresses) = (tempfile::tempdir()?, Vec::new(), Vec::new());
     for n in 0..3 {
         let ports = ReservedPort::for_node()?;

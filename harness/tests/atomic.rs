@@ -288,11 +288,8 @@ fn what_a_job_of_valkey_needs_is_checked_first() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Valkey 9.1 and Redis 8.8, and takes a minute: only with SLOTPROOF_LONG"]
+#[ignore = "long: 100 s, needs Valkey 9.1 and Redis 8.8"]
 fn the_move_goes_on_with_the_replica_of_a_master_that_ends() -> io::Result<()> {
-    if std::env::var_os("SLOTPROOF_LONG").is_none() {
-        return Ok(());
-    }
     for (program, is_valkey) in [(valkey(), true), (redis_8(), false)] {
         for ends in [0, 1] {
             // The child of a killed Redis source goes on until it has sent all keys.

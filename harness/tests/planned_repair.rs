@@ -481,15 +481,9 @@ fn a_planned_repair_loses_no_key() {
 }
 
 #[test]
-#[ignore = "takes minutes: only with SLOTPROOF_LONG"]
+#[ignore = "long: 200 s"]
 fn a_planned_repair_loses_no_key_in_any_state() {
-    if is_long() {
-        planned(&slotproof(), STATES.iter());
-    }
-}
-
-fn is_long() -> bool {
-    std::env::var_os("SLOTPROOF_LONG").is_some()
+    planned(&slotproof(), STATES.iter());
 }
 
 #[test]
@@ -542,9 +536,9 @@ fn cluster_fix_repairs_a_move_of_redis_without_its_source() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs redis-cli 7.0 and redis-server 7.0, and takes minutes: only with SLOTPROOF_LONG"]
+#[ignore = "long: 200 s, needs redis-cli 7.0 and redis-server 7.0"]
 fn redis_cli_loses_keys_in_some_states() {
-    each(STATES.iter().filter(|_| is_long()), |left| {
+    each(STATES.iter(), |left| {
         let (out, lost) = repaired(&Program::Redis, left, redis_cli_fix, false)?;
         let (status, usual) = left.redis_cli;
         let is_usual = out.status.code() == Some(status) && lost == usual;

@@ -99,12 +99,21 @@ fn several_processes_have_the_results_of_one() {
     }
 }
 
-/// The ledger pins the results of one process. With `SLOTPROOF_LONG`, no world is left out that has
-/// up to 100,000 states.
 #[test]
-#[ignore = "takes long"]
+#[ignore = "slow"]
 fn several_processes_agree_on_small_worlds_of_all_families() {
-    let (stride, most) = if std::env::var_os("SLOTPROOF_LONG").is_some() { (1, 100_000) } else { (4, 8_000) };
+    agree_on_worlds(4, 8_000);
+}
+
+#[test]
+#[ignore = "long: 600 s"]
+fn several_processes_agree_on_all_worlds_of_medium_size() {
+    agree_on_worlds(1, 100_000);
+}
+
+/// Compares each `stride`-th world, if it has at most `most` states. The ledger pins the results of
+/// one process.
+fn agree_on_worlds(stride: usize, most: usize) {
     let mut compared = 0;
     for (n, (world, _)) in BUILT_IN.iter().enumerate().step_by(stride) {
         let alone = check(&format!("{world} --max-states {most}"));
@@ -250,10 +259,6 @@ fn three_hosts_in_network_namespaces_have_the_results_of_one() -> io::Result<()>
         let words = ["--user", "--map-root-user", "--net", "--mount", "sh", "-c", script].map(String::from);
         run("unshare", &[&words[..], more].concat(), "", LIMIT)
     };
-    if let Err(why) = isolated(NETWORK, &[]).and_then(Output::success) {
-        eprintln!("skipped, because no network namespaces can be made here: {why}");
-        return Ok(());
-    }
     let folder = tempfile::tempdir()?;
     fs::write(folder.path().join("hosts"), "10.0.0.1:2101\n10.0.0.2:2101\n10.0.0.3:2101\n")?;
     let script = format!(

@@ -1,9 +1,7 @@
-//! Tests of the core's public functions, module by module, and of the model checker. They are one
-//! binary, so that it is linked only once.
+//! Tests of the core's public functions, module by module. They are one binary, so that it is linked
+//! only once.
 
 mod any_input;
-#[cfg(feature = "check")]
-mod check;
 mod confirmation;
 mod migration;
 mod pair;

@@ -28,14 +28,6 @@ pub struct Explored {
     pub report: Report<World>,
 }
 
-/// Whether long comparisons are wanted too, because `SLOTPROOF_LONG` is in the environment. Without
-/// it the full tests have to end within 40 minutes.
-pub fn long() -> bool {
-    let wanted = std::env::var_os("SLOTPROOF_LONG").is_some();
-    eprintln!("SLOTPROOF_LONG is {}", if wanted { "set" } else { "not set: the largest are left out" });
-    wanted
-}
-
 /// Explores a scenario to its end.
 ///
 /// # Panics

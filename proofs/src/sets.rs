@@ -18,8 +18,7 @@ pub const MOST_STATES: usize = 300_000;
 pub const MOST_STATES_OF_HANDOVERS: usize = 10_000;
 
 /// The command that writes the file again.
-pub const COMMAND: &str =
-    "SLOTPROOF_LONG=1 SLOTPROOF_WRITE_TABLES=1 cargo test -p slotproof-proofs sets:: -- --ignored";
+pub const COMMAND: &str = "SLOTPROOF_WRITE_TABLES=1 cargo test -p slotproof-proofs sets:: -- --ignored";
 
 const FILE: &str = "proofs/by-rules.tsv";
 const HEAD: &str = "world\trules\tstates\tviolated\tremarks\n";

@@ -49,28 +49,10 @@ fn states(worlds: &[&World]) -> usize {
     worlds.iter().map(|w| w.row.2).sum()
 }
 
-/// Worlds with more states than this are explored with the hardened rules only if `SLOTPROOF_LONG`
-/// is set, except for those in [`LARGE`].
-const SMALL: usize = 200_000;
-const LARGE: [&str; 7] = [
-    "failover",
-    "failover-return",
-    "failover-lost-and-late-votes",
-    "failover-power-loss",
-    "failover-power-loss-two-replicas",
-    "failover-there-and-back-restart",
-    "failover-two-masters",
-];
-
 /// Whether a world is also explored with the hardened rules. Worlds that set rules or switches
 /// themselves are not.
 pub fn is_hardened_too(row: &Row) -> bool {
     !has_own_rules(&built_in(row.0))
-}
-
-/// Whether a world is explored with the hardened rules without `SLOTPROOF_LONG` too.
-pub fn is_hardened_soon(row: &Row) -> bool {
-    row.2 <= SMALL || LARGE.contains(&row.0)
 }
 
 fn has_own_rules(scenario: &Scenario) -> bool {

@@ -7,7 +7,7 @@ use slotproof_model::check::explore::{Explorer, Report as Explored, Verdict};
 use slotproof_model::check::scenario::{Belief, Expect, Initially, NodeSpec, OperatorSpec, Scenario};
 use slotproof_model::check::world::World;
 use slotproof_model::{NodeState, Report, Todo};
-use slotproof_proofs::{built_in, explore, long};
+use slotproof_proofs::{built_in, explore};
 
 /// All nodes of a world, each with the keys that it has.
 pub(crate) type Nodes = Vec<(Arc<NodeState>, u8)>;
@@ -371,10 +371,18 @@ fn the_sender_of_a_fail_does_not_matter() {
 #[ignore = "takes minutes"]
 fn options_that_leave_messages_out_keep_all_node_states_at_greater_bounds() {
     same_sets("fd-3-pause", 1, |s, left_out| s.options.fail_to_subject = !left_out);
-    if long() {
-        same_sets("gossip-contend", 2, |s, at_once| s.options.update_at_once = at_once);
-        same_sets("hardened-two-masters", 0, leave_out_outdated);
-    }
+}
+
+#[test]
+#[ignore = "long: 200 s"]
+fn an_update_may_arrive_at_once_at_a_greater_bound() {
+    same_sets("gossip-contend", 2, |s, at_once| s.options.update_at_once = at_once);
+}
+
+#[test]
+#[ignore = "long: 100 s"]
+fn outdated_messages_may_be_left_out_with_two_masters() {
+    same_sets("hardened-two-masters", 0, leave_out_outdated);
 }
 
 #[test]
@@ -654,9 +662,12 @@ fn failure_detection_may_be_explored_node_by_node() {
 fn failure_detection_may_be_explored_node_by_node_in_larger_worlds() {
     node_by_node("fd-3-pause", 1);
     node_by_node("fd-3-cut-both", 0);
-    if long() {
-        LARGER_OF_TWO.iter().for_each(|name| node_by_node(name, 0));
-    }
+}
+
+#[test]
+#[ignore = "long: 300 s"]
+fn failure_detection_may_be_explored_node_by_node_in_the_largest_worlds() {
+    LARGER_OF_TWO.iter().for_each(|name| node_by_node(name, 0));
 }
 
 /// Turns on the abstractions for unread reports and for FAIL messages, or turns them off.
@@ -676,12 +687,20 @@ fn unread_reports_may_be_left_out_while_two_nodes_are_away() {
 #[ignore = "takes minutes"]
 fn unread_reports_may_be_left_out_while_two_nodes_are_away_in_larger_worlds() {
     same_sets_but_for_unread_reports("fd-3-cut-both", 0, bare);
-    if long() {
-        for name in LARGER_OF_TWO {
-            same_sets_but_for_unread_reports(name, 0, bare);
-        }
-        same_sets_but_for_unread_reports("fd-3-crash-pause", 1, bare);
+}
+
+#[test]
+#[ignore = "long: 400 s"]
+fn unread_reports_may_be_left_out_in_the_largest_worlds() {
+    for name in LARGER_OF_TWO {
+        same_sets_but_for_unread_reports(name, 0, bare);
     }
+}
+
+#[test]
+#[ignore = "long: 200 s"]
+fn unread_reports_may_be_left_out_at_a_greater_bound() {
+    same_sets_but_for_unread_reports("fd-3-crash-pause", 1, bare);
 }
 
 const LARGER_OF_TWO: [&str; 5] =

@@ -61,17 +61,28 @@ fn every_seed_may_be_cut_anywhere() {
 
 #[test]
 fn changed_seeds_are_taken_or_refused() {
-    const SEED: u64 = 20_261_126;
+    change_seeds(10);
+}
+
+#[test]
+#[ignore = "slow"]
+fn many_changed_seeds_are_taken_or_refused() {
+    change_seeds(100);
+}
+
+fn change_seeds(percent_of_rounds: usize) {
+    let seed = crate::seeded::seed_or(20_261_126);
     for ((name, target), rounds) in
         TARGETS.into_iter().zip([5_000, 4_000, 20_000, 5_000, 5_000, 1_000, 5_000])
     {
-        eprintln!("{name}: {rounds} changes of seed {SEED}");
+        let rounds = rounds * percent_of_rounds / 100;
+        eprintln!("{name}: {rounds} changes of seed {seed}");
         let seeds = seeds(name);
-        let mut changes = Mutations::new(SEED);
+        let mut changes = Mutations::new(seed);
         for round in 0..rounds {
             let (input, other) = (&seeds[round % seeds.len()].1, &seeds[round * 7 % seeds.len()].1);
             let changed = changes.change(input, other);
-            call(target, &format!("round {round} of seed {SEED}"), &changed);
+            call(target, &format!("round {round} of seed {seed}"), &changed);
         }
     }
 }

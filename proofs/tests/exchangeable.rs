@@ -4,7 +4,7 @@
 use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
-use slotproof_proofs::{built_in, explore, long};
+use slotproof_proofs::{built_in, explore};
 
 use crate::abstraction::node;
 
@@ -84,9 +84,12 @@ fn three_of_five_voters_are_symmetric() {
     let mut one = built_in("fd-5-2-crashes");
     one.options.suspicion_of = Some(vec!["A".into()]);
     all_orders(one, &[&["C", "D", "E"]]);
-    if long() {
-        stand_for_all("fd-5-2-crashes", 0, &[&["C", "D", "E"]]);
-    }
+}
+
+#[test]
+#[ignore = "long: 500 s"]
+fn three_of_five_voters_are_symmetric_whichever_is_suspected() {
+    stand_for_all("fd-5-2-crashes", 0, &[&["C", "D", "E"]]);
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use slotproof_model::NodeState;
 use slotproof_model::check::explore::{Explorer, Property};
 use slotproof_model::check::world::{World, WorldState};
-use slotproof_proofs::{built_in, long};
+use slotproof_proofs::built_in;
 
 /// The nodes that run and those that are down, by position.
 fn lives(w: &World, s: &WorldState) -> (Vec<usize>, Vec<usize>) {
@@ -62,10 +62,13 @@ fn dead_nodes_become_fail() {
 #[test]
 #[ignore = "takes minutes"]
 fn dead_nodes_become_fail_in_larger_worlds() {
-    let worlds = ["fd-3-crash-pause", "fd-5-2-crashes"];
-    for name in &worlds[..if long() { 2 } else { 1 }] {
-        assert!(in_the_end(name, "the dead are FAIL", the_dead_are_fail), "{name}");
-    }
+    assert!(in_the_end("fd-3-crash-pause", "the dead are FAIL", the_dead_are_fail));
+}
+
+#[test]
+#[ignore = "long: 150 s"]
+fn two_dead_nodes_of_five_become_fail() {
+    assert!(in_the_end("fd-5-2-crashes", "the dead are FAIL", the_dead_are_fail));
 }
 
 #[test]

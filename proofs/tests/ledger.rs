@@ -3,56 +3,42 @@
 //!
 //! The commit that changes a number explains the change. Both explorers find equal numbers.
 
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use slotproof_model::check::explore::{Explorable, Explorer, Parts, spawn_bfs_counts};
 use slotproof_model::check::scenario::{BUILT_IN, Expect};
 use slotproof_model::check::world::{LEGEND, World};
 use slotproof_proofs::{
-    Explored, Row, built_in, counterexamples, explore, explore_with, long, pages, rules, seeded, worlds,
+    Explored, Row, built_in, counterexamples, explore, explore_with, pages, rules, seeded, worlds,
 };
 
 use crate::faults::CAUGHT;
+use crate::parts::{Part, cost, in_parts};
 
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// Makes each row a test of its own, so that the tests run in parallel. Only the full tests explore
-/// large worlds, which take more than five seconds of a processor.
-/// The largest of these are explored only with `SLOTPROOF_LONG`: each takes more than a minute.
-/// So are the further worlds, which `slotproof check` explores only with `--all`.
+/// Makes each row a test of its own, so that the tests run in parallel. A text after a row is the
+/// reason for which `cargo test` ignores it. `slotproof check` explores the further worlds only with
+/// `--all`.
 macro_rules! ledger {
     (
-        every_day { $($test:ident: $row:expr,)* }
-        large { $($large:ident: $large_row:expr,)* }
-        largest { $($largest:ident: $largest_row:expr,)* }
-        further { $($further:ident: $further_row:expr,)* }
+        every_day { $($test:ident: $row:expr $(=> $reason:tt)?,)* }
+        further { $($further:ident: $further_row:expr => $further_reason:tt,)* }
     ) => {
-        pub(crate) const LEDGER: &[Row] = &[$($row,)* $($large_row,)* $($largest_row,)*];
+        pub(crate) const LEDGER: &[Row] = &[$($row,)*];
         const FURTHER: &[Row] = &[$($further_row,)*];
         $(#[test]
+        $(#[ignore = $reason])?
         fn $test() {
             compare($row);
         })*
         $(#[test]
-        #[ignore = "takes long"]
-        fn $large() {
-            compare($large_row);
-        })*
-        $(#[test]
-        #[ignore = "takes minutes: only with SLOTPROOF_LONG"]
-        fn $largest() {
-            if long() {
-                compare($largest_row);
-            }
-        })*
-        $(#[test]
-        #[ignore = "takes minutes and gigabytes: only with SLOTPROOF_LONG"]
+        #[ignore = $further_reason]
         fn $further() {
-            if long() {
-                // One world at a time, so that the memory is enough.
-                let _alone = ALONE.lock();
-                compare($further_row);
-            }
+            // One world at a time, so that the memory is enough.
+            let _alone = ALONE.lock();
+            compare($further_row);
         })*
     };
 }
@@ -411,109 +397,105 @@ ledger! {
         handover_two_crashes: ("handover-two-crashes", 0, 15_153, 29, ""),
         handover_two_time_limits: ("handover-two-time-limits", 0, 7_175, 26, ""),
         handover: ("handover", 0, 1_014, 43, ""),
-    }
-    large {
-        handover_replicas_ring: ("handover-replicas-ring", 0, 120_224, 163, ""),
-        handover_twin_full_disk: ("handover-twin-full-disk", 0, 48_109, 35, ""),
-        handover_replicas_last_slot_death: ("handover-replicas-last-slot-death", 0, 28_294, 136, ""),
-        handover_replicas_last_slot: ("handover-replicas-last-slot", 0, 28_634, 79, ""),
-        handover_replicas_failover: ("handover-replicas-failover", 0, 98_807, 104, ""),
-        handover_long_cut: ("handover-long-cut", 0, 85_110, 111, ""),
-        handover_replicas_empty_target: ("handover-replicas-empty-target", 0, 18_011, 84, ""),
-        handover_replicas_chain: ("handover-replicas-chain", 0, 35_740, 117, ""),
-        handover_replicas_cancel: ("handover-replicas-cancel", 0, 18_746, 72, ""),
-        handover_and_back: ("handover-and-back", 1, 57_003, 38, ""),
-        handover_crash: ("handover-crash", 0, 45_067, 47, ""),
-        handover_early_tidy: ("handover-early-tidy", 0, 77_457, 31, ""),
-        handover_empty_target: ("handover-empty-target", 0, 31_806, 48, ""),
-        handover_power_loss: ("handover-power-loss", 0, 76_578, 30, ""),
-        handover_replica_dies: ("handover-replica-dies", 0, 21_459, 46, ""),
-        handover_ring: ("handover-ring", 0, 69_988, 49, ""),
-        handover_slow_replica: ("handover-slow-replica", 0, 84_967, 54, ""),
-        handover_source_and_replica_die: ("handover-source-and-replica-die", 0, 90_962, 59, ""),
-        handover_source_dies: ("handover-source-dies", 0, 91_809, 59, ""),
-        handover_source_forced: ("handover-source-forced", 0, 37_603, 47, ""),
-        handover_target_dies: ("handover-target-dies", 0, 1_208_400, 60, ""),
-        handover_target_failover: ("handover-target-failover", 0, 34_596, 57, ""),
-        handover_target_forced: ("handover-target-forced", 0, 41_764, 46, ""),
-        handover_twin_abort: ("handover-twin-abort", 0, 36_017, 26, ""),
-        atomic_redis_late_grant: ("atomic-redis-late-grant", 0, 111_559, 38, "L5 26, S10 20, S6m 23, S7 26"),
-        atomic_redis_taken_back: ("atomic-redis-taken-back", 0, 126_456, 43, "L5 32, S6m 39, S7 32"),
-        atomic_valkey_target_dies: ("atomic-valkey-target-dies", 0, 56_234, 34, "L2 24, S10 12, S6m 23"),
-        atomic_redis_source_failover: ("atomic-redis-source-failover", 0, 72_350, 40, "L5 26, S7 26"),
-        atomic_valkey_after_import: ("atomic-valkey-after-import", 0, 86_673, 40, "L1 27, L2 27, S10 22, S6 27"),
-        atomic_redis_after_import: ("atomic-redis-after-import", 0, 56_330, 37, "S10 20, S6 26, S8 26"),
-        fd_3_crash_pause: ("fd-3-crash-pause", 1, 689_169, 24, ""),
-        fd_3_2_pauses: ("fd-3-2-pauses", 0, 651_987, 26, ""),
-        fd_3_pause_cut_out: ("fd-3-pause-cut-out", 0, 563_927, 26, ""),
-        fd_3_pause_cut_in: ("fd-3-pause-cut-in", 0, 555_639, 26, ""),
-        failover_two_masters: ("failover-two-masters", 0, 132_641, 52, "L4 32"),
-        migration_resume: ("migration-resume", 2, 2_117_850, 25, ""),
-        migration_abort: ("migration-abort", 1, 3_188_075, 31, "S6 8, S7 6, S8 7"),
-        gossip_3_chain: ("gossip-3-chain", 1, 445_063, 31, "L2 21"),
-        gossip_3_chain_late: ("gossip-3-chain-late", 0, 575_637, 34, "L2 21"),
-        fd_3_pause: ("fd-3-pause", 1, 443_964, 23, ""),
-        fd_3_cut_both: ("fd-3-cut-both", 0, 204_158, 26, ""),
-        fd_3_2_cuts_out: ("fd-3-2-cuts-out", 0, 150_635, 26, ""),
-        fd_3_2_cuts_in: ("fd-3-2-cuts-in", 0, 156_847, 26, ""),
-        migration_retry: ("migration-retry", 1, 1_534_649, 30, "S6 9, S7 6, S8 7"),
-        migration_no_replace: ("migration-no-replace", 1, 1_354_187, 30, "S7 6, S8 7"),
-        migration_two_operators: ("migration-two-operators", 0, 1_525_571, 30, "L1 16, L2 8, L5 8, S10 10, S6 13, S8 15"),
-        migration_power_2_keys: ("migration-power-2-keys", 0, 283_865, 29, "S10 10, S14 7, S6 9, S7 9, S8 11, S9 8"),
-        migration_power_2_slots: ("migration-power-2-slots", 0, 1_005_520, 41, "L1 23, L2 23, S6 23, S7 9, S9 10"),
-        failover: ("failover", 0, 409_910, 30, ""),
-        failover_return: ("failover-return", 0, 566_390, 36, ""),
-        failover_lost_and_late_votes: ("failover-lost-and-late-votes", 1, 345_213, 48, "S3 13"),
-        failover_power_loss: ("failover-power-loss", 0, 208_896, 39, "S3 10"),
-        failover_other_shard: ("failover-other-shard", 0, 598_146, 31, "S6m 25"),
-        hardened_other_shard: ("hardened-other-shard", 0, 404_512, 34, ""),
-        failover_power_loss_two_replicas: ("failover-power-loss-two-replicas", 0, 408_528, 28, ""),
-        failover_taken_address: ("failover-taken-address", 0, 524_300, 34, "L4 5"),
-        hardened_taken_address: ("hardened-taken-address", 0, 942_352, 31, ""),
-        failover_unsaved_vote: ("failover-unsaved-vote", 0, 440_692, 28, "S2 6"),
-        hardened_reset_voter: ("hardened-reset-voter", 0, 450_886, 28, ""),
-        failover_reset_voter: ("failover-reset-voter", 0, 347_789, 30, ""),
-        failover_there_and_back_restart: ("failover-there-and-back-restart", 0, 423_431, 52, "S3 25, S9 25"),
-        hardened_without_data: ("hardened-without-data", 0, 494_158, 27, ""),
-        liar_old_backup_hardened: ("liar-old-backup-hardened", 0, 628_456, 28, ""),
-        failover_manual_restart: ("failover-manual-restart", 0, 123_634, 28, "S6m 23"),
-        hardened_manual_restart: ("hardened-manual-restart", 0, 224_630, 26, ""),
-        hardened_ring: ("hardened-ring", 0, 475_385, 31, "S6 18"),
-        hardened_to_and_fro: ("hardened-to-and-fro", 0, 1_057_256, 54, ""),
-        two_operators_fight: ("two-operators-fight", 0, 1_261_823, 37, ""),
-        mixed_ring_target: ("mixed-ring-target", 0, 475_385, 31, "S6 18"),
-    }
-    largest {
-        handover_stall_and_death: ("handover-stall-and-death", 0, 297_683, 52, ""),
-        handover_two_deaths: ("handover-two-deaths", 0, 103_380, 70, ""),
-        gossip_contend: ("gossip-contend", 2, 7_127_284, 28, "L1 10, L2 10"),
-        gossip_4_chain: ("gossip-4-chain", 0, 3_272_532, 41, ""),
-        gossip_collision_4: ("gossip-collision-4", 1, 2_082_021, 17, ""),
-        fd_5_2_crashes: ("fd-5-2-crashes", 0, 2_039_340, 29, ""),
+        handover_replicas_ring: ("handover-replicas-ring", 0, 120_224, 163, "") => "slow",
+        handover_twin_full_disk: ("handover-twin-full-disk", 0, 48_109, 35, "") => "slow",
+        handover_replicas_last_slot_death: ("handover-replicas-last-slot-death", 0, 28_294, 136, "") => "slow",
+        handover_replicas_last_slot: ("handover-replicas-last-slot", 0, 28_634, 79, "") => "slow",
+        handover_replicas_failover: ("handover-replicas-failover", 0, 98_807, 104, "") => "slow",
+        handover_long_cut: ("handover-long-cut", 0, 85_110, 111, "") => "slow",
+        handover_replicas_empty_target: ("handover-replicas-empty-target", 0, 18_011, 84, "") => "slow",
+        handover_replicas_chain: ("handover-replicas-chain", 0, 35_740, 117, "") => "slow",
+        handover_replicas_cancel: ("handover-replicas-cancel", 0, 18_746, 72, "") => "slow",
+        handover_and_back: ("handover-and-back", 1, 57_003, 38, "") => "slow",
+        handover_crash: ("handover-crash", 0, 45_067, 47, "") => "slow",
+        handover_early_tidy: ("handover-early-tidy", 0, 77_457, 31, "") => "slow",
+        handover_empty_target: ("handover-empty-target", 0, 31_806, 48, "") => "slow",
+        handover_power_loss: ("handover-power-loss", 0, 76_578, 30, "") => "slow",
+        handover_replica_dies: ("handover-replica-dies", 0, 21_459, 46, "") => "slow",
+        handover_ring: ("handover-ring", 0, 69_988, 49, "") => "slow",
+        handover_slow_replica: ("handover-slow-replica", 0, 84_967, 54, "") => "slow",
+        handover_source_and_replica_die: ("handover-source-and-replica-die", 0, 90_962, 59, "") => "slow",
+        handover_source_dies: ("handover-source-dies", 0, 91_809, 59, "") => "slow",
+        handover_source_forced: ("handover-source-forced", 0, 37_603, 47, "") => "slow",
+        handover_target_dies: ("handover-target-dies", 0, 1_208_400, 60, "") => "long: 180 s",
+        handover_target_failover: ("handover-target-failover", 0, 34_596, 57, "") => "slow",
+        handover_target_forced: ("handover-target-forced", 0, 41_764, 46, "") => "slow",
+        handover_twin_abort: ("handover-twin-abort", 0, 36_017, 26, "") => "slow",
+        atomic_redis_late_grant: ("atomic-redis-late-grant", 0, 111_559, 38, "L5 26, S10 20, S6m 23, S7 26") => "slow",
+        atomic_redis_taken_back: ("atomic-redis-taken-back", 0, 126_456, 43, "L5 32, S6m 39, S7 32") => "slow",
+        atomic_valkey_target_dies: ("atomic-valkey-target-dies", 0, 56_234, 34, "L2 24, S10 12, S6m 23") => "slow",
+        atomic_redis_source_failover: ("atomic-redis-source-failover", 0, 72_350, 40, "L5 26, S7 26") => "slow",
+        atomic_valkey_after_import: ("atomic-valkey-after-import", 0, 86_673, 40, "L1 27, L2 27, S10 22, S6 27") => "slow",
+        atomic_redis_after_import: ("atomic-redis-after-import", 0, 56_330, 37, "S10 20, S6 26, S8 26") => "slow",
+        fd_3_crash_pause: ("fd-3-crash-pause", 1, 689_169, 24, "") => "slow",
+        fd_3_2_pauses: ("fd-3-2-pauses", 0, 651_987, 26, "") => "slow",
+        fd_3_pause_cut_out: ("fd-3-pause-cut-out", 0, 563_927, 26, "") => "slow",
+        fd_3_pause_cut_in: ("fd-3-pause-cut-in", 0, 555_639, 26, "") => "slow",
+        failover_two_masters: ("failover-two-masters", 0, 132_641, 52, "L4 32") => "slow",
+        migration_resume: ("migration-resume", 2, 2_117_850, 25, "") => "slow",
+        migration_abort: ("migration-abort", 1, 3_188_075, 31, "S6 8, S7 6, S8 7") => "slow",
+        gossip_3_chain: ("gossip-3-chain", 1, 445_063, 31, "L2 21") => "slow",
+        gossip_3_chain_late: ("gossip-3-chain-late", 0, 575_637, 34, "L2 21") => "slow",
+        fd_3_pause: ("fd-3-pause", 1, 443_964, 23, "") => "slow",
+        fd_3_cut_both: ("fd-3-cut-both", 0, 204_158, 26, "") => "slow",
+        fd_3_2_cuts_out: ("fd-3-2-cuts-out", 0, 150_635, 26, "") => "slow",
+        fd_3_2_cuts_in: ("fd-3-2-cuts-in", 0, 156_847, 26, "") => "slow",
+        migration_retry: ("migration-retry", 1, 1_534_649, 30, "S6 9, S7 6, S8 7") => "slow",
+        migration_no_replace: ("migration-no-replace", 1, 1_354_187, 30, "S7 6, S8 7") => "slow",
+        migration_two_operators: ("migration-two-operators", 0, 1_525_571, 30, "L1 16, L2 8, L5 8, S10 10, S6 13, S8 15") => "slow",
+        migration_power_2_keys: ("migration-power-2-keys", 0, 283_865, 29, "S10 10, S14 7, S6 9, S7 9, S8 11, S9 8") => "slow",
+        migration_power_2_slots: ("migration-power-2-slots", 0, 1_005_520, 41, "L1 23, L2 23, S6 23, S7 9, S9 10") => "slow",
+        failover: ("failover", 0, 409_910, 30, "") => "slow",
+        failover_return: ("failover-return", 0, 566_390, 36, "") => "slow",
+        failover_lost_and_late_votes: ("failover-lost-and-late-votes", 1, 345_213, 48, "S3 13") => "slow",
+        failover_power_loss: ("failover-power-loss", 0, 208_896, 39, "S3 10") => "slow",
+        failover_other_shard: ("failover-other-shard", 0, 598_146, 31, "S6m 25") => "slow",
+        hardened_other_shard: ("hardened-other-shard", 0, 404_512, 34, "") => "slow",
+        failover_power_loss_two_replicas: ("failover-power-loss-two-replicas", 0, 408_528, 28, "") => "slow",
+        failover_taken_address: ("failover-taken-address", 0, 524_300, 34, "L4 5") => "slow",
+        hardened_taken_address: ("hardened-taken-address", 0, 942_352, 31, "") => "slow",
+        failover_unsaved_vote: ("failover-unsaved-vote", 0, 440_692, 28, "S2 6") => "slow",
+        hardened_reset_voter: ("hardened-reset-voter", 0, 450_886, 28, "") => "slow",
+        failover_reset_voter: ("failover-reset-voter", 0, 347_789, 30, "") => "slow",
+        failover_there_and_back_restart: ("failover-there-and-back-restart", 0, 423_431, 52, "S3 25, S9 25") => "slow",
+        hardened_without_data: ("hardened-without-data", 0, 494_158, 27, "") => "slow",
+        liar_old_backup_hardened: ("liar-old-backup-hardened", 0, 628_456, 28, "") => "slow",
+        failover_manual_restart: ("failover-manual-restart", 0, 123_634, 28, "S6m 23") => "slow",
+        hardened_manual_restart: ("hardened-manual-restart", 0, 224_630, 26, "") => "slow",
+        hardened_ring: ("hardened-ring", 0, 475_385, 31, "S6 18") => "slow",
+        hardened_to_and_fro: ("hardened-to-and-fro", 0, 1_057_256, 54, "") => "slow",
+        two_operators_fight: ("two-operators-fight", 0, 1_261_823, 37, "") => "slow",
+        mixed_ring_target: ("mixed-ring-target", 0, 475_385, 31, "S6 18") => "slow",
+        handover_stall_and_death: ("handover-stall-and-death", 0, 297_683, 52, "") => "long: 40 s",
+        handover_two_deaths: ("handover-two-deaths", 0, 103_380, 70, "") => "long: 20 s",
+        gossip_contend: ("gossip-contend", 2, 7_127_284, 28, "L1 10, L2 10") => "long: 140 s",
+        gossip_4_chain: ("gossip-4-chain", 0, 3_272_532, 41, "") => "long: 70 s",
+        gossip_collision_4: ("gossip-collision-4", 1, 2_082_021, 17, "") => "long: 40 s",
+        fd_5_2_crashes: ("fd-5-2-crashes", 0, 2_039_340, 29, "") => "long: 240 s",
     }
     further {
-        handover_any_long_fault: ("handover-any-long-fault", 0, 419_197, 89, ""),
-        handover_any_short_fault: ("handover-any-short-fault", 0, 758_938, 71, ""),
-        handover_any_two_short_faults: ("handover-any-two-short-faults", 0, 1_635_325, 83, ""),
-        handover_long_and_short_fault: ("handover-long-and-short-fault", 0, 1_459_485, 106, ""),
-        fd_5_crash_late: ("fd-5-crash-late", 1, 609_849, 24, ""),
-        fd_5_death_pause: ("fd-5-death-pause", 0, 433_077, 30, ""),
-        fd_5_death_cut_out: ("fd-5-death-cut-out", 0, 433_075, 30, ""),
-        fd_5_death_cut_in: ("fd-5-death-cut-in", 0, 433_078, 30, ""),
-        fd_5_2_pauses: ("fd-5-2-pauses", 0, 493_870, 31, ""),
-        fd_5_pause_cut_out: ("fd-5-pause-cut-out", 0, 939_171, 31, ""),
-        fd_5_pause_cut_in: ("fd-5-pause-cut-in", 0, 939_174, 31, ""),
-        fd_5_2_cuts_out: ("fd-5-2-cuts-out", 0, 466_547, 31, ""),
-        fd_5_2_cuts_in: ("fd-5-2-cuts-in", 0, 466_550, 31, ""),
-        fd_5_cut_both: ("fd-5-cut-both", 0, 911_851, 31, ""),
-        gossip_3_ring: ("gossip-3-ring", 0, 7_806_219, 36, ""),
-        gossip_3_restart: ("gossip-3-restart", 0, 6_494_540, 40, "L2 11"),
-        migration_crash_2_slots_client: ("migration-crash-2-slots-client", 0, 14_360_361, 38, "S6 12, S7 9, S8 10"),
-        migration_power_2_slots_client: ("migration-power-2-slots-client", 0, 36_383_714, 42, "L1 19, L2 19, S10 10, S6 12, S7 9, S8 11, S9 8"),
-        failover_second_promotion: ("failover-second-promotion", 0, 4_313_211, 38, "L2 16, S11 16"),
-        hardened_second_promotion: ("hardened-second-promotion", 0, 9_767_838, 39, ""),
-        failover_there_and_back_deaths: ("failover-there-and-back-deaths", 0, 5_132_826, 51, "L2 26, S3 22, S9 22"),
-        hardened_there_and_back_deaths: ("hardened-there-and-back-deaths", 0, 10_021_889, 52, ""),
+        handover_any_long_fault: ("handover-any-long-fault", 0, 419_197, 89, "") => "long: 60 s",
+        handover_any_short_fault: ("handover-any-short-fault", 0, 758_938, 71, "") => "long: 110 s",
+        handover_any_two_short_faults: ("handover-any-two-short-faults", 0, 1_635_325, 83, "") => "long: 250 s",
+        handover_long_and_short_fault: ("handover-long-and-short-fault", 0, 1_459_485, 106, "") => "long: 220 s",
+        fd_5_crash_late: ("fd-5-crash-late", 1, 609_849, 24, "") => "long: 70 s",
+        fd_5_death_pause: ("fd-5-death-pause", 0, 433_077, 30, "") => "long: 50 s",
+        fd_5_death_cut_out: ("fd-5-death-cut-out", 0, 433_075, 30, "") => "long: 50 s",
+        fd_5_death_cut_in: ("fd-5-death-cut-in", 0, 433_078, 30, "") => "long: 50 s",
+        fd_5_2_pauses: ("fd-5-2-pauses", 0, 493_870, 31, "") => "long: 60 s",
+        fd_5_pause_cut_out: ("fd-5-pause-cut-out", 0, 939_171, 31, "") => "long: 110 s",
+        fd_5_pause_cut_in: ("fd-5-pause-cut-in", 0, 939_174, 31, "") => "long: 110 s",
+        fd_5_2_cuts_out: ("fd-5-2-cuts-out", 0, 466_547, 31, "") => "long: 60 s",
+        fd_5_2_cuts_in: ("fd-5-2-cuts-in", 0, 466_550, 31, "") => "long: 60 s",
+        fd_5_cut_both: ("fd-5-cut-both", 0, 911_851, 31, "") => "long: 110 s",
+        gossip_3_ring: ("gossip-3-ring", 0, 7_806_219, 36, "") => "long: 160 s",
+        gossip_3_restart: ("gossip-3-restart", 0, 6_494_540, 40, "L2 11") => "long: 130 s",
+        migration_crash_2_slots_client: ("migration-crash-2-slots-client", 0, 14_360_361, 38, "S6 12, S7 9, S8 10") => "long: 110 s",
+        migration_power_2_slots_client: ("migration-power-2-slots-client", 0, 36_383_714, 42, "L1 19, L2 19, S10 10, S6 12, S7 9, S8 11, S9 8") => "long: 290 s",
+        failover_second_promotion: ("failover-second-promotion", 0, 4_313_211, 38, "L2 16, S11 16") => "long: 90 s",
+        hardened_second_promotion: ("hardened-second-promotion", 0, 9_767_838, 39, "") => "long: 200 s",
+        failover_there_and_back_deaths: ("failover-there-and-back-deaths", 0, 5_132_826, 51, "L2 26, S3 22, S9 22") => "long: 100 s",
+        hardened_there_and_back_deaths: ("hardened-there-and-back-deaths", 0, 10_021_889, 52, "") => "long: 200 s",
     }
 }
 
@@ -614,12 +596,10 @@ fn a_counterexample_is_the_same_with_any_number_of_threads() {
     }
 }
 
-/// Compares the number of states with that of Stateright's own search, for worlds whose number of
-/// states is in this range.
-fn by_stateright(sizes: std::ops::Range<usize>, threads: usize) {
-    // A state of a hand-over takes several times as long as others.
-    let fits = |row: &Row| !row.0.starts_with("handover") || row.2 < 20_000 || sizes.end == usize::MAX;
-    for (name, stale, states, ..) in LEDGER.iter().filter(|row| sizes.contains(&row.2) && fits(row)) {
+/// Compares the number of states with that of Stateright's own search, for worlds whose [`cost`] is in
+/// this range.
+fn by_stateright(part: Part, costs: Range<usize>, threads: usize) {
+    for (name, stale, states, ..) in part.of_rows(LEDGER.iter().filter(|row| costs.contains(&cost(row)))) {
         let mut scenario = built_in(name);
         scenario.stale_headers = *stale;
         let world = World::new(scenario).expect("a world");
@@ -630,15 +610,18 @@ fn by_stateright(sizes: std::ops::Range<usize>, threads: usize) {
 
 #[test]
 fn stateright_counts_the_same() {
-    by_stateright(0..10_000, 1);
+    by_stateright(Part::WHOLE, 0..1_000, 1);
 }
 
-/// Without `SLOTPROOF_LONG`, worlds with more than 250,000 states are left out, because they take
-/// minutes. For hand-overs that limit is 20,000.
 #[test]
-#[ignore = "takes minutes"]
-fn stateright_counts_the_same_of_large_worlds() {
-    by_stateright(10_000..if long() { usize::MAX } else { 250_000 }, 2);
+#[ignore = "slow"]
+fn stateright_counts_the_same_of_small_worlds() {
+    by_stateright(Part::WHOLE, 1_000..10_000, 1);
+}
+
+in_parts!(stateright_counts_the_same_of_large_worlds, "long: 400 s", [a, b, c, d, e, f, g, h, i, j]);
+fn stateright_counts_the_same_of_large_worlds(part: Part) {
+    by_stateright(part, 10_000..usize::MAX, 2);
 }
 
 #[test]
@@ -727,7 +710,7 @@ fn names(violated: &str) -> impl Iterator<Item = &str> {
     violated.split(", ").filter_map(|entry| Some(entry.split_once(' ')?.0))
 }
 
-/// The next test shows that `LEFT` has all that the hardened rules violate, and the ledger has all that
+/// [`under_hardened_rules`] shows that `LEFT` has all that the hardened rules violate, and the ledger has all that
 /// the rules of Redis violate.
 #[test]
 fn properties_that_hold_under_redis_hold_under_hardened_rules() {
@@ -751,15 +734,25 @@ fn added_by_hardened_rules(e: &Explored) -> Vec<String> {
     all
 }
 
-/// Also checks that no question gets a worse answer than under the rules of Redis. Without
-/// `SLOTPROOF_LONG`, the largest worlds are left out.
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "slow"]
 fn hardened_rules_leave_only_the_known_violations() {
-    let is_long = long();
-    let rows = LEDGER.iter().chain(FURTHER).filter(|row| worlds::is_hardened_too(row));
+    under_hardened_rules(Part::WHOLE, 0..50_000);
+}
+
+in_parts!(hardened_rules_leave_only_the_known_violations_in_large_worlds, "long: 400 s", [a, b, c, d, e, f]);
+fn hardened_rules_leave_only_the_known_violations_in_large_worlds(part: Part) {
+    let _alone = ALONE.lock();
+    under_hardened_rules(part, 50_000..usize::MAX);
+}
+
+/// Compares the violations with `LEFT`. Also checks that no question gets a worse answer than under
+/// the rules of Redis.
+fn under_hardened_rules(part: Part, states: Range<usize>) {
+    let rows =
+        LEDGER.iter().chain(FURTHER).filter(|row| states.contains(&row.2) && worlds::is_hardened_too(row));
     let mut wrong = Vec::new();
-    for row in rows.filter(|row| is_long || worlds::is_hardened_soon(row)) {
+    for row in part.of_rows(rows) {
         let mut scenario = built_in(row.0);
         (scenario.stale_headers, scenario.rules) = (row.1, "hardened".into());
         let e = explore(scenario);

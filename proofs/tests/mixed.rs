@@ -3,12 +3,13 @@
 
 use slotproof_model::check::scenario::{Family, Scenario};
 use slotproof_proofs::worlds::is_hardened_too;
-use slotproof_proofs::{Row, built_in, explore, long};
+use slotproof_proofs::{Row, built_in, explore};
 
 use crate::ledger::LEDGER;
+use crate::parts::{Part, in_parts};
 
-/// Worlds with more states than this are explored only by the full tests, each with one hardened
-/// node at a time.
+/// `cargo test` explores the worlds with fewer states than this.
+const TINY: usize = 500;
 const SMALL: usize = 5_000;
 
 /// Explores a world in which some nodes are hardened: `hardened` has a bit for each node. Returns
@@ -29,13 +30,14 @@ fn worse(row: &Row, hardened: usize, known: &[&str]) -> Vec<String> {
 
 /// Returns the mixtures that violate more than a cluster of Redis nodes.
 fn worse_mixtures(
+    part: Part,
     family: Family,
     sizes: std::ops::Range<usize>,
     masks: impl Fn(usize) -> Vec<usize>,
 ) -> Vec<String> {
     let rows = LEDGER.iter().filter(|row| sizes.contains(&row.2) && is_hardened_too(row));
     let mut found = Vec::new();
-    for row in rows.filter(|row| built_in(row.0).family == family) {
+    for row in part.of_rows(rows.filter(|row| built_in(row.0).family == family)) {
         // In the ledger, the length of its counterexample follows each violated property.
         let known: Vec<&str> = row.4.split(", ").filter_map(|text| text.split(' ').next()).collect();
         for mask in masks(built_in(row.0).nodes.len()) {
@@ -48,22 +50,40 @@ fn worse_mixtures(
     found
 }
 
-#[test]
-fn no_mixture_is_worse_in_a_failover() {
-    let all = |nodes: usize| (1..(1 << nodes) - 1).collect();
-    assert_eq!(worse_mixtures(Family::Failover, 0..SMALL, all), [""; 0]);
+fn all_mixtures(nodes: usize) -> Vec<usize> {
+    (1..(1 << nodes) - 1).collect()
+}
+
+fn one_hardened(nodes: usize) -> Vec<usize> {
+    (0..nodes).map(|n| 1 << n).collect()
 }
 
 #[test]
-#[ignore = "takes minutes"]
-fn no_mixture_is_worse_in_larger_worlds() {
-    let all = |nodes: usize| (1..(1 << nodes) - 1).collect();
-    assert_eq!(worse_mixtures(Family::Failover, SMALL..2 * SMALL, all), [""; 0]);
-    let one = |nodes: usize| (0..nodes).map(|n| 1 << n).collect();
-    assert_eq!(worse_mixtures(Family::Failover, 2 * SMALL..usize::MAX, one), [""; 0]);
-    if long() {
-        for family in [Family::Gossip, Family::FailureDetection, Family::SlotMigration] {
-            assert_eq!(worse_mixtures(family, 0..SMALL, one), [""; 0]);
-        }
+fn no_mixture_is_worse_in_a_failover() {
+    assert_eq!(worse_mixtures(Part::WHOLE, Family::Failover, 0..TINY, all_mixtures), [""; 0]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_mixture_is_worse_in_small_worlds() {
+    assert_eq!(worse_mixtures(Part::WHOLE, Family::Failover, TINY..SMALL, all_mixtures), [""; 0]);
+}
+
+#[test]
+#[ignore = "long: 40 s"]
+fn no_mixture_is_worse_in_medium_worlds() {
+    assert_eq!(worse_mixtures(Part::WHOLE, Family::Failover, SMALL..2 * SMALL, all_mixtures), [""; 0]);
+}
+
+in_parts!(no_mixture_is_worse_in_larger_worlds, "long: 200 s", [a, b, c]);
+fn no_mixture_is_worse_in_larger_worlds(part: Part) {
+    assert_eq!(worse_mixtures(part, Family::Failover, 2 * SMALL..usize::MAX, one_hardened), [""; 0]);
+}
+
+#[test]
+#[ignore = "long: 30 s"]
+fn no_mixture_is_worse_in_the_other_families() {
+    for family in [Family::Gossip, Family::FailureDetection, Family::SlotMigration] {
+        assert_eq!(worse_mixtures(Part::WHOLE, family, 0..SMALL, one_hardened), [""; 0]);
     }
 }

@@ -8,9 +8,10 @@ use std::sync::{Arc, Mutex};
 use slotproof_model::check::explore::{Explorable, Explorer, Property, Report};
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::{PartialOrder, Reduction, World, WorldState};
-use slotproof_proofs::{built_in, long};
+use slotproof_proofs::{Row, built_in};
 
 use crate::ledger::LEDGER;
+use crate::parts::{Part, in_parts};
 
 /// States without their messages.
 type Seen = Arc<Mutex<HashSet<WorldState>>>;
@@ -37,12 +38,9 @@ fn violated(report: &Report<World>) -> BTreeSet<&str> {
     names.filter(|name| report.counterexample(name).is_some()).collect()
 }
 
-/// Returns what differs between the two searches, or `None` if the reduction does not apply to the world.
-fn differences(scenario: Scenario, settings: &PartialOrder) -> Option<Vec<&'static str>> {
+/// Returns what differs between the two searches.
+fn differences(scenario: Scenario, settings: &PartialOrder) -> Vec<&'static str> {
     let world = World::new(scenario).unwrap();
-    if World::explored_reduced(search(&world).max_states(1), settings).1.passes.is_empty() {
-        return None;
-    }
     let ((first, seen), (second, expected)) = (watched(&world), watched(&world));
     let (reduced, how) = World::explored_reduced(first, settings);
     let untried = world.untried();
@@ -63,37 +61,53 @@ fn differences(scenario: Scenario, settings: &PartialOrder) -> Option<Vec<&'stat
         ("what was tried", untried == world.untried()),
         ("counterexamples", how.not_applied.is_none() && violated(&reduced).iter().all(is_run)),
     ];
-    Some(checks.into_iter().filter(|(_, holds)| !holds).map(|(what, _)| what).collect())
+    checks.into_iter().filter(|(_, holds)| !holds).map(|(what, _)| what).collect()
 }
 
-/// Compares the worlds of the ledger that have this number of states. Returns how many they are.
-fn compare(states: Range<usize>) -> usize {
-    let compared =
-        LEDGER.iter().filter(|row| states.contains(&row.2)).filter_map(|&(name, stale_headers, ..)| {
-            Some((name, differences(Scenario { stale_headers, ..built_in(name) }, &PartialOrder::default())?))
-        });
-    let (equal, wrong): (Vec<_>, Vec<_>) = compared.partition(|(_, differences)| differences.is_empty());
+fn scenario(&(name, stale_headers, ..): &Row) -> Scenario {
+    Scenario { stale_headers, ..built_in(name) }
+}
+
+fn is_reducible(row: &Row) -> bool {
+    let world = World::new(scenario(row)).unwrap();
+    !World::explored_reduced(search(&world).max_states(1), &PartialOrder::default()).1.passes.is_empty()
+}
+
+/// Compares a part of the reducible worlds that have this number of states. Returns how many all
+/// parts have.
+fn compare(part: Part, states: Range<usize>) -> usize {
+    let rows: Vec<&Row> = LEDGER.iter().filter(|row| states.contains(&row.2) && is_reducible(row)).collect();
+    let compared = part
+        .of_rows(rows.iter().copied())
+        .into_iter()
+        .map(|row| (row.0, differences(scenario(row), &PartialOrder::default())));
+    let wrong: Vec<_> = compared.filter(|(_, differences)| !differences.is_empty()).collect();
     assert!(wrong.is_empty(), "{wrong:?}");
-    equal.len()
+    rows.len()
 }
 
 #[test]
+fn tiny_worlds_are_equal_both_ways() {
+    assert!(compare(Part::WHOLE, 0..500) > 50);
+}
+
+#[test]
+#[ignore = "slow"]
 fn small_worlds_are_equal_both_ways() {
-    assert!(compare(0..10_000) > 200);
+    assert!(compare(Part::WHOLE, 0..10_000) > 200);
 }
 
-#[test]
-#[ignore = "takes minutes: only with SLOTPROOF_LONG"]
-fn larger_worlds_are_equal_both_ways() {
-    assert!(!long() || compare(10_000..usize::MAX) > 100);
+in_parts!(larger_worlds_are_equal_both_ways, "long: 400 s", [a, b, c, d, e, f]);
+fn larger_worlds_are_equal_both_ways(part: Part) {
+    assert!(compare(part, 10_000..usize::MAX) > 100);
 }
 
 #[test]
 fn the_comparison_catches_a_reduction_that_ignores_the_future() {
     let mut settings = PartialOrder::default();
-    assert_eq!(differences(built_in("atomic-valkey-and-back"), &settings), Some(vec![]));
+    assert_eq!(differences(built_in("atomic-valkey-and-back"), &settings), [""; 0]);
     settings.ignores_the_future = true;
-    assert!(differences(built_in("atomic-valkey-and-back"), &settings).unwrap().contains(&"verdicts"));
+    assert!(differences(built_in("atomic-valkey-and-back"), &settings).contains(&"verdicts"));
 }
 
 fn reduced(name: &str, threads: usize, max_states: usize) -> (Report<World>, Reduction) {

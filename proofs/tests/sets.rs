@@ -1,13 +1,16 @@
 //! Claim: every built-in world can be explored under each of the four sets of rules, with the results
 //! in `proofs/by-rules.tsv`.
 
-use std::sync::Mutex;
+use std::ops::RangeInclusive;
+use std::sync::{LazyLock, Mutex};
 
 use slotproof_model::check::scenario::BUILT_IN;
 use slotproof_proofs::sets::{self, COMMAND, Found, Results};
-use slotproof_proofs::{built_in, long, pages};
+use slotproof_proofs::{built_in, pages};
 
-/// Searches with more states are repeated only with `SLOTPROOF_LONG`, or written if the file lacks them.
+use crate::parts::{Part, in_parts};
+
+/// Searches with more states are repeated by the long tests.
 const SMALL: usize = 3_000;
 
 fn all_pairs() -> Vec<(String, String)> {
@@ -40,22 +43,37 @@ fn every_world_has_a_result_under_each_set() {
     assert!(sets::read().into_keys().eq(all_pairs()), "write the file again with\n    {COMMAND}");
 }
 
+/// The tests of this file write their results in turn.
+static FILE: Mutex<()> = Mutex::new(());
+
+/// The results before any test has written the file, so that all parts divide the same list.
+static KNOWN: LazyLock<Results> = LazyLock::new(sets::read);
+
+/// Also takes the searches that the file lacks.
 #[test]
-#[ignore = "takes long"]
-fn worlds_have_their_results_under_the_other_sets() {
-    let is_long = long();
-    let mut known = sets::read();
+#[ignore = "slow"]
+fn small_worlds_have_their_results_under_the_other_sets() {
+    repeat(Part::WHOLE, 0..=SMALL);
+}
+
+in_parts!(larger_worlds_have_their_results_under_the_other_sets, "long: 300 s", [a, b, c, d, e]);
+fn larger_worlds_have_their_results_under_the_other_sets(part: Part) {
+    repeat(part, SMALL + 1..=usize::MAX);
+}
+
+fn repeat(part: Part, sizes: RangeInclusive<usize>) {
+    let states = |pair: &(String, String)| KNOWN.get(pair).map_or(0, |found| found.states);
+    let pairs = all_pairs();
+    let mut found =
+        explore(part.of(pairs.iter().filter(|pair| sizes.contains(&states(pair))).cloned(), states));
     if pages::is_writing() {
-        let mut pairs = all_pairs();
-        known.retain(|pair, found| !is_long && found.states > SMALL && pairs.contains(pair));
-        pairs.retain(|pair| !known.contains_key(pair));
-        known.extend(explore(pairs));
-        return sets::write(&known);
+        let _turn = FILE.lock();
+        let mut results = sets::read();
+        results.retain(|pair, _| pairs.contains(pair));
+        results.extend(found);
+        return sets::write(&results);
     }
-    let wanted = known.iter().filter(|(_, found)| is_long || found.states <= SMALL);
-    let mut found = explore(wanted.map(|(pair, _)| pair.clone()).collect());
-    assert!(!found.is_empty(), "no search is small");
-    found.retain(|pair, found| known[pair] != *found);
+    found.retain(|pair, found| KNOWN.get(pair) != Some(found));
     assert!(found.is_empty(), "{found:#?}\ndiffer from the file; write it again with\n    {COMMAND}");
 }
 

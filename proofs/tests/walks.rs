@@ -210,12 +210,13 @@ fn random_walks(seeds: RangeInclusive<u64>) {
     let (mut taken, mut rested) = (0, 0);
     let (first, last) = (*seeds.start(), *seeds.end());
     let walks = last + 1 - first;
-    for seed in seeds {
+    let offset = crate::seeded::seed_or(0).wrapping_mul(MORE_WALKS);
+    for seed in seeds.map(|seed| seed.wrapping_add(offset)) {
         let (steps, at_rest) = walk(&world, seed, |w| w.pick(STEPS), &IN_THE_END);
         taken += steps;
         rested += u64::from(at_rest);
     }
-    println!("seeds {first} to {last}: {taken} steps, contents {:?}", world.content_counts());
+    println!("walks {first} to {last}: {taken} steps, contents {:?}", world.content_counts());
     assert!(rested > walks * 9 / 10, "nearly all come to rest: {rested}");
     assert!(taken as u64 > walks * 100, "the walks are long: {taken}");
 }

@@ -111,8 +111,9 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs io_uring"]
     fn no_operation_waits_for_its_socket() -> io::Result<()> {
-        let Ok(mut ring) = Ring::new(4).inspect_err(|e| eprintln!("not tested: {e}")) else { return Ok(()) };
+        let mut ring = Ring::new(4)?;
         let (short, full, closed) = (UnixStream::pair()?, UnixStream::pair()?, UnixStream::pair()?.0);
         let (much, mut lens) = (vec![7; 8 << 20], [9; 4]);
         let sockets = [&short.0, &full.0, &full.0, &closed].map(AsRawFd::as_raw_fd);

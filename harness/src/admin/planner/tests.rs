@@ -109,12 +109,14 @@ fn one_master_stands_for_all_that_look_on() {
 }
 
 #[test]
-#[ignore = "takes long, and most of it runs only with SLOTPROOF_LONG"]
-fn one_master_stands_for_all_whatever_fails() {
+#[ignore = "slow"]
+fn one_master_stands_for_all_under_the_rules_of_redis() {
     one_stands_for_two(ONE_CRASH, &["redis_7_0"]);
-    if std::env::var_os("SLOTPROOF_LONG").is_none() {
-        return;
-    }
+}
+
+#[test]
+#[ignore = "long: 300 s"]
+fn one_master_stands_for_all_whatever_fails() {
     one_stands_for_two(ONE_POWER_FAILURE, &Rules::NAMES);
     one_stands_for_two(ONE_CUT, &Rules::NAMES);
 }

@@ -1,5 +1,5 @@
-//! Tests of the model checker. They are no unit tests, because an executable of unit tests does not
-//! use the compiled library: the world and the explorer would be compiled a second time.
+//! Tests of the model checker. They are in this crate, because it is built with less optimisation
+//! than `model`, and has the other uses of Stateright's generic search.
 
 mod cards;
 mod explore;
