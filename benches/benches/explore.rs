@@ -6,6 +6,8 @@
 //! of the nodes, so neither search has to do it.
 #![allow(missing_docs)]
 
+mod common;
+
 use std::sync::Arc;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
@@ -20,7 +22,7 @@ fn benches(c: &mut Criterion) {
     assert_eq!(spawn_bfs_counts(Arc::clone(&world), 1).states, states);
 
     let mut group = c.benchmark_group("explore");
-    group.sample_size(10).throughput(Throughput::Elements(states as u64));
+    group.sampling_mode(criterion::SamplingMode::Flat).throughput(Throughput::Elements(states as u64));
     group.bench_function("slotproof", |b| {
         b.iter(|| Explorer::new(&*world).properties(world.all_properties()).run().states);
     });
@@ -28,5 +30,5 @@ fn benches(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(explore, benches);
+criterion_group!(name = explore; config = common::settings(10, 4); targets = benches);
 criterion_main!(explore);

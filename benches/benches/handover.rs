@@ -1,15 +1,20 @@
-//! Measures the hand-over of a slot between two real nodes, in keys per second. The slot has 100 or 10,000
+//! Measures the hand-over of a slot between two real nodes, in keys per second. The slot has 100 to 10,000
 //! keys with values of 64 bytes.
 //!
 //! The model runs the same job, from the states that the nodes show. After each run the nodes must agree
 //! with it about the owner of the slot, its config epoch, and the node that has deleted its keys.
+//! The line `model` has only the steps of both nodes. It copies no key, and writes no file.
 #![allow(missing_docs)]
+
+mod common;
 
 use std::collections::VecDeque;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
+use criterion::{
+    AxisScale, BatchSize, BenchmarkId, Criterion, PlotConfiguration, Throughput, criterion_group,
+};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, PATIENCE, Program, wait_for};
 use slotproof_model::migration::{JobCommand, JobEffect, JobInput, Message};
@@ -58,15 +63,29 @@ fn state(node: &Node, config: &Config) -> NodeState {
     NodeState::from_saved(&loaded.expect("well formed").expect("not empty").saved, config)
 }
 
-/// Runs the job in the model, and returns the views of the source and of the target after it.
-fn predict(nodes: [&Node; 2], config: &Config, words: &[&str], keys: u64) -> [View; 2] {
-    let (mut states, mut held) = (nodes.map(|node| state(node, config)), [Keys(keys), Keys(0)]);
-    for (state, keys) in states.iter_mut().zip(&held) {
-        for input in [Input::Start, Input::Timer(Timer::StartupDelay)] {
-            state.step(config, input, keys, &mut Effects::new());
-        }
+fn config() -> Config {
+    Config { rules: Rules::hardened(), ..Config::default() }
+}
+
+/// Returns the request that moves the slot to the node with this name.
+fn move_to(target: &str) -> [String; 7] {
+    let number = slot().to_string();
+    ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &number, &number, "NODE", target].map(String::from)
+}
+
+/// Returns the state of a node as one of the model that has started.
+fn started(node: &Node, config: &Config) -> NodeState {
+    let mut state = state(node, config);
+    for input in [Input::Start, Input::Timer(Timer::StartupDelay)] {
+        state.step(config, input, &Keys(0), &mut Effects::new());
     }
-    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+    state
+}
+
+/// Runs the job in the model, and returns the views of the source and of the target after it.
+fn predict(states: &mut [NodeState; 2], config: &Config, keys: u64) -> [View; 2] {
+    let (words, mut held) = (move_to(states[1].me().as_str()), [Keys(keys), Keys(0)]);
+    let words: Vec<&[u8]> = words[1..].iter().map(|word| word.as_bytes()).collect();
     let command = JobCommand::parse(&words).expect("well formed").expect("a command");
     let mut inputs = VecDeque::from([(0, JobInput::Command { command, dice: Dice::Least })]);
     while let Some((at, input)) = inputs.pop_front() {
@@ -101,10 +120,9 @@ fn predict(nodes: [&Node; 2], config: &Config, words: &[&str], keys: u64) -> [Vi
 /// Moves the slot with this number of keys from the first node to the second. Returns the time until
 /// the target serves it.
 fn round(nodes: [&Node; 2], keys: u64) -> Duration {
-    let config = Config { rules: Rules::hardened(), ..Config::default() };
-    let (number, to) = (slot().to_string(), nodes[1].id().expect("a name"));
-    let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &number, &number, "NODE", &to];
-    let predicted = predict(nodes, &config, &words[1..], keys);
+    let (config, number, to) = (config(), slot().to_string(), nodes[1].id().expect("a name"));
+    let words = move_to(&to);
+    let predicted = predict(&mut nodes.map(|node| started(node, &config)), &config, keys);
     assert_eq!(
         predicted.each_ref().map(|(owner, _, keys)| (owner, *keys)),
         [(&to, 0), (&to, keys)],
@@ -141,12 +159,10 @@ fn benches(c: &mut Criterion) {
     let program =
         Program::Slotproof(std::env::current_exe().expect("a bench has a path"), vec!["node".into()]);
     let mut group = c.benchmark_group("handover");
+    group.plot_config(PlotConfiguration::default().summary_scale(AxisScale::Logarithmic));
     // A round waits much longer for the nodes to forget it than it measures.
-    group
-        .sample_size(10)
-        .warm_up_time(Duration::from_millis(500))
-        .sampling_mode(criterion::SamplingMode::Flat);
-    for keys in [100, 10_000] {
+    group.sampling_mode(criterion::SamplingMode::Flat);
+    for keys in [100, 1000, 10_000] {
         let cluster = Cluster::start(2, &program, &[], false).expect("two nodes");
         cluster.form(2).expect("a cluster");
         let mut nodes = [&cluster.nodes[0], &cluster.nodes[1]];
@@ -167,11 +183,16 @@ fn benches(c: &mut Criterion) {
                 (0..rounds).map(there_or_back).sum()
             });
         });
+        let config = config();
+        let states = nodes.map(|node| started(node, &config));
+        group.bench_function(BenchmarkId::new("model", keys), |b| {
+            b.iter_batched_ref(|| states.clone(), |it| predict(it, &config, keys), BatchSize::PerIteration);
+        });
     }
     group.finish();
 }
 
-criterion_group!(handover, benches);
+criterion_group!(name = handover; config = common::settings(10, 4); targets = benches);
 /// Runs the benchmark, or a server if the first argument is `node`. The benchmark starts its nodes
 /// that way.
 fn main() -> ExitCode {

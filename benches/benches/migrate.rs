@@ -2,15 +2,20 @@
 //! with values of 64 bytes.
 //!
 //! After each run, every key must be at the target. The model executes the same commands, and the
-//! nodes must agree with it about the owner of the slot.
+//! nodes must agree with it about the owner of the slot. The line `model` has only the decisions of
+//! MIGRATE, without values and sockets.
 #![allow(missing_docs)]
 
+mod common;
+
+use std::hint::black_box;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
+use criterion::{AxisScale, BenchmarkId, Criterion, PlotConfiguration, Throughput, criterion_group};
 use slotproof::admin::resp::{Connection, Value};
 use slotproof::lab::cluster::{Cluster, Program};
+use slotproof_model::migrate::{AfterReply, Transfer};
 use slotproof_model::{Command, Config, Dice, Effects, Input, NoKeys, NodeState, Slot, nodes_conf};
 
 /// Counts the memory of the nodes, which are processes of this program.
@@ -105,6 +110,7 @@ impl Pair {
                 "the real owner at node {i}"
             );
         }
+        assert_eq!(moved_in_model(n), n, "the keys that the model moves");
         for (i, want) in [(from, 0), (to, n)] {
             let count = self.at[i].ask(&["CLUSTER", "COUNTKEYSINSLOT", &slot]).expect("a count");
             assert_eq!(count, Value::Int(want as i64), "keys at node {i}");
@@ -116,20 +122,31 @@ impl Pair {
     }
 }
 
+/// Takes the decisions of a MIGRATE whose target accepts each key. Returns how many keys leave.
+fn moved_in_model(keys: usize) -> usize {
+    let mut transfer = Transfer::new(keys, false, false);
+    let decisions = transfer.requests(false).into_iter().map(|_| transfer.on_reply(black_box(Ok(()))));
+    let moved = decisions.filter(|it| matches!(it, AfterReply::Delete(_))).count();
+    transfer.finish().expect("no error");
+    moved
+}
+
 fn benches(c: &mut Criterion) {
     let mut pair = Pair::start();
     let mut group = c.benchmark_group("migrate");
-    group.sample_size(10);
+    group.plot_config(PlotConfiguration::default().summary_scale(AxisScale::Logarithmic));
+    group.sampling_mode(criterion::SamplingMode::Flat);
     for n in [10, 100, 1000] {
         group.throughput(Throughput::Elements(n as u64));
         group.bench_function(BenchmarkId::new("keys_of_64_bytes", n), |b| {
             b.iter_custom(|rounds| (0..rounds).map(|_| pair.round(n)).sum());
         });
+        group.bench_function(BenchmarkId::new("model", n), |b| b.iter(|| moved_in_model(black_box(n))));
     }
     group.finish();
 }
 
-criterion_group!(migrate, benches);
+criterion_group!(name = migrate; config = common::settings(20, 3); targets = benches);
 /// Runs the benchmark, or a server if the first argument is `node`. The benchmark starts its nodes
 /// that way.
 fn main() -> ExitCode {

@@ -4,6 +4,8 @@
 //! `slotproof bench` compares servers, with many connections.
 #![allow(missing_docs)]
 
+mod common;
+
 use std::process::ExitCode;
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
@@ -53,7 +55,7 @@ fn benches(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(requests, benches);
+criterion_group!(name = requests; config = common::settings(30, 2); targets = benches);
 
 /// Runs the benchmark, or a server if the first argument is `node`. The benchmark starts its node
 /// that way.

@@ -1,16 +1,20 @@
 //! Measures how long it takes to find the slot of a key, and to find its slot and its route. The
 //! keys have 8 to 256 bytes, with and without a hash tag. The baseline is the computation of Redis,
-//! which looks for a tag and divides a byte at a time.
+//! which looks for a tag and divides a byte at a time. The line `model` reads the owner from the state
+//! of the model, and `hash_and_route` asks the routing table, as a node does.
 //!
 //! Times on a shared machine are noisy, so the comparison that counts is the table at the end of
 //! the run: all functions are timed in turn, and the fastest rounds are compared, because other
 //! work on the machine only adds time.
 #![allow(missing_docs, clippy::print_stdout)]
 
-use std::hint::black_box;
-use std::time::Instant;
+mod common;
 
-use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
+use std::hint::black_box;
+use std::time::{Duration, Instant};
+
+use criterion::measurement::WallTime;
+use criterion::{BenchmarkGroup, BenchmarkId, Criterion, Throughput, criterion_group};
 use slotproof_model::{
     Address, Config, Effects, Epoch, Flags, Input, NoKeys, NodeId, NodeState, RequestKind, Route, RouteTable,
     SLOTS, Saved, SavedNode, Slot, SlotSet, Timer, key_slot,
@@ -105,6 +109,20 @@ fn route(table: &RouteTable, key: &[u8]) -> Route {
     table.route(RequestKind::default(), [key], |k| key_slot(k), |_| true)
 }
 
+/// Finds the route in the state of the model, without a routing table.
+fn route_in_model(state: &NodeState, key: &[u8]) -> Route {
+    let slot = key_slot(key);
+    let owner = state.owner(slot).expect("all slots are owned").id;
+    if owner == state.me() { Route::Serve } else { Route::Moved(slot, owner) }
+}
+
+/// Reports the time for one key, so that the plots have the length of a key on their axis.
+fn measure(group: &mut BenchmarkGroup<'_, WallTime>, name: &str, keys: &[Vec<u8>], f: impl Fn(&[u8]) -> u32) {
+    group.bench_function(BenchmarkId::new(name, keys[0].len()), |b| {
+        b.iter_custom(|rounds| run(keys, rounds, &f) / KEYS as u32);
+    });
+}
+
 fn benches(c: &mut Criterion) {
     let config = Config::default();
     let state = state(&config);
@@ -115,16 +133,11 @@ fn benches(c: &mut Criterion) {
         for size in SIZES {
             let keys = keys(size, tagged);
             check(&state, &table, &baseline, &keys);
-            group.throughput(Throughput::Elements(KEYS as u64));
-            group.bench_with_input(BenchmarkId::new("hash", size), &keys, |b, keys| {
-                b.iter(|| black_box(keys).iter().map(|k| u32::from(u16::from(key_slot(k)))).sum::<u32>());
-            });
-            group.bench_with_input(BenchmarkId::new("hash_and_route", size), &keys, |b, keys| {
-                b.iter(|| black_box(keys).iter().filter(|k| route(&table, k) == Route::Serve).count());
-            });
-            group.bench_with_input(BenchmarkId::new("bytewise_hash", size), &keys, |b, keys| {
-                b.iter(|| black_box(keys).iter().map(|k| u32::from(baseline.slot(k))).sum::<u32>());
-            });
+            group.throughput(Throughput::Bytes(size as u64));
+            measure(&mut group, "hash", &keys, |k| u16::from(key_slot(k)).into());
+            measure(&mut group, "hash_and_route", &keys, |k| (route(&table, k) == Route::Serve).into());
+            measure(&mut group, "bytewise_hash", &keys, |k| baseline.slot(k).into());
+            measure(&mut group, "model", &keys, |k| (route_in_model(&state, k) == Route::Serve).into());
         }
         group.finish();
     }
@@ -134,11 +147,8 @@ fn benches(c: &mut Criterion) {
 /// functions find equal slots.
 fn check(state: &NodeState, table: &RouteTable, baseline: &Bytewise, keys: &[Vec<u8>]) {
     for key in keys {
-        let slot = key_slot(key);
-        assert_eq!(u16::from(slot), baseline.slot(key));
-        let owner = state.owner(slot).expect("all slots are owned").id;
-        let want = if owner == state.me() { Route::Serve } else { Route::Moved(slot, owner) };
-        assert_eq!(route(table, key), want, "the table and the state disagree");
+        assert_eq!(u16::from(key_slot(key)), baseline.slot(key));
+        assert_eq!(route(table, key), route_in_model(state, key), "the table and the state disagree");
     }
 }
 
@@ -170,15 +180,20 @@ fn compare() {
 
 /// Returns the nanoseconds that `f` takes for each key.
 fn time(keys: &[Vec<u8>], f: impl Fn(&[u8]) -> u32) -> f64 {
-    const ROUNDS: usize = 10;
-    let start = Instant::now();
-    for _ in 0..ROUNDS {
-        black_box(black_box(keys).iter().map(|k| f(k)).sum::<u32>());
-    }
-    start.elapsed().as_nanos() as f64 / (ROUNDS * keys.len()) as f64
+    const ROUNDS: u64 = 10;
+    run(keys, ROUNDS, f).as_nanos() as f64 / (ROUNDS * keys.len() as u64) as f64
 }
 
-criterion_group!(slot_lookup, benches);
+/// Returns the time that `f` takes for some rounds over all keys.
+fn run(keys: &[Vec<u8>], rounds: u64, f: impl Fn(&[u8]) -> u32) -> Duration {
+    let start = Instant::now();
+    for _ in 0..rounds {
+        black_box(black_box(keys).iter().map(|k| f(k)).sum::<u32>());
+    }
+    start.elapsed()
+}
+
+criterion_group!(name = slot_lookup; config = common::settings(30, 1); targets = benches);
 
 fn main() {
     // `cargo test --benches` runs this with `--test`. Then the answers are compared, and nothing is
