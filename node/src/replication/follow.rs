@@ -306,6 +306,7 @@ impl Server<'_> {
         (master.client, master.link) = (Some(client), Link::Connected);
         (master.heard_ms, master.down_since_ms) = (now, None);
         master.read = position;
+        self.with_cluster(|cluster, server| cluster.link_changed(server));
         Some(client)
     }
 
@@ -322,5 +323,6 @@ impl Server<'_> {
         self.forget(client);
         self.control.clients_memory -= self.control.clients[client].weight;
         self.control.clients.remove(client);
+        self.with_cluster(|cluster, server| cluster.link_changed(server));
     }
 }

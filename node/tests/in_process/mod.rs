@@ -5,6 +5,7 @@ mod command_table;
 mod dumps;
 mod eviction;
 mod failover;
+mod hook;
 mod propagation;
 mod scripts;
 
