@@ -42,7 +42,7 @@ struct Shared {
 }
 
 /// Sees each frame at a gate.
-pub(crate) trait Inspector: std::fmt::Debug + Send + Sync {
+pub(crate) trait Inspector: std::fmt::Debug + Send + Sync + std::panic::RefUnwindSafe {
     /// Holds a frame that has arrived by waiting, or cuts its connection by an error.
     fn hold(&self, frame: &[u8]) -> io::Result<()>;
 

@@ -224,7 +224,7 @@ impl Cluster {
             match TraceWriter::create(&trace, wall_us, cluster.node_timeout, &cluster.config, &cluster.core) {
                 Ok(writer) => {
                     cluster.trace = Tracer::new(writer, Rc::clone(&cluster.log));
-                    server.control.replication.trace_to(cluster.trace.clone());
+                    server.trace_to(cluster.trace.clone());
                 }
                 Err(e) if is_full(&e) => {
                     cluster.log.warning(&format!("There is no trace, it can't be written: {e}"))

@@ -50,6 +50,7 @@ use crate::net::Listener;
 use crate::net::tls::Tls;
 use crate::observe::{Latency, Level, Log, Rates, SlowLog, Stats, random_hex, unix_micros};
 use crate::resp::Args;
+use crate::trace::Tracer;
 
 #[doc(hidden)]
 pub use crate::released::engine::*;
@@ -219,6 +220,8 @@ pub struct Control {
     pub(crate) tls: Tls,
     /// The engine itself, for tasks that it starts.
     pub(crate) this: Weak<RefCell<Engine>>,
+    /// The trace of this node.
+    pub(crate) trace: Tracer,
 }
 
 impl Control {
@@ -296,7 +299,8 @@ pub trait ClusterHook {
         0
     }
 
-    /// Is never called. [`Control::link`] tells the state of the connection with the master.
+    /// Handles that the connection with this server's master has been established or has ended.
+    /// [`Control::link`] tells which. A hook is not told of an end that it causes itself.
     fn link_changed(&mut self, server: &mut Server<'_>) {
         let _ = server;
     }
@@ -480,6 +484,7 @@ impl Engine {
             commands,
             listening: Vec::new(),
             this: Weak::new(),
+            trace: Tracer::default(),
             max_strangers: usize::MAX,
             saves: Saves::default(),
             shutdown: None,

@@ -473,12 +473,7 @@ impl Server<'_> {
         let replication = &self.control.replication;
         let (offset, has_keys) = (replication.position(), self.has_keys());
         let saves = replication.lineage().saves_before_dump(offset, has_keys, start);
-        replication.trace().shard(|| ShardEvent::BeforeDump {
-            offset,
-            has_keys,
-            start: start.clone(),
-            saves,
-        });
+        self.control.trace.shard(|| ShardEvent::BeforeDump { offset, has_keys, start: start.clone(), saves });
         saves
     }
 

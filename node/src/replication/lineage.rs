@@ -1,6 +1,6 @@
 //! Drives the [`Lineage`] of the model, which takes all decisions about histories and offsets.
 
-use std::cell::OnceCell;
+use std::sync::OnceLock;
 
 use slotproof_model::shard::{Event, Lineage, Origin, Outcome, Own, Seed, Stream, file_report};
 use slotproof_model::{FileReport, Progress};
@@ -16,19 +16,18 @@ use crate::trace::{ShardEvent, Tracer};
 pub(super) struct Driven {
     state: Lineage,
     /// The result of [`Replication::history`], until the next step.
-    shown: OnceCell<History>,
+    shown: OnceLock<History>,
     /// The seed of the first state.
     first: Seed,
-    trace: Tracer,
 }
 
 impl Driven {
     /// Makes a step, and records it.
     #[cold]
-    fn traced_step(&mut self, after: &mut Stream, event: Event) -> Outcome {
+    fn traced_step(&mut self, after: &mut Stream, event: Event, trace: &Tracer) -> Outcome {
         let stream = *after;
         let outcome = self.state.step(after, event.clone());
-        self.trace.shard(|| match event {
+        trace.shard(|| match event {
             Event::Writes | Event::Repeats(_) => ShardEvent::Write { stream, event },
             _ => ShardEvent::Step { stream, event, outcome, after: Box::new((*after, self.state.clone())) },
         });
@@ -39,7 +38,7 @@ impl Driven {
 impl Default for Driven {
     fn default() -> Self {
         let first = seed();
-        Self { state: Lineage::new(first), shown: OnceCell::new(), first, trace: Tracer::default() }
+        Self { state: Lineage::new(first), shown: OnceLock::new(), first }
     }
 }
 
@@ -50,17 +49,6 @@ pub(crate) fn seed() -> Seed {
 }
 
 impl Replication {
-    /// Records the decisions of the shard from now on. The lineage has made no step yet.
-    pub(crate) fn trace_to(&mut self, trace: Tracer) {
-        trace.shard(|| ShardEvent::Begins(self.lineage.first));
-        self.lineage.trace = trace;
-    }
-
-    /// The trace of this node.
-    pub(crate) fn trace(&self) -> &Tracer {
-        &self.lineage.trace
-    }
-
     /// The history to which the data belongs, and the role of this server in it.
     pub(crate) fn lineage(&self) -> &Lineage {
         &self.lineage.state
@@ -73,6 +61,12 @@ impl Replication {
 }
 
 impl Server<'_> {
+    /// Records the decisions of the shard from now on. The lineage has made no step yet.
+    pub(crate) fn trace_to(&mut self, trace: Tracer) {
+        trace.shard(|| ShardEvent::Begins(self.control.replication.lineage.first));
+        self.control.trace = trace;
+    }
+
     /// Returns the numbers of the replication stream.
     pub(crate) fn stream(&self) -> Stream {
         let replication = &self.control.replication;
@@ -86,9 +80,9 @@ impl Server<'_> {
     pub(crate) fn lineage_step(&mut self, event: Event) -> Outcome {
         let before = self.stream();
         let (mut stream, replication) = (before, &mut self.control.replication);
-        let outcome = match replication.trace().is_on() {
+        let outcome = match self.control.trace.is_on() {
             false => replication.lineage.state.step(&mut stream, event),
-            true => replication.lineage.traced_step(&mut stream, event),
+            true => replication.lineage.traced_step(&mut stream, event, &self.control.trace),
         };
         replication.lineage.shown.take();
         if stream != before {

@@ -343,12 +343,7 @@ async fn check_name(shared: &Shared, name: NodeId, reply: &str, bus: (&str, u16)
         _ => None,
     };
     let check = shard::check_name(name, told, bus);
-    shared.borrow().control.replication.trace().shard(|| ShardEvent::Name {
-        wanted: name,
-        reply: told,
-        bus,
-        check,
-    });
+    shared.borrow().control.trace.shard(|| ShardEvent::Name { wanted: name, reply: told, bus, check });
     if check != NameCheck::Accept {
         log.warning(&format!(
             "I keep my data, because the server at the address of {name} has not shown that it is that \
@@ -373,7 +368,7 @@ async fn ask_for_stream(shared: &Shared, wire: &mut Wire) -> Result<Answer, Ende
         let is_failover = replication.failover.as_ref().is_some_and(|failover| failover.is_in_progress());
         let (id, offset) = replication.lineage().request(replication.position());
         let position = replication.position();
-        replication.trace().shard(|| ShardEvent::Request {
+        shared.borrow().control.trace.shard(|| ShardEvent::Request {
             offset: position,
             id: id.to_owned(),
             from: offset,

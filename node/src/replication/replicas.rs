@@ -249,7 +249,7 @@ impl Server<'_> {
         self.hand_over();
         let stream = self.stream();
         let result = self.control.replication.lineage().continuation(&stream, id, offset);
-        self.control.replication.trace().shard(|| {
+        self.control.trace.shard(|| {
             // An id has 40 bytes, so the start of a longer text does not match either.
             ShardEvent::Continuation { stream, id: id[..id.len().min(64)].to_vec(), from: offset, result }
         });

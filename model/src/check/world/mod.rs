@@ -24,6 +24,7 @@ mod story;
 mod verdict;
 
 use std::cell::RefCell;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -95,6 +96,10 @@ pub struct World {
     /// The number of this world. [`LAST`] uses it to tell worlds apart.
     identity: u64,
 }
+
+// Rules and properties are pure functions, so a panic in one leaves nothing half changed.
+impl UnwindSafe for World {}
+impl RefUnwindSafe for World {}
 
 /// A step of the world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -13,6 +13,7 @@ mod x509;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,6 +59,10 @@ pub struct Connector {
     /// The file of the certificate that is shown to servers.
     own_file: Option<Arc<str>>,
 }
+
+// The trait objects of rustls hide that their shared state is behind locks.
+impl UnwindSafe for Connector {}
+impl RefUnwindSafe for Connector {}
 
 impl Connector {
     /// Reads the files that the options name. Without `cacert` and `cacertdir`, the authorities of

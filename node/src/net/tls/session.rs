@@ -8,6 +8,7 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use super::errors::{explain, is_tls_error, tls_error};
@@ -33,6 +34,10 @@ pub(crate) struct Session {
     /// The file of the certificate that this side shows, for errors.
     own_file: Option<Arc<str>>,
 }
+
+// A session changes only through `&mut`. What it shares with others is behind locks.
+impl UnwindSafe for Session {}
+impl RefUnwindSafe for Session {}
 
 impl Session {
     pub(super) fn new(mut tls: rustls::Connection, own_file: Option<Arc<str>>) -> Box<Self> {
