@@ -12,11 +12,11 @@ use slotproof_model::check::properties::{
 };
 use slotproof_model::migration::JobInput;
 use slotproof_model::{Effect, Effects, Epoch, Input, NodeId, Note, Slot, SlotSet};
-use slotproof_node::trace::{Entry, Event, JobEvent, Record, TraceReader};
+use slotproof_node::trace::{Entry, Event, JobEvent, Record, TraceError, TraceReader};
 
 use super::deletion::Deletion;
 use super::jobs::Jobs;
-use super::{Coverage, Difference, Replay, Replayed, open};
+use super::{Coverage, Difference, Replay, Replayed, earlier, open};
 
 /// The result of replaying a run.
 #[derive(Debug)]
@@ -67,6 +67,8 @@ struct TraceCursor {
     replay: Replay,
     reader: TraceReader<BufReader<File>>,
     next: Option<Next>,
+    /// The record after `next`, if it had to be read early.
+    ahead: Option<Result<Entry, TraceError>>,
     /// The time of the wall clock at which the stamps of the trace start, in microseconds.
     wall_us: u64,
     /// When each failure report was last refreshed, by subject and reporter.
@@ -93,6 +95,7 @@ impl TraceCursor {
             replay: Replay::new(name, beginning),
             reader,
             next: None,
+            ahead: None,
             wall_us,
             reported: HashMap::new(),
             validity_us: 0,
@@ -114,9 +117,24 @@ impl TraceCursor {
         self.validity_us = ms.saturating_mul(2000).saturating_add(1_000_000);
     }
 
+    /// Reads the next record. A received frame gets the hash that its sender has recorded.
+    fn read(&mut self) -> Option<Result<Entry, TraceError>> {
+        let mut entry = self.ahead.take().or_else(|| self.reader.next_entry())?;
+        if self.replay.version <= earlier::BEFORE_GREETINGS
+            && let Ok(Entry::Bus(Record { what: Event::Received { frame, .. }, .. })) = &mut entry
+        {
+            // If the trace ends before the step, the frame has had no effect.
+            let step = self.reader.next_entry()?;
+            let Ok(taken) = &step else { return Some(step) };
+            *frame = earlier::hash_at_sender(taken).unwrap_or(*frame);
+            self.ahead = Some(step);
+        }
+        Some(entry)
+    }
+
     fn advance(&mut self) -> Result<(), Box<Difference>> {
         self.next = loop {
-            match self.reader.next_entry() {
+            match self.read() {
                 Some(Ok(Entry::Bus(record))) => break Some(Next::Bus(record)),
                 Some(Ok(Entry::Job(at_us, event))) => break Some(Next::Job(at_us, event)),
                 // No other trace depends on these, so they need not wait for their turn.

@@ -8,6 +8,7 @@
 
 mod coverage;
 mod deletion;
+mod earlier;
 mod format_3;
 mod jobs;
 mod merge;

@@ -6,17 +6,17 @@ use std::collections::VecDeque;
 use slotproof_model::check::spec;
 use slotproof_model::migration::{JobEffect, JobInput};
 use slotproof_model::{Body, Config, Effect, Effects, Input, Keyspace, NodeId, NodeState, Slot, Timer, wire};
-use slotproof_node::trace::{Answer, Beginning, Event, JobEvent, Record, ShardEvent, frame_hash, release_of};
+use slotproof_node::trace::{Answer, Beginning, Event, JobEvent, Record, ShardEvent, frame_hash};
 
 use super::coverage::Coverage;
 use super::shard::{self, Mismatch, Shard};
-use super::{Difference, format_3};
+use super::{Difference, earlier, format_3};
 
 /// A trace that is being replayed, with the state of the node after the last record.
 pub struct Replay {
     name: String,
     /// The format of the trace.
-    version: u32,
+    pub(super) version: u32,
     /// The failure reports that the last step of the bus has added or renewed, by subject and reporter.
     pub(super) renewed: Vec<(NodeId, NodeId)>,
     config: Config,
@@ -151,13 +151,9 @@ impl Replay {
         model: Option<String>,
         trace: Option<String>,
     ) -> Box<Difference> {
-        let mut problem = problem.into();
-        if let Some(release) = release_of(self.version) {
-            problem += &format!(
-                " (release {release} wrote this trace, in format {}; a later version may have corrected the step)",
-                self.version
-            );
-        }
+        let has_job = |node: &NodeState| !node.jobs().is_empty() || !node.handovers().is_empty();
+        let is_in_handover = self.config.rules.hands_over && (has_job(&self.before) || has_job(&self.state));
+        let problem = earlier::explained(problem.into(), self.version, is_in_handover);
         Box::new(Difference {
             trace: self.name.clone(),
             record: self.record,
