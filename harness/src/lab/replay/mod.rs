@@ -9,6 +9,7 @@ mod all;
 mod bus;
 mod courier;
 mod data;
+mod earlier;
 mod frame;
 mod jobs;
 mod keys;
@@ -38,6 +39,7 @@ use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::World;
 
 pub use all::{Row, files, replay_all, replay_all_on, table};
+pub use earlier::{departure_with_advice, world_of_58f4022};
 use player::Player;
 pub use server::{Servers, Setup};
 pub use trial::{Trial, Trials, is_end_of_walk, scenario_in};

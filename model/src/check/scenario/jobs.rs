@@ -36,7 +36,7 @@ impl Scenario {
     }
 
     /// Returns whether some node has the hand-over, and the world uses it.
-    pub(super) fn has_handovers(&self) -> bool {
+    pub fn has_handovers(&self) -> bool {
         let hands_over =
             |node: &super::NodeSpec| self.rules_of(node.rules.as_deref()).is_ok_and(|it| it.hands_over);
         self.has_jobs() && self.nodes.iter().any(hands_over)

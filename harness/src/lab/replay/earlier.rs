@@ -1,0 +1,34 @@
+//! Counterexamples that an earlier release has saved.
+
+use slotproof_model::check::retrace::{Departure, Told, follow, version_line};
+use slotproof_model::check::scenario::Scenario;
+use slotproof_model::check::world::World;
+
+/// Returns the world as release 58f4022 had it, if a counterexample of that release fits only there.
+///
+/// In that release a restarted replica was a candidate at once, as it is with
+/// `replica_validity_factor = 0`. Its texts name no version.
+pub fn world_of_58f4022(text: &str, told: &Told, world: &World) -> Option<World> {
+    let fits = |world: &World| follow(world, told).1.is_none();
+    if text.contains(&version_line()) || fits(world) {
+        return None;
+    }
+    let mut scenario = world.scenario().clone();
+    scenario.options.replica_validity_factor = 0;
+    World::new(scenario).ok().filter(fits)
+}
+
+/// Describes where a saved counterexample departs from its world, and what to do if it is an old one.
+pub fn departure_with_advice(departure: &Departure, scenario: &Scenario) -> String {
+    let cause = match departure {
+        Departure::NoProperty => return departure.to_string(),
+        _ if scenario.has_handovers() => {
+            "If release b8132e00 wrote this file: the hand-over has other steps since then"
+        }
+        _ => "If an earlier release wrote this file: the model may have changed since then",
+    };
+    format!(
+        "{departure}\n\n{cause} (docs/upgrading.md).\n\
+         Replay the file with that release, or run `slotproof check` on its world for a current counterexample."
+    )
+}
