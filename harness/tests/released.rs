@@ -3,9 +3,11 @@
 //! `released/RELEASE` holds the files. They never change; a new format gets a new folder. The traces
 //! are of three masters and a replica: the nodes meet, move a slot with a key, change a directive, and
 //! lose a master. In the last step of `e9cefd9`'s trace `a`, nodes.conf can't be written. Those of
-//! `b8132e00` are of two masters, with and without a hand-over.
+//! `b8132e00` are of two masters, with and without a hand-over. In `upgrades/OLD-NEW`, two masters
+//! of one release meet, and are replaced in turn by those of a later one.
 
 use std::fs;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};
 
 use slotproof::conform::{conform, find};
@@ -13,6 +15,7 @@ use slotproof_model::check::language::{self, current_name};
 use slotproof_model::check::retrace;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::mutation::Mutation;
+use slotproof_model::{Body, Input};
 use slotproof_node::trace::{self, TraceReader};
 
 use crate::foreign_input::run;
@@ -71,6 +74,46 @@ fn traces_of_b8132e00_are_read_whole_and_differ_only_in_a_hand_over() {
     }
     let difference = conform(&moved).unwrap_err();
     assert!(difference.problem.contains("release b8132e00 wrote this trace, in format 18"), "{difference}");
+    assert!(difference.problem.starts_with("this hand-over can't be compared"), "{difference}");
+    assert!(difference.problem.contains("`slotproof conform` of b8132e00"), "{difference}");
+}
+
+#[test]
+fn traces_of_a_rolling_upgrade_conform() {
+    // The numbers are the sums of what b8132e00 reports for each trace alone.
+    for (run, frames) in [("e9cefd9-58f4022", 37), ("58f4022-b8132e00", 48)] {
+        let report = conform(&files(&format!("upgrades/{run}"))).unwrap_or_else(|e| panic!("{run}: {e}"));
+        assert_eq!((report.traces, report.frames, report.untraced), (4, frames, 0), "{run}");
+        assert!(report.violations.is_empty() && report.cut_off.is_empty(), "{run}: {report}");
+    }
+}
+
+#[test]
+fn an_old_node_must_not_receive_what_no_trace_of_its_peer_has() {
+    let traces = ["a-old", "b-old"].map(|name| released(&format!("upgrades/58f4022-b8132e00/{name}.trace")));
+    let difference = conform(&traces).unwrap_err();
+    assert_eq!(difference.trace, "b-old.trace");
+    assert!(difference.problem.contains("its peer never sent"), "{difference}");
+}
+
+#[test]
+fn an_old_trace_may_end_between_a_greeting_and_its_step() {
+    let trace = |name: &str| released(&format!("upgrades/58f4022-b8132e00/{name}.trace"));
+    let bytes = fs::read(trace("b-old")).unwrap();
+    // Two nodes have no other gossip.
+    let greets = |record: trace::Record| match record.what {
+        trace::Event::Step { input: Input::Receive { message, .. }, .. } => {
+            matches!(message.body, Body::Heartbeat { gossip, .. } if !gossip.is_empty())
+        }
+        _ => false,
+    };
+    let step = TraceReader::new(&bytes[..]).unwrap().1.map(Result::unwrap).position(greets).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let (cut, end) = (dir.path().join("cut.trace"), records(&bytes)[..=step].concat().len());
+    for end in [end, end + 9] {
+        fs::write(&cut, &bytes[..end]).unwrap();
+        assert_eq!(conform(&[trace("a-old"), trace("a-new"), cut.clone()]).unwrap().cut_off, ["cut.trace"]);
+    }
 }
 
 #[test]
@@ -94,7 +137,7 @@ fn a_difference_in_an_old_trace_names_the_release() {
 
 #[test]
 fn worlds_are_read_with_and_without_their_version() {
-    for ((release, _), version) in RELEASES.into_iter().zip(1..) {
+    for (release, version) in [("e9cefd9", 1), ("58f4022", 2), ("b8132e00", 2)] {
         for file in files(&format!("{release}/worlds")) {
             let text = fs::read_to_string(&file).unwrap();
             for text in [format!("version = {version}\n{text}"), text] {
@@ -174,10 +217,37 @@ fn old_names_of_worlds_and_keys_are_found() {
 
 #[test]
 fn counterexamples_are_replayed() {
-    for file in files("58f4022/counterexamples") {
+    for file in [files("58f4022/counterexamples"), files("b8132e00/counterexamples")].concat() {
         let (status, text) = run(&["replay", file.to_str().unwrap()]);
         assert!(status == 0 && text.contains("The model does the same"), "{}: {text}", file.display());
+        assert_eq!(text.contains("replica_validity_factor = 0"), file.ends_with("liar-old-backup-L1.txt"));
     }
+}
+
+#[test]
+fn only_a_text_of_58f4022_gets_the_world_of_that_release() {
+    let old = fs::read_to_string(released("58f4022/counterexamples/liar-old-backup-L1.txt")).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("L1.txt");
+    for changed in
+        [format!("{}\n{old}", retrace::version_line()), old.replace("epoch 3 -> 0", "epoch 3 -> 1")]
+    {
+        fs::write(&file, changed).unwrap();
+        let (status, text) = run(&["replay", file.to_str().unwrap()]);
+        assert!(status == 1 && text.contains("Step 2 has other consequences"), "{text}");
+    }
+}
+
+#[test]
+fn a_counterexample_of_the_first_hand_over_names_the_cause_and_the_way() {
+    let file = released("b8132e00/changed/freezes-nothing-S6.txt");
+    let world = released("b8132e00/worlds/freezes-nothing.toml");
+    let (status, text) = run(&["replay", file.to_str().unwrap(), "--world", world.to_str().unwrap()]);
+    assert!(
+        status == 1 && text.contains("b8132e00 wrote this file: the hand-over has other steps"),
+        "{text}"
+    );
+    assert!(text.contains("run `slotproof check` on its world"), "{text}");
 }
 
 #[test]
@@ -216,6 +286,22 @@ fn renamed_items_of_the_libraries_work_under_their_old_names() {
     assert_eq!(slotproof_model::fault::Fault::FailForever, Mutation::FailForever);
     assert_eq!(slotproof::client::Detours::default().moved, 0);
 }
+
+/// These traits of 58f4022 are not in the list of b8132e00 in `scripts/interface`, which had lost them.
+const _: () = {
+    const fn has_auto_traits<T: Send + Sync + UnwindSafe + RefUnwindSafe>() {}
+    has_auto_traits::<slotproof::browse::Browser>();
+    has_auto_traits::<slotproof::client::Client>();
+    has_auto_traits::<slotproof::gate::Gate>();
+    has_auto_traits::<slotproof::manager::Member>();
+    has_auto_traits::<slotproof::manager::Survey>();
+    has_auto_traits::<slotproof::reshard::Operator>();
+    has_auto_traits::<slotproof::reshard::Peer>();
+    has_auto_traits::<slotproof::resp::Connection>();
+    has_auto_traits::<slotproof_model::check::world::World>();
+    has_auto_traits::<slotproof_node::engine::Replication>();
+    has_auto_traits::<slotproof_node::engine::SocketCache>();
+};
 
 fn crc32(bytes: &[u8]) -> u32 {
     let shift = |crc: u32, _| (crc >> 1) ^ (0xedb8_8320 * (crc & 1));

@@ -3,6 +3,8 @@
 //! Each folder has the name of the commit that wrote its files. They are never written again: a release
 //! that changes a format adds a folder.
 
+mod b8132e00;
+
 use std::path::Path;
 
 use slotproof_model::wire::{PeerProgram, decode};
@@ -23,7 +25,7 @@ const WRITER: &str = "690f896f2af3d2f9814eb5b47f0620231c880538";
 const INCREMENTAL: &str = "appendonlydir/appendonly.aof.2.incr.aof";
 const LATER: &str = "it has Slotproof format version 2, and this release reads up to version 1";
 
-/// The keys that both releases have written. `LONG` stands for 70 times `x`.
+/// The keys that all releases have written. `LONG` stands for 70 times `x`.
 const KEYS: [(&str, &str, &str); 10] = [
     ("text", "GET text", r#""hello""#),
     ("number", "GET number", r#""-12345""#),
