@@ -27,6 +27,7 @@ mod schedules;
 #[path = "../../model/tests/seeded.rs"]
 mod seeded;
 mod sets;
+mod snippets;
 mod tables;
 mod walks;
 
