@@ -6,6 +6,9 @@ use super::{Scenario, ScenarioError};
 use crate::config::Config;
 
 /// Directives of some nodes. A later table overrides an earlier one.
+///
+/// New keys of worlds go here, because [`Scenario`] and most of its parts cannot grow without breaking
+/// programs.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

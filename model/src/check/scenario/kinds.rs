@@ -3,7 +3,8 @@
 //!
 //! A new kind needs a row here, its steps in a file of `world/events`, and their call in
 //! `world/events/faults.rs`. A live replay refuses its steps until `world/story/deeds.rs` says how
-//! real nodes take them.
+//! real nodes take them. The fields of [`Faults`] are released, so the budget of a new kind belongs
+//! in [`DirectiveSpec`](super::DirectiveSpec).
 
 use serde::Deserialize;
 
@@ -15,7 +16,6 @@ macro_rules! kinds {
     ($($(#[doc = $doc:literal])* $key:ident: $kind:ident = $row:expr;)*) => {
         /// Fault budgets. Each says how often one kind of fault may happen. A budget is a number, or a
         /// table that also says where the fault may happen (see `times`), or a list of such tables.
-        /// Later releases add kinds, so build it with `..Faults::default()`.
         #[derive(Clone, Debug, Default, Deserialize)]
         #[serde(deny_unknown_fields, default)]
         pub struct Faults {
