@@ -7,6 +7,7 @@ pub(crate) mod script;
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use slotproof::lab::cluster::{Cluster, Program};
@@ -50,10 +51,17 @@ fn named_by(variable: &str, server: &str) -> Program {
     Program::Compatible(path.into())
 }
 
-/// Returns the `n`-th test key in a slot.
+/// Returns the `n`-th test key in a slot. The search takes a while, and some tests ask while a node
+/// timeout runs. So all keys that it has passed are kept.
 pub(crate) fn key_of(slot: u16, n: usize) -> String {
-    let mut keys = (0..).map(|i| format!("key-{i}")).filter(|k| u16::from(key_slot(k.as_bytes())) == slot);
-    keys.nth(n).unwrap_or_default()
+    static PASSED: Mutex<(u32, [Vec<u32>; 16_384])> = Mutex::new((0, [const { Vec::new() }; 16_384]));
+    let name = |number: u32| format!("key-{number}");
+    let (next, by_slot) = &mut *PASSED.lock().expect("no search has failed");
+    while by_slot[usize::from(slot)].len() <= n {
+        by_slot[usize::from(u16::from(key_slot(name(*next).as_bytes())))].push(*next);
+        *next += 1;
+    }
+    name(by_slot[usize::from(slot)][n])
 }
 
 /// The programs of three nodes.
