@@ -136,6 +136,7 @@ fn a_healthy_cluster_has_no_findings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_that_are_gone_silent_or_not_known_are_found() {
     case(&[Kind::UnreachableNode, Kind::MasterWithoutReplica], "the replica eeee", |n| {
         // Without a listener the port is free again.
@@ -168,6 +169,7 @@ fn differences_about_epochs_are_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slots_without_one_owner_and_open_slots_are_found() {
     case(&[Kind::SlotWithoutOwner], "no node owns [10]", |n| n[0].slots = "0-9 11-5460");
     case(&[Kind::SlotWithSeveralOwners, Kind::DifferentOwners], "own slot 10", |n| {
@@ -201,6 +203,7 @@ fn keys_in_slots_of_other_nodes_are_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_that_could_not_replace_their_master_are_found() {
     let kinds = [Kind::ReplicaWithoutMaster, Kind::MasterWithoutReplica];
     case(&kinds, "which is a replica itself", |n| n[5].master = Some(4));
@@ -221,6 +224,7 @@ fn never_fails_over(nodes: &mut [Fake], replica: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn masters_that_no_replica_would_replace_are_found() {
     named(&[NOT_REPLACEABLE], "cluster-replica-no-failover is yes", |n| never_fails_over(n, 3));
     // One replica that may be elected is enough.

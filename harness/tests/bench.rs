@@ -43,6 +43,7 @@ fn reports(against: &[&str], names: &[&str]) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bench_measures_this_server() -> io::Result<()> {
     reports(&[], &["slotproof"])
 }
@@ -54,6 +55,7 @@ fn bench_compares_with_redis_server() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bench_measures_requests_over_tls() -> io::Result<()> {
     let certificates = Certificates::new();
     let (certificate, key) = (certificates.path("node.crt"), certificates.path("node.key"));

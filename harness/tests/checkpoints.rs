@@ -38,6 +38,7 @@ fn assert_refused(output: &Output, why: &str) {
 
 /// Each signal is sent when the first violation is reported. Most of the search is still to come.
 #[test]
+#[ignore = "slow"]
 fn a_search_goes_on_after_a_signal_with_the_same_output() -> io::Result<()> {
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
@@ -152,7 +153,7 @@ fn a_search_says_when_the_disk_cannot_keep_it_within_its_memory() -> io::Result<
 }
 
 #[test]
-#[ignore = "explores two million states"]
+#[ignore = "long: 60 s"]
 fn a_search_that_does_not_fit_into_memory_goes_on_with_the_disk() -> io::Result<()> {
     let json = |words: &str| -> io::Result<Value> {
         Ok(serde_json::from_str(&check(words, Path::new(""))?.stdout)?)

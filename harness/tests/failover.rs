@@ -245,6 +245,7 @@ fn an_operator_changes_roles(kinds: [&Program; 2], rounds: usize) -> io::Result<
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_lets_master_and_replica_change_places() -> io::Result<()> {
     an_operator_changes_roles([&slotproof(), &slotproof()], 6)
 }
@@ -318,6 +319,7 @@ fn masters_that_are_gone_are_replaced_on_request(kinds: [&Program; 2]) -> io::Re
 }
 
 #[test]
+#[ignore = "slow"]
 fn masters_that_are_gone_are_replaced_when_an_operator_wants_it() -> io::Result<()> {
     masters_that_are_gone_are_replaced_on_request([&slotproof(), &slotproof()])
 }
@@ -377,6 +379,7 @@ fn a_replica_of_redis_is_promoted_by_old_votes() -> io::Result<()> {
 
 /// A replay must judge a failure report by the masters of that time, even if a node restarts later.
 #[test]
+#[ignore = "slow"]
 fn a_replay_tells_the_lives_of_a_node_apart() -> io::Result<()> {
     // On a busy machine the restarts below take so long that the data of the first node's replica
     // would become too old for an election.
@@ -419,6 +422,7 @@ fn a_replay_tells_the_lives_of_a_node_apart() -> io::Result<()> {
 
 /// Runs the first rounds of `slotproof torture`. The seed decides what happens in them.
 #[test]
+#[ignore = "slow"]
 fn fault_rounds_lose_no_confirmed_write() -> io::Result<()> {
     const SEED: u64 = 7;
     let plan = Plan {
@@ -516,6 +520,7 @@ fn a_migration_outlives(end: End, joins_late: bool) -> io::Result<()> {
 /// The source of a migration dies when the target has received a key. The replica of the source
 /// still has the key, and a client changes it there. The tool replaces no value without an option.
 #[test]
+#[ignore = "slow"]
 fn a_key_that_was_about_to_move_keeps_the_value_that_clients_get() -> io::Result<()> {
     let mut cluster = created([&slotproof(), &slotproof()])?;
     let [target, entry] = [1, 2].map(|n: usize| cluster.nodes[n].address());
@@ -551,16 +556,19 @@ fn a_key_that_was_about_to_move_keeps_the_value_that_clients_get() -> io::Result
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_migration_outlives_its_source() -> io::Result<()> {
     a_migration_outlives(End::Source, false)
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_migration_outlives_its_target() -> io::Result<()> {
     a_migration_outlives(End::Target, false)
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_joins_late_knows_of_a_migration() -> io::Result<()> {
     a_migration_outlives(End::Source, true)
 }

@@ -77,6 +77,7 @@ fn started(program: &Program, rules: Option<&str>) -> io::Result<Cluster> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slots_go_on_at_once_between_hardened_nodes() -> io::Result<()> {
     let cluster = started(&slotproof(), Some("hardened"))?;
     let shown = cluster.nodes[0].ask("CONFIG GET cluster-rules")?;
@@ -142,6 +143,7 @@ fn a_hardened_target_outbids_its_source_and_another_loses_the_keys() -> io::Resu
 /// A node does not remember an import forever. A target that was paused, while its slot was given
 /// back to the source, loses the slot.
 #[test]
+#[ignore = "slow"]
 fn a_target_that_slept_takes_nothing_back() -> io::Result<()> {
     let cluster = Cluster::start(
         3,

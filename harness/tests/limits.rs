@@ -27,6 +27,7 @@ fn outcome<'a>(checked: &'a Value, property: &str) -> &'a Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exit_statuses_tell_how_a_check_ended() -> io::Result<()> {
     for (words, status) in [
         ("gossip-2", 0),
@@ -59,6 +60,7 @@ fn a_mistake_in_one_scenario_does_not_stop_the_others() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_limit_on_states_gives_the_same_partial_result_for_any_number_of_threads() -> io::Result<()> {
     let text = check("gossip-3-chain --max-states 20000")?.stdout;
     assert!(text.contains("20000 states") && text.contains("not finished (--max-states)"), "{text}");

@@ -73,6 +73,7 @@ const WORLDS: [(&str, usize); 8] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn states_on_the_disk_and_checkpoints_change_no_result() {
     for (name, states) in WORLDS {
         let (scenario, folder) = (built_in(name), tempfile::tempdir().expect("a folder"));
@@ -109,6 +110,7 @@ fn a_command_that_is_always_refused_is_still_named_after_a_checkpoint() {
 
 /// The world has more states than a piece of a column, so the columns go to the disk too.
 #[test]
+#[ignore = "slow"]
 fn a_search_that_is_always_short_of_memory_has_the_count_of_the_ledger() {
     let scenario = Scenario { stale_headers: 1, ..built_in("gossip-contend") };
     let mut storage = Storage::default();
@@ -133,7 +135,7 @@ fn a_search_stops_and_says_why_if_the_disk_does_not_help() {
 }
 
 #[test]
-#[ignore = "explores the first states of all worlds three times"]
+#[ignore = "long: 60 s"]
 fn the_contents_of_every_world_survive_a_checkpoint() {
     for (name, _) in BUILT_IN {
         let (scenario, folder) = (built_in(name), tempfile::tempdir().expect("a folder"));

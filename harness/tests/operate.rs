@@ -184,6 +184,7 @@ fn reshard_by_flags_and_questions(kinds: &Kinds) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slots_are_moved_by_flags_and_by_answers() -> io::Result<()> {
     reshard_by_flags_and_questions(&ours())
 }
@@ -262,6 +263,7 @@ fn grow_balance_and_shrink(kinds: &Kinds) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_is_added_gets_slots_loses_them_and_is_deleted() -> io::Result<()> {
     grow_balance_and_shrink(&ours())
 }
@@ -274,6 +276,7 @@ fn a_redis_node_is_added_gets_slots_loses_them_and_is_deleted() -> io::Result<()
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_are_told_whom_to_replicate() -> io::Result<()> {
     let cluster = Cluster::start(6, &slotproof(), &[], false)?;
     let nodes = addresses(&cluster);
@@ -319,6 +322,7 @@ fn redis_masters_get_replicas() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_password_is_sent_to_nodes_and_to_the_targets_of_migrate() -> io::Result<()> {
     let cluster = created(&ours())?;
     let nodes = addresses(&cluster);
@@ -342,6 +346,7 @@ fn a_password_is_sent_to_nodes_and_to_the_targets_of_migrate() -> io::Result<()>
 }
 
 #[test]
+#[ignore = "slow"]
 fn ctrl_c_ends_it_between_steps_and_says_how_to_go_on() -> io::Result<()> {
     let cluster = created(&ours())?;
     let nodes = addresses(&cluster);

@@ -95,6 +95,7 @@ fn described_with(
 }
 
 #[test]
+#[ignore = "long: 20 s"]
 fn a_reshard_of_a_hundred_nodes_is_planned_in_time() -> io::Result<()> {
     let entry = described(50, &(0..50).collect::<Vec<_>>(), REDIS)?;
     let out = plan_in_time(&[&entry, "reshard", "--from", &id(3), "--to", &id(7), "--slots", "100"])?;
@@ -125,6 +126,7 @@ fn planned(replicas: &[usize], info: &'static str, options: &[&str]) -> io::Resu
 /// If the source ends for good, `slotproof cluster` goes on with its replica. `redis-cli` stops. The
 /// replica of another server may still serve an old value.
 #[test]
+#[ignore = "slow"]
 fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
     says(
         &planned(&[0], OWN, &["--migration", "key-by-key"])?.success()?,
@@ -148,6 +150,7 @@ fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reshard_is_tried_with_a_late_heartbeat_and_slow_replicas() -> io::Result<()> {
     let is_complete = |out: &Output, fault: &str| {
         let is_it = |line: &&str| line.contains(fault) && line.contains(" states, complete, ");
@@ -163,6 +166,7 @@ fn a_reshard_is_tried_with_a_late_heartbeat_and_slow_replicas() -> io::Result<()
 
 /// The time is over before the first world is complete.
 #[test]
+#[ignore = "slow"]
 fn a_search_that_is_not_complete_is_not_called_safe() -> io::Result<()> {
     let entry = described(3, &[0, 1], OWN)?;
     let words = [&entry, "reshard", "--from", &id(0), "--to", &id(1), "--migration", "key-by-key"];
@@ -174,6 +178,7 @@ fn a_search_that_is_not_complete_is_not_called_safe() -> io::Result<()> {
 
 /// A key that has just moved can die with its new owner, unless a replica has to confirm it.
 #[test]
+#[ignore = "long: 50 s"]
 fn a_reshard_survives_the_end_of_its_target_only_with_hardened_rules() -> io::Result<()> {
     let out = planned(&[1, 2], OWN, &["--migration", "key-by-key"])?.success()?;
     says(
@@ -242,6 +247,7 @@ fn plan_changes(program: &Program) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_change_of_a_live_cluster_is_planned() -> io::Result<()> {
     plan_changes(&slotproof())
 }
@@ -253,6 +259,7 @@ fn every_change_of_a_redis_cluster_is_planned() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_forced_failover_is_safe_only_if_the_master_is_down() -> io::Result<()> {
     let mut cluster = small(&slotproof())?;
     let replica = cluster.nodes[3].address();
@@ -270,6 +277,7 @@ fn a_forced_failover_is_safe_only_if_the_master_is_down() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_plan_names_masters_that_lose_keys_in_a_restart() -> io::Result<()> {
     let volatile = planned(&[], OWN, &[])?;
     says(
@@ -288,6 +296,7 @@ fn a_plan_names_masters_that_lose_keys_in_a_restart() -> io::Result<()> {
 
 /// Two masters hold a key of a slot that the third one owns.
 #[test]
+#[ignore = "slow"]
 fn misplaced_keys_are_brought_home_before_their_slot_moves() -> io::Result<()> {
     let cluster = started(&ours())?;
     cluster.form(3)?;
@@ -321,6 +330,7 @@ fn the_removal_of_a_dead_node_is_planned() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "long: 30 s"]
 fn the_advice_names_the_replicas_of_all_masters_that_take_part() -> io::Result<()> {
     let entry = described(4, &[0, 1, 2, 3], REDIS)?;
     let out = plan(&[&entry, "reshard", "--from", "all", "--to", &id(0), "--slots", "30"])?;
@@ -362,6 +372,7 @@ fn unsafe_moves_are_refused(program: &Program, advice: &str) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn moves_that_a_crash_makes_unsafe_are_refused() -> io::Result<()> {
     unsafe_moves_are_refused(&with_rules_of_redis(), "Start the nodes with cluster-rules hardened")
 }

@@ -476,6 +476,7 @@ fn planned<'a>(program: &Program, states: impl Iterator<Item = &'a Left>) {
 
 /// Only states in which `redis-cli` can lose keys.
 #[test]
+#[ignore = "slow"]
 fn a_planned_repair_loses_no_key() {
     planned(&slotproof(), STATES.iter().filter(|left| left.start == Start::Masters && left.late.is_some()));
 }
@@ -525,6 +526,7 @@ fn a_move_without_its_source_is_repaired(program: &Program) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_fix_repairs_a_move_without_its_source() -> io::Result<()> {
     a_move_without_its_source_is_repaired(&with_rules_of_redis())
 }

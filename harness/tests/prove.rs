@@ -39,7 +39,7 @@ fn the_obligations_are_files() {
 }
 
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 60 s"]
 fn without_a_solver_nothing_is_called_proved() {
     let out = Command::new(tool()).arg("prove").env("PATH", "").output().unwrap();
     let text = String::from_utf8_lossy(&out.stdout);

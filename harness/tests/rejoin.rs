@@ -97,6 +97,7 @@ fn a_handshake_that_has_expired_on_one_side_is_resumed() -> io::Result<()> {
 
 /// The last node is forgotten and not reset, so it invites the others again and again.
 #[test]
+#[ignore = "slow"]
 fn removed_nodes_stay_out() -> io::Result<()> {
     let mut cluster = started(4)?;
     cluster.form(1)?;

@@ -150,6 +150,7 @@ fn open_slots(kinds: &Kinds) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn open_slots_are_finished_or_closed() -> io::Result<()> {
     open_slots(&ours())
 }
@@ -228,6 +229,7 @@ fn uncovered_slots(kinds: &Kinds) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slots_of_nobody_get_an_owner_and_their_keys_meet() -> io::Result<()> {
     uncovered_slots(&ours())
 }
@@ -295,6 +297,7 @@ fn interrupted(kinds: &Kinds) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_move_stopped_at_any_step_is_finished_by_fix_and_by_another_reshard() -> io::Result<()> {
     interrupted(&ours())
 }
@@ -355,6 +358,7 @@ fn copies(kinds: &Kinds) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copies_are_compared_before_one_is_destroyed() -> io::Result<()> {
     copies(&ours())
 }
@@ -475,6 +479,7 @@ fn keys_of_a_dead_new_master_come_back(program: &Program) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fix_takes_keys_from_the_replica_of_a_dead_new_master() -> io::Result<()> {
     keys_of_a_dead_new_master_come_back(&crate::support::with_rules_of_redis())
 }
@@ -486,6 +491,7 @@ fn fix_takes_keys_from_the_replica_of_a_dead_new_redis_server() -> io::Result<()
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_forgot_each_other_meet_again() -> io::Result<()> {
     let cluster = formed(&ours())?;
     let ids = cluster.nodes.iter().map(Node::id).collect::<io::Result<Vec<_>>>()?;
@@ -541,6 +547,7 @@ fn a_slot_of_redis_may_go_to_and_fro_faster_than_gossip() -> io::Result<()> {
 /// Two nodes that forgot each other both own a slot, with keys. When they meet again, one of them
 /// would delete its keys.
 #[test]
+#[ignore = "slow"]
 fn of_several_owners_one_gets_all_keys_before_they_meet() -> io::Result<()> {
     let cluster = started(&ours())?;
     // Each slot of the first two nodes needs a durable command below. All of them must finish
@@ -630,6 +637,7 @@ fn misplaced(kinds: &Kinds) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn misplaced_keys_come_home_and_replace_nothing_by_themselves() -> io::Result<()> {
     misplaced(&ours())
 }

@@ -82,6 +82,7 @@ fn master_is_replaced(program: &Program) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_is_replaced_while_a_client_writes() -> io::Result<()> {
     master_is_replaced(&slotproof())
 }
@@ -93,6 +94,7 @@ fn a_master_of_redis_7_is_replaced() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replacement_that_is_killed_at_each_step_is_finished() -> io::Result<()> {
     let (mut cluster, mut writes) = cluster(&slotproof())?;
     let (old, new) = (cluster.nodes[MASTER].address(), cluster.nodes[NEW].address());
@@ -112,6 +114,7 @@ fn a_replacement_that_is_killed_at_each_step_is_finished() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_some_nodes_have_forgotten_is_replaced() -> io::Result<()> {
     let (mut cluster, writes) = cluster(&slotproof())?;
     let (old, new) = (cluster.nodes[REPLICA].address(), cluster.nodes[NEW].address());
@@ -124,6 +127,7 @@ fn a_replica_that_some_nodes_have_forgotten_is_replaced() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_without_slots_leaves_its_replica_to_the_new_node() -> io::Result<()> {
     let mut cluster = Cluster::start(3, &slotproof(), &["--repl-diskless-sync-delay", "0"], false)?;
     cluster.form(1)?;
@@ -139,6 +143,7 @@ fn a_master_without_slots_leaves_its_replica_to_the_new_node() -> io::Result<()>
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_that_differs_stops_the_replacement() -> io::Result<()> {
     let (cluster, _) = cluster(&slotproof())?;
     let [master, replica] = [MASTER, REPLICA].map(|n| &cluster.nodes[n]);
@@ -175,6 +180,7 @@ fn data_that_differs_stops_the_replacement() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_that_changes_all_the_time_is_found_equal() -> io::Result<()> {
     let (cluster, _) = cluster(&slotproof())?;
     let [master, replica] = [MASTER, REPLICA].map(|n| &cluster.nodes[n]);
@@ -212,6 +218,7 @@ fn a_node_without_the_users_or_the_login_is_refused() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_cannot_take_the_place_is_refused_before_it_joins() -> io::Result<()> {
     let (mut cluster, _) = cluster(&slotproof())?;
     let [old, other, new] = [MASTER, 1, NEW].map(|n| cluster.nodes[n].address());

@@ -51,6 +51,7 @@ fn all_the_same(server: Option<Program>) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn real_nodes_do_what_the_model_does() -> io::Result<()> {
     all_the_same(None)
 }

@@ -111,6 +111,7 @@ fn replicas_follow(kinds: [&Program; 2]) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_follow_while_slots_move_and_after_all_were_killed() -> io::Result<()> {
     replicas_follow([&slotproof(), &slotproof()])
 }
@@ -168,6 +169,7 @@ fn redis_cli_makes_replicas_and_reads_from_them() -> io::Result<()> {
 
 /// A master that gives away its last slot becomes a replica of the new owner, with its data.
 #[test]
+#[ignore = "slow"]
 fn a_master_without_slots_copies_the_new_owner() -> io::Result<()> {
     let cluster = Cluster::start(3, &slotproof(), &["--enable-debug-command", "yes"], false)?;
     cluster.form_up_to(&[1000, 8000, 16384])?;

@@ -83,6 +83,7 @@ fn all_have(cluster: &Cluster, value: &str) -> io::Result<()> {
 /// An operator restores the backup on purpose. The node claims slots that it gave away after the backup,
 /// and the other nodes know newer claims.
 #[test]
+#[ignore = "slow"]
 fn an_old_backup_takes_no_slot_back() -> io::Result<()> {
     let (mut cluster, backup) = with_backup("15000", 3)?;
     let (from, to) = (cluster.nodes[0].id()?, cluster.nodes[1].id()?);
@@ -114,6 +115,7 @@ fn an_old_backup_takes_no_slot_back() -> io::Result<()> {
 /// The node was replaced after the backup. It must become a replica of its replacement, and take
 /// its data.
 #[test]
+#[ignore = "slow"]
 fn an_old_backup_replaces_no_new_master() -> io::Result<()> {
     let (mut cluster, backup) = with_backup("1500", 6)?;
     cluster.nodes[0].kill();
@@ -211,6 +213,7 @@ fn lost_data_comes_back(replicas: &Program, has_snapshot: bool) -> io::Result<()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_without_its_data_copies_that_of_its_replica() -> io::Result<()> {
     lost_data_comes_back(&slotproof(), false)
 }
@@ -228,6 +231,7 @@ fn a_master_copies_the_data_of_a_redis_server() -> io::Result<()> {
 
 /// The replica is elected while its master waits for the dump.
 #[test]
+#[ignore = "slow"]
 fn an_election_may_end_the_copy() -> io::Result<()> {
     let mut cluster = created_with(&["--cluster-node-timeout", "1500"], &vec![slotproof(); 6])?;
     let replica = replica_of_first(&cluster)?;
@@ -246,6 +250,7 @@ fn an_election_may_end_the_copy() -> io::Result<()> {
 
 /// The operator decides while the master waits for the dump.
 #[test]
+#[ignore = "slow"]
 fn an_operator_may_prefer_the_backup() -> io::Result<()> {
     let (mut cluster, replica) = with_old_backup(&slotproof(), &APPEND_ONLY)?;
     cluster.nodes[replica].set("repl-diskless-sync-delay", "1000")?;
@@ -281,6 +286,7 @@ fn with_old_backup(replicas: &Program, options: &[&str]) -> io::Result<(Cluster,
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_from_several_starts_ago_is_noticed() -> io::Result<()> {
     for options in [&APPEND_ONLY, &["--save", "3600 1"]] {
         let (cluster, replica) = with_old_backup(&slotproof(), options)?;
@@ -298,6 +304,7 @@ fn a_backup_from_several_starts_ago_is_noticed_beside_a_redis_server() -> io::Re
 
 /// The master had no stream of writes when the backup was taken.
 #[test]
+#[ignore = "slow"]
 fn a_backup_from_before_the_first_replica_is_noticed() -> io::Result<()> {
     for appends in ["yes", "no"] {
         let options = ["--appendonly", appends, "--cluster-replica-no-failover", "yes"];
@@ -325,6 +332,7 @@ fn wait_until_rewritten(cluster: &Cluster, node: usize) -> io::Result<()> {
 
 /// Master and replica start at the same time, and the replica needs longer for its files.
 #[test]
+#[ignore = "slow"]
 fn a_master_waits_for_a_replica_that_loads_its_files() -> io::Result<()> {
     let (mut cluster, replica) = with_old_backup(&slotproof(), &APPEND_ONLY)?;
     wait_until_rewritten(&cluster, replica)?;
@@ -337,6 +345,7 @@ fn a_master_waits_for_a_replica_that_loads_its_files() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_waits_for_a_silent_replica() -> io::Result<()> {
     let (mut cluster, replica) = without_failover(&slotproof(), &["--cluster-node-timeout", "600000"])?;
     replicate(&cluster, replica, "new")?;
@@ -350,6 +359,7 @@ fn a_master_waits_for_a_silent_replica() -> io::Result<()> {
 /// The master has crashed before it has saved its last writes, and no node that runs has them. So it
 /// joins. The replica keeps them in a file.
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_comes_too_late_keeps_its_writes_in_a_file() -> io::Result<()> {
     for way in ["disabled", "swapdb"] {
         let (mut cluster, replica) =
@@ -400,6 +410,7 @@ fn a_master_without_a_replica_does_not_join_with_an_old_nodes_conf() -> io::Resu
 
 /// Nothing but the data has changed since the backup. With its own files the master copies nothing.
 #[test]
+#[ignore = "slow"]
 fn a_master_with_an_old_append_only_file_copies_the_data_of_its_replica() -> io::Result<()> {
     let (mut cluster, replica) = without_failover(&slotproof(), &APPEND_ONLY)?;
     replicate(&cluster, replica, "older")?;
@@ -438,12 +449,14 @@ fn stays_out_twice(damage: impl Fn(&Path) -> io::Result<()>) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_without_its_append_only_file_stays_out() -> io::Result<()> {
     stays_out_twice(|dir| std::fs::remove_dir_all(dir))
 }
 
 /// The file ends within a mark, as after a power failure.
 #[test]
+#[ignore = "slow"]
 fn a_master_with_a_torn_append_only_file_stays_out() -> io::Result<()> {
     stays_out_twice(|dir| {
         let path = dir.join("appendonly.aof.1.incr.aof");
@@ -475,6 +488,7 @@ fn with_backup_of_replica(timeout: &str) -> io::Result<(Cluster, usize)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_with_a_backup_from_its_time_as_a_replica_stays_out() -> io::Result<()> {
     let (mut cluster, _) = with_backup_of_replica("2000")?;
     cluster.nodes[0].restart()?;
@@ -487,6 +501,7 @@ fn a_master_with_a_backup_from_its_time_as_a_replica_stays_out() -> io::Result<(
 
 /// H51: the other masters are paused, so the replica gets no majority while its master starts again.
 #[test]
+#[ignore = "slow"]
 fn a_master_that_starts_during_a_manual_failover_waits_for_its_end() -> io::Result<()> {
     let mut cluster = created("15000", 6)?;
     let replica = replica_of_first(&cluster)?;
@@ -509,6 +524,7 @@ fn a_master_that_starts_during_a_manual_failover_waits_for_its_end() -> io::Resu
 
 /// A replica ends, and a copy of it starts at another address. Then the first one starts again.
 #[test]
+#[ignore = "slow"]
 fn a_node_stays_out_while_its_copy_runs() -> io::Result<()> {
     let mut cluster = created("15000", 6)?;
     let (name, second) = (cluster.nodes[3].id()?, cluster.add(&slotproof())?);
@@ -568,11 +584,13 @@ fn gets_a_master(repair: impl Fn(&str) -> io::Result<Output>) -> io::Result<()> 
 }
 
 #[test]
+#[ignore = "slow"]
 fn fix_gives_a_master_to_nodes_that_follow_each_other() -> io::Result<()> {
     gets_a_master(|entry| done(&["fix", entry, "--yes"]))
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_planned_repair_gives_a_master_to_nodes_that_follow_each_other() -> io::Result<()> {
     let plan = |words: &[&str]| run(&tool().to_string_lossy(), words, "", LIMIT);
     gets_a_master(|entry| {

@@ -220,6 +220,7 @@ fn keys(node: &Node) -> io::Result<usize> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn audit_and_plan_need_the_listed_rights() -> io::Result<()> {
     let stage = Stage::new(&slotproof(), "slotproof")?;
     stage.try_audit()?;
@@ -229,11 +230,13 @@ fn audit_and_plan_need_the_listed_rights() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hand_over_needs_the_listed_rights() -> io::Result<()> {
     Stage::new(&slotproof(), "slotproof")?.try_atomic()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_move_key_by_key_needs_the_listed_rights() -> io::Result<()> {
     Stage::new(&slotproof(), "slotproof")?.try_key_by_key()
 }

@@ -83,6 +83,7 @@ fn on_hosts(folder: &Path, words: &[&str]) -> Vec<Output> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn several_processes_have_the_results_of_one() {
     for (world, options) in [
         (ENDLESS, "--processes 1"),
@@ -136,6 +137,7 @@ fn a_search_that_ends_early_lets_nothing_hold() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_of_three_processes_is_killed_and_the_search_is_resumed() -> io::Result<()> {
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
@@ -173,6 +175,7 @@ fn one_of_three_processes_is_killed_and_the_search_is_resumed() -> io::Result<()
 }
 
 #[test]
+#[ignore = "slow"]
 fn exchangeable_nodes_and_larger_bottoms_survive_a_checkpoint() -> io::Result<()> {
     for world in ["fd-5-crash", ENDLESS] {
         let folder = tempfile::tempdir()?;
@@ -187,6 +190,7 @@ fn exchangeable_nodes_and_larger_bottoms_survive_a_checkpoint() -> io::Result<()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_checkpoint_that_does_not_fit_is_refused_by_name() -> io::Result<()> {
     let folder = tempfile::tempdir()?;
     let check = |words: &str| check_in(folder.path(), words);

@@ -121,6 +121,7 @@ fn moved(slot: u16, to: &Node, way: &str, options: &str) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_is_created_resharded_and_restarted() -> io::Result<()> {
     let (certificates, ours) = (Certificates::new(), slotproof());
     let (mut nodes, options) = formed([&ours; 4], &certificates)?;

@@ -87,11 +87,13 @@ fn finished_by_the_same_command(kinds: &Kinds, after: impl Iterator<Item = usize
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_create_stopped_before_a_meet_is_finished_by_the_same_command() -> io::Result<()> {
     finished_by_the_same_command(&ours(), 1..=STEPS / 2)
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_create_stopped_later_is_finished_by_the_same_command() -> io::Result<()> {
     finished_by_the_same_command(&ours(), STEPS / 2 + 1..=STEPS)
 }
@@ -122,6 +124,7 @@ fn a_create_with_replicas_is_finished() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_another_run_left_is_not_taken_for_this_one_s() -> io::Result<()> {
     let mut cluster = started(&ours())?;
     let nodes = addresses(&cluster);

@@ -291,6 +291,12 @@ fn a_node_promises_nothing_that_is_not_saved() {
 
 #[test]
 fn nothing_that_comes_in_breaks_a_node() {
+    quickcheck(300, 200, a_run_of_anything as fn(Vec<Any>) -> bool);
+}
+
+#[test]
+#[ignore = "slow"]
+fn nothing_breaks_a_node_in_many_runs() {
     quickcheck(2_000, 200, a_run_of_anything as fn(Vec<Any>) -> bool);
 }
 

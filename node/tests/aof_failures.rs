@@ -266,7 +266,7 @@ fn with_always_no_acknowledged_write_is_lost_by_a_power_failure() {
 }
 
 #[test]
-#[ignore = "takes more than a minute"]
+#[ignore = "long: 60 s"]
 fn no_acknowledged_write_is_lost_by_hundreds_of_kills() {
     kill_rounds(100, 1000, "everysec", |_| {});
     kill_rounds(100, 2000, "always", Home::power_failure);

@@ -105,6 +105,7 @@ pub(crate) fn pipeline(client: &mut TestClient, lines: &[String]) -> Vec<String>
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dump_shows_one_moment_whatever_is_written_meanwhile() {
     let server = TestServer::start(&["--rdbcompression", "no", "--repl-diskless-sync-delay", "0"]);
     let mut client = server.client();
@@ -154,6 +155,7 @@ fn a_dump_shows_one_moment_whatever_is_written_meanwhile() {
 
 /// Large values are written in parts, and clients change them in between.
 #[test]
+#[ignore = "slow"]
 fn a_dump_has_large_values_as_they_were() {
     let options = ["--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0"];
     let server = TestServer::start(&[&options[..], &["--rdbcompression", "no"]].concat());

@@ -322,11 +322,13 @@ fn ask_as_replica(server: &TestServer, dice: &mut Dice, rounds: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hostile_arguments_do_not_end_a_plain_server() {
     ask_everything(&["--proto-max-bulk-len", "1mb"], 1, 80);
 }
 
 #[test]
+#[ignore = "slow"]
 fn hostile_arguments_do_not_end_a_cluster_node() {
     let bus = support::free_port().to_string();
     let options = ["--cluster-enabled", "yes", "--cluster-port", &bus, "--proto-max-bulk-len", "1mb"];

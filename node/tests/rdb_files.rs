@@ -468,7 +468,7 @@ fn a_kill_leaves_a_whole_file() {
 }
 
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "long: 60 s"]
 fn hundreds_of_kills_leave_whole_files() {
     let seed = std::env::var("SLOTPROOF_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(2026);
     eprintln!("SLOTPROOF_SEED={seed}");

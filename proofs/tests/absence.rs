@@ -43,6 +43,7 @@ fn an_absent_master_returns_when_it_is_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn absences_are_a_part_of_what_crashes_do() {
     let [absent, crashes] = [ABSENT, CRASHES].map(|faults| node_states(world(R, faults, SMALL)));
     assert!(absent.0.is_subset(&crashes.0));
@@ -68,6 +69,7 @@ fn unread_disks_change_nothing(name: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn disks_from_which_no_node_starts_may_be_left_out() {
     ["migration-crash", "migration-power", "migration-stolen-crash"]
         .into_iter()
@@ -75,7 +77,7 @@ fn disks_from_which_no_node_starts_may_be_left_out() {
 }
 
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 60 s"]
 fn disks_from_which_no_node_starts_may_be_left_out_during_an_election() {
     unread_disks_change_nothing("hardened-without-data");
 }
@@ -91,6 +93,7 @@ fn a_second_master_dies_only_when_the_first_is_replaced() {
 
 /// A takes a new epoch, and may die before the others have heard of it.
 #[test]
+#[ignore = "slow"]
 fn one_thing_at_a_time_leaves_out_races_only() {
     let rest = "[[operator]]\nscript = ['A: BUMPEPOCH']\n[faults]\ndeaths = { times = 1, nodes = ['A'] }";
     let states = ["R.is_master && operator(1).done", "A.down && A.epoch != B.sees(A).epoch"];

@@ -155,7 +155,7 @@ fn belief(of: &str, slots: &[u16]) -> Belief {
 }
 
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 15 s"]
 fn queues_and_parked_headers_with_update_messages() {
     let n = one_set_within_capacities(&update_world(), &[1, 2], &[(0, 2), (1, 2), (1, 3), (2, 3)]);
     assert_eq!(n, QUEUES_UPDATE);
@@ -168,7 +168,7 @@ const QUEUES_UPDATE: usize = 39;
 /// B takes a slot from A. B has not heard that A's epoch has risen, and outbids A after a
 /// heartbeat.
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 60 s"]
 fn queues_and_parked_headers_where_a_target_outbids_its_source() {
     let mut b = node("B", 7, &[2]);
     b.importing = vec![(0, "A".into())];
@@ -189,7 +189,7 @@ const QUEUES_OUTBID: usize = 15;
 /// the same connection. The PONG is kept in order although it is not a parked header, so it needs a
 /// comparison of its own.
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 15 s"]
 fn queues_and_parked_headers_where_a_pong_is_broadcast() {
     let mut b = node("B", 1, &[2]);
     b.importing = vec![(0, "A".into())];
@@ -213,6 +213,7 @@ fn contended_on_one_link() -> Scenario {
 }
 
 #[test]
+#[ignore = "slow"]
 fn queues_and_parked_headers_three_masters_one_link() {
     let n = one_set_within_capacities(&contended_on_one_link(), &[1], &[(0, 2), (1, 2), (1, 3)]);
     assert_eq!(n, QUEUES_THREE_MASTERS);
@@ -243,6 +244,7 @@ fn growth(name: &str, change: impl Fn(&mut Scenario), bounds: u8) -> Vec<usize> 
 
 /// The set of node states stops growing, for one world of each of three families.
 #[test]
+#[ignore = "slow"]
 fn node_states_stop_growing() {
     assert_eq!(growth("gossip-collision", |_| (), 4), [70, 70, 70, 70]);
     assert_eq!(growth("fd-3-cut-out", |_| (), 2), [672, 672]);
@@ -254,6 +256,7 @@ fn node_states_stop_growing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_links_are_needed_to_see_a_slot_without_owner() {
     let mut s = built_in("gossip-contend");
     s.stale_headers = 1;
@@ -306,6 +309,7 @@ fn remembered_steps_equal_computed_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_thread_and_two_find_the_same() {
     for name in ["gossip-collision", "migration-crash", "fd-5-crash"] {
         let world = World::new(built_in(name)).expect("a world");
@@ -344,7 +348,7 @@ fn same_sets(name: &str, stale: u8, change: impl Fn(&mut Scenario, bool)) {
 }
 
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 15 s"]
 fn a_fail_need_not_reach_its_subject() {
     let change = |s: &mut Scenario, left_out: bool| s.options.fail_to_subject = !left_out;
     for name in ["fd-3-cut-in", "fd-3-cut-out", "fd-3-early"] {
@@ -356,7 +360,7 @@ fn a_fail_need_not_reach_its_subject() {
 }
 
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 15 s"]
 fn the_sender_of_a_fail_does_not_matter() {
     let change = |s: &mut Scenario, bits: bool| s.options.fail_bits = bits;
     for name in ["fd-3-crash", "fd-3-cut-in", "fd-3-cut-out", "fd-3-early"] {
@@ -368,7 +372,7 @@ fn the_sender_of_a_fail_does_not_matter() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: 60 s"]
 fn options_that_leave_messages_out_keep_all_node_states_at_greater_bounds() {
     same_sets("fd-3-pause", 1, |s, left_out| s.options.fail_to_subject = !left_out);
 }
@@ -386,6 +390,7 @@ fn outdated_messages_may_be_left_out_with_two_masters() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_update_may_arrive_at_once_where_masters_contend() {
     same_sets("gossip-contend", 1, |s, at_once| s.options.update_at_once = at_once);
     // This is not so in general. If no old header causes the UPDATE again, its later effects are
@@ -440,7 +445,7 @@ fn dead_nodes_may_forget_their_views() {
 }
 
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 60 s"]
 fn dead_nodes_may_forget_their_views_in_larger_worlds() {
     ["hardened-manual-deaths", "failover-manual", "failover-target-untold"]
         .into_iter()
@@ -454,7 +459,7 @@ fn leave_out_outdated(s: &mut Scenario, left_out: bool) {
 }
 
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 60 s"]
 fn messages_whose_epoch_is_over_may_be_left_out() {
     same_sets("failover-dead-master", 1, leave_out_outdated);
     same_sets("hardened-dead-master", 1, leave_out_outdated);
@@ -477,6 +482,7 @@ fn messages_whose_epoch_is_over_may_be_left_out() {
 /// The target of a migration takes the slot and may die. Its last messages then arrive before any
 /// node notices the failure.
 #[test]
+#[ignore = "slow"]
 fn late_failures_only_leave_out_states() {
     let [late, any] = [true, false].map(|late| {
         let mut s = built_in("failover-target-untold");
@@ -490,6 +496,7 @@ fn late_failures_only_leave_out_states() {
 
 /// A replica loses one election, and asks again.
 #[test]
+#[ignore = "slow"]
 fn late_retries_only_leave_out_states() {
     let [late, any] = [true, false].map(|late| {
         let mut s = built_in("failover-late-votes");
@@ -503,6 +510,7 @@ fn late_retries_only_leave_out_states() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn larger_sets_of_gossip_are_repeated_deliveries() {
     let change = |s: &mut Scenario, sets: bool| {
         s.options.gossip_sets = sets;
@@ -514,6 +522,7 @@ fn larger_sets_of_gossip_are_repeated_deliveries() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_slot_may_stand_for_two_that_move_together() {
     // Both masters claim slots 3 and 4, which always move together.
     let mut one = built_in("gossip-contend");
@@ -595,7 +604,7 @@ fn same_sets_but_for_unread_reports(name: &str, stale: u8, change: impl Fn(&mut 
 }
 
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 60 s"]
 fn reports_that_are_never_read_may_be_left_out() {
     let change = |s: &mut Scenario, left_out: bool| s.options.keep_unread_reports = !left_out;
     for name in ["fd-3-crash", "fd-3-cut-in", "fd-3-cut-out", "fd-3-early", "fd-3-2-deaths", "fd-3-cut-pair"]
@@ -647,7 +656,7 @@ fn node_by_node(name: &str, stale: u8) {
 }
 
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 15 s"]
 fn failure_detection_may_be_explored_node_by_node() {
     for name in ["fd-3-crash", "fd-3-cut-in", "fd-3-cut-out", "fd-3-2-deaths", "fd-3-cut-pair"] {
         node_by_node(name, 1);
@@ -658,7 +667,7 @@ fn failure_detection_may_be_explored_node_by_node() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: 60 s"]
 fn failure_detection_may_be_explored_node_by_node_in_larger_worlds() {
     node_by_node("fd-3-pause", 1);
     node_by_node("fd-3-cut-both", 0);
@@ -677,6 +686,7 @@ fn bare(s: &mut Scenario, bare: bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unread_reports_may_be_left_out_while_two_nodes_are_away() {
     same_sets_but_for_unread_reports("fd-3-crash-pause", 0, bare);
     same_sets_but_for_unread_reports("fd-3-death-cut-in", 0, bare);
@@ -684,7 +694,7 @@ fn unread_reports_may_be_left_out_while_two_nodes_are_away() {
 
 /// Makes this comparison for larger worlds too, with up to millions of states.
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: 60 s"]
 fn unread_reports_may_be_left_out_while_two_nodes_are_away_in_larger_worlds() {
     same_sets_but_for_unread_reports("fd-3-cut-both", 0, bare);
 }

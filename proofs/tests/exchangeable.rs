@@ -41,7 +41,7 @@ fn all_orders(mut all: Scenario, groups: &[&[&str]]) {
 }
 
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 60 s"]
 fn symmetric_nodes_stand_for_all_their_orders() {
     stand_for_all("fd-5-crash", 0, &[&["B", "C", "D", "E"]]);
     stand_for_all("fd-5-crash", 0, &[&["B", "C"], &["D", "E"]]);
@@ -69,7 +69,7 @@ fn six_nodes_are_symmetric() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: 60 s"]
 fn symmetric_nodes_stand_for_all_their_orders_in_large_worlds() {
     stand_for_all("fd-3-pause", 1, &[&["B", "C"]]);
     stand_for_all("fd-3-crash-pause", 0, &[&["A", "B"]]);
@@ -79,7 +79,7 @@ fn symmetric_nodes_stand_for_all_their_orders_in_large_worlds() {
 /// Without exchangeable nodes the world has 12 million states. If only one node may be suspected,
 /// it has a hundredth of them.
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: 15 s"]
 fn three_of_five_voters_are_symmetric() {
     let mut one = built_in("fd-5-2-crashes");
     one.options.suspicion_of = Some(vec!["A".into()]);

@@ -60,7 +60,7 @@ fn dead_nodes_become_fail() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: 15 s"]
 fn dead_nodes_become_fail_in_larger_worlds() {
     assert!(in_the_end("fd-3-crash-pause", "the dead are FAIL", the_dead_are_fail));
 }

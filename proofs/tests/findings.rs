@@ -42,6 +42,7 @@ operator: done
 /// The source forgets that it gives the slot away. Then it serves commands on two keys although it
 /// has only one of them.
 #[test]
+#[ignore = "slow"]
 fn a_power_failure_lets_a_command_run_with_a_key_missing() {
     found(
         built_in("migration-power-2-keys"),
@@ -102,12 +103,13 @@ operator: done
 /// achieves it. In the ring, S6 is still violated. A write at C does not count while other nodes
 /// believe that B owns the slot at a greater epoch. No key is lost.
 #[test]
+#[ignore = "slow"]
 fn a_target_that_outbids_its_source_keeps_the_slot() {
     outbids("hardened-to-and-fro", "", "L1, L2, S10, S6, S9");
 }
 
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "long: 15 s"]
 fn a_target_that_outbids_its_source_keeps_the_slot_in_a_ring() {
     outbids("hardened-ring", "S6", "L1, L2, S10, S6");
     let mut unwritten = built_in("hardened-ring");

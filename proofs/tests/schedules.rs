@@ -68,7 +68,7 @@ fn missed(schedules: u8) -> (Vec<String>, usize) {
 
 /// `docs/scenarios.md` has these figures.
 #[test]
-#[ignore = "takes long"]
+#[ignore = "long: 60 s"]
 fn schedules_find_the_seeded_faults_of_the_hand_over() {
     assert_eq!(
         [2, 8, 64].map(missed).map(|(names, all)| (all - names.len(), all)),

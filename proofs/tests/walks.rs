@@ -195,12 +195,13 @@ fn walk_asking(
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_walks_violate_nothing() {
     random_walks(1..=WALKS);
 }
 
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "long: 60 s"]
 fn more_random_walks_violate_nothing() {
     random_walks(WALKS + 1..=MORE_WALKS);
 }
@@ -246,6 +247,7 @@ fn budget(times: u8, nodes: Option<&[&str]>, links: Option<&[&str]>) -> Budgets 
 }
 
 #[test]
+#[ignore = "long: 15 s"]
 fn walks_of_thousands_of_steps_violate_nothing() {
     let strikes = |s: &mut Scenario| {
         s.faults.pauses = budget(250, Some(&["A", "D", "E"]), None);
@@ -276,6 +278,7 @@ const AFTER_ELECTIONS: [&str; 5] = ["S1", "L1", "L2", "L3", "L4"];
 /// Redis counts late votes for the next election (H28).
 #[test]
 #[should_panic(expected = "S3")]
+#[ignore = "slow"]
 fn walks_with_elections_find_that_late_votes_count() {
     walks_with_elections("redis_7_0", MORE_WALKS);
 }

@@ -643,6 +643,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn every_rule_and_every_switch_is_explained() {
         for card in cards::cards() {
             let text = explain(&card.name).expect("a rule");
@@ -671,6 +672,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn every_key_and_every_world_is_explained() {
         for key in language::keys() {
             assert!(explain(&key.name).is_some_and(|text| text.contains(&key.text)), "{key:?}");

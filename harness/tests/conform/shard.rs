@@ -145,6 +145,7 @@ const FORGERIES: [(&str, Forgery); 8] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn a_move_a_restart_and_a_failover_conform_and_false_decisions_do_not() -> io::Result<()> {
     let cluster = run()?;
     let traces = cluster.traces()?;

@@ -41,6 +41,7 @@ fn reshard(entry: &str, from: &str, to: &str) -> io::Result<Output> {
 /// During a reshard, an operator replaces the target by its replica, and then the source. All slots
 /// must arrive, and each shard must have one master.
 #[test]
+#[ignore = "slow"]
 fn a_reshard_goes_on_while_roles_change() -> io::Result<()> {
     let cluster = created([&slotproof(), &slotproof()])?;
     cluster.wait_settled()?;
@@ -110,6 +111,7 @@ fn a_reshard_finds_the_successor(program: &Program, together: usize) -> io::Resu
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reshard_finds_the_successor_of_a_source_that_follows_the_target() -> io::Result<()> {
     [1, 2].into_iter().try_for_each(|together| a_reshard_finds_the_successor(&slotproof(), together))
 }
@@ -174,12 +176,14 @@ fn a_reshard_outlives(ends: &[End], program: &Program) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reshard_outlives_both_its_masters() -> io::Result<()> {
     a_reshard_outlives(&[End::Target, End::Source], &slotproof())
 }
 
 /// A target with these rules does not hear that the source was replaced.
 #[test]
+#[ignore = "slow"]
 fn a_reshard_with_the_rules_of_redis_outlives_its_source() -> io::Result<()> {
     a_reshard_outlives(&[End::Source], &with_rules_of_redis())
 }

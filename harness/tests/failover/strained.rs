@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use slotproof::lab::torture::{AnyFault, Plan, Strain, run_among};
 
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "slow"]
 fn a_strained_node_confirms_only_what_it_keeps() -> io::Result<()> {
     const SEED: u64 = 3;
     let plan = Plan { seed: SEED, time: Duration::MAX, rounds: 1, node_timeout_ms: 1000, faults: Vec::new() };

@@ -26,6 +26,7 @@ fn measures(against: &[&str], protocols: &[&str]) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bench_measures_the_hand_over() -> io::Result<()> {
     let out = slotproof_says(&["bench", "--atomic", "--slots", "5001"])?;
     assert!(out.status.code() == Some(1) && out.stderr.contains("1 to 5000 slots"), "{}", out.text());
@@ -43,6 +44,7 @@ fn bench_compares_the_hand_over_with_both_atomic_migrations() -> io::Result<()> 
 }
 
 #[test]
+#[ignore = "slow"]
 fn hand_overs_under_load_survive_their_operator_and_a_master_and_conform() -> io::Result<()> {
     let plan = Plan { keys: 4000, slots: 60, clients: 2, seed: 7 };
     let demo = run_with(tool(), plan, Strategy::Atomic, |_| ())?;

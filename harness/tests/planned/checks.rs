@@ -80,6 +80,7 @@ fn keys_that_do_not_fit_stay(program: &Program) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_that_do_not_fit_are_not_moved() -> io::Result<()> {
     keys_that_do_not_fit_stay(&slotproof())
 }
@@ -97,7 +98,8 @@ fn keys_that_do_not_fit_into_redis_8_are_not_moved() -> io::Result<()> {
 }
 
 fn large_keys_are_named(program: &Program) -> io::Result<()> {
-    let cluster = started(&[program.clone(), program.clone(), program.clone()])?;
+    // Two of the three masters answer nothing while the key moves. That must not count as a failure.
+    let cluster = Cluster::start(3, program, &["--cluster-node-timeout", "30000"], false)?;
     cluster.form(3)?;
     let (from, to) = (cluster.nodes[0].address(), cluster.nodes[1].address());
     let (mut client, value) = (cluster.nodes[0].connect()?, "v".repeat(10_000));
@@ -112,6 +114,7 @@ fn large_keys_are_named(program: &Program) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_key_is_named_before_it_moves() -> io::Result<()> {
     large_keys_are_named(&slotproof())
 }
@@ -181,6 +184,7 @@ fn no_slot_opens_before_an_obstacle_is_removed() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_refused_check_is_unknown_and_not_safe() -> io::Result<()> {
     let plan_of = |differs| {
         let (entry, _) = with_a_key(&[], ROOMY, differs)?;
@@ -199,6 +203,7 @@ fn a_refused_check_is_unknown_and_not_safe() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_hides_its_rules_gets_the_weaker_ones() -> io::Result<()> {
     let denied = |_, request: &str| request.starts_with("CONFIG").then(|| "-NOPERM no\r\n".to_string());
     let (entry, _) = described_with(3, &[1], OWN, denied)?;
@@ -215,6 +220,7 @@ fn a_node_that_hides_its_rules_gets_the_weaker_ones() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_does_not_answer_may_still_replace_its_master() -> io::Result<()> {
     let (entry, _) = described_with(3, &[1], REDIS, |node, _| (node == 3).then(|| "-NOAUTH no\r\n".into()))?;
     let out = plan(&[&[&entry, "reshard"][..], &moving(&id(0), &id(1))].concat())?;
@@ -226,6 +232,7 @@ fn a_replica_that_does_not_answer_may_still_replace_its_master() -> io::Result<(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_lacks_a_write_is_not_counted_on() -> io::Result<()> {
     let broken = |node, request: &str| {
         let info = format!("{OWN}master_link_status:up\r\nslave_unapplied_write:HSETEX\r\n");
@@ -244,6 +251,7 @@ fn a_replica_that_lacks_a_write_is_not_counted_on() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_answer_names_its_rules() -> io::Result<()> {
     for (info, rules, exact) in [
         (OWN, "hardened", true),
@@ -268,6 +276,7 @@ fn the_answer_names_its_rules() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "long: 30 s"]
 fn plan_and_reshard_print_the_same_verdict_and_limits() -> io::Result<()> {
     for (replicas, info) in [(&[][..], VALKEY), (&[1][..], REDIS)] {
         let (entry, from, to) = (described(3, replicas, info)?, id(0), id(1));

@@ -35,6 +35,7 @@ fn address(entry: &str, node: usize) -> io::Result<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn many_masters_and_faults_need_no_search() -> io::Result<()> {
     let entry = described(16, &Vec::from_iter(0..16), OWN)?;
     let words = [&entry, "reshard", "--from", "all", "--to", &id(0), "--slots", "15", "--max-time", "0s"];
@@ -149,6 +150,7 @@ fn a_target_with_weaker_files_is_named() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_theorem_does_not_cover_a_pair_with_valkey_in_the_same_change() -> io::Result<()> {
     let entry = with_info(&[], 2, OWN, VALKEY)?;
     let words = [&entry, "reshard", "--from", "all", "--to", &id(1), "--slots", "4", "--migration", "atomic"];

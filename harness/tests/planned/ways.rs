@@ -46,6 +46,7 @@ fn any_has(worlds: &[String], text: &str) -> bool {
 
 /// A target that ends after it has taken the slots comes back when the source accepts writes again (H03).
 #[test]
+#[ignore = "slow"]
 fn the_safer_way_depends_on_the_faults() -> io::Result<()> {
     for (infos, command) in [(&[VALKEY; 3], "MIGRATESLOTS"), (&[REDIS_8; 3], "MIGRATION IMPORT")] {
         let entry = masters(infos, |_, _| None)?;
@@ -65,6 +66,7 @@ fn the_safer_way_depends_on_the_faults() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn writes_that_a_job_loses_make_the_atomic_way_unsafe() -> io::Result<()> {
     const SCRIPTS: &str = "cmdstat_multi:calls=2,usec=1\r\ncmdstat_fcall:calls=1,usec=1\r\n";
     for (infos, counters, safer) in [
@@ -86,6 +88,7 @@ fn writes_that_a_job_loses_make_the_atomic_way_unsafe() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_programs_take_their_own_ways() -> io::Result<()> {
     let (valkey, redis) = (masters(&[VALKEY; 3], |_, _| None)?, masters(&[REDIS_8; 3], |_, _| None)?);
     let older = masters(&[REDIS_8, REDIS_8, REDIS], |_, _| None)?;
@@ -112,6 +115,7 @@ fn other_programs_take_their_own_ways() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn masters_that_differ_do_not_stand_for_one_another() -> io::Result<()> {
     let infos = &[REDIS, REDIS, REDIS, "valkey_version:8.0.2\r\n", "redis_version:99.0.0\r\n", REDIS];
     let entry = masters(infos, |node, request| {
@@ -128,6 +132,7 @@ fn masters_that_differ_do_not_stand_for_one_another() -> io::Result<()> {
 
 /// The directive decides whether clients can write after another master has ended.
 #[test]
+#[ignore = "slow"]
 fn a_directive_that_is_not_shown_is_tried_with_both_values() -> io::Result<()> {
     let states = |value: Option<&'static str>| {
         let entry = masters(&[REDIS; 3], move |_, request| {

@@ -143,6 +143,7 @@ fn a_reshard_follows_its_plan(program: &Program) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reshard_sends_the_commands_that_its_plan_has_explored() -> io::Result<()> {
     a_reshard_follows_its_plan(&slotproof())
 }

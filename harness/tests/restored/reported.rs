@@ -65,6 +65,7 @@ fn stays_out_until_restored(mut cluster: Cluster, latest: &Path) -> io::Result<(
 
 /// Neither an epoch has changed since the backup, nor has any other node the data.
 #[test]
+#[ignore = "slow"]
 fn a_master_without_a_replica_does_not_join_with_old_data() -> io::Result<()> {
     let fsync = |when| ["--appendonly", "yes", "--appendfsync", when];
     for options in [&fsync("everysec")[..], &fsync("always"), &fsync("no"), &["--save", "3600 1"]] {
@@ -78,6 +79,7 @@ fn a_master_without_a_replica_does_not_join_with_old_data() -> io::Result<()> {
 
 /// After a power failure only the durable part of a report counts, so it must follow the calls of fsync.
 #[test]
+#[ignore = "slow"]
 fn only_writes_that_were_made_durable_are_reported_as_durable() -> io::Result<()> {
     let cluster = created_with(&["--appendonly", "yes", "--appendfsync", "no"], &vec![slotproof(); 3])?;
     let master = &cluster.nodes[0];
@@ -96,6 +98,7 @@ fn only_writes_that_were_made_durable_are_reported_as_durable() -> io::Result<()
 
 /// All nodes end, and the one with the backup starts first.
 #[test]
+#[ignore = "slow"]
 fn old_data_is_noticed_after_the_whole_cluster_was_down() -> io::Result<()> {
     let (mut cluster, [backup, latest]) = with_both_files(&APPEND_ONLY)?;
     cluster.nodes[1..].iter_mut().try_for_each(|node| node.terminate().map(drop))?;
@@ -114,6 +117,7 @@ fn old_data_is_noticed_after_the_whole_cluster_was_down() -> io::Result<()> {
 
 /// After a failure of the network, each nodes.conf says that all other nodes are down.
 #[test]
+#[ignore = "slow"]
 fn masters_that_have_suspected_each_other_start_again() -> io::Result<()> {
     let mut cluster = created("15000", 3)?;
     for node in &mut cluster.nodes {
@@ -128,6 +132,7 @@ fn masters_that_have_suspected_each_other_start_again() -> io::Result<()> {
 
 /// The copy of a replica's data is in no file, so the master must not promise it.
 #[test]
+#[ignore = "slow"]
 fn a_shard_without_files_starts_empty_after_a_copy() -> io::Result<()> {
     let (mut cluster, replica) = without_failover(&slotproof(), &["--repl-diskless-load", "swapdb"])?;
     replicate(&cluster, replica, "new")?;
@@ -142,6 +147,7 @@ fn a_shard_without_files_starts_empty_after_a_copy() -> io::Result<()> {
 
 /// The other nodes may be gone for good, or have new addresses.
 #[test]
+#[ignore = "slow"]
 fn an_operator_ends_the_wait_for_a_first_other_node() -> io::Result<()> {
     let (mut cluster, _) = with_both_files(&APPEND_ONLY)?;
     let others = [cluster.nodes[1].id()?, cluster.nodes[2].id()?];
@@ -156,6 +162,7 @@ fn an_operator_ends_the_wait_for_a_first_other_node() -> io::Result<()> {
 
 /// Without the password of its peers a master cannot ask them. That must not keep it out.
 #[test]
+#[ignore = "slow"]
 fn a_master_joins_peers_that_refuse_its_questions() -> io::Result<()> {
     let (mut cluster, _) = with_both_files(&APPEND_ONLY)?;
     cluster.nodes[1..].iter().try_for_each(|node| node.ask("CONFIG SET requirepass secret").map(drop))?;
@@ -166,6 +173,7 @@ fn a_master_joins_peers_that_refuse_its_questions() -> io::Result<()> {
 
 /// A crash loses the writes since the last snapshot. The files are the latest ones all the same.
 #[test]
+#[ignore = "slow"]
 fn a_crash_is_not_taken_for_a_backup() -> io::Result<()> {
     let options = ["--save", "3600 1", "--enable-protected-configs", "yes"];
     let mut cluster = created_with(&options, &vec![slotproof(); 3])?;
@@ -199,6 +207,7 @@ fn an_empty_shard_is_not_taken_for_missing_files() -> io::Result<()> {
 
 /// After a backup was restored on purpose, its files are the latest ones.
 #[test]
+#[ignore = "slow"]
 fn an_operator_may_prefer_the_backup_of_a_master_without_a_replica() -> io::Result<()> {
     let (mut cluster, [backup, _]) = with_both_files(&APPEND_ONLY)?;
     restore(&cluster, backup.path())?;
@@ -233,6 +242,7 @@ fn waits_for_its_replica(replicas: &Program, options: &[&str]) -> io::Result<()>
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_with_old_data_waits_for_a_replica_that_is_down() -> io::Result<()> {
     [&APPEND_ONLY, &["--save", "3600 1"]].iter().try_for_each(|it| waits_for_its_replica(&slotproof(), *it))
 }

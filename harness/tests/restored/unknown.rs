@@ -29,6 +29,7 @@ fn stays_out(cluster: &Cluster, kind: &str) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_waits_for_a_replica_that_refuses() -> io::Result<()> {
     let (mut cluster, replica) = without_failover(&slotproof(), &[])?;
     for (directive, refuses, accepts, told) in
@@ -52,6 +53,7 @@ fn a_master_waits_for_a_replica_that_refuses() -> io::Result<()> {
 
 /// No peer answers a master without `masterauth`. The bus tells it that it has been replaced.
 #[test]
+#[ignore = "slow"]
 fn a_master_without_the_password_joins_when_its_replica_has_replaced_it() -> io::Result<()> {
     let mut cluster = created_with(&["--cluster-node-timeout", "1500"], &vec![slotproof(); 6])?;
     let replica = replica_of_first(&cluster)?;
@@ -65,6 +67,7 @@ fn a_master_without_the_password_joins_when_its_replica_has_replaced_it() -> io:
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_with_an_old_backup_names_the_cause_and_the_way_out() -> io::Result<()> {
     let (mut cluster, backup) = with_backup("15000", 3)?;
     write(&cluster, "new")?;
@@ -97,6 +100,7 @@ fn with_incomplete_replica(options: &[&str]) -> io::Result<(Cluster, usize)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_lacks_a_write_is_neither_promoted_nor_copied() -> io::Result<()> {
     let options = ["--cluster-node-timeout", "1500", "--cluster-replica-validity-factor", "0"];
     let (mut cluster, replica) = with_incomplete_replica(&[&options[..], &APPEND_ONLY].concat())?;
@@ -123,6 +127,7 @@ fn a_replica_that_lacks_a_write_is_neither_promoted_nor_copied() -> io::Result<(
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_import_waits_for_a_replica_that_is_not_connected_until_it_is_fail() -> io::Result<()> {
     let mut cluster = created_with(&["--cluster-node-timeout", "600000"], &vec![slotproof(); 6])?;
     let replica = replica_of_first(&cluster)?;

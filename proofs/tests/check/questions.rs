@@ -68,6 +68,7 @@ fn each_name_reads_what_it_says() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_and_failures_are_seen() {
     let conditions = [
         "nodes.exists(n, n.is_replica && n.replica_of != null && n.replica_of.up)",

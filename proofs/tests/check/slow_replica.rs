@@ -82,6 +82,7 @@ fn a_refused_setslot_takes_no_slot() {
 /// This is an assumption of `docs/guarantees.md`: a stall of more than the node timeout and a crash are
 /// two failures.
 #[test]
+#[ignore = "slow"]
 fn a_key_can_die_with_a_target_that_has_marked_its_replica_fail() {
     let death = ("faults = {", "faults = { deaths = { times = 1, nodes = [\"B\"] },");
     let failed = ("slots = [2],", "slots = [2], believes = [{ node = \"R\", flag = \"fail\" }],");

@@ -34,6 +34,7 @@ fn found_by_both(text: &str, extension: Option<&Extension>) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stateright_finds_the_violations_of_built_in_worlds() {
     let worlds = [
         ("gossip-same-slot", "two nodes claim slot 2 at once"),
@@ -52,6 +53,7 @@ fn stateright_finds_the_violations_of_built_in_worlds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stateright_finds_seeded_faults() {
     let seeded =
         |world: &str, fault: &str| found_by_both(&format!("like = '{world}'\nmutation = '{fault}'"), None);

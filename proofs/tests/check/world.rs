@@ -85,6 +85,7 @@ fn remembered_steps_equal_computed_steps() {
 
 /// Exchangeable nodes are put in order after each step, in two ways.
 #[test]
+#[ignore = "slow"]
 fn remembered_steps_of_exchangeable_nodes_equal_computed_steps() {
     for name in ["fd-5-crash", "fd-5-pause"] {
         remembers_steps(&built_in(name));

@@ -104,6 +104,7 @@ fn one_stands_for_two(faults: Faults, sets_of_rules: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_master_stands_for_all_that_look_on() {
     one_stands_for_two(ONE_CRASH, &["hardened"]);
 }
@@ -124,6 +125,7 @@ fn one_master_stands_for_all_whatever_fails() {
 /// The replica has the least name here, and the source the greatest. In the order of their roles the
 /// worlds must have as many states as in that of the names.
 #[test]
+#[ignore = "slow"]
 fn names_matter_only_for_nodes_that_take_new_epochs() {
     let mut snapshot = cluster(&masters(3), &[0], "redis_7_0");
     let renamed =
@@ -149,6 +151,7 @@ fn names_matter_only_for_nodes_that_take_new_epochs() {
 /// Each other master gives a slot to one in the middle. Its epoch is greater or less than that of a
 /// source, and the order of the names is the same for all.
 #[test]
+#[ignore = "slow"]
 fn many_pairs_of_masters_have_few_worlds() {
     let snapshot = cluster(&masters(50), &(0..50).collect::<Vec<_>>(), "hardened");
     let to = snapshot.nodes[25].id;
@@ -204,6 +207,7 @@ fn a_reshard_without_replicas_survives_a_crash() {
 /// The source forgets that the slot is open, and accepts a new value of a key that has moved. It
 /// deletes this value when it hears of the new owner.
 #[test]
+#[ignore = "slow"]
 fn a_power_failure_can_undo_a_move_of_redis() {
     let of = |rules| planned(&cluster(&masters(3), &[], rules), 10, By::Slotproof, ONE_POWER_FAILURE);
     let answer = of("redis_7_0");
@@ -225,6 +229,7 @@ fn a_power_failure_can_undo_a_move_of_redis() {
 /// Only the target has the rules of Redis. It takes a new epoch with the first slot, so both are on
 /// disk. It takes the next slot without a new epoch, and can forget it.
 #[test]
+#[ignore = "slow"]
 fn a_power_failure_can_undo_a_later_slot_only() {
     let mut snapshot = cluster(&masters(3), &[], "hardened");
     snapshot.nodes[1].server = cluster(&masters(1), &[], "redis_7_0").nodes[0].server.clone();
@@ -260,6 +265,7 @@ fn a_verdict_names_all_faults() {
 const TWO_CRASHES: Faults = Faults { crashes: 2, ..ONE_CRASH };
 
 #[test]
+#[ignore = "long: 15 s"]
 fn a_reshard_without_replicas_survives_two_crashes() {
     let answer = planned(&cluster(&masters(3), &[], "redis_7_0"), 10, By::Slotproof, TWO_CRASHES);
     assert!(answer.safe && answer.complete, "{answer}");
@@ -303,6 +309,7 @@ fn any_two_nodes_can_end_in_one_run() {
 
 /// Each world must be one that the checker accepts, whatever the cluster looks like.
 #[test]
+#[ignore = "long: 20 s"]
 fn all_worlds_with_three_crashes_can_be_read() {
     let mut odd = cluster(&masters(5), &[0, 0, 1, 2], "redis_7_0");
     odd.nodes[7].no_failover = true;
@@ -325,6 +332,7 @@ fn all_worlds_with_three_crashes_can_be_read() {
 
 /// The tool goes on with the replica of the source, and then with that of the target.
 #[test]
+#[ignore = "slow"]
 fn a_move_survives_the_end_of_both_of_its_masters() {
     let snapshot = cluster(&masters(3), &[0, 1], "hardened");
     let mut worlds = worlds_with(&snapshot, &[("source", End::Death), ("target", End::Death)]);

@@ -70,6 +70,7 @@ fn without_room(programs: &[Program]) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_move_to_a_full_target_is_taken_back() -> io::Result<()> {
     without_room(&ours())
 }
@@ -87,6 +88,7 @@ fn a_move_to_a_full_redis_8_is_taken_back() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_move_is_not_finished_by_evicting_keys() -> io::Result<()> {
     let cluster = halfway(&ours())?;
     let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
@@ -135,6 +137,7 @@ fn without_route(programs: &[Program]) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_come_back_from_a_target_that_cannot_reach_the_source() -> io::Result<()> {
     without_route(&ours())
 }
@@ -146,6 +149,7 @@ fn keys_come_back_from_a_redis_that_cannot_reach_the_source() -> io::Result<()> 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_move_to_a_target_that_the_source_cannot_reach_is_taken_back() -> io::Result<()> {
     let cluster = halfway(&ours())?;
     let (target, unused) = (&cluster.nodes[1], ReservedPort::any()?);

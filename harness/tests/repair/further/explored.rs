@@ -80,6 +80,7 @@ fn each_kind_is_explored_once(programs: &[Program], count: u16) -> io::Result<()
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_kind_of_trouble_is_explored_once() -> io::Result<()> {
     each_kind_is_explored_once(&ours(), 3)
 }

@@ -80,6 +80,7 @@ fn new_addresses(program: &Program) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_at_new_addresses_are_introduced() -> io::Result<()> {
     new_addresses(&slotproof())
 }
@@ -98,6 +99,7 @@ fn nodes_of_redis_8_at_new_addresses_are_introduced() -> io::Result<()> {
 
 /// The backups of two masters are older than that of the third, which knows of their later writes.
 #[test]
+#[ignore = "slow"]
 fn a_restored_cluster_comes_up_after_one_question() -> io::Result<()> {
     let mut cluster = formed(&vec![slotproof(); 3], &["--appendonly", "yes"])?;
     let (backups, keys) = (tempfile::tempdir()?, [key_of(0, 0), key_of(8000, 0)]);

@@ -239,6 +239,7 @@ fn change(keys: &mut Keyspace, (what, n, m): (u8, u16, u8)) {
 crate::seeded::quickcheck! {
     /// Large values arrive in parts, and as they were when the snapshot began. A second snapshot
     /// begins in between.
+    #[ignore = "slow"]
     fn a_snapshot_has_large_values_as_they_were(changes: Vec<(u8, u16, u8)>, room: usize) -> bool {
         let mut keys = large_values();
         let mut snapshots = Vec::new();

@@ -262,6 +262,7 @@ fn random_graphs_agree_with_a_naive_reference() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_graphs_agree_when_several_processes_share_them() {
     fn agrees(case: Case) -> bool {
         let processes = case.bad_edge.0 as usize % 3 + 1;

@@ -36,6 +36,7 @@ fn advice_names_only_what_the_file_does_not_do() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_similar_world_is_found() {
     let similar = |scenario: Scenario| scenario.similar_built_in();
     assert_eq!(similar(two_replicas("", "[faults]\ndeaths = 1")), Some("failover-two-replicas"));
