@@ -234,9 +234,7 @@ impl NodeState {
     }
 
     pub(crate) fn index(&self, id: &NodeId) -> Option<usize> {
-        // Random names differ in their first eight bytes, which are compared without a call.
-        let head = |id: &NodeId| id.as_bytes().first_chunk().copied().map(u64::from_be_bytes);
-        self.peers.binary_search_by(|p| head(&p.id).cmp(&head(id)).then_with(|| p.id.cmp(id))).ok()
+        self.peers.binary_search_by(|p| p.id.cmp(id)).ok()
     }
 
     pub(crate) fn my_index(&self) -> usize {

@@ -8,8 +8,30 @@ pub(crate) const NODE_ID_LEN: usize = 40;
 /// A node's name: 40 characters of `a-z` and `0-9` (Redis draws them from lower-case hex, and
 /// accepts any of these; `verifyClusterNodeId`, cluster.c). Names are ordered bytewise, and the
 /// order matters: when config epochs collide, the node with the smaller name takes a new one.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct NodeId([u8; NODE_ID_LEN]);
+
+/// Each step looks up many names. Words are compared much faster than by a call of `memcmp`.
+impl Ord for NodeId {
+    #[inline]
+    fn cmp(&self, other: &Self) -> core::cmp::Ordering {
+        let (mine, theirs) = (self.0.as_chunks().0, other.0.as_chunks().0);
+        for at in 0..NODE_ID_LEN / 8 {
+            let (a, b) = (u64::from_be_bytes(mine[at]), u64::from_be_bytes(theirs[at]));
+            if a != b {
+                return a.cmp(&b);
+            }
+        }
+        core::cmp::Ordering::Equal
+    }
+}
+
+impl PartialOrd for NodeId {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<core::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl NodeId {
     /// Reads a name, or returns an error if no node can have it.
