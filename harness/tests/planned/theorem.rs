@@ -140,12 +140,21 @@ fn a_target_with_weaker_files_is_named() -> io::Result<()> {
     judged(&entry, &["--crashes", "0", "--power-failures", "1"], "NOT SAFE")?;
     let json = judged(&with_info(&[0, 1], 4, "files:snapshot", "files:none")?, &[], "SAFE")?;
     assert!(json["warnings"].to_string().contains("has none"), "{json}");
+    for without_files in [1, 4] {
+        judged(
+            &with_info(&[0, 1], without_files, "files:snapshot", "files:none")?,
+            &["--crashes", "2"],
+            "NOT SAFE",
+        )?;
+    }
     let (entry, _) = described_with(3, &[], OWN, |node, request| match request {
         "INFO" => Some(bulk(&OWN.replace("files:snapshot", "files:aof"))),
         "CONFIG GET appendfsync" => Some(directive(if node == 0 { "always" } else { "no" })),
         _ => None,
     })?;
-    assert!(judged(&entry, &[], "SAFE")?["warnings"].to_string().contains("with appendfsync no"));
+    let json = judged(&entry, &[], "SAFE")?;
+    assert!(json["warnings"].to_string().contains("with appendfsync no"));
+    assert!(json["verdict"].to_string().contains("does not start again from its weaker files"), "{json}");
     Ok(())
 }
 
@@ -155,5 +164,7 @@ fn the_theorem_does_not_cover_a_pair_with_valkey_in_the_same_change() -> io::Res
     let entry = with_info(&[], 2, OWN, VALKEY)?;
     let words = [&entry, "reshard", "--from", "all", "--to", &id(1), "--slots", "4", "--migration", "atomic"];
     says(&plan(&words)?, &["\nNOT SAFE against one crash", "\nProved of the hand-over", "\nExplored:"]);
+    let drain = [&words[..7], &["10922", "--migration", "atomic", "--crashes", "0"]].concat();
+    says(&plan(&drain)?, &["NO:  all nodes of both shards run this version", "may become a replica of"]);
     Ok(())
 }

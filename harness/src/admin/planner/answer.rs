@@ -236,7 +236,9 @@ impl Answer {
             format!(" and {}", counted(others.len(), "other master"))
         };
         let moved = match self.complete && !self.has_worlds() {
-            true => "as without a move. A target that saves snapshots saves one before it takes the slots",
+            true => {
+                "also changes of keys that have just moved there. A target that saves snapshots saves one before it takes the slots"
+            }
             false => "also keys that have just moved there. Set `appendonly yes` first",
         };
         Some(format!(

@@ -83,6 +83,11 @@ impl Faults {
     pub(super) fn beyond_theorem(self) -> Vec<String> {
         let all = [
             (true, "the loss of a shard or of half of a job's voters by more faults than the verdict names"),
+            (
+                self.crashes > 0 && self.power_failures > 0,
+                "such a loss by crashes and power failures together",
+            ),
+            (self.cuts > 0, "failovers because of a cut that lasts longer than the node timeout"),
             (self.crashes > 1, NO_MAJORITY),
             (self.power_failures > 0, NOT_ON_DISK),
             (true, "the time and the memory that the copy takes"),

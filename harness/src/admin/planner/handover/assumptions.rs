@@ -25,14 +25,17 @@ const PROVED: [&str; 5] = [
     "each job has one outcome",
     "the two shards never both accept writes",
     "the slots move only when each node of the target's shard has each write, and the copied keys in its data files if it has any",
-    "the source deletes its keys only after that shard has taken the slots",
-    "no copy comes back",
+    "the keys from before the job are always in the data files of one of the two shards, if both have files",
+    "no old copy comes back from the files of the source's shard",
 ];
 
-const NOT_CHECKABLE: [&str; 4] = [
+const NOT_CHECKABLE: [&str; 7] = [
     "each nodes.conf survives, and disks keep what they have confirmed",
     "no node that all others have forgotten comes back to one of the shards",
     "no operator sends CANCELSLOTMIGRATIONS FORCE or RESET, forgets a live node, or assigns these slots by SETSLOT or ADDSLOTS",
+    "a replica that joins later knows the slots of its master before it is elected",
+    "no heartbeat from before a move is so late that its epoch does not show that",
+    "the node does what was proved: its core is checked within bounds, and its files and streams are only tested",
     "what was checked still holds when each job begins",
 ];
 
@@ -70,6 +73,12 @@ pub(super) fn check(survey: &Survey, facts: &Facts, jobs: &[Job<'_>], notes: &mu
         for it in unready(survey, [job.source[0].id, job.target[0].id], |id| facts.info(id)) {
             if it.lack == Lack::Disputed { &mut known } else { &mut ready }.insert(it.text);
         }
+        version.extend(job.strangers.iter().map(|it| {
+            format!(
+                "{} runs {}, and may become a replica of {} when it has no slots",
+                it.address, it.server.name, job.target[0].address
+            )
+        }));
         if job.voters() > MAX_VOTERS {
             ready.insert(format!(
                 "a job of {} would have more than {MAX_VOTERS} voters",
@@ -78,6 +87,7 @@ pub(super) fn check(survey: &Survey, facts: &Facts, jobs: &[Job<'_>], notes: &mu
         }
     }
     // A master can end between that refusal and this plan, while the tool finishes earlier work.
+
     let away = survey.absent.iter().filter(|absent| absent.is_master);
     known.extend(away.map(|it| format!("{} does not answer, and may be a former master", it.address)));
     let members: BTreeMap<NodeId, &Node> = jobs.iter().flat_map(Job::members).map(|n| (n.id, n)).collect();
@@ -128,7 +138,7 @@ pub(super) fn check(survey: &Survey, facts: &Facts, jobs: &[Job<'_>], notes: &mu
         ("slots-at-rest", "all nodes agree on the owners, and no slot is open or in another job", at_rest),
         (
             "nodes-ready",
-            "all nodes of both shards are up and in sync, and those of the target can save",
+            "all nodes of both shards are up and in sync, and none of the target reports a failed save",
             ready,
         ),
     ]

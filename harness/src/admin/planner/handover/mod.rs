@@ -28,6 +28,8 @@ struct Job<'a> {
     witnesses: Vec<&'a Node>,
     /// The number of nodes that may have joined the two shards, because their own has lost its last slot.
     joined: usize,
+    /// The nodes without the hand-over that another move of the change may make replicas of the target.
+    strangers: Vec<&'a Node>,
     /// The number of masters with slots, before and after the job.
     masters: [usize; 2],
 }
@@ -81,7 +83,7 @@ fn jobs_of<'a>(survey: &Survey, cluster: &'a Cluster, moves: &[Move], notes: &mu
     let mut counts: BTreeMap<[NodeId; 2], usize> = BTreeMap::new();
     moves.iter().for_each(|it| *counts.entry([it.from, it.to]).or_default() += 1);
     let mut owned: BTreeMap<NodeId, usize> = cluster.voters().map(|n| (n.id, n.slots.len())).collect();
-    let (mut joined, mut all) = (BTreeMap::<NodeId, usize>::new(), Vec::new());
+    let (mut joined, mut drained, mut all) = (BTreeMap::<NodeId, usize>::new(), Vec::new(), Vec::new());
     for ([from, to], slots) in moves.iter().filter_map(|it| counts.remove_entry(&[it.from, it.to])) {
         let [source, target]: [Vec<&Node>; 2] =
             [from, to].map(|id| jobs::shard(survey, id).iter().filter_map(|id| cluster.node(id)).collect());
@@ -96,11 +98,23 @@ fn jobs_of<'a>(survey: &Survey, cluster: &'a Cluster, moves: &[Move], notes: &mu
         let (before, newcomers) = (owned.len(), [from, to].iter().filter_map(|id| joined.get(id)).sum());
         *owned.entry(to).or_default() += slots;
         match owned.remove(&from).unwrap_or(0).saturating_sub(slots) {
-            0 => *joined.entry(to).or_default() += source.len(),
+            0 => {
+                *joined.entry(to).or_default() += source.len();
+                if !is_between(cluster, [from, to]) {
+                    drained.push((to, source.clone()));
+                }
+            }
             left => _ = owned.insert(from, left),
         }
         if is_between(cluster, [from, to]) {
-            all.push(Job { source, target, witnesses, joined: newcomers, masters: [before, owned.len()] });
+            all.push(Job {
+                source,
+                target,
+                witnesses,
+                joined: newcomers,
+                strangers: Vec::new(),
+                masters: [before, owned.len()],
+            });
         } else if source.first().into_iter().chain(target.first()).any(|n| n.server.hands_over()) {
             notes.warnings.push(format!(
                 "{} and {} use the protocol of Valkey, in which no majority decides. The promise of the hand-over does \
@@ -109,6 +123,10 @@ fn jobs_of<'a>(survey: &Survey, cluster: &'a Cluster, moves: &[Move], notes: &mu
                 cluster.address(&to)
             ));
         }
+    }
+    for job in &mut all {
+        let joins = drained.iter().filter(|(to, _)| *to == job.target[0].id).flat_map(|(_, nodes)| nodes);
+        job.strangers = joins.copied().filter(|n| !n.server.hands_over()).collect();
     }
     all
 }

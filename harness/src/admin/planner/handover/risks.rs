@@ -132,6 +132,9 @@ impl Risks<'_> {
             warnings.push(format!(
                 "No replica replaces {to} by itself. If it ends for good, clients miss its keys until CLUSTER FAILOVER FORCE"
             ));
+            self.notes
+                .conditions
+                .extend((self.faults.crashes > 0).then(|| format!("{to} does not end for good")));
         }
     }
 
@@ -176,7 +179,10 @@ impl Risks<'_> {
         let masters = (old[0], new[0]);
         [&mut old, &mut new].into_iter().for_each(|shard| shard.sort_by_key(|it| std::cmp::Reverse(it.0)));
         let mut pairs = std::iter::once(masters).chain(old.iter().copied().zip(new.iter().copied()));
+        let restarts = usize::from(self.faults.crashes.max(self.faults.power_failures));
         if let Some(((better, one), (worse, other))) = pairs.find(|(old, new)| new.0 < old.0) {
+            let condition = format!("the shard of {to} does not start again from its weaker files");
+            self.notes.conditions.extend((target.len() <= restarts).then_some(condition));
             self.notes.warnings.push(format!(
                 "As data files, {one} has {}, and {other} has {}. The keys that have moved are only as durable as the other \
                  keys of {to}: a restart or a power failure of its whole shard can lose more of them than before",
@@ -184,14 +190,18 @@ impl Risks<'_> {
                 worse.text()
             ));
         }
-        let restarts = usize::from(self.faults.crashes.max(self.faults.power_failures));
         // A master that does not ask its replicas makes them copy its empty keyspace.
-        let (nodes, best) =
-            if asks(target[0]) { (&target[..], new[0].0) } else { (&target[..1], masters.1.0) };
-        if best == Files::None && old[0].0 > Files::None && nodes.len() <= restarts {
-            let steps =
-                [taken(source, target)].into_iter().chain(struck(nodes, "ends, and starts again empty"));
-            let why = format!("the shard of {from} has data files, and {to} has none");
+        let nodes = if asks(target[0]) || masters.1.0 > Files::None { &target[..] } else { &target[..1] };
+        let (empty, others): (Vec<&Node>, Vec<&Node>) =
+            nodes.iter().partition(|n| self.files[&n.id] == Files::None);
+        // The same faults may leave the source's shard with only a node without files.
+        let was_kept = old.iter().filter(|it| it.0 > Files::None).count() > others.len();
+        // A replica must be promoted before it starts again, which takes the end of its master.
+        let faults = if masters.1.0 == Files::None { restarts } else { self.faults.crashes.into() };
+        if !empty.is_empty() && was_kept && nodes.len() <= faults {
+            let steps = [taken(source, target)].into_iter().chain(struck(&others, "ends"));
+            let steps = steps.chain(struck(&empty, "ends, and starts again empty"));
+            let why = format!("the shard of {from} has data files, and {} has none", empty[0].address);
             let fault = format!("the shard of {to} starts again without data files");
             let crashes = nodes.len().min(self.faults.crashes.into());
             self.add(fault, crashes, true, lost(&why, steps.collect()));
