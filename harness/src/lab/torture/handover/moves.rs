@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use slotproof_model::{SLOTS, Slot, key_slot};
@@ -53,6 +53,8 @@ pub(super) struct Moves {
     pub(super) shape: Shape,
     /// The source, the target and the slots of each job.
     jobs: Vec<(Master, Master, RangeInclusive<u16>)>,
+    /// How many of them their sources have accepted.
+    accepted: AtomicUsize,
 }
 
 impl Moves {
@@ -83,7 +85,7 @@ impl Moves {
             4 => (Shape::Cross, vec![job(b, a, b)]),
             _ => (Shape::Ring, vec![job(b, c, b), job(c, a, c)]),
         };
-        Ok(Self { shape, jobs: [vec![job(a, b, a)], further].concat() })
+        Ok(Self { shape, jobs: [vec![job(a, b, a)], further].concat(), accepted: AtomicUsize::new(0) })
     }
 
     pub(super) fn jobs(&self) -> u64 {
@@ -114,7 +116,17 @@ impl Moves {
             while !is_over.load(Ordering::Relaxed) && !accepts(source, &words) {
                 std::thread::sleep(RETRY);
             }
+            self.accepted.fetch_add(1, Ordering::Relaxed);
         }
+    }
+
+    /// Returns the sources of the jobs that have begun. It is right until the fault is over.
+    pub(super) fn running(&self) -> Vec<u16> {
+        self.jobs
+            .iter()
+            .take(self.accepted.load(Ordering::Relaxed))
+            .map(|(source, ..)| source.at as u16)
+            .collect()
     }
 
     /// Cancels the first job after this time, if the shape asks for that. It may be too late.

@@ -65,7 +65,7 @@ impl Round<'_> {
             is_over.store(true, Ordering::Relaxed);
             (struck, appends.join().map_err(|_| io::Error::other("the client that appends has panicked")))
         });
-        let ((phase, struck), mut appends) = (struck?, appends?);
+        let ((phase, sources, struck), mut appends) = (struck?, appends?);
         operations.extend(running.finish()?.operations);
         self.check_nodes(&saved)?;
         operations.extend(every_key(|| load.read_all())?.operations);
@@ -80,7 +80,9 @@ impl Round<'_> {
         }
 
         let moved = moves.results(self.cluster)?;
-        let excuses = Excuses { shards, moved, ..self.failures(roles.finish()?, &struck, load.epoch()) };
+        let carried = moved.iter().filter(|(_, source, _)| sources.contains(source)).cloned().collect();
+        let excuses =
+            Excuses { shards, moved, carried, ..self.failures(roles.finish()?, &struck, load.epoch()) };
         self.check_history(operations, &excuses);
         let (summary, slot) = (&mut *self.summary, key_slot(saved.list.as_bytes()));
         summary.appends += appends.len();
@@ -145,8 +147,9 @@ impl Round<'_> {
         })
     }
 
-    /// Starts the jobs, injects the fault at a random step, and waits until the jobs have ended.
-    fn strike(&mut self, moves: &Moves, fault: AnyFault) -> io::Result<(Phase, Struck)> {
+    /// Starts the jobs, injects the fault at a random step, and waits until the jobs have ended. Also returns
+    /// the sources of the jobs that had begun before the fault.
+    fn strike(&mut self, moves: &Moves, fault: AnyFault) -> io::Result<(Phase, Vec<u16>, Struck)> {
         let trap = &self.proxies.trap;
         let step = trap.set(&mut self.random, moves.jobs(), self.setup.replicas > 0);
         let noise = Noise {
@@ -163,9 +166,10 @@ impl Round<'_> {
             *self.what += if is_noisy { ", calls disturbed" } else { "" };
             self.write_files();
             scope.spawn(|| moves.cancel(cancel_after));
+            let sources = moves.running();
             let struck = self.striker(&moves.masters()).strike(fault);
             is_over.store(true, Ordering::Relaxed);
-            struck.map(|struck| (phase, struck))
+            struck.map(|struck| (phase, sources, struck))
         })?;
         leftovers::no_job_is_open(self.cluster)?;
         Ok(struck)
@@ -230,7 +234,10 @@ impl Round<'_> {
             // The first value is not counted.
             summary.changes += (verdict.writes + verdict.deletions).saturating_sub(1);
             summary.excused.add(verdict.excused);
-            if let Some(violation) = verdict.violations.first() {
+            let second = excuses
+                .second_writer(history)
+                .map(|it| format!("node {} has changed {} after its move", it.node, key_name(it.key)));
+            if let Some(violation) = second.or(verdict.violations.first().map(ToString::to_string)) {
                 let show =
                     |o: &Operation| format!("{:?} at node {}, {} ms", o.what, o.node, o.start_ns / 1_000_000);
                 let history = history.iter().map(show).collect::<Vec<_>>().join("; ");
