@@ -116,7 +116,8 @@ impl NodeState {
             Cause::Reset => self.jobs.of_master = None,
             Cause::SlotsOfTask => self.cancel_task("slots configuration updated"),
             Cause::ReplicaJoined if self.reports_slots(&cx.config.rules) => self.repeat_notices(),
-            Cause::Start | Cause::ReplicaJoined | Cause::Other => {}
+            Cause::Start => self.note_data_of_source(cx),
+            Cause::ReplicaJoined | Cause::Other => {}
         }
         if before.was_master && !self.is_master() {
             self.cancel_task("switching to replica");
@@ -126,6 +127,8 @@ impl NodeState {
             self.drop_old_copies(cx);
             self.inherit_task(cx);
         }
+
+        self.fail_if_replaced(cx);
 
         let is_due = follows || cause == Cause::Reset;
         let is_claimed = |job: &Job| claimed.iter().any(|(slot, _)| job.slots.contains(*slot));

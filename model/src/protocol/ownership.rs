@@ -427,7 +427,7 @@ impl NodeState {
     /// - **Source**: none, Redis 7.0 has no such rule
     /// - **Switches**: `new_shard_needs_data`, `new_shard_resets_offset`
     /// - **Worlds**: `failover-other-shard`, `hardened-other-shard`, `valkey-other-shard`
-    fn wait_for_data_of(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
+    pub(crate) fn wait_for_data_of(&mut self, master: NodeId, cx: &mut StepContext<'_>) {
         let rules = &cx.config.rules;
         let stays = match rules.shard_ids {
             true => self.in_same_shard(&self.me, &master),

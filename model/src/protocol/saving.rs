@@ -59,6 +59,7 @@ impl NodeState {
     ) {
         let start = out.0.len();
         let before_command = matches!(input, Input::Command { .. }).then(|| self.clone());
+        let jobs = self.jobs_before(&input);
         self.step(config, input, keys, out);
         let asked = out.0[start..].iter().enumerate().find_map(|(at, effect)| match effect {
             Effect::Persist { fsync } => Some((start + at, *fsync)),
@@ -77,7 +78,17 @@ impl NodeState {
                 let text = format!("error saving the cluster node config: {why}");
                 out.push(Effect::Reply(Reply::Error(text.into())));
             }
-            None => self.take_back_promise(start, out),
+            None => {
+                let jobs = jobs.filter(|_| self.scratch.promise.whole.is_some());
+                self.take_back_promise(start, out);
+                // What the step has learned before its promise is kept, and may end jobs.
+                if let Some(before) = jobs {
+                    self.jobs_after(before, start, &mut super::step::StepContext { config, keys, out });
+                    out.0.extend(
+                        core::mem::take(&mut self.scratch.routes_changed).then_some(Effect::RoutesChanged),
+                    );
+                }
+            }
         }
     }
 

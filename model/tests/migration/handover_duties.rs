@@ -1,6 +1,8 @@
 //! What the nodes of a hand-over must do, where the specification only says that they may: they go on
 //! without a time limit, copy lost keys again, and keep their tables right.
 
+mod failovers;
+
 use slotproof_model::migration::{Call, End, JobEffect, JobInput, JobName, Message, Notice, Outcome, Terms};
 use slotproof_model::{Body, Effect, Epoch, Input, Reply, Rules, Slot};
 

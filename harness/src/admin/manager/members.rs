@@ -192,6 +192,7 @@ pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Acc
         )));
     }
     super::jobs::none_at(console, &mut survey, id)?;
+    super::jobs::no_last_copy_at(&mut survey, id)?;
     // A node that its peers still hear would tell them about the removed node again.
     let silent: Vec<&Absent> = survey.absent.iter().filter(|a| a.id != id).collect();
     if let Some(other) = silent.iter().find(|a| !survey.is_suspected(&a.id)) {

@@ -81,8 +81,11 @@ impl NodeState {
                 let Handover { terms, side, .. } = record;
                 let has_slots =
                     || terms.slots.iter().all(|slot| self.owner(slot).is_some_and(|it| it.id == master));
+                let is_later = |epoch| self.peer(&master).is_some_and(|it| it.config_epoch > epoch);
                 match terms.source.contains(&master) {
-                    true => *side == Some(Role::Source) || record.moved_at().is_some() && has_slots(),
+                    true => {
+                        *side == Some(Role::Source) || record.moved_at().is_some_and(is_later) && has_slots()
+                    }
                     false => terms.target.contains(&master) || has_slots(),
                 }
             })
@@ -142,8 +145,12 @@ impl NodeState {
     /// being decided.
     pub(crate) fn handovers_allow(&self, command: &Command) -> Result<(), Refusal> {
         let is_busy = |it: &Handover| it.is_in_doubt() || it.is_open() && self.is_master();
+        // A source without slots is a replica at once, and may have the only copy.
+        let awaits_claim = |it: &Handover| it.is_open() && !self.has_heard_claim(it);
         let is_refused = match command {
-            Command::Reset { .. } => self.handovers().iter().any(|it| is_busy(it) || it.outcome.is_none()),
+            Command::Reset { .. } => {
+                self.handovers().iter().any(|it| is_busy(it) || it.outcome.is_none() || awaits_claim(it))
+            }
             Command::Replicate(_) => self.handovers().iter().any(Handover::is_open),
             Command::AddSlots(_)
             | Command::DelSlots(_)

@@ -19,7 +19,7 @@ impl NodeState {
         if record.promised > 0 || record.outcome.is_some() {
             return Err("The voters have given up waiting for this job".into());
         }
-        record.side = Some(side);
+        self.take_side(terms, side);
         self.emit(JobEffect::TellReplicas(Notice::Handover(Box::new(terms.clone()))));
         self.routes_changed();
         Ok(())
@@ -74,6 +74,17 @@ impl NodeState {
         match job.role {
             Role::Source => self.end_export(job, end, why),
             Role::Target | Role::Tracking => self.end_import(job, end, why, cx),
+        }
+    }
+
+    /// Gives up my hand-overs if one of my replicas has become a master in this step. It may have given my other
+    /// slots away, and no terms would name it.
+    pub(in crate::migration) fn fail_if_replaced(&mut self, cx: &mut StepContext<'_>) {
+        let Some(id) = self.scratch.successor.filter(|_| self.is_master()) else { return };
+        let is_unannounced =
+            |it: &&Job| it.is_handover && self.record(it.name).is_none() && !self.is_second_copy(&it.name);
+        for job in self.jobs().iter().filter(is_unannounced).cloned().collect::<Vec<_>>() {
+            self.fail_job(&job, &format!("Replica {id} has become a master"), cx);
         }
     }
 

@@ -193,6 +193,12 @@ impl NodeState {
         self.jobs.handovers.iter_mut().find(|record| record.terms.job == job)
     }
 
+    /// Makes a record one of my shard. A successor from before the job lacks it, so I must not follow that node.
+    pub(super) fn take_side(&mut self, terms: &Terms, side: Role) {
+        self.record_mut(terms.job).into_iter().for_each(|record| record.side = Some(side));
+        self.replaced_by.take_if(|id| !terms.shard(side).contains(id));
+    }
+
     /// Returns the record with these terms, and creates it if there is none. Returns `None` if the terms
     /// are malformed, do not name this node or differ from the recorded ones, or if there is no room.
     pub(super) fn record_for(&mut self, terms: &Terms) -> Option<&mut Handover> {

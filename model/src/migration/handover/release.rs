@@ -106,9 +106,33 @@ impl NodeState {
         if self.handovers().is_empty() {
             return;
         }
+        self.follow_new_target(cx);
         self.act_on_moves(cx);
         self.end_moved_exports(cx);
         self.propose_waiting_moves(cx);
+    }
+
+    /// Lets a target remember and follow the replica that has replaced it. That node may claim only the moved
+    /// slots, which were never mine, so the rules of the bus do not notice it.
+    fn follow_new_target(&mut self, cx: &mut StepContext<'_>) {
+        let imports = self.handovers().iter().filter(|it| it.terms.target[0] == self.me && self.is_master());
+        let was_mine = |id: &&NodeId| [self.scratch.successor, self.replaced_by].contains(&Some(**id));
+        let mut replicas =
+            imports.flat_map(|it| &it.terms.target[1..]).filter(was_mine).filter_map(|id| self.peer(id));
+        let Some(new) = replicas.find(|it| it.is_master() && it.config_epoch > self.myself().config_epoch)
+        else {
+            return;
+        };
+        let (id, has_slots) = (new.id, new.is_voting());
+        if self.handovers().iter().any(|it| it.is_open() && it.terms.members().all(|member| member != id)) {
+            return;
+        }
+        if has_slots && self.myself().slot_count == 0 {
+            self.scratch.successor = Some(id);
+            self.turn_to(id, cx);
+        } else if self.replaced_by.replace(id) != Some(id) {
+            self.save_fsync();
+        }
     }
 
     fn act_on_moves(&mut self, cx: &mut StepContext<'_>) {
@@ -184,11 +208,17 @@ impl NodeState {
             && record.terms.target.iter().any(|id| self.peer(id).is_some())
     }
 
-    /// Whether the target's shard has announced the epoch of the move, or no such claim will come.
+    /// Whether the owners of the slots have announced the epoch of the move, or no such claim will come. Until
+    /// then, an old claim of the source could win in my table.
     pub(super) fn has_heard_claim(&self, record: &Handover) -> bool {
         let Some(Outcome::Moved(epoch)) = record.outcome else { return true };
         let mut known = record.terms.target.iter().filter_map(|id| self.peer(id)).peekable();
-        known.peek().is_none() || known.any(|peer| peer.config_epoch >= epoch)
+        let is_announced = known.peek().is_none() || known.any(|peer| peer.config_epoch >= epoch);
+        record.terms.slots.iter().all(|slot| match self.owner(slot) {
+            Some(owner) if owner.config_epoch >= epoch => true,
+            // An operator may have given the slot to any node since.
+            owner => is_announced && owner.is_none_or(|it| !record.terms.target.contains(&it.id)),
+        })
     }
 
     /// Takes the slots of a hand-over at its epoch, except those that have moved on since.

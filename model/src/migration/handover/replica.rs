@@ -48,8 +48,10 @@ impl NodeState {
         let me = self.me;
         let is_mine = |side: &Role| terms.shard(*side).iter().skip(1).any(|id| *id == me);
         let Some(side) = [Role::Source, Role::Target].into_iter().find(is_mine) else { return };
-        let Some(record) = self.record_for(terms).filter(|record| record.outcome.is_none()) else { return };
-        record.side = Some(side);
+        if self.record_for(terms).is_none_or(|record| record.outcome.is_some()) {
+            return;
+        }
+        self.take_side(terms, side);
         self.save_fsync();
         if side == Role::Target {
             // The terms stand behind the whole snapshot, whether or not I have noted its beginning and its end.
@@ -101,6 +103,16 @@ impl NodeState {
         }
     }
 
+    /// Notes at a start that my data is still that of the source's shard, although I follow the target's. A master
+    /// that starts without data would else wait for a copy of mine.
+    pub(in crate::migration) fn note_data_of_source(&mut self, cx: &mut StepContext<'_>) {
+        let Some(master) = self.myself().master else { return };
+        let exports = self.handovers().iter().filter(|it| it.is_open() && it.side == Some(Role::Source));
+        if exports.flat_map(|it| &it.terms.target).any(|id| *id == master) {
+            self.wait_for_data_of(master, cx);
+        }
+    }
+
     /// Leaves a record to my master, which has acted on it.
     fn follow_outcome(&mut self, job: JobName) {
         let Some(record) = self.record_mut(job).filter(|it| it.side.is_some() && !it.is_applied) else {
@@ -117,8 +129,19 @@ impl NodeState {
     pub(super) fn note_masters_claim(&mut self, job: JobName) {
         let is_taken =
             |it: &&Handover| it.side == Some(Role::Target) && it.is_applied && it.moved_at().is_some();
-        let Some(slots) = self.record(job).filter(is_taken).map(|it| it.terms.slots.clone()) else { return };
-        for slot in slots.iter() {
+        let Some(record) = self.record(job).filter(is_taken) else { return };
+        let (terms, epoch) = (record.terms.clone(), record.moved_at());
+        // A target that was replaced before it could take the slots still has them at the source.
+        let successor =
+            self.myself().master.filter(|_| terms.target[0] == self.me).and_then(|id| self.index(&id));
+        for slot in terms.slots.iter() {
+            let is_left = self.owner(slot).is_some_and(|it| {
+                terms.source.contains(&it.id) && (Some(it.config_epoch) < epoch || self.unclaimed(slot))
+            });
+            if let Some(master) = successor.filter(|at| is_left && self.peers[*at].is_master()) {
+                self.unbind(slot);
+                self.bind(slot, master);
+            }
             if self.owner(slot).is_some_and(|owner| Some(owner.id) == self.myself().master) {
                 self.set_not_claiming(slot, false);
             }

@@ -13,7 +13,7 @@
 use core::fmt;
 
 use super::call::Call;
-use super::record::{Handover, MAX_RECORDS, Outcome, Proposal, Terms};
+use super::record::{Handover, Outcome, Proposal, Terms};
 use crate::message::Body;
 use crate::migration::{JobName, Role};
 use crate::state::NodeState;
@@ -143,14 +143,20 @@ impl Call {
 
 impl NodeState {
     /// Returns what each [`Effect::Persist`](crate::Effect::Persist) has to save of my hand-overs, together
-    /// with nodes.conf. It is one word, or `None` if there is no record.
+    /// with nodes.conf. It is one word, or `None` if there is nothing to save. It also names the successor of a
+    /// master that has not heard yet where its other slots have moved.
     pub fn saved_handovers(&self) -> Option<String> {
         let line = |it: &Handover| {
             let side = or_dash(it.side.map(|side| if side == Role::Source { "source" } else { "target" }));
             let (accepted, outcome) = (or_dash(it.accepted.map(proposal_text)), or_dash(it.outcome));
             format!("{side}/{}/{accepted}/{outcome}/{}/{}", it.promised, u8::from(it.is_applied), it.terms)
         };
-        let lines: Vec<String> = self.handovers().iter().map(line).collect();
+        // After a late heartbeat, my own master seems to be promoted a second time.
+        let successor = self
+            .replaced_by
+            .filter(|id| Some(*id) != self.myself().master)
+            .map(|id| format!("successor/{id}"));
+        let lines: Vec<String> = self.handovers().iter().map(line).chain(successor).collect();
         (!lines.is_empty()).then(|| lines.join(";"))
     }
 
@@ -160,9 +166,14 @@ impl NodeState {
     /// # Errors
     /// If a record is damaged, or does not name this node.
     pub fn load_handovers(&mut self, text: &str) -> Result<(), String> {
-        for (n, line) in text.split(';').take(MAX_RECORDS + 1).enumerate() {
+        for (n, line) in text.split(';').enumerate() {
             let wrong =
                 || format!("the record of hand-over {} is damaged, or is that of another node", n + 1);
+            if let Some(name) = line.strip_prefix("successor/") {
+                let id = NodeId::parse(name.as_bytes()).map_err(|_| wrong())?;
+                self.replaced_by = Some(id).filter(|id| self.peer(id).is_some());
+                continue;
+            }
             let mut read = record(line).ok_or_else(wrong)?;
             let place = self.record_for(&read.terms).ok_or_else(wrong)?;
             read.terms.clone_from(&place.terms);

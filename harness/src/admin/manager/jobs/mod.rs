@@ -139,3 +139,21 @@ pub(crate) fn none_at(console: &mut dyn Console, survey: &mut Survey, master: No
     jobs.warn_of_unknown(console);
     jobs.refuse(survey, |job| job.concerns(master))
 }
+
+/// Fails if a node may have the only copy of moved keys. A source without slots follows its target at once, even
+/// before that has taken them.
+pub(crate) fn no_last_copy_at(survey: &mut Survey, node: NodeId) -> io::Result<()> {
+    let master = survey.member(&node).and_then(|member| member.master).unwrap_or(node);
+    let mut is_open = |id| {
+        let info = survey.peer(&id).and_then(super::info::Info::read).ok()?;
+        Some(info.field("handover_open_records").is_some_and(|count| count != "0"))
+    };
+    if is_open(node) == Some(true) && is_open(master) != Some(false) {
+        return Err(io::Error::other(format!(
+            "{} has not finished a hand-over, and may have the only copy of its keys. Try again when the target serves the slots. \
+             If the target is gone for good, send this node CLUSTER FAILOVER TAKEOVER, and forget the target",
+            survey.called(&node)
+        )));
+    }
+    Ok(())
+}

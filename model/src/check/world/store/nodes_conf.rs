@@ -18,18 +18,26 @@ pub(crate) struct NodesConf {
     shard_draws: u32,
     /// The records of hand-overs, and a number like `shard_draws` for the names of their jobs.
     handovers: (Vec<Handover>, u8),
+    replaced_by: Option<NodeId>,
 }
 
 impl NodesConf {
     pub(crate) fn of(state: &NodeState) -> Self {
         let handovers = (state.handovers().iter().map(Handover::saved).collect(), state.jobs.named);
-        Self { saved: state.saved(), shards: state.shards.clone(), shard_draws: state.shard_draws, handovers }
+        Self {
+            saved: state.saved(),
+            shards: state.shards.clone(),
+            shard_draws: state.shard_draws,
+            handovers,
+            replaced_by: state.replaced_by,
+        }
     }
 
     /// Returns the state of a node that has read this file.
     pub(crate) fn load(&self, config: &Config) -> NodeState {
         let mut state = NodeState::from_saved(&self.saved, config);
         (state.jobs.handovers, state.jobs.named) = self.handovers.clone();
+        state.replaced_by = self.replaced_by;
         if config.rules.shard_ids {
             (state.shards, state.shard_draws) = (self.shards.clone(), self.shard_draws);
             state.give_replicas_their_masters_shard();
