@@ -7,7 +7,7 @@ use crate::support::tool;
 
 #[test]
 fn a_seeded_fault_is_told_as_a_story() {
-    let (status, text) = run(&["prove", "--fault", "thaws_at_time_limit"]);
+    let (status, text) = run(&["prove", "--disturbances", "0", "--fault", "thaws_at_time_limit"]);
     assert!(text.contains("at S: the outcome is overdue\n") && text.contains("NOT PROVED"), "{text}");
     assert_eq!((status, run(&["prove", "--fault", "none"]).0), (1, 2));
 }
@@ -41,10 +41,12 @@ fn the_obligations_are_files() {
 #[test]
 #[ignore = "long: 60 s"]
 fn without_a_solver_nothing_is_called_proved() {
-    let out = Command::new(tool()).arg("prove").env("PATH", "").output().unwrap();
+    let out = Command::new(tool()).args(["prove", "--disturbances", "0"]).env("PATH", "").output().unwrap();
     let text = String::from_utf8_lossy(&out.stdout);
     assert!(
-        out.status.success() && text.contains("Left out: the induction.") && !text.contains("PROVED"),
+        out.status.success()
+            && text.contains("Left out: the induction and all disturbances.")
+            && !text.contains("PROVED"),
         "{text}"
     );
 }

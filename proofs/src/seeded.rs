@@ -143,10 +143,10 @@ pub(crate) fn story_file(fault: &str) -> String {
 ///
 /// # Panics
 /// If they differ. With `SLOTPROOF_WRITE_TABLES` in the environment the file is written instead.
-pub fn compare_story(fault: &str, story: &str) {
+pub fn compare_story(fault: &str, disturbances: u8, story: &str) {
     let new = format!(
         "The protocol does not do this. One of its rules is broken on purpose, to test the proof.\n\
-         See it again: slotproof prove --fault {}\n\n{story}\n",
+         See it again: slotproof prove --disturbances {disturbances} --fault {}\n\n{story}\n",
         key(fault)
     );
     compare_file(&format!("seeded-faults/{}", story_file(fault)), &new, COMMAND);

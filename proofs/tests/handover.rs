@@ -27,6 +27,8 @@ const MISTAKES: [(&str, &str, &str, &str); 14] = [
     ("claims", " and all u: all x: believes(n, u, x) -> x < e", "", "no_way_back"),
 ];
 
+const ROLES: [&str; 5] = ["source", "source's replica", "target", "target's replica", "witness"];
+
 fn part(name: &str) -> Part {
     Part::all().into_iter().find(|part| part.name() == name).unwrap()
 }
@@ -106,41 +108,76 @@ fn the_induction_fails_after_each_mistake() {
     assert_eq!(z3.prove(&never), Err("`move` is never possible".into()));
 }
 
+/// Runs the searches of a shape. Returns their numbers of states, and the actions that the code has taken.
+fn refine(shape: &str, roles: &[&str], disturbances: u8) -> (Vec<usize>, BTreeSet<String>) {
+    let run = |it: RoleSearch| it.run(None).unwrap_or_else(|story| panic!("{it:?}\n{story}"));
+    let reports: Vec<_> = searches(shape, roles, disturbances).map(run).collect();
+    (reports.iter().map(|it| it.states).collect(), reports.into_iter().flat_map(|it| it.actions).collect())
+}
+
+fn searches(shape: &str, roles: &[&str], disturbances: u8) -> impl Iterator<Item = RoleSearch> {
+    let all = RoleSearch::all()
+        .into_iter()
+        .filter(move |it| it.shape().starts_with(shape) && roles.contains(&it.role()));
+    all.map(move |search| search.with_disturbances(disturbances))
+}
+
 #[test]
 fn each_role_refines_the_specification() {
-    let run = |it: &RoleSearch| it.run(None).unwrap_or_else(|story| panic!("{it:?}\n{story}"));
-    let reports: Vec<_> = RoleSearch::all().iter().map(run).collect();
-    let states: Vec<usize> = reports.iter().map(|report| report.states).collect();
-    assert_eq!(
-        states,
-        [
-            637, 190, 96, 709, 3692, 339, 1310, 580, 1357, 2714, 2785, 753, 5116, 2257, 364, 2294, 1699, 742,
-            3166
-        ]
-    );
-    let taken: BTreeSet<String> = reports.into_iter().flat_map(|report| report.actions).collect();
+    let (states, taken) = refine("one replica", &ROLES, 1);
+    assert_eq!(states, [12_723, 18_402, 4_220, 29_500, 428]);
     assert_eq!(taken, RoleSearch::all_actions(), "the code takes each action");
+    assert_eq!(refine("no replicas", &ROLES, 1).0, [4_467, 1_147]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_role_refines_it_in_the_other_shapes() {
+    assert_eq!(refine("an empty target", &ROLES, 1).0, [7_811, 2_447, 30_185]);
+    assert_eq!(refine("two replicas", &ROLES, 1).0, [50_090, 10_205, 5_039, 25_410]);
+}
+
+#[test]
+#[ignore = "long: 240 s"]
+fn masters_refine_it_with_two_disturbances() {
+    assert_eq!(refine("one replica", &["source", "target", "witness"], 2).0, [481_361, 163_047, 14_696]);
+    assert_eq!(refine("no replicas", &ROLES, 2).0, [90_701, 19_628]);
+}
+
+#[test]
+#[ignore = "long: 210 s"]
+fn the_replica_of_the_source_refines_it_with_two_disturbances() {
+    assert_eq!(refine("one replica", &["source's replica"], 2).0, [604_234]);
+}
+
+#[test]
+#[ignore = "long: 480 s"]
+fn the_replica_of_the_target_refines_it_with_two_disturbances() {
+    assert_eq!(refine("one replica", &["target's replica"], 2).0, [1_308_211]);
 }
 
 #[test]
 fn the_roles_catch_all_seeded_faults() {
     let is_ours = |file: &str, by: &str| file.starts_with("migration/handover") || by == seeded::BY_PROOF;
     let cards = cards();
-    let faults = cards.iter().flat_map(|card| {
-        card.faults.iter().filter(|(_, by)| is_ours(card.file, by)).map(move |it| (card.file, it))
-    });
+    let faults = cards.iter().flat_map(|card| card.faults.iter().filter(|(_, by)| is_ours(card.file, by)));
     assert_eq!(faults.clone().count(), 21);
-    for (file, (name, by)) in faults {
+    for (name, by) in faults {
         let fault = serde_json::from_value(seeded::key(name).into()).unwrap();
-        // The order only saves time.
-        let mut searches = RoleSearch::all();
-        searches.sort_by_key(|search| file.ends_with("ballots") != (search.theme() == "ballots"));
-        let story = searches
-            .iter()
+        // The choice only saves time.
+        let (roles, disturbances) = match fault {
+            Mutation::ForgetsSuccessor => (&ROLES[..], 2),
+            Mutation::TakesSlotsWhileFrozen | Mutation::PromiseIsNotSaved => (&ROLES[..], 1),
+            Mutation::StandsInDoubt | Mutation::SuccessorKeepsOldCopy => (&ROLES[1..], 1),
+            Mutation::TakesSlotsWithoutData => (&ROLES[2..], 1),
+            Mutation::SuccessorTakesNoSlots => (&ROLES[3..], 1),
+            _ => (&ROLES[..], 0),
+        };
+        let story = searches("one replica", roles, disturbances)
             .find_map(|it| it.run(Some(fault)).err())
             .unwrap_or_else(|| panic!("{name} is missed"));
         if by == seeded::BY_PROOF {
-            seeded::compare_story(name, &story.to_string());
+            seeded::compare_story(name, disturbances, &story.to_string());
         }
     }
 }

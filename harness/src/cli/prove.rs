@@ -25,6 +25,10 @@ pub(crate) struct Prove {
     /// Check a node with this seeded fault, such as promise_is_not_saved, and print its broken step.
     #[arg(long, value_name = "NAME", value_parser = fault, conflicts_with_all = ["only", "solver"])]
     fault: Option<Mutation>,
+    /// How many disturbances a run of a role may have, such as failovers and other moves. Two take many minutes.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u8).range(0..=i64::from(RoleSearch::MOST_DISTURBANCES)))]
+    disturbances: u8,
     /// Write the specification and its obligations (SMT-LIB) into this directory, and check nothing.
     #[arg(long, value_name = "DIR", exclusive = true)]
     write: Option<PathBuf>,
@@ -75,7 +79,7 @@ fn prove(args: &Prove) -> io::Result<bool> {
                 out::line(
                     "Refinement of ballots and shards: the code of each role alone, against its inputs in all orders.",
                 );
-                Some(refinement(&RoleSearch::all(), args.fault))
+                Some(refinement(&RoleSearch::all(), args.disturbances, args.fault))
             }
         };
         match holds {
@@ -87,9 +91,17 @@ fn prove(args: &Prove) -> io::Result<bool> {
             None => left_out.push(format!("the {check:?}").to_lowercase()),
         }
     }
+    left_out.extend((args.disturbances == 0).then(|| "all disturbances".into()));
+    left_out.extend(args.fault.map(|_| "runs with more --disturbances, which this fault may need".into()));
     out::line(match left_out.is_empty() {
-        true => "PROVED: the theorems hold for any size, and the code refines the specification within its bounds.".into(),
-        false => format!("Nothing has failed, but this is not the whole proof. Left out: {}.", left_out.join(" and ")),
+        true => format!(
+            "PROVED: the theorems hold for any size, and the code refines the specification within its bounds (--disturbances {}).",
+            args.disturbances
+        ),
+        false => format!(
+            "Nothing has failed, but this is not the whole proof. Left out: {}.",
+            left_out.join(" and ")
+        ),
     });
     out::line(
         "After the proposal the keys are as safe as the target's shard makes them: a snapshot lacks later writes and deletions.",
@@ -102,10 +114,10 @@ fn prove(args: &Prove) -> io::Result<bool> {
 pub(super) fn in_short() -> io::Result<bool> {
     let shards: Vec<Part> = Part::all().into_iter().filter(|part| part.name() == "shards").collect();
     let mut searches = RoleSearch::all();
-    let theme = searches[0].theme();
-    searches.retain(|search| search.theme() == theme);
+    let shape = searches[0].shape();
+    searches.retain(|search| search.shape() == shape);
     Ok(induction(solver(None)?.as_ref(), &shards).unwrap_or_else(|| exploration(&shards))
-        && refinement(&searches, None))
+        && refinement(&searches, 0, None))
 }
 
 /// Only the default solver may be missing.
@@ -148,14 +160,19 @@ fn exploration(parts: &[Part]) -> bool {
     )
 }
 
-fn refinement(searches: &[RoleSearch], fault: Option<Mutation>) -> bool {
+fn refinement(searches: &[RoleSearch], disturbances: u8, fault: Option<Mutation>) -> bool {
     let search = |search: &RoleSearch| {
-        let name = format!("{} ({})", search.role(), search.theme());
-        let report = search.run(fault).map_err(|story| format!("{name} is BROKEN:\n{story}"))?;
+        let name = format!("{} ({})", search.role(), search.shape());
+        let report = search
+            .with_disturbances(disturbances)
+            .run(fault)
+            .map_err(|story| format!("{name} is BROKEN:\n{story}"))?;
         Ok(format!("{name}: {} steps from {} states refine it", report.steps, report.states))
     };
-    let assumed =
-        format!("the shell keeps its promises about files and streams.\n   Bounds: {}", RoleSearch::BOUNDS);
+    let assumed = format!(
+        "the shell keeps its promises about files and streams.\n   Bounds: any {disturbances} of the disturbances in a run (failovers, other moves, ballots, lost data); {}",
+        RoleSearch::BOUNDS
+    );
     each(searches, search, &assumed)
 }
 

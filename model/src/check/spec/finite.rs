@@ -25,7 +25,8 @@ impl Bits {
     }
 
     pub(super) fn ones(&self) -> impl Iterator<Item = usize> {
-        (0..self.0.len() * 64).filter(|at| self.get(*at))
+        let words = (0..self.0.len()).filter(|word| self.0[*word] != 0);
+        words.flat_map(|word| word * 64..(word + 1) * 64).filter(|at| self.get(*at))
     }
 }
 
@@ -65,7 +66,9 @@ impl Finite {
 
     /// Returns the bit of a relation of this specification.
     pub(super) fn bit(&self, name: &str, arguments: &[usize]) -> usize {
-        let relation = self.spec.relations.iter().position(|it| it.name == name).expect("a relation");
+        // The first letter saves most calls of `memcmp`.
+        let is_meant = |it: &str| it.as_bytes().first() == name.as_bytes().first() && it == name;
+        let relation = self.spec.relations.iter().position(|it| is_meant(&it.name)).expect("a relation");
         self.place(relation, arguments.iter().copied())
     }
 

@@ -42,3 +42,6 @@ impl core::fmt::Display for Broken {
 }
 
 impl std::error::Error for Broken {}
+
+/// A map with a quick hash.
+type Map<K, V> = std::collections::HashMap<K, V, std::hash::BuildHasherDefault<super::explore::Mix>>;

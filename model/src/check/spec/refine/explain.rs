@@ -1,8 +1,9 @@
 //! Searches for actions of one node that explain its step. It knows nothing of the hand-over.
 
 use std::cell::RefCell;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
+use crate::check::spec::Map;
 use crate::check::spec::finite::{Bits, Finite, Values, applied};
 use crate::check::spec::language::{Action, Kind};
 
@@ -35,7 +36,7 @@ type Reached = (Bits, u8, u64);
 
 thread_local! {
     /// Many steps are equal in the terms of a specification. The sizes also tell the parts apart.
-    static ANSWERS: RefCell<HashMap<(Vec<u16>, Question), Answer>> = RefCell::default();
+    static ANSWERS: RefCell<Map<(Vec<u16>, Question), Answer>> = RefCell::default();
 }
 
 impl Question {

@@ -17,6 +17,8 @@ pub(in crate::check::spec) struct History {
     pub(in crate::check::spec) acted: bool,
     pub(in crate::check::spec) abandoned: bool,
     pub(in crate::check::spec) past: bool,
+    /// The slots have moved on, so only an open record still concerns them.
+    pub(in crate::check::spec) is_superseded: bool,
 }
 
 /// What a message or a record also says if it says the first fact. The sender must know these too.
@@ -66,7 +68,7 @@ impl Seen<'_> {
             let question = Question { me, before: end.clone(), after: end, may: Vec::new(), must };
             actions |= question.answer(finite).explained.ok_or_else(|| complaint(&question))?.1;
         }
-        Ok(Some((History { stays, moves, acted, abandoned, past }, actions)))
+        Ok(Some((History { stays, moves, acted, abandoned, past, ..history }, actions)))
     }
 
     /// Returns what the shell says with the input, and what the step has done that an action needs.
@@ -149,7 +151,9 @@ impl Seen<'_> {
     fn side(&self) -> Option<Role> {
         let is_open = self.before.record.into_iter().chain(self.after.record).any(Handover::is_open);
         let side = if self.me < self.target() { Role::Source } else { Role::Target };
-        (self.me < self.terms.members().count() && (is_open || self.history.is_some())).then_some(side)
+        (self.me < self.terms.members().count()
+            && (is_open || self.history.is_some_and(|it| !it.is_superseded)))
+        .then_some(side)
     }
 
     fn claims(&self, node: &NodeState) -> bool {
@@ -180,12 +184,19 @@ impl Seen<'_> {
         node.is_master() && self.terms.slots.iter().all(is_placed)
     }
 
-    /// Whether the job deletes keys. Those of a slot that a claim from outside the job has taken do not count,
-    /// and neither do those of a broken second copy.
+    /// Whether the job deletes keys. Those of a slot that a claim from outside the job or of a successor
+    /// has taken do not count, and neither do those of a broken second copy.
     fn deletes_keys(&self) -> bool {
         let is_early = self.before.job.is_some_and(|job| job.role == Role::Source && job.may_give_up());
-        let is_foreign =
-            |slot| self.after.memory.owner(slot).is_some_and(|it| self.terms.members().all(|id| id != it.id));
+        let is_foreign = |slot| {
+            self.after.memory.owner(slot).is_some_and(|it| {
+                let is_successor = it.id != self.after.memory.me()
+                    && self.terms.source.contains(&it.id) == (self.me < self.target())
+                    && (self.claims(self.before.memory)
+                        || self.before.record.is_some_and(|it| !it.is_open()));
+                is_successor || self.terms.members().all(|id| id != it.id)
+            })
+        };
         self.side().is_some()
             && self.step.deleted().any(|slot| self.terms.slots.contains(slot) && !is_foreign(slot))
             && !(is_early && matches!(self.step.cause, Cause::Bus(_)) || self.has_second_copy(self.before))
@@ -280,7 +291,7 @@ impl<'a> Picture<'a> {
         if let Some(saved) = before.saved.filter(|_| self.seen.history.is_some()) {
             self.record(saved, None);
         }
-        let History { stays, moves, acted, abandoned, past } = history;
+        let History { stays, moves, acted, abandoned, past, .. } = history;
         for (name, holds) in [("stays", stays), ("moves", moves), ("acted", acted), ("abandoned", abandoned)]
         {
             self.fact(name, holds);

@@ -1,6 +1,6 @@
 //! The cluster as the explored node sees it, and that node at the beginning of the job.
 
-use super::{RoleSearch, Theme};
+use super::RoleSearch;
 use crate::config::{Config, NoKeys};
 use crate::effect::Effects;
 use crate::input::{Dice, Input, Timer};
@@ -21,23 +21,63 @@ pub(super) const W: usize = 4;
 /// The master of each node's shard.
 pub(super) const MASTERS: [usize; 7] = [S, S, T, T, W, S, T];
 
-/// The slot that moves. Beside it, S has slot 0, T has slot 2, and W has slot 3.
+/// The slot that moves.
 pub(super) const SLOT: Slot = Slot::new(1);
-/// The epoch of the move. The epochs of S, T and W are 2, 3 and 1.
-pub(super) const EPOCH: u64 = 10;
+/// The distance between the epochs of other nodes. The explored node takes those in between.
+pub(super) const EPOCH_STEP: u64 = 10;
+/// The epoch of the move. Each disturbance may take one below it.
+pub(super) const EPOCH: u64 = (RoleSearch::MOST_DISTURBANCES as u64 + 1) * EPOCH_STEP;
+
+/// The cluster before the job.
+#[derive(Debug)]
+pub(super) struct Shape {
+    pub(super) words: &'static str,
+    pub(super) nodes: &'static [usize],
+    owners: [usize; 4],
+    /// The digit of each name. A target with a smaller name than its source waits for an export of its own.
+    names: &'static [u8; 7],
+    replicas_migrate: bool,
+}
+
+pub(super) static SHAPES: [Shape; 4] = [
+    Shape {
+        words: "one replica each",
+        nodes: &[S, R, T, Q, W],
+        owners: [S, S, T, W],
+        names: b"2301456",
+        replicas_migrate: true,
+    },
+    Shape {
+        words: "two replicas each, the last slot",
+        nodes: &[S, R, T, Q, W, 5, 6],
+        owners: [W, S, T, W],
+        names: b"2143056",
+        replicas_migrate: true,
+    },
+    Shape {
+        words: "no replicas, an empty target",
+        nodes: &[S, T, W],
+        owners: [S, S, W, W],
+        names: b"0123456",
+        replicas_migrate: false,
+    },
+    Shape {
+        words: "an empty target with a replica",
+        nodes: &[S, T, Q, W],
+        owners: [S, S, W, W],
+        names: b"0132456",
+        replicas_migrate: true,
+    },
+];
 
 pub(super) struct Cluster {
     pub(super) me: usize,
-    pub(super) theme: Theme,
+    shape: &'static Shape,
+    ids: [NodeId; 7],
     pub(super) config: Config,
     pub(super) terms: Terms,
     /// A job in which S imports from W, or T gives its last slot to W.
     pub(super) other: JobName,
-}
-
-/// Each target has a smaller name than its source. So it waits for an export of its own, and may still give up.
-pub(super) fn id(node: usize) -> NodeId {
-    NodeId::parse(&[b"2301456"[node]; 40]).expect("forty digits")
 }
 
 pub(super) fn slots(numbers: &[u16]) -> SlotSet {
@@ -49,34 +89,54 @@ pub(super) fn slots(numbers: &[u16]) -> SlotSet {
 }
 
 impl Cluster {
-    pub(super) fn new(RoleSearch { node: me, theme }: RoleSearch, mutation: Option<Mutation>) -> Self {
-        let config = Config { slots: 4, rules: Rules::hardened(), mutation, ..Config::default() };
-        let nodes = if theme == Theme::Data { 7 } else { 5 };
-        let [source, target, witnesses] =
-            [S, T, W].map(|master| (0..nodes).filter(|it| MASTERS[*it] == master).map(id).collect());
-        let name = |creator, slot| JobName::new(id(creator), &slots(&[slot]), Dice::Least);
+    pub(super) fn new(RoleSearch { node: me, shape, .. }: RoleSearch, mutation: Option<Mutation>) -> Self {
+        let (rules, allow_replica_migration) = (Rules::hardened(), shape.replicas_migrate);
+        let config = Config { slots: 4, rules, mutation, allow_replica_migration, ..Config::default() };
+        let ids = shape.names.map(|digit| NodeId::parse(&[digit; 40]).expect("forty digits"));
+        let [source, target, witnesses] = [S, T, W].map(|master| {
+            shape.nodes.iter().filter(|it| MASTERS[**it] == master).map(|it| ids[*it]).collect()
+        });
+        let name = |creator: usize, slot| JobName::new(ids[creator], &slots(&[slot]), Dice::Least);
         let terms = Terms { job: name(S, 1), slots: slots(&[1]), source, target, witnesses };
-        Self { me, theme, config, terms, other: name(T, 2) }
+        Self { me, shape, ids, config, terms, other: name(T, 2) }
     }
 
-    pub(super) fn nodes(&self) -> core::ops::Range<usize> {
-        0..self.terms.voters().count()
+    pub(super) fn id(&self, node: usize) -> NodeId {
+        self.ids[node]
+    }
+
+    pub(super) fn nodes(&self) -> impl Iterator<Item = usize> {
+        self.shape.nodes.iter().copied()
+    }
+
+    pub(super) fn others(&self) -> impl Iterator<Item = usize> {
+        self.nodes().filter(|node| *node != self.me)
+    }
+
+    /// Returns the shard of the explored node, its master first.
+    pub(super) fn shard(&self) -> impl Iterator<Item = usize> {
+        self.nodes().filter(|node| MASTERS[*node] == MASTERS[self.me])
+    }
+
+    pub(super) fn owners(&self) -> [usize; 4] {
+        self.shape.owners
+    }
+
+    pub(super) fn first_epoch(master: usize) -> u64 {
+        [2, 3, 1][master / 2]
     }
 
     /// Returns a node before the job.
     pub(super) fn node(&self, me: usize) -> NodeState {
-        let owned = if self.theme == Theme::Data { [" 1", " 2", " 0 3"] } else { [" 0-1", " 2", " 3"] };
         let line = |node: usize| {
             let (master, myself) = (MASTERS[node], if node == me { "myself," } else { "" });
-            let (role, slots) = if master == node {
-                ("master -".into(), owned[node / 2])
-            } else {
-                (format!("slave {}", id(master)), "")
-            };
+            let role = if master == node { "master -".into() } else { format!("slave {}", self.id(master)) };
+            let slots: String =
+                (0..4).filter(|slot| self.owners()[*slot] == node).map(|slot| format!(" {slot}")).collect();
             format!(
                 "{} 10.0.0.{node}:7000@17000 {myself}{role} 0 0 {} connected{slots}\n",
-                id(node),
-                [2, 3, 1][master / 2]
+                self.id(node),
+                Self::first_epoch(master)
             )
         };
         let text = self.nodes().map(line).collect::<String>() + "vars currentEpoch 3 lastVoteEpoch 0\n";
@@ -92,33 +152,30 @@ impl Cluster {
         for input in [Input::Start, Input::Timer(Timer::StartupDelay)] {
             node.step(&self.config, input, &NoKeys, &mut Effects::new());
         }
-        let (job, crosses) = (self.other, self.theme == Theme::OtherJob);
-        let received = |message| JobInput::Received { job, message };
         match self.me {
             S => self.export(&mut node, 1, T),
             T => self.import(&mut node, self.terms.job, 1, S),
             _ => {}
         }
-        if crosses && self.me == S {
+        node
+    }
+
+    /// Returns that node with its other job, which has not saved anything yet.
+    pub(super) fn first_with_other_job(&self) -> NodeState {
+        let (mut node, job) = (self.first(), self.other);
+        let received = |message| JobInput::Received { job, message };
+        if self.me == S {
             self.import(&mut node, job, 3, W);
             let terms = Terms {
                 job,
                 slots: slots(&[3]),
-                source: vec![id(W)],
+                source: vec![self.id(W)],
                 target: self.terms.source.clone(),
                 witnesses: Vec::new(),
             };
             let frozen = Message::Frozen { terms: terms.into(), epoch: Epoch(3) };
-            self.give(
-                &mut node,
-                [
-                    received(Message::SnapshotEof),
-                    JobInput::Proceed(job),
-                    received(frozen),
-                    JobInput::Proceed(job),
-                ],
-            );
-        } else if crosses && self.me == T {
+            self.give(&mut node, [received(Message::SnapshotEof), JobInput::Proceed(job), received(frozen)]);
+        } else {
             self.export(&mut node, 2, W);
             self.give(&mut node, [JobInput::Proceed(job), received(Message::RequestPause)]);
         }
@@ -127,7 +184,7 @@ impl Cluster {
 
     /// Lets a node begin a hand-over, unless it refuses.
     pub(super) fn export(&self, node: &mut NodeState, slot: u16, to: usize) {
-        let command = JobCommand::MigrateSlots(vec![Export::new(slots(&[slot]), id(to))]);
+        let command = JobCommand::MigrateSlots(vec![Export::new(slots(&[slot]), self.id(to))]);
         let job = JobName::new(node.me(), &slots(&[slot]), Dice::Least);
         self.give(
             node,
@@ -142,7 +199,7 @@ impl Cluster {
 
     /// Lets a node accept a hand-over, unless it refuses.
     pub(super) fn import(&self, node: &mut NodeState, job: JobName, slot: u16, from: usize) {
-        let first = Message::Establish { job, source: id(from), slots: slots(&[slot]) };
+        let first = Message::Establish { job, source: self.id(from), slots: slots(&[slot]) };
         self.give(node, [JobInput::Opened(first), JobInput::Received { job, message: Message::HandOver }]);
     }
 

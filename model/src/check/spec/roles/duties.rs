@@ -1,19 +1,24 @@
 //! What a node must do in each state. The specification only says what it may do, and assumes the
 //! shards as given.
 
-use super::cluster::{MASTERS, S, SLOT, T, W, id};
-use super::inputs::Now;
+use super::cluster::{MASTERS, S, SLOT, T, W};
+use super::letter::Now;
 use crate::migration::{Handover, JobInput};
 
 impl Now<'_> {
-    /// Returns what the node fails to do. `knows_successor` says that it has heard of a failover in its
-    /// shard since its start.
-    pub(super) fn neglects(&self, knows_successor: bool) -> Option<&'static str> {
+    /// Returns what the node fails to do.
+    pub(super) fn neglects(&self) -> Option<&'static str> {
         let Self { cluster, node, history, .. } = *self;
-        let shard = || cluster.nodes().filter(|it| self.is_of(MASTERS[*it])).map(id);
+        let id = |it| cluster.id(it);
+        let shard = || cluster.shard().map(id);
+        // After the move, a node of the source's shard may be a master in that of the target.
+        let is_replaced = MASTERS[cluster.me] == cluster.me
+            && !(self.is_of(S) && history.moves && history.is_superseded)
+            && shard().skip(1).any(|it| node.peer(&it).is_some_and(|it| it.is_voting()));
         let (master, is_open) = (node.myself().master, self.is_open());
-        let has_left = master.is_some_and(|master| shard().all(|it| it != master));
+        let has_left = self.has_left();
         let has_acted = node.is_master() && !is_open && (history.past || self.record().is_some());
+        let is_final = has_acted && !history.is_superseded;
         let holds = || node.route_table(&cluster.config).holds(SLOT);
         let feeds_others = || {
             node.may_feed(&cluster.config, Some(id(W)), false)
@@ -41,12 +46,16 @@ impl Now<'_> {
                 "It does not let a node of its shard continue the stream.",
             ),
             (
-                knows_successor && node.myself().slot_count == 0 && (has_left || node.is_master()),
+                is_replaced && node.myself().slot_count == 0 && (has_left || node.is_master()),
                 "It has been replaced, and does not follow its successor.",
             ),
             (
-                is_open && (self.is_of(T) && has_left || master == Some(id(W))),
+                is_open && (self.is_of(T) && has_left || master == Some(id(W))) && !history.is_superseded,
                 "It follows a node without the record, whose full copy would replace its keys.",
+            ),
+            (
+                is_open && has_left && self.is_of(S) && !history.is_superseded && !node.outdated,
+                "It takes its old keys for data of its new shard.",
             ),
             (has_acted && holds(), "It holds the slot although the job is over."),
             (
@@ -54,11 +63,15 @@ impl Now<'_> {
                 "It sends clients back to a source that may have given the slot up.",
             ),
             (
-                has_acted && self.is_of(T) && history.moves && !node.myself().slots.contains(SLOT),
+                is_final
+                    && !is_replaced
+                    && self.is_of(T)
+                    && history.moves
+                    && !node.myself().slots.contains(SLOT),
                 "The slot has moved to its shard, and it does not serve the slot.",
             ),
             (
-                has_acted && self.has_keys && self.is_of(if history.moves { S } else { T }),
+                is_final && self.has_keys && self.is_of(if history.moves { S } else { T }),
                 "It keeps keys of a slot that its shard does not have.",
             ),
             (

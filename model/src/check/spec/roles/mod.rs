@@ -1,35 +1,30 @@
 //! Explores one real node alone, against all that the others may send it, in all orders.
 //!
-//! `inputs.rs` lists the inputs. Each may come at any time and any number of times, unless that list or the
-//! proved invariant excludes it. The power may fail after each step, and the disk may be full in each.
+//! `course.rs` derives what the rest of the cluster can do, and `inputs/` turns that into inputs. Each may come at
+//! any time and any number of times, unless an assumption or the proved invariant excludes it. The power may fail
+//! after each step, and the disk may be full in each.
 
 mod cluster;
+mod course;
 mod duties;
 mod inputs;
+mod letter;
 mod search;
+mod steps;
 
 use std::collections::BTreeSet;
 
-use self::cluster::{Cluster, Q, R, S, T, W};
+use self::cluster::{Cluster, SHAPES, Shape, W};
 use super::Broken;
 use super::part::{BALLOTS, SHARDS};
 use crate::mutation::Mutation;
 
-/// What a search adds to the inputs that each one has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Theme {
-    Ballots,
-    Heartbeats,
-    Elections,
-    Data,
-    OtherJob,
-}
-
-/// The search of one role with one set of inputs.
+/// The search of one role in one shape of the cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct RoleSearch {
     node: usize,
-    theme: Theme,
+    shape: &'static Shape,
+    disturbances: u8,
 }
 
 /// A search in which each step has refined the specification.
@@ -40,31 +35,36 @@ pub struct RoleReport {
     pub states: usize,
     /// The steps that have changed or sent something.
     pub steps: usize,
-    /// The steps that were checked, but lead beyond the bounds.
-    pub beyond: usize,
+    /// The choices of disturbances, with their order and their phases of the job.
+    pub courses: usize,
     /// The actions of the specification that the node has taken, as `part.action`.
     pub actions: BTreeSet<String>,
 }
 
 impl RoleSearch {
-    /// Says where each search ends.
-    pub const BOUNDS: &str = "a chosen list of inputs, whose five sets are not combined; one moving slot; five or \
-        seven voters in one order of names; one ballot of each other node and two own ones; two new own epochs; a \
-        disk that is full for one step at a time; any number of power failures";
+    /// Says where each search ends, beside its number of disturbances.
+    pub const BOUNDS: &str = "one moving slot; one ballot of each other node; one promotion; two own ballots or elections, \
+        and one beside another disturbance; \
+        a disk that is full for one step at a time; any number of power failures";
 
-    /// Returns all searches.
+    /// The greatest number of disturbances in one run.
+    pub const MOST_DISTURBANCES: u8 = 3;
+
+    /// Returns all searches, with any one disturbance in a run.
     pub fn all() -> Vec<Self> {
-        let themes: [(Theme, &[usize]); 5] = [
-            (Theme::Data, &[S, R, T, Q]),
-            (Theme::OtherJob, &[S, R, T, Q]),
-            (Theme::Elections, &[R, Q]),
-            (Theme::Heartbeats, &[S, R, T, Q]),
-            (Theme::Ballots, &[W, S, R, T, Q]),
-        ];
-        themes
-            .into_iter()
-            .flat_map(|(theme, nodes)| nodes.iter().map(move |&node| Self { node, theme }))
-            .collect()
+        let of_shape = |shape: &'static Shape| {
+            // A witness does not count voters.
+            let roles = shape.nodes.iter().filter(|node| **node < W || **node == W && shape.nodes.len() == 5);
+            roles.map(move |&node| Self { node, shape, disturbances: 1 })
+        };
+        SHAPES.iter().flat_map(of_shape).collect()
+    }
+
+    /// Sets how many disturbances a run may have, up to [`Self::MOST_DISTURBANCES`]. A disturbance is a
+    /// failover, a new epoch, another move, the calls of ballots, a start without data, or the like.
+    #[must_use]
+    pub fn with_disturbances(self, count: u8) -> Self {
+        Self { disturbances: count.min(Self::MOST_DISTURBANCES), ..self }
     }
 
     /// Returns the actions of nodes in the specification, as `part.action`.
@@ -77,23 +77,17 @@ impl RoleSearch {
         ["source", "source's replica", "target", "target's replica", "witness"][self.node]
     }
 
-    /// Names what this search has beside streams, outcomes, time limits, a full disk and power failures.
-    pub fn theme(&self) -> &'static str {
-        match self.theme {
-            Theme::Ballots => "ballots",
-            Theme::Heartbeats => "heartbeats and failovers",
-            Theme::Elections => "its election",
-            Theme::Data => "two replicas, the last slot, a second copy",
-            Theme::OtherJob => "other moves of its shard",
-        }
+    /// Names the shape of the two shards.
+    pub fn shape(&self) -> &'static str {
+        self.shape.words
     }
 
     /// Runs the search, on a node with a seeded fault if one is given.
     ///
     /// # Errors
-    /// A shortest run to a step that the specification does not allow, or to a state without an end.
+    /// A short run to a step that the specification does not allow, or to a state without an end.
     pub fn run(&self, fault: Option<Mutation>) -> Result<RoleReport, Broken> {
-        search::run(&Cluster::new(*self, fault))
+        search::run(&Cluster::new(*self, fault), self.disturbances.into())
     }
 }
 

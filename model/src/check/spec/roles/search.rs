@@ -1,365 +1,243 @@
-//! The breadth-first search of one node with its disk.
+//! The breadth-first search of one node, once for each course. Courses share most of their states, so the
+//! step for a state and an input is taken and checked only once.
 
-use std::collections::HashMap;
-use std::rc::Rc;
+use std::cell::Cell;
 
-use super::cluster::{Cluster, EPOCH, MASTERS, NAMES, S, SLOT, T, id};
-use super::inputs::{Given, Implies, Letter, Now, letters};
-use super::{RoleReport, Theme, action_names};
-use crate::check::spec::Broken;
-use crate::check::spec::refine::{Cause, History, RealStep, Seen};
-use crate::config::Keyspace;
-use crate::effect::{Effect, Effects};
-use crate::input::{Input, Timer};
-use crate::message::Body;
-use crate::migration::{JobEffect, JobInput, MAX_VOTERS, Notice};
-use crate::state::NodeState;
-use crate::types::slot::Slot;
+use super::cluster::{Cluster, EPOCH, EPOCH_STEP, NAMES, T};
+use super::course::{Course, Local, Phase, courses};
+use super::inputs::letters;
+use super::letter::{Given, Letter, Now};
+use super::steps::{State, Steps};
+use super::{RoleReport, action_names};
+use crate::check::spec::finite::Bits;
+use crate::check::spec::{Broken, Map};
+use crate::migration::{MAX_VOTERS, Outcome};
 
-/// A search of a faulty node may have no end.
-const MOST_STATES: usize = 500_000;
+/// A course of a faulty node may have no end.
+const MOST_STATES: usize = 1_000_000;
 
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-struct State {
-    /// The node, and the node that a restart would give, as positions in [`Search::nodes`].
-    memory: usize,
-    disk: usize,
-    has_keys: bool,
-    /// Whether the last step could not be saved. The shell tries again, or the power fails.
-    is_unsaved: bool,
-    knows_successor: bool,
-    history: History,
+#[derive(Clone, Copy, Default)]
+struct Edge {
+    letter: u16,
+    is_full: bool,
+    to: u32,
 }
 
-#[derive(Clone, Copy)]
-enum Move {
-    /// A letter, and whether the disk is full.
-    Input(usize, bool),
-    Save,
-    Restart(Files),
+struct Vertex {
+    state: State,
+    /// The inputs that were given, and those of them that lead elsewhere.
+    tried: Bits,
+    edges: Vec<Edge>,
+    /// The number of the last course that has reached it, and by which step from which state.
+    course: usize,
+    reached_by: (u32, Edge),
+    /// Whether inputs of that course end the job from here.
+    ends: Cell<bool>,
+    /// Whether the job has ended, or may need a second promotion for that.
+    is_over: bool,
+    is_in_doubt: bool,
+    /// The round of its latest ballot.
+    round: u64,
+    own_epochs: u64,
+    has_other_terms: bool,
 }
 
-/// What the data files have at a restart.
-#[derive(Clone, Copy)]
-enum Files {
-    Current,
-    Old,
-    None,
-}
-
-/// The result of an input that changes or sends something.
-struct Stepped {
-    to: usize,
-    effects: Vec<Effect>,
-    job_effects: Vec<JobEffect>,
-}
-
-struct Keys(bool);
-
-impl Keyspace for Keys {
-    fn keys_in_slot(&self, slot: Slot) -> u64 {
-        (self.0 && slot == SLOT).into()
-    }
-
-    fn total_keys(&self) -> u64 {
-        self.0.into()
-    }
+/// The inputs and the bounds of one course. A step beyond them is checked, and the run ends there.
+struct Scope {
+    number: usize,
+    /// At any time, and while the node does not know the outcome.
+    letters: [Bits; 2],
+    rounds: u64,
+    own_epochs: u64,
 }
 
 struct Search<'a> {
-    cluster: &'a Cluster,
     letters: &'a [Letter],
-    /// Each content of the node once, with what a restart reads of it.
-    nodes: Vec<(Rc<NodeState>, Option<usize>)>,
-    numbers: HashMap<Rc<NodeState>, usize>,
-    /// Each state with the step that has found it.
-    states: Vec<(State, usize, Move)>,
-    positions: HashMap<State, usize>,
-    /// For each state, the states that lead to it without a fault.
-    sources: Vec<Vec<usize>>,
-    steps: usize,
-    beyond: usize,
-    /// The states whose next election is beyond the bounds.
-    out_of_epochs: Vec<usize>,
-    actions: [u64; 2],
+    steps: Steps<'a>,
+    vertices: Vec<Vertex>,
+    positions: Map<State, u32>,
 }
 
-pub(super) fn run(cluster: &Cluster) -> Result<RoleReport, Broken> {
-    let (letters, (nodes, numbers, states, positions, sources)) = (&letters(cluster), Default::default());
-    let mut search = Search {
-        cluster,
-        letters,
-        nodes,
-        numbers,
-        states,
-        positions,
-        sources,
-        steps: 0,
-        beyond: 0,
-        out_of_epochs: Vec::new(),
-        actions: [0; 2],
-    };
-    let (memory, disk) = (search.number(&cluster.first()), search.number(&cluster.node(cluster.me)));
-    let has_keys = MASTERS[cluster.me] == S || cluster.me == T;
-    let first = State {
-        memory,
-        disk,
-        has_keys,
-        is_unsaved: false,
-        knows_successor: false,
-        history: History::default(),
-    };
-    search.add(0, Move::Save, Some(first)).map_err(|why| search.broken(0, None, why))?;
-    let mut at = 0;
-    while at < search.states.len() {
-        search.expand(at).map_err(|(last, why)| search.broken(at, Some(last), why))?;
-        at += 1;
+pub(super) fn run(cluster: &Cluster, depth: usize) -> Result<RoleReport, Broken> {
+    let courses = courses(cluster, depth);
+    let ((letters, of_courses), (steps, first)) = (letters(cluster, &courses), Steps::new(cluster));
+    let mut search = Search { letters: &letters, steps, vertices: Vec::new(), positions: Map::default() };
+    search.add(first).map_err(|why| Broken { steps: Vec::new(), why })?;
+    for (at, (course, positions)) in courses.iter().zip(of_courses).enumerate() {
+        search
+            .explore(&search.scope(at + 1, course, &positions))
+            .map_err(|broken| with_course(broken, course))?;
     }
-    match search.dead_end() {
-        Some(at) => Err(search.broken(at, None, "No inputs end its job and its record from here.".into())),
-        None => Ok(RoleReport {
-            states: at,
-            steps: search.steps,
-            beyond: search.beyond,
-            actions: action_names(search.actions),
-        }),
+    Ok(RoleReport {
+        courses: courses.len(),
+        states: search.vertices.iter().filter(|vertex| vertex.course > 0).count(),
+        steps: search.steps.checked,
+        actions: action_names(search.steps.actions),
+    })
+}
+
+fn with_course(mut broken: Broken, course: &Course) -> Broken {
+    if !course.words.is_empty() {
+        broken.why += &format!("\nBeside the job: {}.", course.words.join("; "));
     }
+    broken
 }
 
 impl Search<'_> {
-    fn expand(&mut self, at: usize) -> Result<(), (Move, String)> {
-        let state = self.states[at].0;
-        let (node, cluster) = (self.node(state.memory), self.cluster);
-        let now = Now { cluster, node: &node, has_keys: state.has_keys, history: state.history };
-        let mut scratch = NodeState::clone(&node);
-        for (number, letter) in
-            self.letters.iter().enumerate().filter(|(_, it)| !state.is_unsaved && now.admits(it))
-        {
-            let mut from = State { has_keys: letter.keys.unwrap_or(state.has_keys), ..state };
-            from.history.stays |= letter.implies == Implies::Stays;
-            from.history.moves |= matches!(letter.implies, Implies::Moves | Implies::Taken);
-            from.history.acted |= letter.implies == Implies::Taken;
-            for is_full in [false, true] {
-                let (how, stepped) =
-                    (Move::Input(number, is_full), self.step(&mut scratch, from, &letter.given, is_full));
-                let changes = stepped.to != state.memory || from.has_keys != state.has_keys;
-                if !changes && stepped.job_effects.is_empty() && stepped.effects.is_empty() {
-                    break;
-                }
-                let Some(mut next) =
-                    self.check(from, letter.given.cause(), &stepped).map_err(|why| (how, why))?
-                else {
-                    break;
-                };
-                (next.is_unsaved, next.history) =
-                    (is_full, if changes { next.history } else { state.history });
-                self.add(at, how, Some(next)).map_err(|why| (how, why))?;
-                if !stepped.effects.iter().any(|effect| matches!(effect, Effect::Persist { .. })) {
-                    break;
+    fn scope(&self, number: usize, course: &Course, positions: &[usize]) -> Scope {
+        let (has_ballots, mut letters) =
+            (course.locals.contains(&Local::Ballots), [self.no_letters(), self.no_letters()]);
+        for &at in positions {
+            letters[0].set(at, true);
+            // As a bound, a node that gets the calls of ballots learns the outcome before it hears of its effects.
+            letters[1].set(at, !has_ballots || self.letters[at].moment.phase <= Phase::Proposed);
+        }
+        let attempts = if course.words.len() == 1 { 2 } else { 1 };
+        let stands = course.locals.iter().any(|it| matches!(it, Local::Election | Local::ManualFailover));
+        Scope {
+            number,
+            letters,
+            rounds: if has_ballots { attempts } else { 1 },
+            own_epochs: if stands { attempts } else { 2 },
+        }
+    }
+
+    fn no_letters(&self) -> Bits {
+        Bits(vec![0; self.letters.len().div_ceil(64)].into())
+    }
+
+    fn explore(&mut self, scope: &Scope) -> Result<(), Broken> {
+        let (mut reached, mut next) = (vec![0], 0);
+        self.vertices[0].course = scope.number;
+        while let Some(&at) = reached.get(next) {
+            if next == MOST_STATES {
+                return Err(self.broken(
+                    at,
+                    None,
+                    "The search is cut off: the node has too many states.".into(),
+                ));
+            }
+            self.expand(at, scope)?;
+            for edge in self.edges(at, scope).collect::<Vec<_>>() {
+                let vertex = &mut self.vertices[edge.to as usize];
+                let is_within = vertex.round <= scope.rounds && vertex.own_epochs <= scope.own_epochs;
+                if vertex.course != scope.number && is_within && !vertex.has_other_terms {
+                    (vertex.course, vertex.reached_by) = (scope.number, (at, edge));
+                    reached.push(edge.to);
                 }
             }
+            next += 1;
         }
-        self.save(state).and_then(|next| self.add(at, Move::Save, next)).map_err(|why| (Move::Save, why))?;
-        for files in [Files::Current, Files::Old, Files::None] {
-            let how = Move::Restart(files);
-            self.restart(state, files).and_then(|next| self.add(at, how, next)).map_err(|why| (how, why))?;
+        let stuck = |at| Err(self.broken(at, None, "No inputs end its job and its record from here.".into()));
+        self.dead_end(reached, scope).map_or(Ok(()), stuck)
+    }
+
+    /// Gives the node those inputs of the course that no earlier course has given it in this state.
+    fn expand(&mut self, at: u32, scope: &Scope) -> Result<(), Broken> {
+        let vertex = &self.vertices[at as usize];
+        let (state, new) =
+            (vertex.state, scope.letters[usize::from(vertex.is_in_doubt)].with(&vertex.tried, |a, b| a & !b));
+        for letter in new.ones() {
+            self.vertices[at as usize].tried.set(letter, true);
+            for (next, is_full) in
+                self.steps.take(state, &self.letters[letter]).into_iter().zip([false, true])
+            {
+                let edge = Edge { letter: letter as u16, is_full, to: at };
+                let to =
+                    next.and_then(|next| next.filter(|it| *it != state).map(|it| self.add(it)).transpose());
+                let to = to.map_err(|why| self.broken(at, Some(edge), why))?;
+                self.vertices[at as usize].edges.extend(to.map(|to| Edge { to, ..edge }));
+            }
         }
         Ok(())
     }
 
-    /// Runs the real step. `scratch` is a copy of the node, before and afterwards.
-    fn step(&mut self, scratch: &mut NodeState, from: State, given: &Given, is_full: bool) -> Stepped {
-        let (config, keys, mut out) = (&self.cluster.config, Keys(from.has_keys), Effects::new());
-        let save = |_: &NodeState, _| if is_full { Err("the disk is full".into()) } else { Ok(()) };
-        match given.clone() {
-            Given::Job(input) if is_full => scratch.job_step_and_save(config, input, &keys, &mut out, save),
-            Given::Job(input) => scratch.job_step(config, input, &keys, &mut out),
-            Given::Bus(mut input) => {
-                // A vote is one for the current election.
-                if let Input::Receive { message, .. } = &mut input
-                    && message.body == Body::AuthAck
-                {
-                    message.header.current_epoch = scratch.current_epoch;
-                }
-                scratch.step_and_save(config, input, &keys, &mut out, save);
-            }
+    fn edges(&self, at: u32, scope: &Scope) -> impl Iterator<Item = Edge> {
+        let vertex = &self.vertices[at as usize];
+        let letters = &scope.letters[usize::from(vertex.is_in_doubt)];
+        vertex.edges.iter().copied().filter(|edge| letters.get(edge.letter.into()))
+    }
+
+    fn add(&mut self, state: State) -> Result<u32, String> {
+        if let Some(known) = self.positions.get(&state) {
+            return Ok(*known);
         }
-        out.0.retain(|effect| {
-            matches!(effect, Effect::DropKeys(_)) || matches!(effect, Effect::Persist { .. }) && !is_full
+        let now = self.steps.now(state);
+        let (record, has_other_terms) = (now.node.record(now.cluster.terms.job), now.has_other_terms());
+        now.neglects().filter(|_| !has_other_terms).map_or(Ok(()), Err)?;
+        self.vertices.push(Vertex {
+            state,
+            tried: self.no_letters(),
+            edges: Vec::new(),
+            course: 0,
+            reached_by: Default::default(),
+            ends: Cell::new(false),
+            is_over: record.is_none() && now.job().is_none() || now.was_promoted && !now.node.is_master(),
+            is_in_doubt: record.is_some_and(|record| record.outcome.is_none()),
+            round: now.node.handovers().iter().map(|it| it.promised / MAX_VOTERS as u64).max().unwrap_or(0),
+            own_epochs: now.own_epochs(),
+            has_other_terms,
         });
-        let mut stepped =
-            Stepped { to: from.memory, effects: out.0, job_effects: scratch.take_job_effects() };
-        if *scratch != *self.nodes[from.memory].0 {
-            stepped.to = self.number(scratch);
-            scratch.clone_from(&self.nodes[from.memory].0);
-        }
-        stepped
+        Ok(*self.positions.entry(state).or_insert(self.vertices.len() as u32 - 1))
     }
 
-    /// Checks a step. Returns the state after it, unless the invariant excludes its input.
-    fn check(&mut self, from: State, cause: Cause<'_>, stepped: &Stepped) -> Result<Option<State>, String> {
-        let (cluster, before, after) = (self.cluster, self.node(from.memory), self.node(stepped.to));
-        let step =
-            RealStep::new(&cluster.config, cause, [&before, &after], &stepped.effects, &stepped.job_effects);
-        let disk = if step.is_durable() { self.on_disk(stepped.to)? } else { from.disk };
-        let is_importing =
-            MASTERS[cluster.me] == T && after.jobs().iter().any(|job| job.slots.contains(SLOT));
-        let has_keys = (from.has_keys || is_importing) && step.deleted().all(|slot| slot != SLOT);
-        let disks = [from.disk, disk].map(|it| &*self.nodes[it].0);
-        let seen = Seen::new(step, &cluster.terms, disks, [from.has_keys, has_keys], Some(from.history));
-        let Some(allowed) = seen.check()? else { return Ok(None) };
-        self.steps += 1;
-        self.actions = [0, 1].map(|part| self.actions[part] | allowed.actions[part]);
-        let is_replaced = |node: &NodeState| {
-            cluster.me == MASTERS[cluster.me]
-                && node.peer(&id(cluster.me + 1)).is_some_and(|it| it.is_voting())
+    /// Returns a state from which no inputs without a fault lead to the end of the job and of the record.
+    fn dead_end(&self, mut open: Vec<u32>, scope: &Scope) -> Option<u32> {
+        let vertex = |at: u32| &self.vertices[at as usize];
+        let leads_on = |edge: Edge| {
+            let to = vertex(edge.to);
+            (to.course == scope.number && to.ends.get() || to.own_epochs > scope.own_epochs)
+                && !edge.is_full
+                && !matches!(self.letters[usize::from(edge.letter)].given, Given::Restart(_))
         };
-        let knows_successor = from.knows_successor || is_replaced(&after) && !is_replaced(&before);
-        Ok(Some(State {
-            memory: stepped.to,
-            disk,
-            has_keys,
-            is_unsaved: false,
-            knows_successor,
-            history: allowed.history,
-        }))
+        open.iter().for_each(|at| vertex(*at).ends.set(false));
+        open.reverse();
+        loop {
+            let before = open.len();
+            open.retain(|at| {
+                vertex(*at).ends.set(vertex(*at).is_over || self.edges(*at, scope).any(leads_on));
+                !vertex(*at).ends.get()
+            });
+            if open.len() == before {
+                return open.pop();
+            }
+        }
     }
 
-    fn save(&mut self, from: State) -> Result<Option<State>, String> {
-        let stepped = Stepped {
-            to: from.memory,
-            effects: vec![Effect::Persist { fsync: true }],
-            job_effects: Vec::new(),
+    fn broken(&self, mut at: u32, last: Option<Edge>, why: String) -> Broken {
+        let now = |at: u32| self.steps.now(self.vertices[at as usize].state);
+        let stage = |at: u32| now(at).job().map_or("none", |job| job.stage.name());
+        let tell = |edge: Edge| {
+            let full = if edge.is_full { ", and the disk is full" } else { "" };
+            format!("at {}: {}{full}", NAMES[now(0).cluster.me], self.letters[usize::from(edge.letter)].words)
         };
-        self.check(from, Cause::Saved, &stepped)
-    }
-
-    fn restart(&mut self, from: State, files: Files) -> Result<Option<State>, String> {
-        let cluster = self.cluster;
-        let (job, slots) = (cluster.terms.job, cluster.terms.slots.clone());
-        let (has_keys, imports) = match (files, MASTERS[cluster.me]) {
-            (Files::Current, _) => (from.has_keys, self.node(from.memory).job_notices()),
-            (Files::Old, S) if !from.history.past => (true, Vec::new()),
-            (Files::Old, T) if !from.history.past => (true, vec![Notice::Importing { job, slots }]),
-            (Files::None, _) if cluster.theme == Theme::Data => (false, Vec::new()),
-            _ => return Ok(None),
-        };
-        let read = Stepped { to: from.disk, effects: Vec::new(), job_effects: Vec::new() };
-        let mut state =
-            self.check(State { has_keys: false, knows_successor: false, ..from }, Cause::Restart, &read)?;
-        let loaded = (!imports.is_empty()).then_some(Given::Job(JobInput::Loaded(imports)));
-        let mut unread = has_keys;
-        for given in
-            loaded.into_iter().chain([Input::Start, Input::Timer(Timer::StartupDelay)].map(Given::Bus))
-        {
-            let Some(empty) = state else { break };
-            let from = State { has_keys: std::mem::take(&mut unread) || empty.has_keys, ..empty };
-            let stepped = self.step(&mut NodeState::clone(&self.node(from.memory)), from, &given, false);
-            // The keys of an import come together with its job.
-            let is_import = MASTERS[cluster.me] == T && matches!(given, Given::Job(_));
-            state = self.check(if is_import { empty } else { from }, given.cause(), &stepped)?;
-        }
-        Ok(state)
-    }
-
-    fn add(&mut self, from: usize, how: Move, state: Option<State>) -> Result<(), String> {
-        let Some(state) = state else { return Ok(()) };
-        let node = self.node(state.memory);
-        let rounds = if self.cluster.theme == Theme::Ballots { 2 } else { 1 };
-        let own_epochs =
-            (node.current_epoch.0 % EPOCH).saturating_sub(if node.current_epoch.0 < EPOCH { 3 } else { 0 });
-        if node.handovers().iter().any(|it| it.promised / MAX_VOTERS as u64 > rounds) || own_epochs == 3 {
-            self.beyond += 1;
-            self.out_of_epochs.extend((own_epochs == 3).then_some(from));
-            return Ok(());
-        }
-        let at = *self.positions.entry(state).or_insert(self.states.len());
-        if at == self.states.len() {
-            let now =
-                Now { cluster: self.cluster, node: &node, has_keys: state.has_keys, history: state.history };
-            let is_endless =
-                (at == MOST_STATES).then_some("The search is cut off: the node has too many states.");
-            now.neglects(state.knows_successor).or(is_endless).map_or(Ok(()), Err)?;
-            self.states.push((state, from, how));
-            self.sources.push(Vec::new());
-        }
-        if at != from && matches!(how, Move::Input(_, false) | Move::Save) {
-            self.sources[at].push(from);
-        }
-        Ok(())
-    }
-
-    /// Returns a state from which no inputs lead to the end of the job and of the record.
-    fn dead_end(&self) -> Option<usize> {
-        let job = self.cluster.terms.job;
-        let is_over = |node: &NodeState| node.job(&job).is_none() && node.record(job).is_none();
-        let mut ends: Vec<bool> =
-            self.states.iter().map(|(it, ..)| is_over(&self.nodes[it.memory].0)).collect();
-        self.out_of_epochs.iter().for_each(|at| ends[*at] = true);
-        let mut open: Vec<usize> = (0..ends.len()).filter(|at| ends[*at]).collect();
-        while let Some(at) = open.pop() {
-            open.extend(self.sources[at].iter().filter(|from| !std::mem::replace(&mut ends[**from], true)));
-        }
-        ends.iter().position(|ends| !ends)
-    }
-
-    fn node(&self, number: usize) -> Rc<NodeState> {
-        Rc::clone(&self.nodes[number].0)
-    }
-
-    fn number(&mut self, node: &NodeState) -> usize {
-        self.numbers.get(node).copied().unwrap_or_else(|| {
-            let node = Rc::new(node.clone());
-            self.numbers.insert(Rc::clone(&node), self.nodes.len());
-            self.nodes.push((node, None));
-            self.nodes.len() - 1
-        })
-    }
-
-    fn on_disk(&mut self, memory: usize) -> Result<usize, String> {
-        if let Some(disk) = self.nodes[memory].1 {
-            return Ok(disk);
-        }
-        let disk = self.number(&self.cluster.read_again(&self.node(memory))?);
-        Ok(*self.nodes[memory].1.insert(disk))
-    }
-
-    fn broken(&self, mut at: usize, last: Option<Move>, why: String) -> Broken {
-        let mut steps: Vec<String> = last.iter().map(|how| self.tell(*how)).collect();
+        let mut steps: Vec<String> = last.into_iter().map(tell).collect();
         while at > 0 {
-            let (state, from, how) = self.states[at];
-            let stage = |it: State| {
-                self.node(it.memory).job(&self.cluster.terms.job).map_or("none", |job| job.stage.name())
-            };
-            let news = if stage(state) == stage(self.states[from].0) {
-                String::new()
-            } else {
-                format!(" (job: {})", stage(state))
-            };
-            steps.insert(0, self.tell(how) + &news);
+            let (from, edge) = self.vertices[at as usize].reached_by;
+            let news =
+                if stage(at) == stage(from) { String::new() } else { format!(" (job: {})", stage(at)) };
+            steps.insert(0, tell(edge) + &news);
             at = from;
         }
         Broken { steps, why }
     }
-
-    fn tell(&self, how: Move) -> String {
-        let words = match how {
-            Move::Input(letter, false) => &self.letters[letter].words,
-            Move::Input(letter, true) => &format!("{}, and the disk is full", self.letters[letter].words),
-            Move::Save => "its state reaches the disk",
-            Move::Restart(Files::Current) => "the power fails, and it starts again",
-            Move::Restart(Files::Old) => "the power fails, and it starts with an earlier snapshot",
-            Move::Restart(Files::None) => "the power fails, and it starts without data",
-        };
-        format!("at {}: {words}", NAMES[self.cluster.me])
-    }
 }
 
-impl Given {
-    fn cause(&self) -> Cause<'_> {
-        match self {
-            Self::Bus(input) => Cause::Bus(input),
-            Self::Job(input) => Cause::Job(input),
+impl Now<'_> {
+    /// Returns how many epochs it has taken since the last one that it was told.
+    fn own_epochs(&self) -> u64 {
+        match self.node.current_epoch.0 {
+            current if current < EPOCH_STEP => current - Cluster::first_epoch(T),
+            current if current == EPOCH - 1 => 0,
+            current => current % EPOCH_STEP,
         }
+    }
+
+    /// Whether its job has other voters or another epoch than the inputs, so that the run ends here.
+    fn has_other_terms(&self) -> bool {
+        self.record().is_some_and(|record| {
+            let epoch = record.accepted().and_then(Outcome::epoch);
+            record.terms != self.cluster.terms || epoch.is_some_and(|epoch| epoch.0 != EPOCH)
+        })
     }
 }
