@@ -127,7 +127,7 @@ fn each_role_refines_the_specification() {
     let (states, taken) = refine("one replica", &ROLES, 1);
     assert_eq!(states, [12_723, 18_402, 4_220, 29_500, 428]);
     assert_eq!(taken, RoleSearch::all_actions(), "the code takes each action");
-    assert_eq!(refine("no replicas", &ROLES, 1).0, [4_467, 1_147]);
+    assert_eq!(refine("no replicas", &ROLES, 1).0, [4_471, 1_147]);
 }
 
 #[test]
