@@ -186,13 +186,14 @@ fn a_payload_that_unfolds_beyond_the_memory_is_refused() {
 #[test]
 fn a_page_in_a_browser_cannot_talk_to_the_server() {
     let server = TestServer::start(&[]);
-    for request in
-        ["POST / HTTP/1.1\r\nHost: x\r\n\r\nSET k v\r\n", "GET / HTTP/1.1\r\nhost: x\r\n\r\nSET k v\r\n"]
-    {
-        let mut client = server.client();
-        client.send_raw(request.as_bytes());
-        assert!(client.is_closed(), "{request}");
-    }
+    let mut client = server.client();
+    client.send_raw(b"POST / HTTP/1.1\r\nHost: x\r\n\r\nSET k v\r\n");
+    assert!(client.is_closed());
+    // The first line is a command. In one write its error would arrive only if the client's turn ends there.
+    let mut client = server.client();
+    assert_eq!(client.run("GET / HTTP/1.1"), "-ERR wrong number of arguments for 'get' command");
+    client.send_raw(b"host: x\r\n\r\nSET k v\r\n");
+    assert!(client.is_closed());
     assert_eq!(server.client().run("EXISTS k"), ":0");
 }
 
