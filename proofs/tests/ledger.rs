@@ -488,7 +488,7 @@ ledger! {
         fd_5_2_cuts_out: ("fd-5-2-cuts-out", 0, 466_547, 31, "") => "long: 60 s",
         fd_5_2_cuts_in: ("fd-5-2-cuts-in", 0, 466_550, 31, "") => "long: 60 s",
         fd_5_cut_both: ("fd-5-cut-both", 0, 911_851, 31, "") => "long: 110 s",
-        gossip_3_ring: ("gossip-3-ring", 0, 7_806_219, 36, "") => "long: 160 s",
+        gossip_3_ring: ("gossip-3-ring", 0, 7_652_663, 36, "") => "long: 160 s",
         gossip_3_restart: ("gossip-3-restart", 0, 6_494_540, 40, "L2 11") => "long: 130 s",
         migration_crash_2_slots_client: ("migration-crash-2-slots-client", 0, 14_360_361, 38, "S6 12, S7 9, S8 10") => "long: 110 s",
         migration_power_2_slots_client: ("migration-power-2-slots-client", 0, 36_383_714, 42, "L1 19, L2 19, S10 10, S6 12, S7 9, S8 11, S9 8") => "long: 290 s",
