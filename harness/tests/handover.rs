@@ -119,6 +119,24 @@ fn a_replica_that_is_not_in_sync_or_down_is_named() -> io::Result<()> {
     checked(&cluster, 2)
 }
 
+/// The source has given its last slot away and follows the target, which has ended before it took that slot.
+#[test]
+fn a_source_that_may_have_the_only_copy_is_not_removed() -> io::Result<()> {
+    let (mut cluster, entry, _) = masters(&[slotproof(), slotproof(), slotproof(), slotproof()])?;
+    let (source, target) = (cluster.nodes[3].id()?, cluster.nodes[1].id()?);
+    cluster.nodes[3].set("cluster-replica-no-failover", "yes")?;
+    cluster.nodes[3].ask(&format!("CLUSTER REPLICATE {target}"))?;
+    cluster.nodes[3].terminate()?;
+    cluster.nodes[1].kill();
+    let file = cluster.nodes[3].dir.join("nodes.conf");
+    let record = format!("source/0/-/moved99/0/{}/6000-6000/{source}/{target}/", "f".repeat(40));
+    std::fs::write(&file, format!("{} handovers {record}\n", std::fs::read_to_string(&file)?.trim_end()))?;
+    cluster.nodes[3].restart()?;
+    refused(&["del-node", &entry, &source], "may have the only copy");
+    assert!(cluster.all(|node| Ok(node.view()?.len() == 4))?, "no node is forgotten");
+    Ok(())
+}
+
 #[test]
 fn a_job_that_fails_twice_for_one_reason_is_not_repeated() -> io::Result<()> {
     let (cluster, from, to) = masters(&[slotproof(), slotproof(), slotproof()])?;
