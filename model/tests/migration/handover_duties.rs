@@ -138,6 +138,15 @@ fn it_takes_the_slot_if_the_source_has_no_key_either() {
 }
 
 #[test]
+fn a_second_copy_whose_keys_have_expired_is_not_asked_for_again() {
+    let mut cluster = without_import();
+    cluster.call(B, A, Call::Lacks(job()));
+    cluster.keys[A].0.clear();
+    cluster.deliver_until(None);
+    assert_eq!(cluster.owner(B, 1), Some(B));
+}
+
+#[test]
 fn force_ends_a_second_copy_on_both_sides() {
     let mut cluster = without_import();
     cluster.call(B, A, Call::Lacks(job()));

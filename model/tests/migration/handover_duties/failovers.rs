@@ -130,3 +130,82 @@ fn a_late_heartbeat_of_its_successor_leaves_nothing_in_the_file_of_a_replica() {
     cluster.claims(R, A, 5, &[0, 1]);
     assert_eq!((cluster.nodes[A].myself().master, cluster.nodes[A].saved_handovers()), (Some(id(R)), None));
 }
+
+#[test]
+fn a_target_saves_a_successor_without_slots_and_keeps_its_data_when_it_follows() {
+    let mut cluster = in_doubt(&[B]);
+    let out = cluster.step(B, cluster.claim(R, 5, &[]));
+    assert!(out.0.contains(&Effect::Persist { fsync: true }));
+    let out = cluster.job_step(B, JobInput::Repeat, None);
+    assert!(!out.0.contains(&Effect::Persist { fsync: true }), "it is saved once");
+    cluster.restart(B);
+    cluster.claims(C, B, 6, &[2, 3]);
+    let out = cluster.step(B, cluster.claim(R, 5, &[1]));
+    assert_eq!(cluster.nodes[B].myself().master, Some(id(R)));
+    assert!(!out.0.contains(&Effect::JoinedShard));
+}
+
+#[test]
+fn a_successor_is_saved_although_its_epoch_is_no_news() {
+    let mut cluster = in_doubt(&[B]);
+    let mut as_replica = cluster.claim(R, 5, &[]);
+    if let Input::Receive { message, .. } = &mut as_replica {
+        message.header.master = Some(id(B));
+    }
+    cluster.step(B, as_replica);
+    assert!(cluster.step(B, cluster.claim(R, 5, &[])).0.contains(&Effect::Persist { fsync: true }));
+}
+
+#[test]
+fn a_successor_from_before_a_job_is_not_followed_without_its_record() {
+    let mut cluster = with_replica_at_source();
+    cluster.claims(R, A, 5, &[0]);
+    cluster.command(A, "MIGRATESLOTS SLOTSRANGE 1 1 NODE C");
+    cluster.flow();
+    assert_eq!(cluster.nodes[A].myself().master, Some(id(C)));
+}
+
+#[test]
+fn a_promoted_replica_without_the_keys_does_not_claim_their_slot() {
+    let mut cluster = in_doubt(&[R]);
+    cluster.learns(R, MOVED);
+    cluster.claims(B, R, 4, &[1, 2]);
+    assert_eq!(cluster.command(R, "FAILOVER TAKEOVER"), Reply::Ok);
+    assert_eq!([1, 2].map(|slot| cluster.owner(R, slot)), [None, Some(R)]);
+}
+
+#[test]
+fn a_slot_at_a_third_node_ends_a_move_once_its_epoch_is_announced() {
+    let mut cluster = in_doubt(&[A]);
+    cluster.learns(A, MOVED);
+    cluster.call(B, A, Call::Settled(job()));
+    cluster.claims(C, A, 3, &[1, 3]);
+    assert_eq!((cluster.owner(A, 1), cluster.nodes[A].handovers()[0].is_open()), (Some(C), true));
+    cluster.claims(B, A, 4, &[2]);
+    assert!(!cluster.nodes[A].handovers()[0].is_open());
+}
+
+#[test]
+fn a_proposal_that_a_heartbeat_allows_does_not_leave_unsaved() {
+    for is_full in [false, true] {
+        let mut cluster = in_doubt(&[A]);
+        cluster.learns(A, MOVED);
+        cluster.call(B, A, Call::Settled(job()));
+        cluster.command(C, "MIGRATESLOTS SLOTSRANGE 3 3 NODE A");
+        cluster.flow();
+        let (claim, target) = (cluster.claim(B, 4, &[1, 2]), &mut cluster.nodes[A]);
+        let saved = if is_full { Err("full".into()) } else { Ok(()) };
+        target.step_and_save(&cluster.config, claim, &cluster.keys[A], &mut Effects::new(), |_, _| saved);
+        let proposes = |it: &JobEffect| matches!(it, JobEffect::Call { call: Call::Accept { .. }, .. });
+        assert_eq!(target.take_job_effects().iter().any(proposes), !is_full);
+    }
+}
+
+#[test]
+fn the_routes_change_when_a_source_closes_its_record() {
+    let mut cluster = in_doubt(&[A]);
+    cluster.learns(A, MOVED);
+    cluster.claims(B, A, 4, &[1, 2]);
+    let out = cluster.job_step(A, JobInput::Called { from: id(B), call: Call::Settled(job()) }, None);
+    assert!(out.0.contains(&Effect::RoutesChanged));
+}
