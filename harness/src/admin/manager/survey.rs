@@ -165,7 +165,12 @@ impl Member {
     fn read(mut peer: Peer, pool: &Pool) -> io::Result<Self> {
         let seen = match peer.view() {
             Ok(view) => view.saved,
-            Err(e) if peer.is_connected() => return Err(Outsider::ask(&mut peer).map_or(e, io::Error::other)),
+            Err(e) if peer.is_connected() => match Outsider::ask(&mut peer) {
+                Some(outsider) => return Err(io::Error::other(outsider)),
+                // It may have joined between the two questions.
+                None if peer.is_connected() => peer.view()?.saved,
+                None => return Err(e),
+            },
             Err(e) => return Err(e),
         };
         let me = seen.nodes.iter().find(|n| n.id == seen.me).cloned();

@@ -1,11 +1,13 @@
 //! Nodes that are gone, run at new addresses, or were restored from backups.
 
 use std::io;
+use std::net::TcpListener;
 use std::path::Path;
 
 use slotproof::lab::cluster::{Cluster, Node, Program};
 
 use super::{formed, get, has, slotproof_says};
+use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{checked, done, key_of, operate, redis_8, refused, slotproof, valkey};
 
 fn two_dead_nodes(program: &Program) -> io::Result<()> {
@@ -139,6 +141,23 @@ fn a_restored_cluster_comes_up_after_one_question() -> io::Result<()> {
                 .contains(&format!("{:?}", b"yes"))
         );
     }
+    Ok(())
+}
+
+#[test]
+fn a_node_may_join_between_two_questions() -> io::Result<()> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let address = listener.local_addr()?.to_string();
+    let view = format!("{} {address}@1 myself,master - 0 0 1 connected 0-16383\n", "a".repeat(40));
+    let is_first =
+        |heard: &Heard| heard.lock().unwrap().iter().filter(|it| it.ends_with("NODES")).count() == 1;
+    scripted(listener, 'N', &Heard::default(), move |line, heard| match line {
+        "CLUSTER NODES" if is_first(heard) => "-LOADING My data files are an old backup\r\n".into(),
+        "CLUSTER NODES" => bulk(&view),
+        line if line.contains("INFO") => bulk(""),
+        _ => ":0\r\n".into(),
+    });
+    has(&done(&["info", &address])?, "16384 slots");
     Ok(())
 }
 
