@@ -3,6 +3,7 @@
 mod bad_input;
 mod crashes;
 mod files;
+mod journals;
 mod obstacles;
 mod pace;
 mod stage;

@@ -104,7 +104,7 @@ fn prove(args: &Prove) -> io::Result<bool> {
         ),
     });
     out::line(
-        "After the proposal the keys are as safe as the target's shard makes them: a snapshot lacks later writes and deletions.",
+        "After the proposal the keys are as safe as the target's shard makes them: a shard without files loses them in a crash.",
     );
     out::line("docs/handover.md has all assumptions, and what stays unproved.");
     Ok(true)

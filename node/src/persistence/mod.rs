@@ -9,6 +9,7 @@ pub mod aof;
 mod appending;
 mod barrier;
 pub(crate) mod dump;
+mod journal;
 mod leftovers;
 mod loading;
 mod locks;
@@ -21,8 +22,9 @@ mod writing;
 
 pub use appending::Aof;
 pub(crate) use appending::{Requests, RewriteOutcome, load_aof, write_gathered};
-pub(crate) use barrier::{Barrier, Waiter};
+pub(crate) use barrier::{Barrier, DataFiles, Waiter};
 pub use dump::{Dump, DumpStep};
+pub(crate) use journal::{Journal, Journals};
 pub(crate) use loading::{LOADING, load_at_start};
 pub use loading::{Loading, load_rdb};
 pub(crate) use locks::{InUse, NameLocks};

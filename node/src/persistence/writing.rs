@@ -127,9 +127,20 @@ impl FileWriter {
         self.progress.changed.notified().await;
     }
 
+    /// Returns why the thread has failed, if it has.
+    pub(super) fn failure(&self) -> Option<String> {
+        let result = self.progress.result.lock().unwrap_or_else(PoisonError::into_inner);
+        result.as_ref()?.as_ref().err().map(|failure| failure.error.to_string())
+    }
+
+    /// Like [`FileWriter::finish`], but does not wait.
+    pub(super) fn begin_to_finish(&self) {
+        let _ = self.orders.send(Order::Finish);
+    }
+
     /// Brings the content to disk, and replaces the old file.
     pub async fn finish(&self) -> Result<(), WriteError> {
-        let _ = self.orders.send(Order::Finish);
+        self.begin_to_finish();
         while !self.has_ended() {
             self.progress().await;
         }

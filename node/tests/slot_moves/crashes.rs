@@ -8,6 +8,11 @@ use crate::support::wait_for;
 fn propose(shard: &[&Node], target: &Node, relay: &Relay) -> bool {
     shard[0].migrate(target);
     relay.has_stopped();
+    has_proposed(shard, target, relay)
+}
+
+/// Like [`propose`], for a stream that has stopped at the freeze.
+pub(super) fn has_proposed(shard: &[&Node], target: &Node, relay: &Relay) -> bool {
     shard.iter().for_each(|node| node.drop_calls(true));
     relay.go_on();
     let shows = |state| target.run("CLUSTER GETSLOTMIGRATIONS").contains(state);
@@ -15,7 +20,7 @@ fn propose(shard: &[&Node], target: &Node, relay: &Relay) -> bool {
     shows("deciding")
 }
 
-fn repeat_until_proposed(attempt: impl Fn() -> bool) {
+pub(super) fn repeat_until_proposed(attempt: impl Fn() -> bool) {
     assert!((0..5).any(|_| attempt()), "each hand-over was undone");
 }
 

@@ -33,7 +33,9 @@ use tokio::task::{AbortHandle, spawn_local};
 use super::Cluster;
 use super::bus::clocks::Millis;
 use super::bus::tasks::Node;
+use crate::config::key;
 use crate::engine::{Close, Inflow, Outflow, Place, Server, Shared};
+use crate::persistence::Journals;
 use crate::resp::{OwnedArgs, write_request};
 use commands::Entry;
 pub(super) use commands::command;
@@ -84,6 +86,7 @@ struct Transfer {
 pub(super) fn start(shared: &Shared, node: &Node, server: &mut Server<'_>) {
     let mut cluster = node.borrow_mut();
     cluster.transfers.node = Rc::downgrade(node);
+    server.control.moves.journals = Journals::find(&server.control.config.text(key::DBFILENAME));
     let imports = std::mem::take(&mut server.control.moves.imports);
     if !imports.is_empty() {
         cluster.job_input(server, JobInput::Loaded(imports));
@@ -187,6 +190,7 @@ impl Cluster {
         }
         self.note_jobs(server);
         self.note_failures(server);
+        self.complete_loaded_imports(server);
         let has_effects = !self.job_queue.effects.is_empty();
         while let Some(effect) = self.job_queue.effects.pop_front() {
             self.job_effect(server, effect);
@@ -245,6 +249,24 @@ impl Cluster {
             {
                 transfer.task = None;
                 outflow.wake.notify_one();
+            }
+        }
+    }
+
+    /// Adds its journal to an import from the files that ends in this step, before clients and replicas hear of
+    /// that end. Until then a copy of another node may replace the data.
+    fn complete_loaded_imports(&self, server: &mut Server<'_>) {
+        let mine = &self.core.myself().slots;
+        for effect in &self.job_queue.effects {
+            if let JobEffect::Ended { job, .. } = effect
+                && job.role == Role::Tracking
+                && job.slots.iter().any(|slot| mine.contains(slot))
+                && let Err(why) = server.repeat_journal(job.name, mine)
+            {
+                self.log.warning(&format!(
+                    "The last writes of hand-over {} may be lost, because its journal can't be loaded: {why}",
+                    job.name
+                ));
             }
         }
     }
@@ -389,6 +411,7 @@ impl Cluster {
     fn close_stream(&mut self, server: &mut Server<'_>, job: JobName) {
         let client = self.client_of(server, &job);
         server.control.moves.outflows.remove(&job);
+        server.control.moves.open_journals.remove(&job);
         let Some(transfer) = self.transfers.open.get_mut(&job) else { return };
         transfer.client = None;
         transfer.task.take().inspect(|task| task.abort());

@@ -20,8 +20,6 @@ use slotproof_model::{SLOTS, Slot, SlotSet, key_slot};
 use crate::data::{EncodingLimits, Outline, Progress, SetAside, SnapshotSink, UseNote, ValuePart, ValueRef};
 use crate::engine::Server;
 use crate::persistence::Requests;
-use crate::rdb;
-use crate::resp::write_request;
 
 /// A piece has about this number of bytes, and so has an MSET at most.
 const PIECE: usize = 32 * 1024;
@@ -176,9 +174,6 @@ impl Encoder {
 
 impl SnapshotSink for Encoder {
     fn add_key(&mut self, key: &[u8], value: ValueRef<'_>, expiry: Option<i64>, _: Option<UseNote>) {
-        let mut digits = itoa::Buffer::new();
-        // Both commands take only a positive time, and RESTORE takes 0 for none.
-        let time = digits.format(expiry.map_or(0, |when| when.max(1))).as_bytes();
         match (value, expiry) {
             (ValueRef::Str(text), None) => {
                 let slot = Some(key_slot(key));
@@ -189,14 +184,7 @@ impl SnapshotSink for Encoder {
                 self.mset.add(key);
                 self.mset.add(&text.bytes());
             }
-            (ValueRef::Str(text), Some(_)) => {
-                write_request(&mut self.bytes, [b"SET", key, &text.bytes(), b"PXAT", time].iter());
-            }
-            _ if rdb::has_expiring_fields(value) => self.parts.key(0, key, value, expiry),
-            _ => {
-                let payload = rdb::dump(value, false, &self.limits);
-                write_request(&mut self.bytes, [b"RESTORE", key, time, &payload, b"ABSTTL"].iter());
-            }
+            _ => self.parts.whole_key(key, value, expiry, &self.limits),
         }
         if self.is_full() {
             self.weigh();

@@ -10,7 +10,7 @@ use super::replicas::Need;
 use crate::cluster::Cluster;
 use crate::cluster::bus::clocks::Millis;
 use crate::engine::{IMPORT_LACKS_MEMORY, Server};
-use crate::persistence::{Barrier, Waiter};
+use crate::persistence::{Barrier, DataFiles, Waiter};
 
 /// How long an obstacle may last before the announcement. A replica connects again within a second.
 const GRACE_MS: Millis = 2000;
@@ -116,10 +116,29 @@ impl Cluster {
         })
     }
 
+    /// Whether the files have the import so far. The writes behind a snapshot count when the last one has arrived.
     fn is_in_files(&self, server: &mut Server<'_>, job: &Job, waits: &mut Waits) -> Result<bool, String> {
         self.begin_wait(server, job, waits);
+        let control = &mut *server.control;
+        if job.role == Role::Target
+            && job.is_handover
+            && !control.moves.open_journals.contains_key(&job.name)
+            && control.data_files() == DataFiles::Snapshot
+        {
+            let journal = control.moves.journals.begin(job.name, &control.garbage)?;
+            control.moves.open_journals.insert(job.name, journal);
+            // An earlier snapshot would leave a gap.
+            waits.files = None;
+        }
         let files = waits.files.get_or_insert_with(|| server.barrier());
-        server.reach_barrier(files, Waiter::Import)
+        if !server.reach_barrier(files, Waiter::Import)? {
+            return Ok(false);
+        }
+        match server.control.moves.open_journals.get_mut(&job.name) {
+            Some(journal) if job.stage == Stage::Securing => journal.finish(),
+            Some(journal) => journal.check().map(|()| true),
+            None => Ok(true),
+        }
     }
 
     /// Answers a probe if the files and the replicas of this target have the data before it. Returns

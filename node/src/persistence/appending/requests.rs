@@ -3,7 +3,8 @@
 
 use std::borrow::Cow;
 
-use crate::data::{Outline, StreamPart, ValuePart, ValueRef, unpack};
+use crate::data::{EncodingLimits, Outline, StreamPart, ValuePart, ValueRef, unpack};
+use crate::rdb;
 use crate::resp::{Args, score_text, write_request};
 
 /// A request adds at most this number of elements, as in Redis.
@@ -192,6 +193,32 @@ impl Requests {
         }
         self.end_value();
         self.open = open;
+    }
+
+    /// Adds a new key of database 0, in one request if Redis 7.0 has one for it.
+    pub(crate) fn whole_key(
+        &mut self,
+        key: &[u8],
+        value: ValueRef<'_>,
+        expiry: Option<i64>,
+        limits: &EncodingLimits,
+    ) {
+        let mut digits = itoa::Buffer::new();
+        // Both commands take only a positive time, and RESTORE takes 0 for none.
+        let time = digits.format(expiry.map_or(0, |when| when.max(1))).as_bytes();
+        match (value, expiry) {
+            (ValueRef::Str(text), None) => {
+                write_request(&mut self.bytes, [b"SET", key, &text.bytes()].iter())
+            }
+            (ValueRef::Str(text), Some(_)) => {
+                write_request(&mut self.bytes, [b"SET", key, &text.bytes(), b"PXAT", time].iter());
+            }
+            _ if rdb::has_expiring_fields(value) => self.key(0, key, value, expiry),
+            _ => {
+                let payload = rdb::dump(value, false, limits);
+                write_request(&mut self.bytes, [b"RESTORE", key, time, &payload, b"ABSTTL"].iter());
+            }
+        }
     }
 
     /// Adds a key whose value follows in parts.

@@ -1,0 +1,159 @@
+//! The journal of an import: the writes that follow the snapshot of a target without an append-only file.
+//!
+//! The first write to a key stands behind the value that the key had. So the journal gives the same result
+//! on any later snapshot of the import, also on that of a replica, and when it is repeated.
+
+use std::collections::{BTreeMap, HashSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use slotproof_model::migration::JobName;
+
+use super::aof::AofReader;
+use super::{FileWriter, Replacement, Requests, version};
+use crate::data::Garbage;
+use crate::engine::Data;
+use crate::rdb::crc64;
+use crate::resp::{Args, OwnedArgs};
+
+/// The thread gets about this number of bytes at once.
+const PIECE: usize = 64 * 1024;
+/// The import waits while more bytes than this are not written, so little is left for the freeze.
+const AHEAD: usize = 1024 * 1024;
+const UNFINISHED: &str = ".part";
+
+/// The files of all journals. Each is named after the snapshot that the node has started with.
+#[derive(Debug, Default)]
+pub(crate) struct Journals {
+    directory: PathBuf,
+    prefix: String,
+    files: BTreeMap<JobName, PathBuf>,
+}
+
+impl Journals {
+    /// Finds the journals of earlier processes, and removes the unfinished ones.
+    pub(crate) fn find(snapshot: &str) -> Self {
+        let (directory, prefix) =
+            (std::env::current_dir().unwrap_or_default(), format!("{snapshot}.import-"));
+        let mut files = BTreeMap::new();
+        for entry in std::fs::read_dir(&directory).into_iter().flatten().flatten() {
+            let name = entry.file_name().into_string().unwrap_or_default();
+            let job =
+                |suffix: &str| JobName::parse(name.strip_prefix(&prefix)?.strip_suffix(suffix)?.as_bytes());
+            files.extend(job("").map(|job| (job, entry.path())));
+            if job(UNFINISHED).is_some() {
+                let _ = std::fs::remove_file(entry.path());
+            }
+        }
+        Self { directory, prefix, files }
+    }
+
+    pub(crate) fn begin(&mut self, job: JobName, garbage: &Arc<Garbage>) -> Result<Journal, String> {
+        let [path, temporary] =
+            ["", UNFINISHED].map(|end| self.directory.join(format!("{}{job}{end}", self.prefix)));
+        self.files.insert(job, path.clone());
+        let file = Replacement { temporary, path, incremental_fsync: true, turn: Arc::default() };
+        let writer = FileWriter::start(file, garbage).map_err(|e| cannot_write(&e))?;
+        let mut journal = Journal { writer, ready: Requests::default(), keys: HashSet::new(), crc: Some(0) };
+        journal.write(format!("{}\r\n", version::line()).into_bytes());
+        Ok(journal)
+    }
+
+    /// Returns the requests of a job's journal, if it has one.
+    pub(crate) fn read(&self, job: JobName) -> Result<Option<AofReader>, String> {
+        let Some(path) = self.files.get(&job).filter(|path| path.exists()) else { return Ok(None) };
+        let bytes = std::fs::read(path).map_err(|e| e.to_string())?;
+        version::check_line(&bytes).map_err(|later| later.to_string())?;
+        let (requests, end) = bytes.split_at(bytes.len().saturating_sub(last_line(0).len()));
+        if end != last_line(crc64(0, requests)) {
+            return Err("its checksum is wrong".to_owned());
+        }
+        let mut reader = AofReader::new(0, i64::try_from(requests.len()).unwrap_or(i64::MAX));
+        reader.feed(requests);
+        Ok(Some(reader))
+    }
+
+    /// Removes the files of all other jobs. After a failure the next start tries again.
+    pub(crate) fn retain(&mut self, is_needed: impl Fn(&JobName) -> bool) {
+        for (_, path) in self.files.iter().filter(|(job, _)| !is_needed(job)) {
+            let path = path.clone();
+            let _ = std::thread::Builder::new().spawn(move || std::fs::remove_file(&path));
+        }
+        self.files.retain(|job, _| is_needed(job));
+    }
+}
+
+/// A journal that is being written. It leaves no file unless it is finished.
+#[derive(Debug)]
+pub(crate) struct Journal {
+    writer: FileWriter,
+    ready: Requests,
+    /// The keys whose value follows from the journal alone.
+    keys: HashSet<Box<[u8]>>,
+    /// The checksum so far. Absent as soon as it is written.
+    crc: Option<u64>,
+}
+
+impl Journal {
+    /// Adds a write that is about to run.
+    pub(crate) fn add<'k>(&mut self, request: Args<'_>, keys: impl Iterator<Item = &'k [u8]>, data: &Data) {
+        let replaces = ["del", "unlink", "mset"].iter().any(|name| request.is(0, name))
+            || request.is(0, "set") && request.len() == 3;
+        for key in keys {
+            if self.keys.insert(key.into()) && !replaces {
+                self.ready.request(OwnedArgs::new([b"DEL", key]).args());
+                if let Some((value, expiry)) = data.dbs[0].get_even_expired(key) {
+                    self.ready.whole_key(key, value, expiry, &data.encoding_limits);
+                }
+            }
+        }
+        self.ready.request(request);
+        if self.ready.ready() >= PIECE {
+            self.write_ready();
+        }
+    }
+
+    /// Whether further writes have to wait for the disk.
+    pub(crate) fn falls_behind(&self) -> bool {
+        self.writer.unwritten() > AHEAD && !self.writer.has_ended()
+    }
+
+    /// Fails if the file can't be written.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        self.writer.failure().map_or(Ok(()), |why| Err(cannot_write(&why)))
+    }
+
+    /// Ends the journal after the last write. Returns whether all writes are on disk.
+    pub(crate) fn finish(&mut self) -> Result<bool, String> {
+        if self.keys.is_empty() {
+            return Ok(true);
+        }
+        self.write_ready();
+        if let Some(crc) = self.crc.take() {
+            self.writer.write(last_line(crc));
+            self.writer.begin_to_finish();
+        }
+        let has_ended = self.writer.has_ended();
+        self.check().map(|()| has_ended)
+    }
+
+    fn write_ready(&mut self) {
+        let piece = self.ready.take();
+        self.write(piece);
+    }
+
+    fn write(&mut self, piece: Vec<u8>) {
+        if let Some(crc) = &mut self.crc {
+            *crc = crc64(*crc, &piece);
+            self.writer.write(piece);
+        }
+    }
+}
+
+fn last_line(crc: u64) -> Vec<u8> {
+    format!("#crc64 {crc:016x}\r\n").into_bytes()
+}
+
+fn cannot_write(why: &dyn std::fmt::Display) -> String {
+    format!("The journal of the import can't be written: {why}")
+}
