@@ -69,8 +69,10 @@ fn pair(snapshot: &Cluster, slots: u16) -> Pair {
 }
 
 fn explored(trials: &[Trial]) -> Vec<Tried> {
-    let all = Laboratory::new(UNLIMITED).explore(trials, Duration::ZERO);
-    all.unwrap_or_else(|e| panic!("{e}"))
+    let mut laboratory = Laboratory::new(UNLIMITED);
+    // The worlds with which those of plans are compared have a further node.
+    laboratory.max_states *= 8;
+    laboratory.explore(trials, Duration::ZERO).unwrap_or_else(|e| panic!("{e}"))
 }
 
 /// Returns the result of a world, without the numbers of states.

@@ -222,6 +222,7 @@ impl Tried {
 pub(super) struct Laboratory {
     until: Instant,
     threads: usize,
+    pub(super) max_states: usize,
     known: HashMap<String, Result>,
 }
 
@@ -272,7 +273,7 @@ impl Trial {
 impl Laboratory {
     pub(super) fn new(time: Duration) -> Self {
         let threads = std::thread::available_parallelism().map_or(1, |n| n.get().min(4));
-        Self { until: Instant::now() + time, threads, known: HashMap::new() }
+        Self { until: Instant::now() + time, threads, max_states: MAX_STATES, known: HashMap::new() }
     }
 
     /// Returns the time that is left.
@@ -343,23 +344,23 @@ impl Laboratory {
         let checked = match known {
             Some(known) => known,
             None => {
-                let checked = Result::new(search(text, self.threads, time)?);
+                let checked = Result::new(self.search(text, time)?);
                 self.known.insert(text.into(), Result::clone(&checked));
                 checked
             }
         };
-        Ok(tried(trial, text, &checked))
+        Ok(tried(trial, text, &checked, self.max_states))
+    }
+
+    fn search(&self, text: &str, time: Duration) -> io::Result<Checked> {
+        let wrong = |e| io::Error::other(format!("the plan's scenario is wrong: {e}\n{text}"));
+        let scenario = Scenario::parse(text).map_err(wrong)?;
+        let limits = Limits { time: Some(time), states: Some(self.max_states), ..Limits::default() };
+        check(&scenario, &[], self.threads, &limits, |_| ()).map_err(wrong)
     }
 }
 
-fn search(text: &str, threads: usize, time: Duration) -> io::Result<Checked> {
-    let wrong = |e| io::Error::other(format!("the plan's scenario is wrong: {e}\n{text}"));
-    let scenario = Scenario::parse(text).map_err(wrong)?;
-    let limits = Limits { time: Some(time), states: Some(MAX_STATES), ..Limits::default() };
-    check(&scenario, &[], threads, &limits, |_| ()).map_err(wrong)
-}
-
-fn tried(trial: &Trial, text: &str, checked: &Checked) -> Tried {
+fn tried(trial: &Trial, text: &str, checked: &Checked, max_states: usize) -> Tried {
     let mut findings = Vec::new();
     let told = |name: &str| {
         let run = checked.properties.iter().find(|p| p.name == name)?;
@@ -394,7 +395,7 @@ fn tried(trial: &Trial, text: &str, checked: &Checked) -> Tried {
     findings.sort_by_key(|f| (std::cmp::Reverse(f.harm), f.steps.len()));
     let is_loss = findings.first().is_some_and(|worst| worst.harm >= Harm::Unreachable);
     let why =
-        if checked.states >= MAX_STATES { "more states would take too much memory" } else { TIME_WAS_OVER };
+        if checked.states >= max_states { "more states would take too much memory" } else { TIME_WAS_OVER };
     let is_idle = checked.questions.iter().any(|q| q.name == GOAL && q.answer == "no");
     let stopped =
         checked.stopped_by.iter().map(|_| why).chain(is_idle.then_some(NEVER_MADE)).map(String::from);
