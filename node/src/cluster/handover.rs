@@ -90,7 +90,7 @@ impl Cluster {
             self.job_input(server, JobInput::Repeat);
         }
         let has_record = |job: &JobName| self.core.handovers().iter().any(|it| it.terms().job == *job);
-        server.control.moves.journals.retain(|job| self.core.job(job).is_some() || has_record(job));
+        server.control.saves.journals.retain(|job| self.core.job(job).is_some() || has_record(job));
         let ready = self.records_in_files(server);
         if ready.is_empty() || self.unsaved.is_some() {
             return;

@@ -1,8 +1,8 @@
 //! Executes the stream of an import. It arrives on the connection of a client, which gets no
 //! replies. Its writes are not routed, and reach replicas and files like those of any client.
 
-use slotproof_model::migration::{JobInput, JobName, Message};
-use slotproof_model::{SlotSet, key_slot};
+use slotproof_model::key_slot;
+use slotproof_model::migration::{JobInput, Message};
 
 use super::access::Origin;
 use super::dispatch::run;
@@ -10,8 +10,6 @@ use super::moves::{GROUP_BEGINS, GROUP_ENDS, message_words, probe_number};
 use super::{Blocked, Command, Flag, Place, Server, Waiting};
 use crate::config::key;
 use crate::data::Overdue;
-use crate::persistence::Journal;
-use crate::persistence::aof::AofReader;
 use crate::resp::{Args, OwnedArgs, Reply};
 
 /// Why an import fails at `maxmemory`.
@@ -29,7 +27,7 @@ impl Server<'_> {
             || self.control.loading.is_some()
             || self.control.scripts.run.is_some()
             || self.control.replica_falls_behind(self.data.now_ms)
-            || self.control.moves.open_journals.get(&job).is_some_and(Journal::falls_behind)
+            || self.control.saves.journals.open.get(&job).is_some_and(|it| it.falls_behind())
         {
             let until_ms = Some(self.data.now_ms + RETRY_MS);
             self.control.clients[client].blocked = Some(Blocked { why: Waiting::Imports, until_ms });
@@ -120,51 +118,14 @@ impl Server<'_> {
         if let Some(why) = self.control.refused_by_aof(client, command) {
             return Err(refused(why.trim_start_matches('-')));
         }
-        if let Some(journal) = self.control.moves.open_journals.get_mut(&job) {
+        if let Some(journal) = self.control.saves.journals.open.get_mut(&job) {
             journal.add(request, command.keys(request), self.data);
         }
         self.run_imported(client, reply, command, request).map_err(|why| refused(&why))
     }
 
-    /// Repeats the journal of an import for these slots. Replicas get it as one transaction, because a part
-    /// of it would undo writes that they have.
-    pub(crate) fn repeat_journal(&mut self, job: JobName, slots: &SlotSet) -> Result<(), String> {
-        let Some(journal) = self.control.moves.journals.read(job)? else { return Ok(()) };
-        self.control.log.notice(&format!("Loading the journal of hand-over {job}"));
-        let (client, first) =
-            (self.register_repeater(format!("journal:{job}")), self.control.propagation.mark());
-        let mut reply = self.control.clients[client].outbox.lend();
-        let result = self.run_journal(client, &mut reply, journal, slots);
-        if !self.is_within_request() {
-            self.control.propagation.group(first);
-        }
-        self.control.clients[client].outbox.take_back(reply);
-        self.forget(client);
-        self.control.clients.remove(client);
-        result
-    }
-
-    fn run_journal(
-        &mut self,
-        client: Place,
-        reply: &mut Reply,
-        mut journal: AofReader,
-        slots: &SlotSet,
-    ) -> Result<(), String> {
-        let mut result = Ok(());
-        while journal.read().map_err(|damage| damage.to_string())? {
-            let request = journal.request();
-            let command = self.control.commands.lookup(request).filter(|it| it.fits(request.len()));
-            let command = command.ok_or("it has an unknown command")?;
-            if command.keys(request).next().is_some_and(|key| slots.contains(key_slot(key))) {
-                result = result.and(self.run_imported(client, reply, command, request));
-            }
-        }
-        result
-    }
-
     /// Runs a write of the source. The error is its error reply.
-    fn run_imported(
+    pub(crate) fn run_imported(
         &mut self,
         client: Place,
         reply: &mut Reply,

@@ -14,7 +14,6 @@ use tokio::sync::Notify;
 
 use super::{Control, Server};
 use crate::data::SetAside;
-use crate::persistence::{Journal, Journals};
 use crate::resp::{Args, OwnedArgs, parse_i64, write_request};
 
 /// How the text of a PING begins that carries a notice, and one that deletes the keys of a slot.
@@ -33,9 +32,6 @@ pub(crate) struct Moves {
     pub(crate) outflows: BTreeMap<JobName, Outflow>,
     /// The open imports, as a file names them. Until the node joins, these come from its files.
     pub(crate) imports: Vec<Notice>,
-    /// The journals that are being written, and the files of all.
-    pub(crate) open_journals: BTreeMap<JobName, Journal>,
-    pub(crate) journals: Journals,
     /// Whether a job pauses all writes.
     pub(super) pauses_writes: bool,
     /// Whether this node is the target of a hand-over that it may still give up.

@@ -240,13 +240,13 @@ impl Propagation {
     }
 
     /// Returns the position after the requests so far.
-    pub(super) fn mark(&self) -> Mark {
+    pub(crate) fn mark(&self) -> Mark {
         Mark { at: self.writes.bytes.len(), requests: self.requests, taken: self.taken }
     }
 
     /// Encloses the writes since `first` in MULTI and EXEC if there are several, unless the command
     /// itself has handed them over.
-    pub(super) fn group(&mut self, first: Mark) {
+    pub(crate) fn group(&mut self, first: Mark) {
         const BEGIN: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
         const END: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
         const SELECT: &[u8] = b"*2\r\n$6\r\nSELECT\r\n";

@@ -8,13 +8,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use slotproof_model::migration::JobName;
+use slotproof_model::{SlotSet, key_slot};
 
 use super::aof::AofReader;
 use super::{FileWriter, Replacement, Requests, version};
 use crate::data::Garbage;
-use crate::engine::Data;
+use crate::engine::{Data, Place, Server};
 use crate::rdb::crc64;
-use crate::resp::{Args, OwnedArgs};
+use crate::resp::{Args, OwnedArgs, Reply};
 
 /// The thread gets about this number of bytes at once.
 const PIECE: usize = 64 * 1024;
@@ -28,6 +29,8 @@ pub(crate) struct Journals {
     directory: PathBuf,
     prefix: String,
     files: BTreeMap<JobName, PathBuf>,
+    /// Those that are being written.
+    pub(crate) open: BTreeMap<JobName, Journal>,
 }
 
 impl Journals {
@@ -45,10 +48,10 @@ impl Journals {
                 let _ = std::fs::remove_file(entry.path());
             }
         }
-        Self { directory, prefix, files }
+        Self { directory, prefix, files, open: BTreeMap::new() }
     }
 
-    pub(crate) fn begin(&mut self, job: JobName, garbage: &Arc<Garbage>) -> Result<Journal, String> {
+    pub(crate) fn begin(&mut self, job: JobName, garbage: &Arc<Garbage>) -> Result<(), String> {
         let [path, temporary] =
             ["", UNFINISHED].map(|end| self.directory.join(format!("{}{job}{end}", self.prefix)));
         self.files.insert(job, path.clone());
@@ -56,11 +59,12 @@ impl Journals {
         let writer = FileWriter::start(file, garbage).map_err(|e| cannot_write(&e))?;
         let mut journal = Journal { writer, ready: Requests::default(), keys: HashSet::new(), crc: Some(0) };
         journal.write(format!("{}\r\n", version::line()).into_bytes());
-        Ok(journal)
+        self.open.insert(job, journal);
+        Ok(())
     }
 
     /// Returns the requests of a job's journal, if it has one.
-    pub(crate) fn read(&self, job: JobName) -> Result<Option<AofReader>, String> {
+    fn read(&self, job: JobName) -> Result<Option<AofReader>, String> {
         let Some(path) = self.files.get(&job).filter(|path| path.exists()) else { return Ok(None) };
         let bytes = std::fs::read(path).map_err(|e| e.to_string())?;
         version::check_line(&bytes).map_err(|later| later.to_string())?;
@@ -147,6 +151,48 @@ impl Journal {
             *crc = crc64(*crc, &piece);
             self.writer.write(piece);
         }
+    }
+}
+
+impl Server<'_> {
+    /// Repeats the journal of an import for these slots. Replicas get it as one transaction, because a part
+    /// of it would undo writes that they have.
+    pub(crate) fn repeat_journal(&mut self, job: JobName, slots: &SlotSet) -> Result<(), String> {
+        let Some(journal) = self.control.saves.journals.read(job)? else { return Ok(()) };
+        self.control.log.notice(&format!("Loading the journal of hand-over {job}"));
+        let (client, first) =
+            (self.register_repeater(format!("journal:{job}")), self.control.propagation.mark());
+        let mut reply = self.control.clients[client].outbox.lend();
+        // This runs within a step of the cluster, so no command may call it.
+        let cluster = self.control.cluster.take();
+        let result = self.run_journal(client, &mut reply, journal, slots);
+        self.control.cluster = cluster;
+        if !self.is_within_request() {
+            self.control.propagation.group(first);
+        }
+        self.control.clients[client].outbox.take_back(reply);
+        self.forget(client);
+        self.control.clients.remove(client);
+        result
+    }
+
+    fn run_journal(
+        &mut self,
+        client: Place,
+        reply: &mut Reply,
+        mut journal: AofReader,
+        slots: &SlotSet,
+    ) -> Result<(), String> {
+        let mut result = Ok(());
+        while journal.read().map_err(|damage| damage.to_string())? {
+            let request = journal.request();
+            let command = self.control.commands.lookup(request).filter(|it| it.fits(request.len()));
+            let command = command.ok_or("it has an unknown command")?;
+            if command.keys(request).next().is_some_and(|key| slots.contains(key_slot(key))) {
+                result = result.and(self.run_imported(client, reply, command, request));
+            }
+        }
+        result
     }
 }
 

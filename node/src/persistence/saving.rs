@@ -61,6 +61,8 @@ pub struct Saves {
     turn: Arc<Mutex<()>>,
     /// The files that no other server may write.
     pub(super) locks: NameLocks,
+    /// The writes of imports that follow a snapshot.
+    pub(crate) journals: super::Journals,
 }
 
 impl Default for Saves {
@@ -80,6 +82,7 @@ impl Default for Saves {
             last_copied: 0,
             turn: Arc::default(),
             locks: NameLocks::default(),
+            journals: super::Journals::default(),
         }
     }
 }

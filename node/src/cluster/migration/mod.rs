@@ -86,7 +86,7 @@ struct Transfer {
 pub(super) fn start(shared: &Shared, node: &Node, server: &mut Server<'_>) {
     let mut cluster = node.borrow_mut();
     cluster.transfers.node = Rc::downgrade(node);
-    server.control.moves.journals = Journals::find(&server.control.config.text(key::DBFILENAME));
+    server.control.saves.journals = Journals::find(&server.control.config.text(key::DBFILENAME));
     let imports = std::mem::take(&mut server.control.moves.imports);
     if !imports.is_empty() {
         cluster.job_input(server, JobInput::Loaded(imports));
@@ -411,7 +411,7 @@ impl Cluster {
     fn close_stream(&mut self, server: &mut Server<'_>, job: JobName) {
         let client = self.client_of(server, &job);
         server.control.moves.outflows.remove(&job);
-        server.control.moves.open_journals.remove(&job);
+        server.control.saves.journals.open.remove(&job);
         let Some(transfer) = self.transfers.open.get_mut(&job) else { return };
         transfer.client = None;
         transfer.task.take().inspect(|task| task.abort());

@@ -122,11 +122,10 @@ impl Cluster {
         let control = &mut *server.control;
         if job.role == Role::Target
             && job.is_handover
-            && !control.moves.open_journals.contains_key(&job.name)
+            && !control.saves.journals.open.contains_key(&job.name)
             && control.data_files() == DataFiles::Snapshot
         {
-            let journal = control.moves.journals.begin(job.name, &control.garbage)?;
-            control.moves.open_journals.insert(job.name, journal);
+            control.saves.journals.begin(job.name, &control.garbage)?;
             // An earlier snapshot would leave a gap.
             waits.files = None;
         }
@@ -134,7 +133,7 @@ impl Cluster {
         if !server.reach_barrier(files, Waiter::Import)? {
             return Ok(false);
         }
-        match server.control.moves.open_journals.get_mut(&job.name) {
+        match server.control.saves.journals.open.get_mut(&job.name) {
             Some(journal) if job.stage == Stage::Securing => journal.finish(),
             Some(journal) => journal.check().map(|()| true),
             None => Ok(true),
