@@ -27,6 +27,24 @@ fn occupy(server: &TestServer, code: &str) -> (TestClient, TestClient) {
     (first, second)
 }
 
+/// This needs the server's own program, because the frames of unoptimised code are larger.
+#[test]
+fn deep_nesting_does_not_overflow_the_stack_of_the_server() {
+    let server = TestServer::start(&[]);
+    for (code, expected) in [
+        ("local function f() coroutine.wrap(f)() end f()", "C stack overflow"),
+        ("return cjson.decode(string.rep('[', 10^5))", "too many nested"),
+        ("return cmsgpack.unpack(string.rep('\\145', 10^5))", "Bad data format"),
+        ("local a = {} a[1] = {a} return a", "*1\r\n-ERR reached lua stack limit"),
+    ] {
+        let mut stream = std::net::TcpStream::connect(("127.0.0.1", server.port)).unwrap();
+        write!(stream, "*3\r\n$4\r\nEVAL\r\n${}\r\n{code}\r\n$1\r\n0\r\nQUIT\r\n", code.len()).unwrap();
+        let mut replies = String::new();
+        stream.read_to_string(&mut replies).unwrap();
+        assert!(replies.contains(expected) && replies.ends_with("+OK\r\n"), "{code}: {replies:.200}");
+    }
+}
+
 #[test]
 fn other_clients_can_end_a_script_that_takes_too_long() {
     let mut server = TestServer::start(&["--busy-reply-threshold", "10"]);

@@ -14,6 +14,7 @@ mod faults;
 mod findings;
 mod handover;
 mod hazards;
+mod key_slots;
 mod language;
 mod layers;
 mod ledger;

@@ -258,10 +258,6 @@ fn scripts_cannot_bring_the_server_down() {
             ("return string.find(string.rep('a', 10^4), string.rep('a?', 10^4))", "pattern too complex"),
             ("return unpack({}, -1, 1e9)", "too many results to unpack"),
             ("return unpack({}, 0/0, 2^31 - 1)", "too many results to unpack"),
-            ("local function f() coroutine.wrap(f)() end f()", "C stack overflow"),
-            ("return cjson.decode(string.rep('[', 10^5))", "too many nested"),
-            ("return cmsgpack.unpack(string.rep('\\145', 10^5))", "Bad data format"),
-            ("local a = {} a[1] = {a} return a", "*1 -ERR reached lua stack limit"),
             ("return 'fine'", "fine"),
         ] {
             let reply = run_with(&vm, code, Protocol::Resp2);
