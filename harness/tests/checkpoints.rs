@@ -147,7 +147,7 @@ fn a_checkpoint_that_cannot_grow_is_an_error_and_can_be_resumed() -> io::Result<
 fn a_search_says_when_the_disk_cannot_keep_it_within_its_memory() -> io::Result<()> {
     let output = check("gossip-2-reset --max-memory 1K", Path::new(""))?;
     assert_eq!(output.status.code(), Some(3), "{}", output.text());
-    assert!(output.stdout.contains("not finished (--max-memory)"), "{}", output.text());
+    assert!(output.stdout.contains("cut off (--max-memory)"), "{}", output.text());
     assert!(output.stdout.contains("what cannot go to the disk needs more memory"), "{}", output.text());
     Ok(())
 }

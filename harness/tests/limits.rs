@@ -63,7 +63,7 @@ fn a_mistake_in_one_scenario_does_not_stop_the_others() -> io::Result<()> {
 #[ignore = "slow"]
 fn a_limit_on_states_gives_the_same_partial_result_for_any_number_of_threads() -> io::Result<()> {
     let text = check("gossip-3-chain --max-states 20000")?.stdout;
-    assert!(text.contains("20000 states") && text.contains("not finished (--max-states)"), "{text}");
+    assert!(text.contains("20000 states") && text.contains("cut off (--max-states)"), "{text}");
     assert!(text.contains("no violation up to depth 16, which is complete"), "{text}");
     assert!(text.contains("not judged: L1 L2 S1") && !text.contains("holds"), "{text}");
 
@@ -95,7 +95,7 @@ fn the_first_violation_is_told_and_ends_the_search() -> io::Result<()> {
     };
     assert_eq!(ended.stderr, met("L2") + &met("L5"));
     assert!(ended.stdout.contains("(expected) L2 is violated: "), "{}", ended.text());
-    assert!(ended.stdout.contains("not finished (--first)"), "{}", ended.text());
+    assert!(ended.stdout.contains("cut off (--first)"), "{}", ended.text());
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 //! is linked only once.
 
 mod addresses;
+mod agreement;
 mod atomic;
 mod audit;
 mod bench;

@@ -153,7 +153,7 @@ fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
 #[ignore = "slow"]
 fn a_reshard_is_tried_with_a_late_heartbeat_and_slow_replicas() -> io::Result<()> {
     let is_complete = |out: &Output, fault: &str| {
-        let is_it = |line: &&str| line.contains(fault) && line.contains(" states, complete, ");
+        let is_it = |line: &&str| line.contains(fault) && line.contains(" states, explored to the end, ");
         out.stdout.lines().filter(is_it).count()
     };
     for (info, slow_replicas) in [(OWN, 2), (REDIS, 0)] {

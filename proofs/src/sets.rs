@@ -6,7 +6,7 @@ use std::path::Path;
 
 use slotproof_model::Rules;
 use slotproof_model::check::explore::{Explorer, Outcome};
-use slotproof_model::check::scenario::Scenario;
+use slotproof_model::check::scenario::{Evidence, Scenario};
 use slotproof_model::check::world::World;
 
 use crate::{built_in, pages};
@@ -69,11 +69,16 @@ pub fn explore(name: &str, set: &str) -> Found {
     Found { states: report.states, violated, remarks: remarks.join(", ") }
 }
 
+/// Returns the cell of a search that has ended without a violation.
+pub(crate) fn all_hold(evidence: Evidence) -> &'static str {
+    if evidence == Evidence::Explored { "all hold" } else { "none found (sampled)" }
+}
+
 impl Found {
     /// Returns the result as a cell of a table. It says "all hold" only of a complete search.
-    pub fn cell(&self) -> String {
+    pub fn cell(&self, at_best: Evidence) -> String {
         match (self.violated.as_str(), self.remarks.as_str()) {
-            ("", "") => "all hold".into(),
+            ("", "") => all_hold(at_best).into(),
             ("", remarks) => format!("none found ({remarks})"),
             (violated, "") => violated.into(),
             (violated, remarks) => format!("{violated} ({remarks})"),

@@ -1,7 +1,8 @@
 //! The built-in worlds as tables, with the counts of the ledger.
 
 use slotproof_model::Rules;
-use slotproof_model::check::scenario::{Expect, Scenario};
+use slotproof_model::check::language;
+use slotproof_model::check::scenario::{Class, Evidence, Expect, Scenario};
 
 use crate::counterexamples::links;
 use crate::pages::{grouped, table};
@@ -28,25 +29,52 @@ fn worlds(rows: &[Row]) -> Vec<World> {
     rows.iter().map(|&row| World { row, scenario: built_in(row.0) }).collect()
 }
 
-/// Returns a table with a row for each family, and one for all of them.
+/// Returns a table with a row for each family, and the totals. It counts samples apart.
 pub fn by_family(rows: &[Row]) -> String {
     let all = worlds(rows);
     let lines = FAMILIES.iter().map(|(family, about)| {
         let of: Vec<&World> = all.iter().filter(|w| folder_of(w.row.0) == *family).collect();
         let violated = of.iter().filter(|w| !w.row.4.is_empty()).count();
-        [(*about).to_string(), of.len().to_string(), grouped(states(&of)), violated.to_string()]
+        let [explored, sampled] = [Evidence::Explored, Evidence::Sampled].map(|evidence| size(&of, evidence));
+        [(*about).to_string(), explored, sampled, violated.to_string()]
     });
-    let columns = ["family", "worlds", "states", "worlds with a known hazard"];
+    let columns = ["family", "worlds explored to the end", "worlds sampled", "worlds with a known hazard"];
+    let [explored, sampled] =
+        [Evidence::Explored, Evidence::Sampled].map(|it| size(&Vec::from_iter(&all), it));
     format!(
-        "{}\n{} worlds with {} states are explored to the end: by `cargo test`, and the large ones by `SLOTPROOF_LONG=1 scripts/test-all`.",
+        "{}\nOf {} worlds, {explored} are explored to the end, {sampled} are sampled, and none is cut off. \
+         `cargo test` searches the small ones, and `SLOTPROOF_LONG=1 scripts/test-all` all of them.",
         table(columns, lines),
         all.len(),
-        grouped(states(&all.iter().collect::<Vec<_>>()))
     )
 }
 
-fn states(worlds: &[&World]) -> usize {
-    worlds.iter().map(|w| w.row.2).sum()
+/// Counts the worlds with this evidence, and their states.
+fn size(worlds: &[&World], evidence: Evidence) -> String {
+    let states =
+        Vec::from_iter(worlds.iter().filter(|w| w.scenario.best_evidence() == evidence).map(|w| w.row.2));
+    match states.len() {
+        0 => "0".into(),
+        count => format!("{count} with {} states", grouped(states.iter().sum())),
+    }
+}
+
+/// Returns the table of the options that a file can set, by their classes.
+pub fn options_by_class() -> String {
+    let mut all = built_in("gossip-2").classes();
+    all.retain(|(key, _)| !language::explain(key).is_empty());
+    let effects = [
+        (Class::Reduction, "stays the same"),
+        (Class::Assumption, "names it in a line `ASSUMED` or `NOT TRIED`"),
+        (Class::Sample, "is *sampled*"),
+        (Class::Capacity, "is *cut off* if the search reaches it"),
+        (Class::Setting, "is about nodes with this setting"),
+    ];
+    let line = |(class, effect): (Class, &str)| {
+        let keys = Vec::from_iter(all.iter().filter(|it| it.1 == class).map(|(key, _)| format!("`{key}`")));
+        [class.to_string(), effect.into(), keys.join(", ")]
+    };
+    table(["class", "the verdict", "keys of `[options]` and `[streams]`"], effects.map(line))
 }
 
 /// Whether a world is also explored with the hardened rules. Worlds that set rules or switches
@@ -71,13 +99,13 @@ pub fn in_full(rows: &[Row], further: &[Row], left: &[(&str, &str)]) -> String {
     let columns: [&str; 13] = joined(own, [redis_7_0, redis_8, valkey, hardened]);
     let others = sets::read();
     let line = |world: &World| {
-        let name = world.row.0;
+        let (name, evidence) = (world.row.0, world.scenario.best_evidence());
         let under = |set: &str| match others.get(&(name.into(), set.into())) {
             _ if set == world.scenario.rules => "own".into(),
             _ if set == hardened && !has_own_rules(&world.scenario) => {
-                left.iter().find(|row| row.0 == name).map_or("all hold", |row| row.1).into()
+                left.iter().find(|row| row.0 == name).map_or(sets::all_hold(evidence), |row| row.1).into()
             }
-            Some(found) if has_files(world) => found.cell(),
+            Some(found) if has_files(world) => found.cell(evidence),
             _ => String::new(),
         };
         joined::<_, 13>(line(world), [redis_7_0, redis_8, valkey, hardened].map(under))
@@ -141,7 +169,10 @@ fn line(world: &World) -> [String; 9] {
         stale.to_string(),
         grouped(states),
         depth.to_string(),
-        holds.join(" "),
+        match s.best_evidence() {
+            Evidence::Explored => holds.join(" "),
+            evidence => format!("{evidence} (`{}`): {}", s.sampled_by().join("`, `"), holds.join(" ")),
+        },
         violated,
     ]
 }

@@ -645,6 +645,7 @@ fn every_built_in_scenario_is_in_the_ledger() {
 #[test]
 fn tables_of_worlds_are_current() {
     pages::compare("docs/guarantees.md", &[("worlds", worlds::by_family(&at_own_bounds()))]);
+    pages::compare("docs/scenarios.md", &[("classes", worlds::options_by_class())]);
     let legend = format!("```\n{LEGEND}\n```");
     let parts = [("legend", legend), ("index", counterexamples::index(&at_own_bounds()))];
     pages::compare("docs/counterexamples/README.md", &parts);

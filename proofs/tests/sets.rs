@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::{LazyLock, Mutex};
 
 use slotproof_model::check::scenario::BUILT_IN;
+use slotproof_model::check::scenario::Evidence;
 use slotproof_proofs::sets::{self, COMMAND, Found, Results};
 use slotproof_proofs::{built_in, pages};
 
@@ -80,9 +81,11 @@ fn repeat(part: Part, sizes: RangeInclusive<usize>) {
 #[test]
 fn only_a_complete_search_says_that_all_hold() {
     let cell = |violated: &str, remarks: &str| {
-        Found { states: 1, violated: violated.into(), remarks: remarks.into() }.cell()
+        Found { states: 1, violated: violated.into(), remarks: remarks.into() }.cell(Evidence::Explored)
     };
     assert_eq!(cell("", ""), "all hold");
+    let ended = Found { states: 1, violated: String::new(), remarks: String::new() };
+    assert_eq!(ended.cell(Evidence::Sampled), "none found (sampled)");
     assert_eq!(cell("", "cut off"), "none found (cut off)");
     assert_eq!(cell("S6 4", "not all tried"), "S6 4 (not all tried)");
 }

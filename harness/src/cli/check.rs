@@ -7,16 +7,17 @@ use std::time::Duration;
 
 use clap::Args;
 use slotproof::input::read_text;
-use slotproof::report::check::limits::{self, Limits};
-use slotproof::report::check::{Checked, News, check_reduced, check_with};
+use slotproof::report::check::limits::{self, Limit, Limits};
+use slotproof::report::check::{Checked, Method, News, Run, Status};
 use slotproof::report::picture::picture;
 use slotproof_model::Rules;
 use slotproof_model::check::explore::Spread;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
-use slotproof_model::check::scenario::{BUILT_IN, Expect, PROPERTIES, Scenario, ScenarioError};
+use slotproof_model::check::scenario::{BUILT_IN, Evidence, Expect, PROPERTIES, Scenario, ScenarioError};
 use slotproof_model::check::world::{LEGEND, Reduction, Story};
 use slotproof_model::check::{language, retrace};
 
+use super::pages::Shown;
 use super::spread::{Divided, Json, Processes};
 use super::storage::DiskOptions;
 use super::table::{self, Sweep};
@@ -197,49 +198,46 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
     }
     let (mut good, mut finished) = (true, true);
     let mut told_steps = false;
-    let mut reported = Vec::new();
+    let (mut reported, mut evidence) = (Vec::new(), Vec::new());
     let mut named: Option<String> = None;
     for scenario in &scenarios {
         if interrupted.load(Ordering::Relaxed) {
             out::aside(format_args!("{} and what comes after it are left out", scenario.name));
             break;
         }
-        let checked = explore(args, scenario, &limits);
+        let explored = explore(args, scenario, &limits);
         out::passed();
-        let (checked, division, reduction) = match checked {
-            Ok(checked) => checked,
+        let (run, division) = match explored {
+            Ok(explored) => explored,
             Err(e) => {
                 out::mistake(format_args!("{}: {e}", scenario.name));
                 mistaken = true;
                 continue;
             }
         };
+        let checked = &run.checked;
+        evidence.push(run.findings.evidence);
         finished &= checked.is_finished();
-        good &= checked.as_expected() || checked.verdict == "not finished";
+        good &= matches!(run.status, Status::AsExpected | Status::NotFinished);
         if args.json {
-            match serde_json::to_string(&Json {
-                checked: &checked,
-                division: division.as_ref(),
-                partial_order: reduction.as_ref(),
-            }) {
+            match serde_json::to_string(&Json { run: &run, division: division.as_ref() }) {
                 Ok(text) => out::line(text),
                 Err(e) => return Err(ScenarioError(e.to_string())),
             }
         } else {
-            tell(scenario, &checked, args.quiet);
+            tell(&run, args.quiet);
             division.iter().for_each(Divided::tell);
-            reduction.iter().for_each(tell_reduction);
-            told_steps |= !args.quiet && stories(&checked).next().is_some();
+            run.reduction.iter().for_each(tell_reduction);
+            told_steps |= !args.quiet && stories(checked).next().is_some();
         }
         if let Some(file) = &args.svg {
-            draw(file, scenarios.len() > 1, &checked)?;
+            draw(file, scenarios.len() > 1, checked)?;
         }
-        let violated = checked.properties.iter().find(|p| p.outcome == "violated");
+        let violated = checked.properties.iter().find(|p| p.steps.is_some());
         named = named.or(violated.or(checked.properties.first()).map(|p| p.name.clone()));
         if args.html.is_some() {
             let others = under_other_sets(args, scenario, checked.states, &limits)?;
-            reported.push(checked);
-            reported.extend(others);
+            reported.extend([run].into_iter().chain(others).map(|run| Shown { run, swept: None }));
         }
     }
     if let Some(directory) = &args.html {
@@ -247,6 +245,9 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
     }
     if told_steps {
         out::line(format_args!("{LEGEND}\n{}\n", retrace::version_line()));
+    }
+    if evidence.len() > 1 && !args.json {
+        out::line(format_args!("{} searches: {}", evidence.len(), Evidence::totals(&evidence)));
     }
     if let Some(text) = explain::hint(named.as_deref()).filter(|_| !args.json) {
         out::line(text);
@@ -266,20 +267,18 @@ fn explore(
     args: &Check,
     scenario: &Scenario,
     limits: &Limits,
-) -> Result<(Checked, Option<Divided>, Option<Reduction>), ScenarioError> {
+) -> Result<(Run, Option<Divided>), ScenarioError> {
     let mut tell = |news: News<'_>| tell_news(args, scenario, news);
     let (threads, disk) = (args.threads.max(1), args.disk.on_disk());
-    if args.partial_order {
-        let (checked, reduction) = check_reduced(scenario, threads, limits, tell)?;
-        return Ok((checked, None, Some(reduction)));
-    }
     if !args.processes.is_wanted() {
-        return Ok((check_with(scenario, &args.without, threads, limits, &disk, tell)?, None, None));
+        let method =
+            if args.partial_order { Method::Reduced(threads) } else { Method::Alone(threads, &disk) };
+        return Ok((Run::new(scenario, &args.without, method, limits, tell)?, None));
     }
     let mut settings = Spread::default();
     (settings.threads, settings.checkpoint, settings.resume) = (threads, disk.checkpoint, disk.resume);
-    let (checked, division) = args.processes.check(scenario, &args.without, &settings, limits, &mut tell)?;
-    Ok((checked, Some(division), None))
+    let (run, division) = args.processes.check(scenario, &args.without, &settings, limits, &mut tell)?;
+    Ok((run, Some(division)))
 }
 
 fn tell_reduction(reduction: &Reduction) {
@@ -301,25 +300,31 @@ fn under_other_sets(
     scenario: &Scenario,
     states: usize,
     limits: &Limits,
-) -> Result<Vec<Checked>, ScenarioError> {
+) -> Result<Vec<Run>, ScenarioError> {
     if !args.all || args.rules.is_some() {
         return Ok(Vec::new());
     }
     let limits = Limits { states: limits.states.or(Some((4 * states).max(1_000_000))), ..limits.clone() };
-    let under = |set: &&str| {
-        let other = Scenario { rules: (*set).into(), ..scenario.clone() };
-        let checked =
-            check_with(&other, &args.without, args.threads.max(1), &limits, &args.disk.on_disk(), |news| {
-                progress(scenario, &news)
-            });
-        out::passed();
-        checked
-    };
+    let under =
+        |set: &&str| explore_quietly(args, &Scenario { rules: (*set).into(), ..scenario.clone() }, &limits);
     Rules::SETS.iter().filter(|set| **set != scenario.rules).map(under).collect()
 }
 
+/// Explores one scenario in this process, and shows only the progress.
+pub(super) fn explore_quietly(
+    args: &Check,
+    scenario: &Scenario,
+    limits: &Limits,
+) -> Result<Run, ScenarioError> {
+    let disk = args.disk.on_disk();
+    let method = Method::Alone(args.threads.max(1), &disk);
+    let run = Run::new(scenario, &args.without, method, limits, |news| progress(scenario, &news));
+    out::passed();
+    run
+}
+
 /// Shows progress in a line that the next one overwrites. Ignores violations.
-pub(super) fn progress(scenario: &Scenario, news: &News<'_>) {
+fn progress(scenario: &Scenario, news: &News<'_>) {
     let name = &scenario.name;
     match news {
         News::Progress { at, .. } if at.frontier == 0 => {
@@ -434,27 +439,21 @@ fn advise(scenario: &Scenario) {
 }
 
 /// Prints a summary in one line, then the counterexamples.
-fn tell(scenario: &Scenario, c: &Checked, quiet: bool) {
-    out::line(summary(c));
-    if !c.is_finished() && c.stopped_by.as_ref().is_some_and(|limit| limit.starts_with("--max")) {
-        advise(scenario);
+fn tell(run: &Run, quiet: bool) {
+    let c = &run.checked;
+    out::line(summary(run));
+    if matches!(run.stopped_by, Some(Limit::States | Limit::Time | Limit::Memory)) {
+        advise(&run.scenario);
     }
-    for text in c.untried.iter().chain(&c.beyond_bounds) {
-        out::line(format_args!("  NOT TRIED: {text}"));
-    }
-    if c.excused_writes {
+    run.notes().iter().for_each(|(label, text)| out::line(format_args!("  {label}: {text}")));
+    if c.questions.iter().any(|q| q.leaves_out_excused) {
         out::line(
-            "  EXCUSED: in some runs a write was lost because its master was replaced before the replica had it",
+            "           Answers below leave it out where they say so. With S6 in place of S6m it counts",
         );
-        if c.questions.iter().any(|q| q.leaves_out_excused) {
-            out::line(
-                "           Answers below leave it out where they say so. With S6 in place of S6m it counts",
-            );
-        }
     }
     for question in &c.questions {
         let note = if question.expected { "" } else { "NOT EXPECTED: " };
-        out::line(format_args!("  {note}{}", question.sentence()));
+        out::line(format_args!("  {note}{}", run.sentence(question)));
         if let Some(story) = question.own_story().filter(|_| !quiet) {
             out::line(format_args!("  {}", story.steps().to_string().replace('\n', "\n  ")));
         }
@@ -473,45 +472,32 @@ fn tell(scenario: &Scenario, c: &Checked, quiet: bool) {
     }
 }
 
-pub(crate) fn summary(c: &Checked) -> String {
-    let list = |outcome: &str| {
-        let of: Vec<String> = c
-            .properties
-            .iter()
-            .filter(|p| p.outcome == outcome)
-            .map(|p| format!("{}{}", p.name, if p.expected { "" } else { "(!)" }))
-            .collect();
-        if of.is_empty() { String::new() } else { format!("; {outcome}: {}", of.join(" ")) }
-    };
-    let whole = match &c.stopped_by {
-        Some(reason) if c.is_finished() => format!("ended, since {reason}"),
-        Some(limit) => format!("not finished ({limit})"),
-        None if c.complete => "complete".to_string(),
-        None => format!("CUT OFF by {}", c.bounds.join(", ")),
-    };
-    let verdict = if c.is_finished() { c.verdict.clone() } else { so_far(c) };
-    format!(
-        "{:<30} {:>9} states, depth {:>2}, {whole} at stale_headers={}, {:.1} s, {} MB: {verdict}{}{}{}{}",
+pub(crate) fn summary(run: &Run) -> String {
+    let c = &run.checked;
+    let mut text = format!(
+        "{:<30} {:>9} states, depth {:>2}, {} at stale_headers={}, {:.1} s, {} MB: {}",
         c.scenario,
         c.states,
         c.depth,
+        run.evidence_in_words(),
         c.stale_headers,
         c.seconds,
         c.rss_bytes >> 20,
-        list("violated"),
-        list("holds"),
-        list("not violated yet"),
-        list("not judged"),
-    )
+        if c.is_finished() { run.status.to_string() } else { so_far(run) },
+    );
+    for (word, properties) in run.groups() {
+        text += &format!("; {word}:");
+        text.extend(
+            properties.iter().map(|it| format!(" {}{}", it.name, if it.is_expected { "" } else { "(!)" })),
+        );
+    }
+    text
 }
 
 /// Says what is certain after a search that a limit has ended.
-fn so_far(c: &Checked) -> String {
+fn so_far(Run { checked: c, status, findings, .. }: &Run) -> String {
     let other = if c.violated().next().is_some() { "other " } else { "" };
-    let unexpected = if c.verdict == "not finished" { "" } else { "not as expected, " };
-    format!(
-        "{unexpected}no {other}violation up to depth {}, which is complete (runs of up to {} steps)",
-        c.complete_depth,
-        c.complete_steps()
-    )
+    let (depth, steps) = (c.complete_depth, c.complete_steps());
+    let whole = if findings.sampled_by.is_empty() { ", which is complete" } else { " in the sample" };
+    format!("{status}, no {other}violation up to depth {depth}{whole} (runs of up to {steps} steps)")
 }

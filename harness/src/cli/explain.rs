@@ -14,6 +14,7 @@ use slotproof_model::check::cards::{self, Card};
 use slotproof_model::check::language;
 use slotproof_model::check::questions;
 use slotproof_model::check::scenario::{BUILT_IN, Expect, Scenario};
+use slotproof_model::check::world::Standing;
 use slotproof_model::rules::Need;
 
 use super::out;
@@ -413,7 +414,7 @@ fn world(word: &str) -> Option<String> {
 }
 
 /// Describes a built-in world: its subject, its size, and its properties.
-pub(super) fn overview(name: &str) -> Option<String> {
+fn overview(name: &str) -> Option<String> {
     let scenario = Scenario::built_in(name).ok()?;
     let row = row(WORLDS, &format!("| `{name}` "));
     let cell = |column: &str| row.iter().find(|(c, _)| *c == column).map_or("", |(_, cell)| *cell);
@@ -424,20 +425,25 @@ pub(super) fn overview(name: &str) -> Option<String> {
             text.push_str(&format!("    {column}: {cell}\n"));
         }
     }
-    for (expect, title) in [(Expect::Violated, "Violated, as expected"), (Expect::Holds, "Holds")] {
-        let names: Vec<&String> =
-            scenario.expect.iter().filter(|(_, e)| **e == expect).map(|(name, _)| name).collect();
-        if !names.is_empty() {
-            text.push_str(&format!("\n{title}\n"));
-        }
-        for name in names {
-            let meaning = property(name).map_or(String::new(), |e| e.meaning());
-            let steps = violated.split(", ").find_map(|v| v.strip_prefix(&format!("{name} ")));
-            let steps = steps.map_or(String::new(), |n| format!(" (shortest way: {n} steps)"));
-            text.push_str(&format!("    {name:<4} {meaning}{steps}\n"));
-        }
+    let holds = Standing::NotFound(scenario.best_evidence()).word(None);
+    for (expect, word) in [(Expect::Violated, "violated, as expected"), (Expect::Holds, holds)] {
+        let steps =
+            |name: &str| violated.split(", ").find_map(|v| v.strip_prefix(&format!("{name} "))?.parse().ok());
+        let names = scenario.expect.iter().filter(|(_, e)| **e == expect);
+        text += &group(word, names.map(|(name, _)| (name.as_str(), steps(name))));
     }
     Some(text)
+}
+
+/// Lists properties with their meanings and the steps of their counterexamples, below their result.
+pub(super) fn group<'a>(word: &str, properties: impl Iterator<Item = (&'a str, Option<usize>)>) -> String {
+    let line = |(name, steps): (&str, Option<usize>)| {
+        let meaning = property(name).map_or(String::new(), |e| e.meaning());
+        let steps = steps.map_or(String::new(), |n| format!(" (shortest way: {n} steps)"));
+        format!("    {name:<4} {meaning}{steps}\n")
+    };
+    let (lines, (first, rest)) = (properties.map(line).collect::<String>(), word.split_at(1));
+    if lines.is_empty() { lines } else { format!("\n{}{rest}\n{lines}", first.to_uppercase()) }
 }
 
 fn property(name: &str) -> Option<Entry> {

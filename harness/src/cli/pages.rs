@@ -3,15 +3,17 @@
 
 mod markdown;
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 
-use slotproof::report::check::{Checked, Property};
+use slotproof::report::check::{Checked, Property, Run, Status};
 use slotproof::report::picture::{escaped, picture};
 use slotproof_model::Rules;
-use slotproof_model::check::scenario::{Scenario, ScenarioError};
+use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
 use slotproof_model::check::world::Story;
 
+use super::check::summary;
 use super::explain::evidence::{self, Replay};
 use super::{explain, out};
 use markdown::{blocks, inline};
@@ -35,29 +37,46 @@ document.querySelectorAll('th button').forEach((button, column) => button.addEve
 /// The file with the table of what real servers did.
 const REPLAYS: &str = "replays.html";
 
+/// A search that gets a page.
+pub(super) struct Shown {
+    pub(super) run: Run,
+    /// Its key and value of `--sweep`.
+    pub(super) swept: Option<String>,
+}
+
+impl Shown {
+    fn title(&self) -> String {
+        let name = &self.run.scenario.name;
+        self.swept.as_ref().map_or(name.clone(), |swept| format!("{name} with {swept}"))
+    }
+}
+
 /// Writes the pages of all checked worlds, and prints their path.
-pub(super) fn report(directory: &Path, all: &[Checked]) -> Result<(), ScenarioError> {
+pub(super) fn report(directory: &Path, all: &[Shown]) -> Result<(), ScenarioError> {
     write(directory, all).map_err(|e| ScenarioError(format!("{}: {e}", directory.display())))?;
     out::aside(format_args!("{} shows the results", directory.join("index.html").display()));
     Ok(())
 }
 
-fn write(directory: &Path, all: &[Checked]) -> std::io::Result<()> {
+fn write(directory: &Path, all: &[Shown]) -> std::io::Result<()> {
     std::fs::create_dir_all(directory)?;
-    for (i, checked) in all.iter().enumerate() {
-        std::fs::write(directory.join(file(all, i)), world(checked))?;
+    for (shown, file) in all.iter().zip(files(all)) {
+        std::fs::write(directory.join(file), world(shown))?;
     }
     std::fs::write(directory.join(REPLAYS), replayed(all))?;
     std::fs::write(directory.join("index.html"), index(all))
 }
 
-/// Returns the file name for a result. A world that was checked several times has several files.
-fn file(all: &[Checked], at: usize) -> String {
-    let name = in_file_name(&all[at].scenario);
-    match all[..at].iter().filter(|c| in_file_name(&c.scenario) == name).count() {
-        0 => format!("world-{name}.html"),
-        n => format!("world-{name}-{}.html", n + 1),
-    }
+/// Returns a file name of its own for each search. Some file systems ignore the case of letters.
+fn files(all: &[Shown]) -> Vec<String> {
+    let mut taken = BTreeSet::new();
+    let file = |shown: &Shown| {
+        let name = in_file_name(&shown.run.scenario.name);
+        let further = (2..=all.len()).map(|n| format!("world-{name}-{n}.html"));
+        let mut files = std::iter::once(format!("world-{name}.html")).chain(further);
+        files.find(|file| taken.insert(file.to_ascii_lowercase())).unwrap_or_default()
+    };
+    all.iter().map(file).collect()
 }
 
 /// Returns the name of a world as a part of a file name. It can't lead into another directory.
@@ -84,19 +103,17 @@ fn table(columns: impl Iterator<Item = String>, rows: &str) -> String {
 
 /// Returns the page with the table of worlds. A row holds the results of one world under all sets
 /// of rules.
-fn index(all: &[Checked]) -> String {
+fn index(all: &[Shown]) -> String {
+    let (files, rules_of) = (files(all), |i: usize| all[i].run.scenario.rules.as_str());
+    let worlds: Vec<String> = all.iter().map(|it| without_rules(&it.run.scenario)).collect();
     let mut rules: Vec<&str> = Vec::new();
     let mut rows: Vec<Vec<usize>> = Vec::new();
-    for (i, c) in all.iter().enumerate() {
-        if !rules.contains(&c.rules.as_str()) {
-            rules.push(&c.rules);
+    for i in 0..all.len() {
+        if !rules.contains(&rules_of(i)) {
+            rules.push(rules_of(i));
         }
-        let is_same = |row: &&mut Vec<usize>| {
-            let first = &all[row[0]];
-            (&first.scenario, first.stale_headers) == (&c.scenario, c.stale_headers)
-                && row.iter().all(|&other| all[other].rules != c.rules)
-        };
-        match rows.iter_mut().find(is_same) {
+        let fits = |&other: &usize| worlds[other] == worlds[i] && rules_of(other) != rules_of(i);
+        match rows.iter_mut().find(|row| row.iter().all(fits)) {
             Some(row) => row.push(i),
             None => rows.push(vec![i]),
         }
@@ -104,63 +121,71 @@ fn index(all: &[Checked]) -> String {
     let place = |name: &str| Rules::SETS.iter().position(|set| *set == name).unwrap_or(usize::MAX);
     rules.sort_by_key(|name| place(name));
     let violated = rules.iter().map(|rules| format!("violated by {rules}"));
-    let others = ["outdated heartbeats", "states", "explored", "seconds", "MB", "verdict"].map(String::from);
+    let others = ["outdated heartbeats", "states", "evidence", "seconds", "MB", "verdict"].map(String::from);
     let columns = std::iter::once("world".to_string()).chain(violated).chain(others);
     let mut body = String::new();
     for row in &rows {
         let first = &all[row[0]];
-        let _ =
-            write!(body, "<tr><td><a href=\"{}\">{}</a></td>", file(all, row[0]), escaped(&first.scenario));
-        for rules in &rules {
-            let cell = row.iter().find(|&&i| all[i].rules == *rules).map_or(String::new(), |&i| {
-                let changes = all[i].changed_rules.iter().map(|text| format!(" (with {})", escaped(text)));
-                format!(
-                    "<a href=\"{}\">{}</a>{}",
-                    file(all, i),
-                    violated_by(&all[i]),
-                    changes.collect::<String>()
-                )
+        let cells = Vec::from_iter(rules.iter().map(|rules| row.iter().find(|&&i| rules_of(i) == *rules)));
+        let _ = write!(body, "<tr><td><a href=\"{}\">{}</a></td>", files[row[0]], escaped(&first.title()));
+        for cell in &cells {
+            let cell = cell.map_or(String::new(), |&i| {
+                let run = &all[i].run;
+                let changes =
+                    run.checked.changed_rules.iter().map(|text| format!(" (with {})", escaped(text)));
+                format!("<a href=\"{}\">{}</a>{}", files[i], violated_by(run), changes.collect::<String>())
             });
             let _ = write!(body, "<td>{cell}</td>");
         }
-        let each = |value: &dyn Fn(&Checked) -> String| {
-            let in_order = rules.iter().filter_map(|rules| row.iter().find(|&&i| all[i].rules == *rules));
-            in_order.map(|&i| value(&all[i])).collect::<Vec<_>>().join(" / ")
+        let each = |value: &dyn Fn(&Run) -> String| {
+            cells.iter().flatten().map(|&&i| escaped(&value(&all[i].run))).collect::<Vec<_>>().join(" / ")
         };
         // The expectations of a world are meant for its own rules, which come first.
-        let class = if first.as_expected() { "" } else { " class=\"wrong\"" };
+        let class = if first.run.status == Status::AsExpected { "" } else { " class=\"wrong\"" };
         let _ = writeln!(
             body,
             "<td class=\"number\">{}</td><td class=\"number\">{}</td><td>{}</td><td class=\"number\">{}</td>\
              <td class=\"number\">{}</td><td{class}>{}</td></tr>",
-            first.stale_headers,
-            each(&|c| c.states.to_string()),
-            each(&|c| match (c.complete, c.stopped_by.is_some() && c.is_finished()) {
-                (true, _) => "to the end".into(),
-                (false, true) => "until all questions were answered".into(),
-                (false, false) => "in part".into(),
-            }),
-            each(&|c| format!("{:.1}", c.seconds)),
-            each(&|c| (c.rss_bytes >> 20).to_string()),
-            escaped(&first.verdict),
+            first.run.scenario.stale_headers,
+            each(&|run| run.findings.states.to_string()),
+            each(&Run::evidence_in_words),
+            each(&|run| format!("{:.1}", run.checked.seconds)),
+            each(&|run| (run.checked.rss_bytes >> 20).to_string()),
+            if row.len() == 1 {
+                first.run.status.to_string()
+            } else {
+                format!("{} under {}", first.run.status, escaped(rules_of(row[0])))
+            },
         );
     }
-    let link = format!("<p><a href=\"{REPLAYS}\">What real servers did</a></p>\n");
-    page("Worlds that were checked", &(link + &table(columns, &body)))
+    let totals = Evidence::totals(&Vec::from_iter(all.iter().map(|it| it.run.findings.evidence)));
+    let head =
+        format!("<p>Searches: {totals}.</p>\n<p><a href=\"{REPLAYS}\">What real servers did</a></p>\n");
+    page("Worlds that were checked", &(head + &table(columns, &body)))
+}
+
+/// Returns a text that is equal for two worlds if they differ only in their set of rules.
+fn without_rules(scenario: &Scenario) -> String {
+    format!("{:?}", Scenario { rules: String::new(), ..scenario.clone() })
+}
+
+/// Returns the built-in world from which this one differs at most in its set of rules. A file can keep
+/// the name of a built-in world and change it, and the manual says nothing about that one.
+fn built_in(scenario: &Scenario) -> Option<Scenario> {
+    Scenario::built_in(&scenario.name).ok().filter(|own| without_rules(own) == without_rules(scenario))
 }
 
 /// Returns the page with the table of replays. A row is about one violated property and one server.
-fn replayed(all: &[Checked]) -> String {
+fn replayed(all: &[Shown]) -> String {
     let mut rows = String::new();
-    for (i, c) in all.iter().enumerate() {
-        for p in c.properties.iter().filter(|p| p.outcome == "violated") {
-            let (page, property) = (file(all, i), &p.name);
-            let (world, rules) = (escaped(&c.scenario), escaped(&c.rules));
+    for (shown @ Shown { run, .. }, page) in all.iter().zip(files(all)) {
+        for p in run.checked.properties.iter().filter(|p| p.steps.is_some()) {
+            let (world, rules, property) = (escaped(&shown.title()), escaped(&run.scenario.rules), &p.name);
             let start = format!(
                 "<tr><td><a href=\"{page}\">{world}</a></td><td>{rules}</td>\
                  <td><a href=\"{page}#{property}\">{property}</a></td>"
             );
-            let replays = replays(c, p);
+            let replays = replays(&run.scenario, p);
             if replays.is_empty() {
                 let _ = writeln!(rows, "{start}<td></td><td>not repeated yet</td><td></td></tr>");
             }
@@ -178,29 +203,43 @@ fn replayed(all: &[Checked]) -> String {
 }
 
 /// Returns what real servers did in the counterexample of a violated property.
-fn replays(c: &Checked, p: &Property) -> Vec<Replay> {
+fn replays(scenario: &Scenario, p: &Property) -> Vec<Replay> {
     // Counterexamples of built-in worlds were repeated with the rules that the worlds name.
-    let has_own_rules = Scenario::built_in(&c.scenario).is_ok_and(|own| own.rules == c.rules);
+    let has_own_rules = built_in(scenario).is_some_and(|own| own.rules == scenario.rules);
     let steps = p.steps.filter(|_| has_own_rules);
-    steps.map_or(Vec::new(), |steps| evidence::replays(&c.scenario, &p.name, steps))
+    steps.map_or(Vec::new(), |steps| evidence::replays(&scenario.name, &p.name, steps))
 }
 
 /// The names of the violated properties.
-fn violated_by(c: &Checked) -> String {
-    let names: Vec<String> = c.violated().map(escaped).collect();
+fn violated_by(run: &Run) -> String {
+    let names: Vec<String> = run.checked.violated().map(escaped).collect();
     let names = if names.is_empty() { "nothing".into() } else { names.join(" ") };
-    match (c.complete, c.untried.is_empty()) {
-        (false, _) => names + " so far",
-        (true, false) => names + " (not all was tried)",
-        (true, true) => names,
-    }
+    let limit = match run.findings.evidence {
+        Evidence::Explored => "",
+        Evidence::Sampled => " in the sample",
+        _ => " so far",
+    };
+    names + limit + if run.findings.untried.is_empty() { "" } else { " (not all was tried)" }
 }
 
-fn world(c: &Checked) -> String {
-    let mut body =
-        format!("<p><a href=\"index.html\">All worlds</a></p>\n<p>Rules: {}</p>\n", escaped(&c.rules));
-    if let Some(text) = explain::overview(&c.scenario) {
-        let _ = writeln!(body, "<pre>{}</pre>", escaped(&text));
+/// Returns the verdict with its notes, and each property with its meaning.
+fn overview(run: &Run) -> String {
+    let mut text = summary(run) + "\n";
+    text.extend(run.notes().iter().map(|(label, note)| format!("{label}: {note}\n")));
+    for (word, properties) in run.groups() {
+        text += &explain::group(word, properties.iter().map(|it| (it.name.as_str(), it.steps)));
+    }
+    text
+}
+
+fn world(shown @ Shown { run, .. }: &Shown) -> String {
+    let (c, scenario) = (&run.checked, &run.scenario);
+    let [about, rules, overview] =
+        [&scenario.about, &scenario.rules_in_words(), &overview(run)].map(|it| escaped(it));
+    let mut body = format!(
+        "<p><a href=\"index.html\">All worlds</a></p>\n<p>{about}</p>\n<p>Rules: {rules}</p>\n<pre>{overview}</pre>\n"
+    );
+    if built_in(scenario).is_some() {
         for trouble in evidence::troubles(&c.scenario) {
             let _ = writeln!(body, "<h2>{}</h2>", escaped(&trouble.heading));
             body.push_str(&blocks(&trouble.text));
@@ -208,15 +247,15 @@ fn world(c: &Checked) -> String {
             body.push_str(&blocks(&format!("**Mended by**: {}", trouble.mended_by)));
         }
     }
-    for property in c.properties.iter().filter(|p| p.outcome == "violated") {
-        body.push_str(&violated(c, property));
+    for property in c.properties.iter().filter(|p| p.steps.is_some()) {
+        body.push_str(&violated(run, property));
     }
     for question in &c.questions {
-        let _ = writeln!(body, "<h2>{}</h2>", escaped(&question.sentence()));
+        let _ = writeln!(body, "<h2>{}</h2>", escaped(&run.sentence(question)));
         let _ = writeln!(body, "<p>The question was: <code>{}</code></p>", escaped(&question.state));
         body.push_str(&question.own_story().map_or(String::new(), |story| figure(c, story)));
     }
-    page(&c.scenario, &body)
+    page(&shown.title(), &body)
 }
 
 /// Returns the picture of a run, and its steps as text.
@@ -229,7 +268,7 @@ fn figure(c: &Checked, story: &Story) -> String {
     )
 }
 
-fn violated(c: &Checked, p: &Property) -> String {
+fn violated(run: &Run, p: &Property) -> String {
     let complaint = p.complaint.as_deref().unwrap_or_default();
     let mut text =
         format!("<h2 id=\"{0}\">{0} is violated: {1}</h2>\n", escaped(&p.name), escaped(complaint));
@@ -242,14 +281,14 @@ fn violated(c: &Checked, p: &Property) -> String {
         );
     }
     match (&p.story, &p.same_run_as) {
-        (Some(story), _) => text.push_str(&figure(c, story)),
+        (Some(story), _) => text.push_str(&figure(&run.checked, story)),
         (None, Some(other)) => {
             let _ = writeln!(text, "<p>The steps are those of <a href=\"#{other}\">{other}</a>.</p>");
         }
         (None, None) => {}
     }
     text.push_str("<h3>What real servers did</h3>\n");
-    let replays = replays(c, p);
+    let replays = replays(&run.scenario, p);
     if replays.is_empty() {
         text.push_str("<p>These steps were not repeated between real nodes yet.</p>\n");
     }
@@ -258,16 +297,39 @@ fn violated(c: &Checked, p: &Property) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use slotproof::report::check::limits::Limits;
-    use slotproof::report::check::{Checked, check};
+    use slotproof::report::check::{Method, OnDisk};
     use slotproof_model::check::scenario::Scenario;
 
     use super::*;
 
-    fn checked(world: &str) -> Checked {
-        let scenario = Scenario::built_in(world).expect("it ships");
-        check(&scenario, &[], 1, &Limits::default(), |_| ()).expect("it runs")
+    pub(crate) fn shown(scenario: &Scenario) -> Shown {
+        let run = Run::new(scenario, &[], Method::Alone(1, &OnDisk::default()), &Limits::default(), |_| ());
+        Shown { run: run.expect("it runs"), swept: None }
+    }
+
+    fn checked(world: &str) -> Shown {
+        shown(&Scenario::built_in(world).expect("it ships"))
+    }
+
+    #[test]
+    fn no_page_overwrites_another() {
+        let all = ["x", "x", "x-2", "X"].map(|name| {
+            shown(&Scenario {
+                name: name.into(),
+                ..Scenario::built_in("gossip-reset-hard").expect("it ships")
+            })
+        });
+        assert_eq!(files(&all), ["world-x.html", "world-x-2.html", "world-x-2-2.html", "world-X-3.html"]);
+    }
+
+    #[test]
+    fn a_changed_world_gets_no_replay_of_the_built_in_one() {
+        let page = world(&shown(
+            &Scenario::parse("like = 'abort-during-ask'\nswitches.meet_once = false").expect("a world"),
+        ));
+        assert!(page.contains("were not repeated") && !page.contains("<h2>H12"), "{page}");
     }
 
     #[test]
@@ -317,7 +379,7 @@ mod tests {
     fn replays_with_other_rules_are_not_shown() {
         let mut scenario = Scenario::built_in("abort-during-ask").expect("it ships");
         scenario.rules = "hardened".into();
-        let checked = check(&scenario, &[], 1, &Limits::default(), |_| ()).expect("it runs");
+        let checked = shown(&scenario);
         let page = world(&checked);
         assert!(page.contains("were not repeated") && !page.contains("redis-server</b>"), "{page}");
     }
@@ -326,7 +388,7 @@ mod tests {
     fn the_way_to_a_state_that_was_asked_for_is_drawn() {
         let text = "like = 'abort-during-ask'\n[[reach]]\nstate = 'B.importing(1) == A'";
         let scenario = Scenario::parse(text).expect("a scenario");
-        let checked = check(&scenario, &[], 1, &Limits::default(), |_| ()).expect("it runs");
+        let checked = shown(&scenario);
         let page = world(&checked);
         let answer = page.find("<h2>can happen, after 1 step").expect("the answer");
         assert!(
@@ -340,7 +402,7 @@ mod tests {
         let mut scenario = Scenario::built_in("failover-import").expect("it ships");
         let all = ["redis_7_0", "hardened"].map(|rules| {
             scenario.rules = rules.into();
-            check(&scenario, &[], 1, &Limits::default(), |_| ()).expect("it runs")
+            shown(&scenario)
         });
         let page = index(&all);
         assert_eq!(page.matches("<tr><td>").count(), 1, "{page}");

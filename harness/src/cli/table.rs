@@ -6,10 +6,12 @@ use std::sync::atomic::Ordering;
 
 use serde::Serialize;
 use slotproof::report::check::limits::Limits;
-use slotproof::report::check::{Checked, check_with};
+use slotproof::report::check::{Run, Status};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
+use slotproof_model::check::world::Judged;
 
-use super::check::{Check, NOT_FINISHED, progress, text_of};
+use super::check::{Check, NOT_FINISHED, explore_quietly, text_of};
+use super::pages::Shown;
 use super::{out, pages};
 
 /// A key of the scenario file, and the values that it takes in turn.
@@ -17,6 +19,13 @@ use super::{out, pages};
 pub(crate) struct Sweep {
     key: String,
     values: Vec<String>,
+}
+
+impl Sweep {
+    /// Returns `KEY=VALUE` for each value.
+    fn names(&self) -> Vec<String> {
+        self.values.iter().map(|value| format!("{}={value}", self.key)).collect()
+    }
 }
 
 /// The most values of one sweep.
@@ -48,12 +57,12 @@ pub(crate) fn sweep(text: &str) -> Result<Sweep, String> {
 struct Column {
     name: String,
     #[serde(flatten)]
-    checked: Checked,
+    run: Run,
 }
 
 /// Explores each world once for each column, and prints a table for each.
 pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<ExitCode, ScenarioError> {
-    let mut worst = ExitCode::SUCCESS;
+    let (mut is_bounded, mut is_finished) = (false, true);
     let mut reported = Vec::new();
     for name in names {
         let variants = variants(args, name)?;
@@ -61,37 +70,31 @@ pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<Exi
         for (name, scenario) in variants {
             if limits.interrupted.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
                 out::aside("the remaining columns are left out");
-                worst = ExitCode::from(NOT_FINISHED);
+                is_finished = false;
                 break;
             }
-            let told = |news: slotproof::report::check::News<'_>| progress(&scenario, &news);
-            let checked = check_with(
-                &scenario,
-                &args.without,
-                args.threads.max(1),
-                limits,
-                &args.disk.on_disk(),
-                told,
-            )?;
-            out::passed();
-            if !checked.is_finished() {
-                worst = ExitCode::from(NOT_FINISHED);
-            } else if !checked.complete && checked.stopped_by.is_none() {
-                worst = ExitCode::FAILURE;
-            }
-            columns.push(Column { name, checked });
+            let run = explore_quietly(args, &scenario, limits)?;
+            is_bounded |= run.status == Status::CutOff;
+            is_finished &= run.checked.is_finished();
+            columns.push(Column { name, run });
         }
         if args.json {
             out::line(serde_json::to_string(&columns).map_err(|e| ScenarioError(e.to_string()))?);
         } else {
             out::line(text(name, &columns));
         }
-        reported.extend(columns.into_iter().map(|column| column.checked).filter(|_| args.html.is_some()));
+        let mut values = args.sweep.iter().flat_map(Sweep::names).cycle();
+        let shown = columns.into_iter().map(|column| Shown { run: column.run, swept: values.next() });
+        reported.extend(shown.filter(|_| args.html.is_some()));
     }
     if let Some(directory) = &args.html {
         pages::report(directory, &reported)?;
     }
-    Ok(worst)
+    Ok(match (is_bounded, is_finished) {
+        (true, _) => ExitCode::FAILURE,
+        (false, false) => ExitCode::from(NOT_FINISHED),
+        (false, true) => ExitCode::SUCCESS,
+    })
 }
 
 /// Returns the scenario of each column, with the name of the column.
@@ -100,11 +103,16 @@ fn variants(args: &Check, name: &str) -> Result<Vec<(String, Scenario)>, Scenari
     let located = |ScenarioError(why)| ScenarioError(format!("{name}: {why}"));
     let swept: Vec<(String, Scenario)> = match &args.sweep {
         None => vec![(String::new(), Scenario::parse(&file).map_err(located)?)],
-        Some(Sweep { key, values }) => {
-            let with = |value: &String| {
-                Scenario::parse_changed(&file, key, value).map(|s| (format!("{key}={value}"), s))
-            };
-            values.iter().map(with).collect::<Result<_, _>>().map_err(located)?
+        Some(sweep) => {
+            let with =
+                |(name, value): (_, &String)| Ok((name, Scenario::parse_changed(&file, &sweep.key, value)?));
+            sweep
+                .names()
+                .into_iter()
+                .zip(&sweep.values)
+                .map(with)
+                .collect::<Result<_, _>>()
+                .map_err(located)?
         }
     };
     let rules = if args.compare.is_empty() { args.rules.as_slice() } else { &args.compare };
@@ -128,38 +136,23 @@ const EXCUSED: &str = " *";
 
 /// Returns the table as text. Its rows are properties, then questions, then numbers of the search.
 fn text(name: &str, columns: &[Column]) -> String {
-    let steps = |answer: &str, steps: Option<usize>| match steps {
-        Some(steps) => format!("{answer} {steps}"),
-        None => answer.to_string(),
-    };
-    let mut rows: Vec<Vec<String>> =
-        vec![std::iter::once(name.to_string()).chain(columns.iter().map(|c| c.name.clone())).collect()];
-    let Some(first) = columns.first() else { return String::new() };
-    for (n, property) in first.checked.properties.iter().enumerate() {
-        let cells = columns.iter().map(|c| {
-            let p = &c.checked.properties[n];
-            let is_excused = c.checked.excused_writes && p.name == "S6m" && p.steps.is_none();
-            steps(&p.outcome, p.steps) + if is_excused { EXCUSED } else { "" }
-        });
-        rows.push(std::iter::once(property.name.clone()).chain(cells).collect());
+    if columns.is_empty() {
+        return String::new();
     }
-    for (n, question) in first.checked.questions.iter().enumerate() {
-        let cells = columns.iter().map(|c| &c.checked.questions[n]);
-        let cells =
-            cells.map(|q| steps(&q.answer, q.steps) + if q.leaves_out_excused { EXCUSED } else { "" });
-        rows.push(std::iter::once(question.name.clone()).chain(cells).collect());
-    }
-    let mut figure = |name: &str, of: &dyn Fn(&Checked) -> String| {
-        let cells = columns.iter().map(|c| of(&c.checked));
-        rows.push(std::iter::once(name.to_string()).chain(cells).collect());
+    let row = |name: &str, cell: &dyn Fn(&Column) -> String| -> Vec<String> {
+        std::iter::once(name.to_string()).chain(columns.iter().map(cell)).collect()
     };
-    figure("states", &|c| c.states.to_string());
-    figure("complete", &|c| match &c.stopped_by {
-        Some(reason) if c.is_finished() => format!("ended: {reason}"),
-        Some(limit) => format!("no: {limit}"),
-        None if c.complete => "yes".into(),
-        None => format!("no: {}", c.bounds.join(", ")),
-    });
+    let mut listed =
+        Vec::from_iter(columns.iter().flat_map(|c| &c.run.findings.results).filter(|it| it.is_listed));
+    listed.sort_by_key(|it| it.asks.is_some());
+    let mut rows = vec![row(name, &|c| c.name.clone())];
+    for Judged { name, .. } in listed {
+        if rows[1..].iter().all(|row| row[0] != *name) {
+            rows.push(row(name, &|c| c.run.findings.result(name).map_or("not asked".into(), cell)));
+        }
+    }
+    rows.push(row("states", &|c| c.run.findings.states.to_string()));
+    rows.push(row("evidence", &|c| c.run.evidence_in_words()));
     let width = |n: usize| rows.iter().map(|row| row[n].chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..=columns.len()).map(width).collect();
     let mut text = String::new();
@@ -175,30 +168,35 @@ fn text(name: &str, columns: &[Column]) -> String {
              not count. With S6 in place of S6m in [expect] it does.",
         );
     }
-    for column in columns {
-        for what in &column.checked.untried {
-            text.push_str(&format!("\nNOT TRIED ({}): {what}", column.name));
+    text + &notes(columns)
+}
+
+fn cell(result: &Judged) -> String {
+    let steps = result.steps.map_or(String::new(), |steps| format!(" {steps}"));
+    format!("{}{steps}{}", result.word(), if result.leaves_out_excused { EXCUSED } else { "" })
+}
+
+/// Returns each note of the columns once. It names its columns, unless all have it.
+fn notes(columns: &[Column]) -> String {
+    let mut all: Vec<((&str, String), Vec<&str>)> = Vec::new();
+    for Column { name, run } in columns {
+        for note in run.notes() {
+            match all.iter_mut().find(|(known, _)| *known == note) {
+                Some((_, names)) => names.push(name),
+                None => all.push((note, vec![name])),
+            }
         }
     }
-    // A sweep over a bound tries more in some column.
-    let is_common = |what: &&String| columns.iter().all(|c| c.checked.beyond_bounds.contains(what));
-    for what in first.checked.beyond_bounds.iter().filter(is_common) {
-        text.push_str(&format!("\nNOT TRIED: {what}"));
-    }
-    // The columns of one set of rules stand together.
-    for of_rules in columns.chunk_by(|a, b| a.checked.rules == b.checked.rules).map(<[_]>::iter) {
-        let Some(first) = of_rules.clone().next() else { continue };
-        let is_in_all = |what: &&String| of_rules.clone().all(|c| c.checked.beyond_bounds.contains(what));
-        for what in first.checked.beyond_bounds.iter().filter(|what| is_in_all(what) && !is_common(what)) {
-            text.push_str(&format!("\nNOT TRIED ({}): {what}", first.checked.rules));
-        }
-    }
-    text
+    let lines = all.iter().map(|((label, text), names)| match names.len() == columns.len() {
+        true => format!("\n{label}: {text}"),
+        false => format!("\n{label} ({}): {text}", names.join(", ")),
+    });
+    lines.collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use slotproof::report::check::check;
+    use crate::cli::pages::tests::shown;
 
     use super::*;
 
@@ -207,8 +205,8 @@ mod tests {
         let file = "like = 'abort-during-ask'\n[[reach]]\nname = 'it moves'\nstate = 'B.claims(1)'";
         let columns = ["redis_7_0", "hardened"].map(|rules| {
             let scenario = Scenario { rules: rules.into(), ..Scenario::parse(file).expect("a scenario") };
-            let checked = check(&scenario, &[], 1, &Limits::default(), |_| ()).expect("it runs");
-            Column { name: rules.into(), checked }
+            let run = shown(&scenario).run;
+            Column { name: rules.into(), run }
         });
         let text = text("mine", &columns);
         let rows: Vec<Vec<&str>> = text
@@ -218,15 +216,15 @@ mod tests {
         assert_eq!(rows[0], ["mine", "redis_7_0", "hardened"]);
         assert!(rows.contains(&vec!["S6", "violated 6", "violated 6"]), "{text}");
         assert!(rows.contains(&vec!["it moves", "no", "no"]), "{text}");
-        assert!(rows.contains(&vec!["complete", "yes", "yes"]), "{text}");
+        assert!(rows.contains(&vec!["evidence", "explored to the end", "explored to the end"]), "{text}");
     }
 
     #[test]
     fn a_table_marks_what_s6m_excuses() {
         let file = "like = 'failover-lag'\n[[reach]]\nname = 'old'\nstate = \"k.written && D.is_master && D.copy(k) == 'old'\"";
         let scenario = Scenario::parse(file).expect("a scenario");
-        let checked = check(&scenario, &[], 1, &Limits::default(), |_| ()).expect("it runs");
-        let text = text("mine", &[Column { name: "redis_7_0".into(), checked }]);
+        let run = shown(&scenario).run;
+        let text = text("mine", &[Column { name: "redis_7_0".into(), run }]);
         let row = |name: &str| text.lines().find(|line| line.starts_with(name)).expect("a row").to_string();
         assert!(row("old").ends_with("no *") && row("S6m").ends_with("holds *"), "{text}");
         assert!(row("L4").ends_with("holds") && row("* ").contains("S6 in place of S6m"), "{text}");

@@ -43,7 +43,8 @@ pub struct Browser {
     violated: Vec<(String, String)>,
     /// The counterexamples of properties, by their addresses.
     stories: BTreeMap<String, Story>,
-    is_complete: bool,
+    /// How far the search for them has come.
+    searched: String,
 }
 
 impl Browser {
@@ -78,7 +79,8 @@ impl Browser {
                 Some((address.clone(), world.story(name, report.counterexample(name)?)))
             })
             .collect();
-        Ok(Self { violated, stories, is_complete: report.complete(), world })
+        let searched = format!("{} states, {}", report.states, world.findings(&report).evidence_in_words());
+        Ok(Self { violated, stories, searched, world })
     }
 
     /// Returns the page at an address, or `None` if there is no such page. An address is `/`, or
@@ -122,9 +124,7 @@ impl Browser {
                 "<a class=\"violated\" href=\"{address}\">{property} is violated after {steps} steps</a>"
             );
         }
-        if !self.is_complete {
-            let _ = write!(body, "<span>Only {MAX_SEARCHED} states were searched for violations.</span>");
-        }
+        let _ = write!(body, "<span>Searched for violations: {}.</span>", escaped(&self.searched));
         let _ = writeln!(body, "</nav>");
         let story = self.stories.get(&format!("/{here}")).cloned().unwrap_or_else(|| Story {
             complaint: match path.steps.len() {

@@ -3,26 +3,22 @@
 mod answers;
 mod disk;
 pub mod limits;
-mod spent;
+mod run;
 mod watch;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-
 use serde::Serialize;
-use slotproof_model::check::explore::{
-    Counterexample, Division, Explorer, Mesh, Report, Shortage, Spread, Verdict,
-};
-use slotproof_model::check::scenario::{Expect, Scenario, ScenarioError};
-use slotproof_model::check::world::{PartialOrder, Reduction, Story, World};
+use slotproof_model::check::explore::{Division, Mesh, Spread};
+use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
+use slotproof_model::check::world::{Judged, Reduction, Standing, Story};
 
 pub use answers::Answer;
 pub use disk::OnDisk;
-use limits::{Limit, Limits};
+use limits::Limits;
+pub use run::{Method, Run, Status};
 pub use watch::News;
-use watch::Watch;
 
-/// The result of exploring a scenario.
+/// The result of exploring a scenario, in the words of its JSON. [`Run`] also tells a sample from a search
+/// of all orders.
 #[derive(Clone, Debug, Serialize)]
 pub struct Checked {
     /// The name of the scenario.
@@ -41,7 +37,7 @@ pub struct Checked {
     /// The number of outdated heartbeats that may be on their way at once.
     #[serde(flatten, serialize_with = "under_both_names")]
     pub stale_headers: u8,
-    /// Whether all states were explored, without a limit or a bound that cut any off.
+    /// Whether no limit and no bound has cut states off. This is true of a sample too.
     pub complete: bool,
     /// The bounds of the scenario that cut states off.
     pub bounds: Vec<String>,
@@ -99,6 +95,32 @@ pub struct Property {
     pub story: Option<Story>,
 }
 
+impl Property {
+    fn new(result: &Judged) -> Self {
+        // The complaint about L4 names the budget already.
+        let is_spent = result.lacks_election && result.name != "L4";
+        let spent = if is_spent { " (only because the budget `more_elections` is spent)" } else { "" };
+        Self {
+            name: result.name.clone(),
+            outcome: word_in_json(result),
+            expected: result.is_expected,
+            steps: result.steps,
+            complaint: result.story.as_ref().map(|story| format!("{}{spent}", story.complaint)),
+            same_run_as: result.same_run_as.clone(),
+            story: result.story.clone().filter(|_| result.same_run_as.is_none()),
+        }
+    }
+}
+
+/// The released fields have no word for a sample. The field `evidence` has it.
+fn word_in_json(result: &Judged) -> String {
+    match result.standing {
+        Standing::NotFound(Evidence::Sampled) => Standing::NotFound(Evidence::Explored).word(result.asks),
+        _ => result.word(),
+    }
+    .into()
+}
+
 impl Checked {
     /// Returns the names of the violated properties and `[[never]]` questions.
     pub fn violated(&self) -> impl Iterator<Item = &str> {
@@ -148,19 +170,13 @@ pub fn check_with(
     disk: &OnDisk,
     tell: impl FnMut(News<'_>),
 ) -> Result<Checked, ScenarioError> {
-    can_watch(limits)?;
-    let (storage, watched) = disk.divide(limits);
-    check_by(scenario, without, &watched, tell, |explorer| {
-        let (report, shortage) =
-            World::explored_with(explorer, threads, &storage).map_err(|e| ScenarioError(e.to_string()))?;
-        Ok((report, None, shortage))
-    })
+    Ok(Run::new(scenario, without, Method::Alone(threads, disk), limits, tell)?.checked)
 }
 
 /// Is like [`check`], for one of several processes that share the search. Each gets the result.
 ///
 /// # Errors
-/// Like [`check`] and [`World::explored_together`].
+/// Like [`Run::new`].
 pub fn check_together(
     scenario: &Scenario,
     without: &[String],
@@ -169,14 +185,8 @@ pub fn check_together(
     limits: &Limits,
     tell: impl FnMut(News<'_>),
 ) -> Result<(Checked, Division), ScenarioError> {
-    can_watch(limits)?;
-    let mut division = None;
-    let checked = check_by(scenario, without, limits, tell, |explorer| {
-        let result = World::explored_together(explorer, mesh, settings);
-        let (report, divided) = result.map_err(|e| ScenarioError(e.to_string()))?;
-        Ok((report, division.insert(divided).stopped_by.map(|_| Limit::Interrupted), None))
-    })?;
-    Ok((checked, division.expect("a search that has ended well was divided")))
+    let run = Run::new(scenario, without, Method::Together(mesh, settings), limits, tell)?;
+    Ok((run.checked, run.division.expect("a search that has ended well was divided")))
 }
 
 /// Is like [`check`], with the partial-order reduction.
@@ -189,180 +199,8 @@ pub fn check_reduced(
     limits: &Limits,
     tell: impl FnMut(News<'_>),
 ) -> Result<(Checked, Reduction), ScenarioError> {
-    can_watch(limits)?;
-    let (mut settings, mut reduction) = (PartialOrder::default(), Reduction::default());
-    settings.threads = threads;
-    let checked = check_by(scenario, &[], limits, tell, |explorer| {
-        let report;
-        (report, reduction) = World::explored_reduced(explorer, &settings);
-        Ok((report, None, None))
-    })?;
-    Ok((checked, reduction))
-}
-
-fn can_watch(limits: &Limits) -> Result<(), ScenarioError> {
-    if limits.memory.is_some() && memory("VmRSS:") == 0 {
-        return Err(ScenarioError("this system does not tell how much memory a process has".into()));
-    }
-    Ok(())
-}
-
-/// A report, the limit at which another process has ended the search, and what the search has lacked.
-type Searched = (Report<World>, Option<Limit>, Option<Shortage>);
-
-/// Explores a scenario with `search`.
-fn check_by(
-    scenario: &Scenario,
-    without: &[String],
-    limits: &Limits,
-    tell: impl FnMut(News<'_>),
-    search: impl FnOnce(Explorer<'_, World>) -> Result<Searched, ScenarioError>,
-) -> Result<Checked, ScenarioError> {
-    forget_peak_memory();
-    let world = World::new(scenario.clone())?.without(without.to_vec());
-    // States that were asked for are all found at some moment. What must hold is known at the end.
-    let only_reach = scenario.expect.is_empty() && scenario.never.is_empty() && !scenario.reach.is_empty();
-    let watch = Watch::new(limits, only_reach.then_some(scenario.reach.len()), tell);
-    let properties = world.all_properties();
-    let asked: BTreeSet<String> = properties.iter().map(|property| property.name().into()).collect();
-    let mut explorer = Explorer::new(&world)
-        .properties(properties)
-        .properties(world.properties_with_elections_left())
-        .on_progress(|at| watch.progress(at))
-        .on_violation(|property, steps| {
-            if asked.contains(property) {
-                watch.violation(property, steps);
-            }
-        });
-    if let Some(states) = limits.states {
-        explorer = explorer.max_states(states);
-    }
-    if limits.first_violation {
-        explorer = explorer.stop_at_violation();
-    }
-    let (report, elsewhere, shortage) = search(explorer)?;
-    let mut checked = told(&world, &report, watch.took());
-    if !without.is_empty() && report.complete() {
-        checked.untried.push(format!("--without leaves nothing out: no step has the text {without:?}"));
-        checked.verdict = "not as expected".into();
-    }
-    if !report.finished() {
-        let violated = limits.first_violation && !report.bounds.contains("states");
-        let other = if violated { Limit::FirstViolation } else { Limit::States };
-        let reached = shortage.as_ref().map(|_| Limit::Memory).or(watch.reached()).or(elsewhere);
-        limits::correct(&mut checked, &report, reached.unwrap_or(other));
-        checked.beyond_bounds.extend(shortage.map(|why| format!("the other states, because {why}")));
-    }
-    checked.beyond_bounds.extend(world.advice_on_bounds(&report));
-    spent::name_violations(&mut checked, &world, &report);
-    Ok(checked)
-}
-
-/// What a verdict says if replicas ask for votes, and none of them ever wins.
-const NONE_ELECTED: &str = "a replica that wins an election. It needs the votes of more than half of the masters \
-                              with slots, and masters that are down count too";
-
-fn told(world: &World, report: &Report<World>, took: Duration) -> Checked {
-    let scenario = world.scenario();
-    // These are read first, because the choice of a counterexample takes steps beyond the budgets.
-    let mut found = if report.complete() { world.untried() } else { BTreeMap::new() };
-    let (excused_writes, elections_fail) = (world.excused_writes(), world.elections_fail());
-    let assumed_connections = world.assumed_connections();
-    let mut runs: Vec<(&str, &Counterexample<World>)> = Vec::new();
-    let mut properties = Vec::new();
-    for (name, expect) in world.expectations(report) {
-        let violated = world.telling_counterexample(report, name);
-        let same = violated.and_then(|c| runs.iter().find(|(_, other)| c.is_same_run(other)));
-        let same_run_as = same.map(|(name, _)| (*name).to_string());
-        runs.extend(violated.map(|c| (name, c)));
-        let story = violated.map(|c| world.story(name, c));
-        properties.push(Property {
-            name: name.into(),
-            outcome: match violated {
-                Some(_) => "violated",
-                None if report.complete() => "holds",
-                None => "not violated yet",
-            }
-            .into(),
-            expected: violated.is_some() == (expect == Expect::Violated),
-            steps: violated.map(|c| c.path.steps.len()),
-            complaint: story.as_ref().map(|story| story.complaint.clone()),
-            story: story.filter(|_| same_run_as.is_none()),
-            same_run_as,
-        });
-    }
-    let questions = answers::answers(world, report, excused_writes);
-    if report.complete() && report.depth <= 1 {
-        let what = "nothing happens in any run: the world needs an operator, a client or a fault";
-        found.insert("events".into(), what.into());
-    }
-    let untried = if report.complete() { differences(scenario, &found) } else { Vec::new() };
-    let is_proof = properties.iter().any(|p| p.outcome == "holds")
-        || questions.iter().any(|q| ["no", "holds"].contains(&q.answer.as_str()));
-    let mut beyond_bounds = if is_proof { scenario.beyond_bounds(&found) } else { Vec::new() };
-    let is_said = ["L4", "S3"].iter().any(|property| found.contains_key(*property));
-    if is_proof && elections_fail && !is_said {
-        beyond_bounds.push(NONE_ELECTED.into());
-    }
-    beyond_bounds.extend(assumed_connections.filter(|_| is_proof));
-    let complete = report.complete() && report.verdict() != Verdict::CutOff;
-    let verdict = match (
-        complete,
-        report.quiescent_not_bottom.is_none()
-            && untried.is_empty()
-            && properties.iter().all(|p| p.expected)
-            && questions.iter().all(|q| q.expected),
-    ) {
-        (false, _) => "cut off",
-        (true, true) => "as expected",
-        (true, false) => "not as expected",
-    };
-    Checked {
-        scenario: scenario.name.clone(),
-        rules: scenario.rules.clone(),
-        changed_rules: scenario.rules_in_words().split_once(", ").map(|(_, changes)| changes.into()),
-        states: report.states,
-        depth: report.depth,
-        complete_depth: report.complete_depth,
-        stale_headers: scenario.stale_headers,
-        complete,
-        bounds: report.bounds.iter().map(ToString::to_string).collect(),
-        seconds: took.as_secs_f64(),
-        rss_bytes: memory("VmHWM:"),
-        verdict: verdict.into(),
-        stopped_by: None,
-        properties,
-        questions,
-        larger_bottoms: report.bottoms.larger.len(),
-        untried,
-        beyond_bounds,
-        excused_writes,
-    }
-}
-
-/// Lists the differences between what no run has tried and the key `untried` of the scenario.
-fn differences(scenario: &Scenario, found: &BTreeMap<String, String>) -> Vec<String> {
-    let wanted = &scenario.untried;
-    let missing = found.iter().filter(|(name, _)| !wanted.contains(*name));
-    let tried = wanted.iter().filter(|name| !found.contains_key(*name));
-    let cause = |name: &str| scenario.slot_without_owner(name).map(|why| format!(": {why}"));
-    missing
-        .map(|(name, what)| {
-            let cause = cause(name).unwrap_or_default();
-            format!("{what}{cause} (if that is wanted, the file says untried = [{name:?}])")
-        })
-        .chain(
-            tried.map(|name| {
-                format!("the file says untried = [{name:?}], but nothing of this name is untried")
-            }),
-        )
-        .collect()
-}
-
-/// Resets the peak memory that `VmHWM` reports. Where the system cannot do that, `VmHWM` covers the
-/// whole life of the process.
-fn forget_peak_memory() {
-    let _ = std::fs::write("/proc/self/clear_refs", "5");
+    let run = Run::new(scenario, &[], Method::Reduced(threads), limits, tell)?;
+    Ok((run.checked, run.reduction.unwrap_or_default()))
 }
 
 /// Returns the resident memory of this process in bytes (`VmRSS:`), or its greatest value

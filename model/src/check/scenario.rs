@@ -5,6 +5,7 @@
 mod bounds;
 mod built_in;
 mod changed;
+mod classes;
 mod clients;
 mod directives;
 mod faults;
@@ -13,6 +14,7 @@ mod jobs;
 mod kinds;
 mod node;
 mod script;
+mod servers;
 mod smaller;
 mod start;
 mod streams;
@@ -30,6 +32,7 @@ use crate::rules::Rules;
 
 pub(crate) use bounds::MESSAGE_MILLIS;
 pub use built_in::BUILT_IN;
+pub use classes::{Class, Evidence};
 pub(crate) use clients::Client;
 pub use clients::{ClientSpec, Does, Follows};
 pub use directives::DirectiveSpec;

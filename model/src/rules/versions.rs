@@ -27,9 +27,15 @@ pub fn parse_version(text: &str) -> Option<Version> {
 impl Product {
     /// Returns the major and minor number of the newest version that the tables were compared with.
     pub const fn newest_known(self) -> [u16; 2] {
+        let known = self.known_series();
+        known[known.len() - 1]
+    }
+
+    /// Returns the major and minor numbers of all versions that the tables cover, the oldest first.
+    pub(crate) const fn known_series(self) -> &'static [[u16; 2]] {
         match self {
-            Self::Redis => [8, 8],
-            Self::Valkey => [9, 1],
+            Self::Redis => &[[6, 2], [7, 0], [7, 2], [7, 4], [8, 0], [8, 2], [8, 4], [8, 6], [8, 8]],
+            Self::Valkey => &[[7, 2], [8, 0], [8, 1], [9, 0], [9, 1]],
         }
     }
 

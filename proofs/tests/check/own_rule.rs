@@ -290,7 +290,7 @@ fn a_memory_without_a_bound_cuts_the_search_off() {
     let findings =
         World::extended(scenario("gossip-collision-2"), &with(counts)).expect("a world").check(500);
     assert_eq!(findings.verdict, Verdict::CutOff);
-    assert!(findings.to_string().contains("CUT OFF by: states; not violated yet: "), "{findings}");
+    assert!(findings.to_string().contains("cut off (states); not violated yet: "), "{findings}");
 }
 
 #[test]

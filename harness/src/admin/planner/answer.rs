@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
+use slotproof_model::check::scenario::Evidence;
 
 use super::crashes::includes;
 use super::report::Notes;
@@ -282,7 +283,11 @@ impl Answer {
             }
             (true, _) => {
                 let finds = "clients find every key that they have written";
-                (format!("SAFE {against}{far}{condition}: {finds}{except}{unless}."), Harm::None)
+                let sampled = match self.trials.iter().filter(|tried| tried.is_only_sampled()).count() {
+                    0 => String::new(),
+                    n => format!(" Only sampled, without races: {n} of {} worlds.", self.trials.len()),
+                };
+                (format!("SAFE {against}{far}{condition}: {finds}{except}{unless}.{sampled}"), Harm::None)
             }
             (false, true) => (
                 format!("NOT SAFE, even without a fault: {}.", self.without_faults.sentence()),
@@ -419,8 +424,13 @@ impl Answer {
         writeln!(f, "\nExplored:")?;
         for (name, all) in lines {
             let whole = match all.iter().filter(|t| !t.complete).min_by_key(|t| t.depth) {
-                None => "complete".to_string(),
-                Some(least) => format!("complete up to {} steps ({})", least.depth, least.bounds.join(", ")),
+                None if all.iter().all(|t| t.evidence == Some(Evidence::Explored)) => {
+                    Evidence::Explored.to_string()
+                }
+                None => Evidence::Sampled.to_string(),
+                Some(least) => {
+                    format!("{} after {} steps ({})", Evidence::CutOff, least.depth, least.bounds.join(", "))
+                }
             };
             let states: usize = all.iter().map(|t| t.states).sum();
             let seconds: f64 = all.iter().map(|t| t.seconds).sum();

@@ -52,6 +52,8 @@ pub enum Evidence {
     CutOff,
     /// An assumption of the theorem fails, or cannot be read.
     None,
+    /// No search was cut off, but a world was searched only in some of its orders.
+    Sampled,
 }
 
 /// What was found out beside the worlds. Each text is a sentence without its full stop.
@@ -87,6 +89,7 @@ impl Report {
         let evidence = match &notes.theorem {
             Some(theorem) if !theorem.applies => Evidence::None,
             Some(_) if !answer.has_worlds() => Evidence::Proved,
+            _ if answer.complete && answer.trials.iter().any(Tried::is_only_sampled) => Evidence::Sampled,
             _ if answer.complete => Evidence::Explored,
             _ => Evidence::CutOff,
         };

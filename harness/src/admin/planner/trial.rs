@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use slotproof_model::NodeId;
-use slotproof_model::check::scenario::Scenario;
+use slotproof_model::check::questions::Asks;
+use slotproof_model::check::scenario::{Evidence, Scenario};
+use slotproof_model::check::world::Standing;
 
 use super::crashes::{Combination, End, Kind};
 use super::draft::{DESTROYED, Draft, GOAL, MISSED, ONE_AT_A_TIME};
@@ -16,7 +18,7 @@ use super::server::RulesUsed;
 use super::settings::Guess;
 use super::words::Words;
 use crate::report::check::limits::Limits;
-use crate::report::check::{Checked, check};
+use crate::report::check::{Method, OnDisk, Run};
 
 /// The greatest number of states of one world. They take about a gigabyte.
 const MAX_STATES: usize = 8_000_000;
@@ -101,8 +103,6 @@ pub(super) struct Trial {
     pub(super) crashes: Vec<Kind>,
     /// Its place in the order of the worlds.
     pub(super) round: Round,
-    /// Whether commands, requests and crashes wait until the nodes have dealt with the last one.
-    pub(super) one_at_a_time: bool,
     /// The text of a scenario with the same crashes, in which the change is not made.
     pub(super) without_change: Option<String>,
     /// The rules that stand for its servers.
@@ -163,8 +163,11 @@ pub struct Tried {
     pub hazard: Option<&'static str>,
     /// The number of states that were explored.
     pub states: usize,
-    /// Whether these are all states.
+    /// Whether the search has come to its end. This is true of a sample too.
     pub complete: bool,
+    /// What the search shows. `None` for a fault that is judged without one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<Evidence>,
     /// The number of steps up to which all runs were explored.
     pub depth: usize,
     /// Why the search was not complete.
@@ -193,6 +196,7 @@ impl Tried {
             hazard: None,
             states: 0,
             complete: true,
+            evidence: None,
             depth: 0,
             bounds: Vec::new(),
             seconds: 0.0,
@@ -204,6 +208,11 @@ impl Tried {
     /// Whether it is the result of a search.
     pub(super) fn has_world(&self) -> bool {
         !self.scenario.is_empty()
+    }
+
+    /// Whether it is a sample for which the plan has no search of all orders.
+    pub(super) fn is_only_sampled(&self) -> bool {
+        self.evidence == Some(Evidence::Sampled) && !matches!(self.round, Round::Orderly(_))
     }
 
     /// Whether no node and no link fails in this world. A message or a replica may be slow.
@@ -227,7 +236,7 @@ pub(super) struct Laboratory {
 }
 
 /// The result of a world, with the world's own names.
-type Result = Arc<Checked>;
+type Result = Arc<Run>;
 
 impl Trial {
     pub(super) fn new(fault: impl Into<String>, draft: &Draft<'_>) -> Self {
@@ -240,7 +249,6 @@ impl Trial {
             hazard: None,
             crashes: Vec::new(),
             round: Round::First,
-            one_at_a_time: draft.options.contains(&ONE_AT_A_TIME),
             without_change: None,
             rules: draft.rules_used(),
             spares_a_death: false,
@@ -333,6 +341,7 @@ impl Laboratory {
             worst.unreplicated_writes_lost |= other.unreplicated_writes_lost;
             if !other.complete {
                 (worst.complete, worst.depth, worst.bounds) = (false, other.depth, other.bounds);
+                worst.evidence = other.evidence;
             }
         }
         Ok(worst)
@@ -340,7 +349,7 @@ impl Laboratory {
 
     /// Explores one scenario of a trial.
     fn exactly(&mut self, trial: &Trial, text: &str, time: Duration) -> io::Result<Tried> {
-        let known = self.known.get(text).filter(|known| known.complete).cloned();
+        let known = self.known.get(text).filter(|known| known.findings.evidence != Evidence::CutOff).cloned();
         let checked = match known {
             Some(known) => known,
             None => {
@@ -352,22 +361,19 @@ impl Laboratory {
         Ok(tried(trial, text, &checked, self.max_states))
     }
 
-    fn search(&self, text: &str, time: Duration) -> io::Result<Checked> {
+    fn search(&self, text: &str, time: Duration) -> io::Result<Run> {
         let wrong = |e| io::Error::other(format!("the plan's scenario is wrong: {e}\n{text}"));
         let scenario = Scenario::parse(text).map_err(wrong)?;
         let limits = Limits { time: Some(time), states: Some(self.max_states), ..Limits::default() };
-        check(&scenario, &[], self.threads, &limits, |_| ()).map_err(wrong)
+        Run::new(&scenario, &[], Method::Alone(self.threads, &OnDisk::default()), &limits, |_| ())
+            .map_err(wrong)
     }
 }
 
-fn tried(trial: &Trial, text: &str, checked: &Checked, max_states: usize) -> Tried {
-    let mut findings = Vec::new();
-    let told = |name: &str| {
-        let run = checked.properties.iter().find(|p| p.name == name)?;
-        let same = run.same_run_as.as_deref().unwrap_or(name);
-        checked.properties.iter().find(|p| p.name == same)?.story.as_ref()
-    };
-    for property in checked.properties.iter().filter(|p| p.outcome == "violated") {
+fn tried(trial: &Trial, text: &str, run: &Run, max_states: usize) -> Tried {
+    let (mut findings, checked, evidence) = (Vec::new(), &run.checked, run.findings.evidence);
+    let told = |name: &str| run.findings.result(name)?.story.as_ref();
+    for property in checked.properties.iter().filter(|p| p.steps.is_some()) {
         let harm =
             HARMS.iter().find(|(name, _)| *name == property.name).map_or(Harm::Untidy, |(_, harm)| *harm);
         findings.push(Finding {
@@ -377,7 +383,12 @@ fn tried(trial: &Trial, text: &str, checked: &Checked, max_states: usize) -> Tri
             steps: told(&property.name).map_or_else(Vec::new, |story| trial.words.steps(story)),
         });
     }
-    for question in checked.questions.iter().filter(|q| q.answer == "violated") {
+    for question in run
+        .findings
+        .results
+        .iter()
+        .filter(|it| it.asks == Some(Asks::Never) && it.standing == Standing::Found)
+    {
         let (harm, property, complaint) = match question.name.as_str() {
             name if name.starts_with(DESTROYED) => {
                 (Harm::KeyLost, "S6", "no node has the last value of the key any more")
@@ -396,20 +407,22 @@ fn tried(trial: &Trial, text: &str, checked: &Checked, max_states: usize) -> Tri
     let is_loss = findings.first().is_some_and(|worst| worst.harm >= Harm::Unreachable);
     let why =
         if checked.states >= max_states { "more states would take too much memory" } else { TIME_WAS_OVER };
-    let is_idle = checked.questions.iter().any(|q| q.name == GOAL && q.answer == "no");
+    let is_idle = evidence != Evidence::CutOff
+        && run.findings.result(GOAL).is_some_and(|it| it.standing != Standing::Found);
     let stopped =
         checked.stopped_by.iter().map(|_| why).chain(is_idle.then_some(NEVER_MADE)).map(String::from);
     Tried {
         fault: trial.fault.clone(),
         findings,
         crashes: trial.crashes.len(),
-        one_at_a_time: trial.one_at_a_time,
+        one_at_a_time: run.scenario.options.one_at_a_time,
         round: trial.round,
         kinds: trial.crashes.clone(),
         cause: Cause::Change,
         hazard: trial.hazard.filter(|_| is_loss),
         states: checked.states,
-        complete: checked.complete && checked.stopped_by.is_none() && !is_idle,
+        complete: evidence != Evidence::CutOff && !is_idle,
+        evidence: Some(evidence),
         depth: checked.complete_steps(),
         bounds: stopped
             .chain(checked.bounds.iter().filter(|_| checked.stopped_by.is_none()).cloned())

@@ -12,10 +12,10 @@ use clap::Args;
 use serde::Serialize;
 use slotproof::input::read_text;
 use slotproof::report::check::limits::Limits;
-use slotproof::report::check::{Checked, News, check_together};
+use slotproof::report::check::{Method, News, Run};
 use slotproof_model::check::explore::{Division, Mesh, Spread, Work};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
-use slotproof_model::check::world::{Reduction, World};
+use slotproof_model::check::world::World;
 
 use super::out;
 use children::Children;
@@ -58,11 +58,9 @@ pub(super) struct Divided {
 #[derive(Serialize)]
 pub(super) struct Json<'a> {
     #[serde(flatten)]
-    pub(super) checked: &'a Checked,
+    pub(super) run: &'a Run,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) division: Option<&'a Divided>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) partial_order: Option<&'a Reduction>,
 }
 
 impl Processes {
@@ -79,7 +77,7 @@ impl Processes {
         settings: &Spread,
         limits: &Limits,
         tell: &mut dyn FnMut(News<'_>),
-    ) -> Result<(Checked, Divided), ScenarioError> {
+    ) -> Result<(Run, Divided), ScenarioError> {
         // A mistake in the world is reported before any process waits for this one.
         World::new(scenario.clone())?;
         let search = Search { scenario, without, settings, limits };
@@ -121,18 +119,25 @@ impl Search<'_> {
         listener: std::net::TcpListener,
         give_up: connect::GiveUp<'_>,
         tell: &mut dyn FnMut(News<'_>),
-    ) -> io::Result<(Checked, Divided)> {
+    ) -> io::Result<(Run, Divided)> {
         let is_interrupted = || self.limits.interrupted.as_ref().is_some_and(|it| it.load(Ordering::Relaxed));
         let give_up = &mut || if is_interrupted() { Err(io::Error::other("interrupted")) } else { give_up() };
         let sockets = hosts.connect(&listener, Spread::build()?, give_up)?;
         drop(listener);
         let names: Vec<String> = (0..sockets.len()).map(|process| hosts.name(process)).collect();
         let mut mesh = Dataflow::new(sockets, &names, hosts.process)?;
-        let result = check_together(self.scenario, self.without, &mut mesh, self.settings, self.limits, tell);
-        let result = result.map_err(io::Error::other).and_then(|(checked, division)| {
-            let all = mesh.exchange(vec![checked.rss_bytes.to_le_bytes().into(); names.len()])?;
+        let result = Run::new(
+            self.scenario,
+            self.without,
+            Method::Together(&mut mesh, self.settings),
+            self.limits,
+            tell,
+        );
+        let result = result.map_err(io::Error::other).and_then(|mut run| {
+            let division = run.division.take().expect("a search that has ended well was divided");
+            let all = mesh.exchange(vec![run.checked.rss_bytes.to_le_bytes().into(); names.len()])?;
             let rss_bytes = all.into_iter().map(|it| it.try_into().map_or(0, u64::from_le_bytes)).collect();
-            Ok((checked, Divided { division, rss_bytes }))
+            Ok((run, Divided { division, rss_bytes }))
         });
         mesh.close();
         result

@@ -1,9 +1,10 @@
 //! Answers to the questions in a scenario (`[[reach]]` and `[[never]]`).
 
 use serde::Serialize;
-use slotproof_model::check::explore::Report;
-use slotproof_model::check::questions::{Asks, Question};
-use slotproof_model::check::world::{Story, World};
+use slotproof_model::check::questions::Question;
+use slotproof_model::check::world::{Judged, Story};
+
+use super::word_in_json;
 
 /// The answer to one question.
 #[derive(Clone, Debug, Serialize)]
@@ -30,34 +31,17 @@ pub struct Answer {
     pub story: Option<Story>,
 }
 
-/// The answer if a search has not explored everything.
-const OPEN: &str = "open";
-
-pub(super) fn answers(world: &World, report: &Report<World>, excused_writes: bool) -> Vec<Answer> {
-    let answer = |question: &Question| {
-        let found = world.telling_counterexample(report, &question.name);
-        let answer = match (question.asks, found.is_some()) {
-            (_, false) if !report.complete() => OPEN,
-            (Asks::Reach, true) => "yes",
-            (Asks::Reach, false) => "no",
-            (Asks::Never, true) => "violated",
-            (Asks::Never, false) => "holds",
-        };
-        let of_property = |name: &&String| {
-            let other = world.telling_counterexample(report, name);
-            other.is_some_and(|other| found.is_some_and(|found| found.is_same_run(other)))
-        };
-        let same_run_as = world.scenario().expect.keys().find(of_property).cloned();
-        let expected = question.expected.is_none_or(|expected| expected == found.is_some());
-        let mut answer = Answer {
-            name: question.name.clone(),
+impl Answer {
+    pub(super) fn new(question: &Question, result: &Judged) -> Self {
+        let mut answer = Self {
+            name: result.name.clone(),
             state: question.state.text.clone(),
-            answer: answer.into(),
-            expected: expected || answer == OPEN,
-            steps: found.map(|c| c.path.steps.len()),
-            leaves_out_excused: excused_writes && question.state.reads_writes(),
-            story: found.map(|c| world.story(&question.name, c)),
-            same_run_as,
+            answer: word_in_json(result),
+            expected: result.is_expected,
+            steps: result.steps,
+            leaves_out_excused: result.leaves_out_excused,
+            same_run_as: result.same_run_as.clone(),
+            story: result.story.clone(),
         };
         let sentence = answer.sentence();
         if let Some(story) = &mut answer.story {
@@ -67,17 +51,6 @@ pub(super) fn answers(world: &World, report: &Report<World>, excused_writes: boo
             story.events.iter_mut().for_each(|event| event.is_deciding = false);
         }
         answer
-    };
-    world.questions().iter().map(answer).collect()
-}
-
-impl Answer {
-    /// Changes the answer to `open` if no state was found: a limit ended the search, so such a
-    /// state may still exist.
-    pub(super) fn stays_open(&mut self) {
-        if self.steps.is_none() {
-            (self.answer, self.expected) = (OPEN.into(), true);
-        }
     }
 
     /// Returns the events of the run, or `None` if a property shows them already.
@@ -85,8 +58,12 @@ impl Answer {
         self.story.as_ref().filter(|_| self.same_run_as.is_none())
     }
 
-    /// Returns the answer as a sentence.
+    /// Returns the answer as a sentence. For a sample use [`Run::sentence`](super::Run::sentence).
     pub fn sentence(&self) -> String {
+        self.sentence_with(false)
+    }
+
+    pub(super) fn sentence_with(&self, is_sample: bool) -> String {
         let name = match &self.same_run_as {
             Some(property) => format!("{} (see {property} for the steps)", self.name),
             None => self.name.clone(),
@@ -99,6 +76,7 @@ impl Answer {
         };
         let answer = match self.answer.as_str() {
             "yes" => format!("can happen, {steps}"),
+            "no" | "holds" if is_sample => "does not happen in the sample".into(),
             "no" => "can't happen".into(),
             "violated" => format!("must not happen and does, {steps}"),
             "holds" => "never happens".into(),
@@ -203,7 +181,7 @@ mod tests {
     #[test]
     fn a_search_that_was_ended_proves_nothing() {
         let (verdict, answers) = answers("[[never]]\nstate = 'B.claims(1)'", Some(3));
-        assert_eq!((answers[0].answer.as_str(), verdict.as_str()), (OPEN, "not finished"));
+        assert_eq!((answers[0].answer.as_str(), verdict.as_str()), ("open", "not finished"));
         assert!(answers[0].sentence().contains("not all states were explored"));
     }
 

@@ -6,11 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use slotproof_model::check::explore::{Outcome, Report};
-use slotproof_model::check::world::World;
-
-use super::{Answer, Checked};
-
 /// The limits of a search. By default there are none.
 #[derive(Clone, Debug, Default)]
 pub struct Limits {
@@ -57,32 +52,6 @@ impl fmt::Display for Limit {
             Self::Answered => ANSWERED,
         })
     }
-}
-
-/// Corrects the results of a search that a limit has ended: no property holds for certain, and an
-/// open result is not unexpected.
-pub(super) fn correct(checked: &mut Checked, report: &Report<World>, limit: Limit) {
-    for property in &mut checked.properties {
-        property.outcome = match report.outcome(&property.name) {
-            Some(Outcome::Violated(_)) => continue,
-            Some(Outcome::Holds) => "not violated yet".into(),
-            Some(Outcome::NotJudged) | None => "not judged".into(),
-        };
-        property.expected = true;
-    }
-    checked.questions.iter_mut().for_each(Answer::stays_open);
-    // Nothing is proven, so no proof depends on the bounds of the scenario.
-    checked.beyond_bounds.clear();
-    let as_expected = report.quiescent_not_bottom.is_none()
-        && checked.properties.iter().all(|p| p.expected)
-        && checked.questions.iter().all(|q| q.expected);
-    checked.verdict = match (as_expected, limit) {
-        (false, _) => "not as expected",
-        (true, Limit::Answered) => "as expected",
-        (true, _) => "not finished",
-    }
-    .into();
-    checked.stopped_by = Some(limit.to_string());
 }
 
 /// Reads a time like `90s`, `5m` or `2h`.

@@ -179,7 +179,8 @@ impl<M: Explorable> Report<M> {
         writeln!(f)?;
         for finding in &self.findings {
             match &finding.outcome {
-                Outcome::Holds => writeln!(f, "{}: holds", finding.name)?,
+                Outcome::Holds if self.complete() => writeln!(f, "{}: holds", finding.name)?,
+                Outcome::Holds => writeln!(f, "{}: not violated yet", finding.name)?,
                 Outcome::NotJudged => writeln!(f, "{}: not judged", finding.name)?,
                 Outcome::Violated(found) => {
                     write!(f, "{}: violated\n{}", finding.name, found.display(model))?

@@ -91,34 +91,7 @@ impl Scenario {
             };
             all.push(format!("outdated heartbeats that arrive late, since `stale_headers` is 0; {remedy}"));
         }
-        if self.options.votes_split_again {
-            all.push(format!(
-                "messages that take longer than {MESSAGE_MILLIS} ms when replicas ask for votes again; a \
-                 world with `votes_split_again` can't try them"
-            ));
-        }
-        if let now @ 1.. = self.options.schedules {
-            all.push(format!(
-                "other orders of the steps of nodes than those of `schedules = {now}`; add `--sweep schedules={now},0` to try all"
-            ));
-        }
-        if self.options.schedules > 0 && self.options.scheduled_ends {
-            all.push("other moments at which a fault ends; remove `scheduled_ends` to try them".into());
-        }
-        if let Some(now) = self.options.most_faults {
-            let next = now.saturating_add(1);
-            all.push(format!("more faults in one run than {now}; add `--sweep most_faults={now}..{next}` to try another one"));
-        }
-        // Files in version 1 of the language can set these options.
-        let options = &self.options;
-        let reductions = [
-            (!options.two_links, "messages that overtake others on a second connection", "two_links = false"),
-            (!options.redeliver_stale, "outdated heartbeats that arrive twice", "leave_it_there = false"),
-            (options.update_at_once, "UPDATE messages that arrive late", "update_at_once = true"),
-            (options.queues.is_some(), "more heartbeats on a connection than its queue holds", "queues"),
-        ];
-        let left_out = reductions.into_iter().filter(|(is_set, ..)| *is_set);
-        all.extend(left_out.map(|(_, what, key)| format!("{what}; remove `{key}` to try them")));
+        all.extend(self.option_rows().filter_map(|row| row.untried));
         for (kind, _) in self.faults.kinds().filter(|(_, budgets)| budgets.is_empty()) {
             if let Some((_, what)) = kind.row().not_tried.filter(|(matters, _)| matters(self)) {
                 all.push(format!("{what}; add `--sweep {}=0..1` to try it", kind.key()));
@@ -131,15 +104,11 @@ impl Scenario {
                     .into(),
             );
         }
-        if let Some(streams) = self.streams.as_ref().filter(|_| self.clients + self.client_kinds.len() > 0) {
-            let (now, next) = (streams.writes, streams.writes.saturating_add(1));
-            all.push(format!(
-                "more writes of clients than {now}; add `--sweep writes={now}..{next}` to try another one"
-            ));
-        }
-        all.extend(self.beyond_bounds_of_jobs());
-        if self.streams.as_ref().is_some_and(|streams| streams.ranks_decide) {
-            all.push("a replica that is so slow that one with a worse rank asks first; remove `ranks_decide` to try it".into());
+        if self.has_redis_jobs() && self.nodes.iter().any(|node| node.replica_of.is_some()) {
+            all.push(
+                "a replica that is still behind when a failed import starts again; no world can try it"
+                    .into(),
+            );
         }
         // If no run repeats an election, a greater number of them changes nothing.
         let elections = self.faults.more_elections.0.as_slice();

@@ -155,30 +155,6 @@ impl Scenario {
         };
         Err(ScenarioError(format!("a world with an atomic migration wants {what}")))
     }
-
-    /// Returns what the bounds of a world with jobs leave out.
-    pub(super) fn beyond_bounds_of_jobs(&self) -> Vec<String> {
-        let mut all = Vec::new();
-        if self.has_jobs() && self.clients + self.client_kinds.len() > 0 {
-            let (now, next) =
-                (self.options.migration_writes, self.options.migration_writes.saturating_add(1));
-            all.push(format!(
-                "more writes of clients than {now}; add `--sweep migration_writes={now}..{next}` to try another one"
-            ));
-        }
-        if self.has_jobs() && self.options.one_order {
-            all.push(
-                "other orders of calls and routine heartbeats; add `--sweep one_order=true,false`".into(),
-            );
-        }
-        if self.has_redis_jobs() && self.nodes.iter().any(|node| node.replica_of.is_some()) {
-            all.push(
-                "a replica that is still behind when a failed import starts again; no world can try it"
-                    .into(),
-            );
-        }
-        all
-    }
 }
 
 fn is(word: &str, keyword: &str) -> bool {

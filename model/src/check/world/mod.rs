@@ -54,6 +54,7 @@ pub use story::{Arrow, Event, LEGEND, Story};
 pub use verdict::findings::Findings;
 pub use verdict::for_stateright::COMPLETE;
 pub use verdict::judge::judge_nodes;
+pub use verdict::judged::{Judged, Standing};
 
 /// A scenario, ready to be explored.
 pub struct World {

@@ -1,62 +1,123 @@
-//! Explores a world in one call, for a test in another crate.
+//! The result of a search of a world. The library, the tool and the generated pages all print this one.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::check::explore::{Explorer, Verdict};
+use super::judged::{Judged, Standing};
+use crate::check::explore::{Explorer, Report, Verdict};
 use crate::check::questions::Asks;
+use crate::check::scenario::{Evidence, Scenario};
 use crate::check::world::{Story, World};
 
-/// The result of [`World::check`]. `Display` prints all of it.
+/// What a verdict says if replicas ask for votes, and none of them ever wins.
+const NONE_ELECTED: &str = "a replica that wins an election. It needs the votes of more than half of the masters \
+                              with slots, and masters that are down count too";
+
+/// What a search of a world has found, and what it has left out. `Display` prints it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Findings {
-    /// The result in one word. It does not depend on the results that the scenario expects.
+    /// The result in one word. It does not depend on the results that the scenario expects. A sample
+    /// without a violation has [`Verdict::Verified`] too, so also look at `evidence`.
     pub verdict: Verdict,
     /// The number of different states.
     pub states: usize,
     /// The shortest counterexample of each violated property.
     pub violations: Vec<Story>,
-    /// The other properties. They hold only if `cut_off_by` is empty.
+    /// The other properties. They hold only if `evidence` is [`Evidence::Explored`].
     pub not_violated: Vec<String>,
     /// The names of the bounds and limits that have cut the search off.
     pub cut_off_by: Vec<String>,
     /// What no run has tried, each as a sentence.
     pub not_tried: Vec<String>,
+    /// What the search shows about the properties that are not violated.
+    pub evidence: Evidence,
+    /// The options that make the world a sample.
+    pub sampled_by: Vec<&'static str>,
+    /// The result of each property, and then of each question.
+    pub results: Vec<Judged>,
+    /// The differences between the key `untried` of the scenario and what no run has tried.
+    pub untried: Vec<String>,
+    /// What the bounds of the scenario leave out, as far as a result depends on it.
+    pub beyond_bounds: Vec<String>,
+    /// The conditions that options add to each result without a violation.
+    pub assumes: Vec<String>,
+    /// The ways in which real servers may not follow the rules of this world.
+    pub about_rules: Vec<String>,
+    /// Whether some run lost a write that S6m excuses.
+    pub excused_writes: bool,
 }
 
 impl World {
     /// Explores this world in one thread, and judges [`World::all_properties`]. A search that finds
     /// more than `max_states` states is cut off.
     pub fn check(&self, max_states: usize) -> Findings {
-        let properties = self.all_properties();
-        let names: Vec<String> = properties.iter().map(|property| property.name().into()).collect();
-        let search = Explorer::new(self).properties(properties).max_states(max_states);
-        let report = Self::explored(search.properties(self.properties_with_elections_left()), 1);
-        // This is read first, because the choice of a counterexample takes steps beyond the budgets.
-        let mut not_tried = self.advice_on_bounds(&report);
-        if report.complete() {
-            let untried = self.untried();
-            not_tried.extend(untried.values().cloned());
-            not_tried.extend(self.untried_of_rule());
-            not_tried.extend(self.scenario.beyond_bounds(&untried));
-            not_tried.extend(self.assumed_connections());
+        let search = Explorer::new(self).properties(self.all_properties()).max_states(max_states);
+        self.findings(&Self::explored(search.properties(self.properties_with_elections_left()), 1))
+    }
+
+    /// Judges the report of the one search that this world has had, with [`World::all_properties`].
+    pub fn findings(&self, report: &Report<Self>) -> Findings {
+        let (scenario, is_whole) = (&self.scenario, report.complete());
+        let evidence = if is_whole { scenario.best_evidence() } else { Evidence::CutOff };
+        // These are read first, because the choice of a counterexample takes steps beyond the budgets.
+        let (untried, left_out) = if is_whole { self.left_out(report) } else { Default::default() };
+        let (mut advice, excused_writes) = (self.advice_on_bounds(report), self.excused_writes());
+
+        let results = self.judged(report, evidence, excused_writes);
+        advice.extend(results.iter().filter(|it| it.lacks_election).map(|it| further_election(it, is_whole)));
+        let has_claim = results.iter().any(|it| it.is_listed && it.standing != Standing::Found);
+        let mut findings = Findings {
+            verdict: if is_whole { Verdict::Verified } else { Verdict::CutOff },
+            states: report.states,
+            violations: Vec::new(),
+            not_violated: Vec::new(),
+            cut_off_by: report.bounds.iter().map(ToString::to_string).collect(),
+            not_tried: advice.iter().chain(untried.values()).chain(&left_out).cloned().collect(),
+            evidence,
+            sampled_by: scenario.sampled_by(),
+            results,
+            untried: if is_whole { differences(scenario, &untried) } else { Vec::new() },
+            beyond_bounds: left_out.into_iter().filter(|_| has_claim).chain(advice).collect(),
+            assumes: scenario.option_rows().filter_map(|row| row.assumed).collect(),
+            about_rules: scenario.about_rules(),
+            excused_writes,
+        };
+        self.list_violations(&mut findings);
+        findings
+    }
+
+    /// Returns what the scenario has and no run has tried, and what is beyond its bounds.
+    fn left_out(&self, report: &Report<Self>) -> (BTreeMap<String, String>, Vec<String>) {
+        let mut untried = self.untried();
+        if report.depth <= 1 {
+            let what = "nothing happens in any run: the world needs an operator, a client or a fault";
+            untried.insert("events".into(), what.into());
         }
-        let (mut violations, mut not_violated) = (Vec::new(), Vec::new());
-        for name in names {
-            match (self.telling_counterexample(&report, &name), self.asks_for_example(&name)) {
-                (Some(found), false) => violations.push(self.story(&name, found)),
-                (None, false) => not_violated.push(name),
+        let mut beyond = Vec::from_iter(self.untried_of_rule());
+        beyond.extend(self.scenario.beyond_bounds(&untried));
+        if self.elections_fail() && !["L4", "S3"].iter().any(|property| untried.contains_key(*property)) {
+            beyond.push(NONE_ELECTED.into());
+        }
+        beyond.extend(self.assumed_connections());
+        (untried, beyond)
+    }
+
+    fn list_violations(&self, findings: &mut Findings) {
+        for property in self.all_properties() {
+            let name = property.name();
+            match (findings.result(name).and_then(|it| it.story.clone()), self.asks_for_example(name)) {
+                (Some(story), false) => {
+                    findings.violations.push(story);
+                    findings.verdict = Verdict::Violated;
+                }
+                (None, false) => findings.not_violated.push(name.into()),
                 (Some(_), true) => {}
-                (None, true) => not_tried.push(format!("no run reaches the state of the question `{name}`")),
+                (None, true) => {
+                    findings.not_tried.push(format!("no run reaches the state of the question `{name}`"))
+                }
             }
         }
-        let verdict = match (violations.is_empty(), report.complete()) {
-            (false, _) => Verdict::Violated,
-            (true, true) => Verdict::Verified,
-            (true, false) => Verdict::CutOff,
-        };
-        let cut_off_by = report.bounds.iter().map(ToString::to_string).collect();
-        Findings { verdict, states: report.states, violations, not_violated, cut_off_by, not_tried }
     }
 
     /// Returns whether this is the name of a question whose state is no violation.
@@ -65,7 +126,56 @@ impl World {
     }
 }
 
+/// Names a result that only the spent budget causes. A real replica would ask for votes again.
+fn further_election(Judged { name, asks, .. }: &Judged, is_whole: bool) -> String {
+    let result = if asks.is_some() { format!("`{name}` happens") } else { format!("{name} is violated") };
+    let others = if is_whole { ", and so does one in every other such run" } else { "" };
+    format!(
+        "a further election. {result} only because the budget `more_elections` is spent. A replica waits \
+         for its next election at the end{others}. With one more the run can end well, so raise the budget"
+    )
+}
+
+/// Lists the differences between what no run has tried and the key `untried` of the scenario.
+fn differences(scenario: &Scenario, found: &BTreeMap<String, String>) -> Vec<String> {
+    let wanted = &scenario.untried;
+    let missing = found.iter().filter(|(name, _)| !wanted.contains(*name));
+    let tried = wanted.iter().filter(|name| !found.contains_key(*name));
+    let cause = |name: &str| scenario.slot_without_owner(name).map(|why| format!(": {why}"));
+    missing
+        .map(|(name, what)| {
+            let cause = cause(name).unwrap_or_default();
+            format!("{what}{cause} (if that is wanted, the file says untried = [{name:?}])")
+        })
+        .chain(
+            tried.map(|name| {
+                format!("the file says untried = [{name:?}], but nothing of this name is untried")
+            }),
+        )
+        .collect()
+}
+
 impl Findings {
+    /// Returns the result of the property or question with this name.
+    pub fn result(&self, name: &str) -> Option<&Judged> {
+        self.results.iter().find(|it| it.name == name)
+    }
+
+    /// Returns the evidence with its cause, such as `sampled (schedules)`.
+    pub fn evidence_in_words(&self) -> String {
+        match self.evidence {
+            Evidence::Explored => self.evidence.to_string(),
+            Evidence::Sampled => format!("{} ({})", self.evidence, self.sampled_by.join(", ")),
+            Evidence::CutOff => format!("{} ({})", self.evidence, self.cut_off_by.join(", ")),
+        }
+    }
+
+    /// Returns what the results rest on, as lines with their labels.
+    pub fn conditions(&self) -> Vec<(&'static str, String)> {
+        let assumed = (!self.assumes.is_empty()).then(|| ("ASSUMED", self.assumes.join("; ")));
+        assumed.into_iter().chain(self.about_rules.iter().map(|text| ("RULES", text.clone()))).collect()
+    }
+
     /// Returns the shortest counterexample of a property, if it is violated.
     pub fn violation(&self, property: &str) -> Option<&Story> {
         self.violations.iter().find(|story| story.property == property)
@@ -74,16 +184,24 @@ impl Findings {
 
 impl fmt::Display for Findings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {} states", self.verdict, self.states)?;
-        let outcome = if self.cut_off_by.is_empty() { "holds" } else { "not violated yet" };
-        for (what, names) in [("CUT OFF by", &self.cut_off_by), (outcome, &self.not_violated)] {
+        match (self.verdict, self.evidence) {
+            (Verdict::Verified, Evidence::Sampled) => write!(f, "No violation found")?,
+            (verdict, _) => write!(f, "{verdict:?}")?,
+        }
+        write!(f, ": {} states, {}", self.states, self.evidence_in_words())?;
+        for standing in [Standing::NotFound(self.evidence), Standing::NotJudged] {
+            let is_so = |name: &&str| self.result(name).is_some_and(|it| it.standing == standing);
+            let names: Vec<&str> = self.not_violated.iter().map(String::as_str).filter(is_so).collect();
             if !names.is_empty() {
-                write!(f, "; {what}: {}", names.join(", "))?;
+                write!(f, "; {}: {}", standing.word(None), names.join(", "))?;
             }
         }
         writeln!(f)?;
         for text in &self.not_tried {
             writeln!(f, "NOT TRIED: {text}")?;
+        }
+        for (label, text) in self.conditions() {
+            writeln!(f, "{label}: {text}")?;
         }
         for story in &self.violations {
             let why = if story.complaint.is_empty() { "this state is reached" } else { &story.complaint };

@@ -9,6 +9,7 @@ pub(super) mod findings;
 pub(super) mod for_stateright;
 mod jobs;
 pub(super) mod judge;
+pub(super) mod judged;
 pub(super) mod moment;
 mod refinement;
 mod served;

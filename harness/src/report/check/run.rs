@@ -1,0 +1,276 @@
+//! One search of a scenario, and its result.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use serde::Serialize;
+use slotproof_model::check::explore::{Division, Explorer, Mesh, Report, Shortage, Spread};
+use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
+use slotproof_model::check::world::{Findings, Judged, PartialOrder, Reduction, Standing, World};
+
+use super::limits::{Limit, Limits};
+use super::watch::Watch;
+use super::{Answer, Checked, News, OnDisk, Property, memory};
+
+/// How a world is searched.
+#[non_exhaustive]
+pub enum Method<'a> {
+    /// In this process, with this number of threads.
+    Alone(usize, &'a OnDisk),
+    /// As one of several processes. Each gets the result.
+    Together(&'a mut dyn Mesh, &'a Spread),
+    /// With the partial-order reduction, and this number of threads.
+    Reduced(usize),
+}
+
+/// How a result compares with what its scenario expects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Status {
+    /// Each result is known, and is the expected one.
+    AsExpected,
+    /// A result is another one, or a part of the scenario was never tried.
+    NotAsExpected,
+    /// The search has reached a bound of the scenario.
+    CutOff,
+    /// A limit has ended the search before anything unexpected was found.
+    NotFinished,
+}
+
+/// The result of a search. Each output of the tool is made from it.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Run {
+    /// What was searched.
+    pub scenario: Scenario,
+    /// What was found, and what was left out.
+    pub findings: Findings,
+    /// How that compares with what the scenario expects.
+    pub status: Status,
+    /// The limit that has ended the search, if one did.
+    pub stopped_by: Option<Limit>,
+    /// The same in the words of the JSON, with the figures of the search.
+    pub checked: Checked,
+    /// How the states were divided, after [`Method::Together`].
+    pub division: Option<Division>,
+    /// The passes of [`Method::Reduced`].
+    pub reduction: Option<Reduction>,
+}
+
+/// What a method returns beside its report.
+#[derive(Default)]
+struct Aside {
+    shortage: Option<Shortage>,
+    division: Option<Division>,
+    reduction: Option<Reduction>,
+}
+
+impl Method<'_> {
+    fn search(
+        self,
+        explorer: Explorer<'_, World>,
+        limits: &Limits,
+    ) -> Result<(Report<World>, Aside), String> {
+        match self {
+            Self::Alone(threads, disk) => {
+                let result = World::explored_with(explorer, threads, &disk.divide(limits).0);
+                let (report, shortage) = result.map_err(|e| e.to_string())?;
+                Ok((report, Aside { shortage, ..Aside::default() }))
+            }
+            Self::Together(mesh, settings) => {
+                let result = World::explored_together(explorer, mesh, settings);
+                let (report, division) = result.map_err(|e| e.to_string())?;
+                Ok((report, Aside { division: Some(division), ..Aside::default() }))
+            }
+            Self::Reduced(threads) => {
+                let mut settings = PartialOrder::default();
+                settings.threads = threads;
+                let (report, reduction) = World::explored_reduced(explorer, &settings);
+                Ok((report, Aside { reduction: Some(reduction), ..Aside::default() }))
+            }
+        }
+    }
+}
+
+impl Run {
+    /// Searches a scenario without the steps that have one of the texts `without`, and reports its progress
+    /// to `tell`.
+    ///
+    /// # Errors
+    /// If the scenario is wrong, a checkpoint or another process fails, or memory is limited on a system
+    /// that does not report its use.
+    pub fn new(
+        scenario: &Scenario,
+        without: &[String],
+        method: Method<'_>,
+        limits: &Limits,
+        mut tell: impl FnMut(News<'_>),
+    ) -> Result<Self, ScenarioError> {
+        can_watch(limits)?;
+        forget_peak_memory();
+        let world = World::new(scenario.clone())?.without(without.to_vec());
+        let watched =
+            if let Method::Alone(_, disk) = &method { disk.divide(limits).1 } else { limits.clone() };
+        // States that were asked for are all found at some moment. What must hold is known at the end.
+        let only_reach =
+            scenario.expect.is_empty() && scenario.never.is_empty() && !scenario.reach.is_empty();
+        let watch = Watch::new(&watched, only_reach.then_some(scenario.reach.len()), &mut tell);
+        let properties = world.all_properties();
+        let asked: BTreeSet<String> = properties.iter().map(|property| property.name().into()).collect();
+        let mut explorer = Explorer::new(&world)
+            .properties(properties)
+            .properties(world.properties_with_elections_left())
+            .on_progress(|at| watch.progress(at))
+            .on_violation(|property, steps| {
+                if asked.contains(property) {
+                    watch.violation(property, steps);
+                }
+            });
+        if let Some(states) = limits.states {
+            explorer = explorer.max_states(states);
+        }
+        if limits.first_violation {
+            explorer = explorer.stop_at_violation();
+        }
+        let (report, aside) = method.search(explorer, limits).map_err(ScenarioError)?;
+        let took = watch.took();
+        let stopped_by = (!report.finished()).then(|| {
+            let is_violated = limits.first_violation && !report.bounds.contains("states");
+            let elsewhere = aside.division.as_ref().and_then(|it| it.stopped_by).map(|_| Limit::Interrupted);
+            let reached = aside.shortage.as_ref().map(|_| Limit::Memory).or(watch.reached()).or(elsewhere);
+            reached.unwrap_or(if is_violated { Limit::FirstViolation } else { Limit::States })
+        });
+        let mut findings = world.findings(&report);
+        if !without.is_empty() && report.complete() {
+            findings.untried.push(format!("--without leaves nothing out: no step has the text {without:?}"));
+        }
+        let Aside { shortage, division, reduction } = aside;
+        findings.beyond_bounds.splice(..0, shortage.map(|why| format!("the other states, because {why}")));
+        let status = Status::of(&findings, &report, stopped_by);
+        let checked = checked(&world, &report, &findings, (status, stopped_by), took);
+        Ok(Self { scenario: scenario.clone(), findings, status, stopped_by, checked, division, reduction })
+    }
+
+    /// Returns the evidence with its cause, such as `cut off (--max-time)`.
+    pub fn evidence_in_words(&self) -> String {
+        match self.stopped_by {
+            Some(limit) => format!("{} ({limit})", self.findings.evidence),
+            None => self.findings.evidence_in_words(),
+        }
+    }
+
+    /// Returns the listed properties under their words, the violated ones first. No group is empty.
+    pub fn groups(&self) -> Vec<(&'static str, Vec<&Judged>)> {
+        let group = |standing: Standing| {
+            let properties = self.findings.results.iter().filter(|it| it.is_listed && it.asks.is_none());
+            (standing.word(None), properties.filter(|it| it.standing == standing).collect::<Vec<_>>())
+        };
+        let all = [Standing::Found, Standing::NotFound(self.findings.evidence), Standing::NotJudged];
+        all.map(group).into_iter().filter(|(_, members)| !members.is_empty()).collect()
+    }
+
+    /// Returns the lines that say what was not tried, assumed and excused, each with its label.
+    pub fn notes(&self) -> Vec<(&'static str, String)> {
+        let Findings { untried, beyond_bounds, excused_writes, .. } = &self.findings;
+        let untried = untried.iter().chain(beyond_bounds).map(|text| ("NOT TRIED", text.clone()));
+        let lost = "in some runs a write was lost because its master was replaced before the replica had it";
+        let excused = excused_writes.then(|| ("EXCUSED", lost.into()));
+        untried.chain(self.findings.conditions()).chain(excused).collect()
+    }
+
+    /// Returns the answer to one of its questions as a sentence.
+    pub fn sentence(&self, answer: &Answer) -> String {
+        answer.sentence_with(self.findings.evidence == Evidence::Sampled)
+    }
+}
+
+impl Status {
+    fn of(findings: &Findings, report: &Report<World>, stopped_by: Option<Limit>) -> Self {
+        let is_expected = report.quiescent_not_bottom.is_none()
+            && findings.untried.is_empty()
+            && findings.results.iter().all(|it| it.is_expected);
+        match stopped_by {
+            None if findings.evidence == Evidence::CutOff => Self::CutOff,
+            _ if !is_expected => Self::NotAsExpected,
+            None | Some(Limit::Answered) => Self::AsExpected,
+            Some(_) => Self::NotFinished,
+        }
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::AsExpected => "as expected",
+            Self::NotAsExpected => "not as expected",
+            Self::CutOff => "cut off",
+            Self::NotFinished => "not finished",
+        })
+    }
+}
+
+fn checked(
+    world: &World,
+    report: &Report<World>,
+    findings: &Findings,
+    (status, stopped_by): (Status, Option<Limit>),
+    took: Duration,
+) -> Checked {
+    let scenario = world.scenario();
+    let listed = findings.results.iter().filter(|it| it.is_listed);
+    let (properties, answers): (Vec<_>, Vec<_>) = listed.partition(|it| it.asks.is_none());
+    Checked {
+        scenario: scenario.name.clone(),
+        rules: scenario.rules.clone(),
+        changed_rules: scenario.rules_in_words().split_once(", ").map(|(_, changes)| changes.into()),
+        states: findings.states,
+        depth: report.depth,
+        complete_depth: report.complete_depth,
+        stale_headers: scenario.stale_headers,
+        complete: findings.evidence != Evidence::CutOff,
+        bounds: findings.cut_off_by.clone(),
+        seconds: took.as_secs_f64(),
+        rss_bytes: memory("VmHWM:"),
+        verdict: status.to_string(),
+        stopped_by: stopped_by.map(|limit| limit.to_string()),
+        properties: properties.into_iter().map(Property::new).collect(),
+        questions: world.questions().iter().zip(answers).map(|(asked, it)| Answer::new(asked, it)).collect(),
+        larger_bottoms: report.bottoms.larger.len(),
+        untried: findings.untried.clone(),
+        beyond_bounds: findings.beyond_bounds.clone(),
+        excused_writes: findings.excused_writes,
+    }
+}
+
+impl Serialize for Run {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Fields<'a> {
+            #[serde(flatten)]
+            checked: &'a Checked,
+            evidence: &'a Evidence,
+            sampled_by: &'a [&'a str],
+            assumes: &'a [String],
+            about_rules: &'a [String],
+            #[serde(skip_serializing_if = "Option::is_none")]
+            partial_order: &'a Option<Reduction>,
+        }
+        let Findings { evidence, sampled_by, assumes, about_rules, .. } = &self.findings;
+        let (checked, partial_order) = (&self.checked, &self.reduction);
+        Fields { checked, evidence, sampled_by, assumes, about_rules, partial_order }.serialize(to)
+    }
+}
+
+fn can_watch(limits: &Limits) -> Result<(), ScenarioError> {
+    if limits.memory.is_some() && memory("VmRSS:") == 0 {
+        return Err(ScenarioError("this system does not tell how much memory a process has".into()));
+    }
+    Ok(())
+}
+
+/// Resets the peak memory that `VmHWM` reports. Where the system cannot do that, `VmHWM` covers the
+/// whole life of the process.
+fn forget_peak_memory() {
+    let _ = std::fs::write("/proc/self/clear_refs", "5");
+}
