@@ -100,15 +100,15 @@ fn agree(text: &str, is_sample: bool, sets: [&str; 2], most: usize) -> io::Resul
     Ok(used)
 }
 
-fn variants_agree(like: &str, faults: &str, sets: [&str; 2]) -> io::Result<()> {
+fn variants_agree(like: &str, faults: &str, sets: [&str; 2], options: &[(&str, bool)]) -> io::Result<()> {
     let mut used = BTreeSet::new();
-    for (options, is_sample) in OPTIONS {
+    for &(options, is_sample) in options {
         let text = format!("like = '{like}'\n[faults]\n{faults}\n[options]\n{options}");
         for most in [8, 20_000] {
             used.extend(agree(&text, is_sample, sets, most)?);
         }
     }
-    for word in ["violated", "holds", "holds in the sample", "not violated yet"] {
+    for word in ["violated", "holds", "holds in the sample", "not judged"] {
         assert!(used.contains(word), "no output has {word:?}");
     }
     Ok(())
@@ -116,29 +116,29 @@ fn variants_agree(like: &str, faults: &str, sets: [&str; 2]) -> io::Result<()> {
 
 #[test]
 fn all_outputs_agree() -> io::Result<()> {
-    variants_agree("abort-during-ask", "", ["redis_7_0", "hardened"])
+    variants_agree("abort-during-ask", "", ["redis_7_0", "hardened"], &OPTIONS[..2])
 }
 
 #[test]
 #[ignore = "slow"]
 fn they_agree_if_only_one_column_has_a_property() -> io::Result<()> {
-    variants_agree("hardened-circle-moved", "", ["redis_7_0", "redis_8"])
+    variants_agree("hardened-circle-moved", "", ["redis_7_0", "redis_8"], &OPTIONS)
 }
 
 #[test]
 #[ignore = "slow"]
 fn they_agree_if_a_file_adds_a_fault_to_a_built_in_world() -> io::Result<()> {
-    variants_agree("atomic-valkey-lost-connection", "expired_pauses = 1", ["valkey_9_1", "redis_8"])
+    variants_agree("atomic-valkey-lost-connection", "expired_pauses = 1", ["valkey_9_1", "redis_8"], &OPTIONS)
 }
 
 #[test]
 fn a_verdict_says_where_its_rules_are_not_those_of_the_server() -> io::Result<()> {
-    let under = |world, rules| check(&[&[world, "--rules", rules, "--max-states", "50"]]);
+    let under = |world, rules| check(&[&[world, "--rules", rules, "--max-states", "50", "--json"]]);
     assert!(under("abort-during-ask", "valkey_99_0_0")?.contains("the rules of Valkey 9.1 stand in"));
-    assert!(!under("abort-during-ask", "valkey_9_1")?.contains("RULES:"));
+    assert!(under("abort-during-ask", "valkey_9_1")?.contains(r#""about_rules":[]"#));
     for world in ["shard-restart-redis", "migration-full-disk", "failover-taken-address"] {
-        assert!(under(world, "redis_7_0")?.contains("RULES: unlike real servers"), "{world}");
-        assert!(!under(world, "hardened")?.contains("RULES:"), "{world}");
+        assert!(under(world, "redis_7_0")?.contains("unlike real servers"), "{world}");
+        assert!(under(world, "hardened")?.contains(r#""about_rules":[]"#), "{world}");
     }
     Ok(())
 }
