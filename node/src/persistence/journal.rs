@@ -12,6 +12,7 @@ use slotproof_model::{SlotSet, key_slot};
 
 use super::aof::AofReader;
 use super::{FileWriter, Replacement, Requests, version};
+use crate::config::{Config, key};
 use crate::data::Garbage;
 use crate::engine::{Data, Place, Server};
 use crate::rdb::crc64;
@@ -23,11 +24,9 @@ const PIECE: usize = 64 * 1024;
 const AHEAD: usize = 1024 * 1024;
 const UNFINISHED: &str = ".part";
 
-/// The files of all journals. Each is named after the snapshot that the node has started with.
+/// The files of all journals. Each stands beside its snapshot, and is named after it.
 #[derive(Debug, Default)]
 pub(crate) struct Journals {
-    directory: PathBuf,
-    prefix: String,
     files: BTreeMap<JobName, PathBuf>,
     /// Those that are being written.
     pub(crate) open: BTreeMap<JobName, Journal>,
@@ -35,9 +34,8 @@ pub(crate) struct Journals {
 
 impl Journals {
     /// Finds the journals of earlier processes, and removes the unfinished ones.
-    pub(crate) fn find(snapshot: &str) -> Self {
-        let (directory, prefix) =
-            (std::env::current_dir().unwrap_or_default(), format!("{snapshot}.import-"));
+    pub(crate) fn find(config: &Config) -> Self {
+        let (directory, prefix) = place(config);
         let mut files = BTreeMap::new();
         for entry in std::fs::read_dir(&directory).into_iter().flatten().flatten() {
             let name = entry.file_name().into_string().unwrap_or_default();
@@ -48,12 +46,16 @@ impl Journals {
                 let _ = std::fs::remove_file(entry.path());
             }
         }
-        Self { directory, prefix, files, open: BTreeMap::new() }
+        Self { files, open: BTreeMap::new() }
     }
 
-    pub(crate) fn begin(&mut self, job: JobName, garbage: &Arc<Garbage>) -> Result<(), String> {
-        let [path, temporary] =
-            ["", UNFINISHED].map(|end| self.directory.join(format!("{}{job}{end}", self.prefix)));
+    pub(crate) fn begin(
+        &mut self,
+        job: JobName,
+        config: &Config,
+        garbage: &Arc<Garbage>,
+    ) -> Result<(), String> {
+        let [path, temporary] = ["", UNFINISHED].map(|end| path_of(job, config, end));
         self.files.insert(job, path.clone());
         let file = Replacement { temporary, path, incremental_fsync: true, turn: Arc::default() };
         let writer = FileWriter::start(file, garbage).map_err(|e| cannot_write(&e))?;
@@ -61,6 +63,15 @@ impl Journals {
         journal.write(format!("{}\r\n", version::line()).into_bytes());
         self.open.insert(job, journal);
         Ok(())
+    }
+
+    /// Returns whether the journal of a job is as far as it has to be: on disk, if it `is_whole`.
+    pub(crate) fn is_ready(&mut self, job: JobName, config: &Config, is_whole: bool) -> Result<bool, String> {
+        let Some(journal) = self.open.get_mut(&job) else { return Ok(true) };
+        if self.files.get(&job) != Some(&path_of(job, config, "")) {
+            return Err(cannot_write(&"dir or dbfilename has changed"));
+        }
+        if is_whole { journal.finish() } else { journal.check().map(|()| true) }
     }
 
     /// Returns the requests of a job's journal, if it has one.
@@ -102,7 +113,7 @@ impl Journal {
     /// Adds a write that is about to run.
     pub(crate) fn add<'k>(&mut self, request: Args<'_>, keys: impl Iterator<Item = &'k [u8]>, data: &Data) {
         let replaces = ["del", "unlink", "mset"].iter().any(|name| request.is(0, name))
-            || request.is(0, "set") && request.len() == 3;
+            || request.is(0, "set") && (request.len() == 3 || request.len() == 5 && request.is(3, "pxat"));
         for key in keys {
             if self.keys.insert(key.into()) && !replaces {
                 self.ready.request(OwnedArgs::new([b"DEL", key]).args());
@@ -123,12 +134,12 @@ impl Journal {
     }
 
     /// Fails if the file can't be written.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), String> {
         self.writer.failure().map_or(Ok(()), |why| Err(cannot_write(&why)))
     }
 
     /// Ends the journal after the last write. Returns whether all writes are on disk.
-    pub(crate) fn finish(&mut self) -> Result<bool, String> {
+    fn finish(&mut self) -> Result<bool, String> {
         if self.keys.is_empty() {
             return Ok(true);
         }
@@ -194,6 +205,16 @@ impl Server<'_> {
         }
         result
     }
+}
+
+/// Returns the directory of the journals, and the start of their names.
+fn place(config: &Config) -> (PathBuf, String) {
+    (std::env::current_dir().unwrap_or_default(), format!("{}.import-", config.text(key::DBFILENAME)))
+}
+
+fn path_of(job: JobName, config: &Config, end: &str) -> PathBuf {
+    let (directory, prefix) = place(config);
+    directory.join(format!("{prefix}{job}{end}"))
 }
 
 fn last_line(crc: u64) -> Vec<u8> {

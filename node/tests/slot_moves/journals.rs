@@ -25,7 +25,7 @@ const WRITES: [&str; 13] = [
 
 /// A source, and a target with snapshots. The stream stops at the first probe, which follows that snapshot.
 fn masters() -> (Node, Node, Relay) {
-    let (source, target, relay) = Relay::between("", "", "ACK\r\n$1\r\n1\r\n");
+    let (source, target, relay) = Relay::between("", "--enable-protected-configs yes", "ACK\r\n$1\r\n1\r\n");
     fill(&source);
     for request in [
         "XADD {a}read 1 f v",
@@ -162,5 +162,22 @@ fn a_job_fails_if_its_journal_cannot_be_finished() {
         let [state, _, why] = target.outcome();
         assert_eq!((&*state, content(&source)), ("failed", written));
         why.contains("The journal of the import can't be written")
+    });
+}
+
+#[test]
+fn a_journal_has_the_current_name_of_the_snapshot() {
+    repeat_until_proposed(|| {
+        let (source, target, relay) = masters();
+        target.ok("CONFIG SET dbfilename new-dump.rdb");
+        target.ok("SAVE");
+        let written = freeze(&source, &target, &relay);
+        let Some(journal) = journals(&target).pop() else { return false };
+        assert!(journal.to_string_lossy().contains("new-dump.rdb.import-"), "{journal:?}");
+        target.ok("CONFIG SET dbfilename dump.rdb");
+        relay.go_on();
+        let [state, _, why] = target.outcome();
+        assert_eq!((&*state, content(&source)), ("failed", written));
+        why.contains("dir or dbfilename has changed")
     });
 }

@@ -33,7 +33,6 @@ use tokio::task::{AbortHandle, spawn_local};
 use super::Cluster;
 use super::bus::clocks::Millis;
 use super::bus::tasks::Node;
-use crate::config::key;
 use crate::engine::{Close, Inflow, Outflow, Place, Server, Shared};
 use crate::persistence::Journals;
 use crate::resp::{OwnedArgs, write_request};
@@ -86,7 +85,7 @@ struct Transfer {
 pub(super) fn start(shared: &Shared, node: &Node, server: &mut Server<'_>) {
     let mut cluster = node.borrow_mut();
     cluster.transfers.node = Rc::downgrade(node);
-    server.control.saves.journals = Journals::find(&server.control.config.text(key::DBFILENAME));
+    server.control.saves.journals = Journals::find(&server.control.config);
     let imports = std::mem::take(&mut server.control.moves.imports);
     if !imports.is_empty() {
         cluster.job_input(server, JobInput::Loaded(imports));

@@ -125,7 +125,7 @@ impl Cluster {
             && !control.saves.journals.open.contains_key(&job.name)
             && control.data_files() == DataFiles::Snapshot
         {
-            control.saves.journals.begin(job.name, &control.garbage)?;
+            control.saves.journals.begin(job.name, &control.config, &control.garbage)?;
             // An earlier snapshot would leave a gap.
             waits.files = None;
         }
@@ -133,11 +133,7 @@ impl Cluster {
         if !server.reach_barrier(files, Waiter::Import)? {
             return Ok(false);
         }
-        match server.control.saves.journals.open.get_mut(&job.name) {
-            Some(journal) if job.stage == Stage::Securing => journal.finish(),
-            Some(journal) => journal.check().map(|()| true),
-            None => Ok(true),
-        }
+        server.control.saves.journals.is_ready(job.name, &server.control.config, job.stage == Stage::Securing)
     }
 
     /// Answers a probe if the files and the replicas of this target have the data before it. Returns
