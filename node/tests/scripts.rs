@@ -32,6 +32,7 @@ fn occupy(server: &TestServer, code: &str) -> (TestClient, TestClient) {
 fn deep_nesting_does_not_overflow_the_stack_of_the_server() {
     let server = TestServer::start(&[]);
     for (code, expected) in [
+        ("return string.find(string.rep('a', 10^4), string.rep('a?', 10^4))", "pattern too complex"),
         ("local function f() coroutine.wrap(f)() end f()", "C stack overflow"),
         ("return cjson.decode(string.rep('[', 10^5))", "too many nested"),
         ("return cmsgpack.unpack(string.rep('\\145', 10^5))", "Bad data format"),
