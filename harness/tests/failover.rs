@@ -10,6 +10,7 @@ mod taken_address;
 
 use std::io;
 
+use crate::seed::seed_or;
 use crate::support::{checked, done, operate, refused, slotproof};
 use slotproof::admin::resp::Value;
 use slotproof::lab::client::Client;
@@ -424,19 +425,14 @@ fn a_replay_tells_the_lives_of_a_node_apart() -> io::Result<()> {
 #[test]
 #[ignore = "slow"]
 fn fault_rounds_lose_no_confirmed_write() -> io::Result<()> {
-    const SEED: u64 = 7;
-    let plan = Plan {
-        seed: SEED,
-        time: std::time::Duration::MAX,
-        rounds: 8,
-        node_timeout_ms: 1000,
-        faults: Vec::new(),
-    };
+    let seed = seed_or(7);
+    let plan =
+        Plan { seed, time: std::time::Duration::MAX, rounds: 8, node_timeout_ms: 1000, faults: Vec::new() };
     let (report, _cluster) = run(crate::support::tool(), &plan, |_| ())?;
-    assert_eq!(report.violations, [""; 0], "seed {SEED}");
-    assert!(report.rounds.len() > 1 && report.confirmed > 0, "seed {SEED}: {report:?}");
+    assert_eq!(report.violations, [""; 0], "seed {seed}");
+    assert!(report.rounds.len() > 1 && report.confirmed > 0, "seed {seed}: {report:?}");
     let replayed = slotproof::lab::conform::conform(&report.traces).map_err(io::Error::other)?;
-    assert_eq!(replayed.violations, [""; 0], "seed {SEED}");
+    assert_eq!(replayed.violations, [""; 0], "seed {seed}");
     Ok(())
 }
 

@@ -40,6 +40,8 @@ mod reshard;
 mod restored;
 mod rights;
 mod scripted;
+#[path = "../../model/tests/seed.rs"]
+mod seed;
 mod several_processes;
 mod simulate;
 mod streams;

@@ -11,6 +11,7 @@ use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use crate::aof::{Home, requests, rewritten};
 use crate::replication::{follow, wait_until_read};
+use crate::seed::seed_or;
 use crate::support::{Dice, TestClient, TestServer, field, info, wait_for};
 
 impl Home {
@@ -268,8 +269,8 @@ fn with_always_no_acknowledged_write_is_lost_by_a_power_failure() {
 #[test]
 #[ignore = "long: 60 s"]
 fn no_acknowledged_write_is_lost_by_hundreds_of_kills() {
-    kill_rounds(100, 1000, "everysec", |_| {});
-    kill_rounds(100, 2000, "always", Home::power_failure);
+    kill_rounds(100, seed_or(1000), "everysec", |_| {});
+    kill_rounds(100, seed_or(2000), "always", Home::power_failure);
 }
 
 #[test]

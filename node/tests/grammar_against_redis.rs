@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::hostile_arguments::WAITS;
+use crate::seed::seed_or;
 use crate::support::{Dice, TestClient, TestServer, Value};
 
 /// Commands that are left out, for these reasons: they have random or timed replies (DBSIZE counts
@@ -193,7 +194,7 @@ fn comparable(name: &str, reply: Value) -> Value {
 #[test]
 #[ignore = "needs redis-server"]
 fn requests_that_the_grammar_allows_are_answered_as_by_redis() {
-    let seed = std::env::var("SLOTPROOF_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(1);
+    let seed = seed_or(1);
     let mut dice = Dice(seed);
     let options = ["--proto-max-bulk-len", "1mb"];
     let (ours, theirs) = (TestServer::start(&options), TestServer::start_redis(&options));

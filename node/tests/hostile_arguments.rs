@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::seed::seed_or;
 use crate::support::{self, Dice, TestClient, TestServer};
 
 const KEYS: [&str; 13] = [
@@ -324,7 +325,7 @@ fn ask_as_replica(server: &TestServer, dice: &mut Dice, rounds: usize) {
 #[test]
 #[ignore = "slow"]
 fn hostile_arguments_do_not_end_a_plain_server() {
-    ask_everything(&["--proto-max-bulk-len", "1mb"], 1, 80);
+    ask_everything(&["--proto-max-bulk-len", "1mb"], seed_or(1), 80);
 }
 
 #[test]
@@ -332,5 +333,5 @@ fn hostile_arguments_do_not_end_a_plain_server() {
 fn hostile_arguments_do_not_end_a_cluster_node() {
     let bus = support::free_port().to_string();
     let options = ["--cluster-enabled", "yes", "--cluster-port", &bus, "--proto-max-bulk-len", "1mb"];
-    ask_everything(&options, 2, 40);
+    ask_everything(&options, seed_or(2), 40);
 }

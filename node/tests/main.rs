@@ -46,6 +46,8 @@ mod replication_with_redis;
 mod reserved_bytes;
 mod rounds;
 mod scripts;
+#[path = "../../model/tests/seed.rs"]
+mod seed;
 mod server_commands;
 mod shared_files;
 mod shutdown_failover;

@@ -7,6 +7,7 @@ use std::process::Command;
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process};
 
 use crate::backup::{contents, fill, pipeline};
+use crate::seed::seed_or;
 use crate::support::folder::Folder;
 use crate::support::{Dice, TestClient, TestServer, field, info, wait_for};
 
@@ -470,8 +471,7 @@ fn a_kill_leaves_a_whole_file() {
 #[test]
 #[ignore = "long: 60 s"]
 fn hundreds_of_kills_leave_whole_files() {
-    let seed = std::env::var("SLOTPROOF_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(2026);
-    eprintln!("SLOTPROOF_SEED={seed}");
+    let seed = seed_or(2026);
     killed_while_it_saves(&mut Dice(seed), 400);
 }
 

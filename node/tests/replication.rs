@@ -3,6 +3,7 @@
 use tempfile::TempDir;
 
 use crate::aof::rewritten;
+use crate::seed::seed_or;
 use crate::support::{Dice, TestClient, TestServer, field, info, wait_for};
 
 /// With these options a dump starts at once, and digests can be compared.
@@ -89,8 +90,7 @@ pub(crate) fn write_some(client: &mut TestClient, dice: &mut Dice, count: usize)
 fn a_replica_has_the_data_of_its_master() {
     let master = start(&[]);
     let mut ours = master.client();
-    let seed = 15;
-    eprintln!("seed {seed}");
+    let seed = seed_or(15);
     let mut dice = Dice(seed);
     write_some(&mut ours, &mut dice, 500);
     for way in ["disabled", "on-empty-db", "swapdb"] {

@@ -4,6 +4,7 @@
 //! The commands are random, from a fixed seed. Replies without order are sorted before they are
 //! compared. Random picks are only checked for what must be true of them.
 
+use crate::seed::seed_or;
 use crate::support::{Dice, TestClient, TestServer};
 
 impl Dice {
@@ -282,13 +283,13 @@ fn compare(options: &[&str], protocol: &str, seed: u64, steps: usize) {
 #[ignore = "needs redis-server"]
 fn random_commands_are_answered_as_by_redis() {
     for protocol in ["2", "3"] {
-        compare(&[], protocol, 1, 30_000);
+        compare(&[], protocol, seed_or(1), 30_000);
         // With small limits, collections have all encodings, and change between them.
         let small = [
             ["--hash-max-listpack-entries", "6", "--hash-max-listpack-value", "62"],
             ["--zset-max-listpack-entries", "5", "--set-max-intset-entries", "4"],
         ];
-        compare(&small.concat(), protocol, 2, 60_000);
+        compare(&small.concat(), protocol, seed_or(2), 60_000);
     }
 }
 

@@ -206,13 +206,18 @@ fn more_random_walks_violate_nothing() {
     random_walks(WALKS + 1..=MORE_WALKS);
 }
 
+/// Returns the seeds of these walks, which `SLOTPROOF_SEED` moves.
+fn fresh(walks: RangeInclusive<u64>) -> Vec<u64> {
+    let offset = crate::seeded::seed_or(0).wrapping_mul(MORE_WALKS);
+    walks.map(|walk| walk.wrapping_add(offset)).collect()
+}
+
 fn random_walks(seeds: RangeInclusive<u64>) {
     let world = World::new(Scenario::parse(WORLD).expect("a scenario")).expect("a world");
     let (mut taken, mut rested) = (0, 0);
     let (first, last) = (*seeds.start(), *seeds.end());
     let walks = last + 1 - first;
-    let offset = crate::seeded::seed_or(0).wrapping_mul(MORE_WALKS);
-    for seed in seeds.map(|seed| seed.wrapping_add(offset)) {
+    for seed in fresh(seeds) {
         let (steps, at_rest) = walk(&world, seed, |w| w.pick(STEPS), &IN_THE_END);
         taken += steps;
         rested += u64::from(at_rest);
@@ -231,13 +236,13 @@ fn long_walks(strikes: impl FnOnce(&mut Scenario), end: &[&str]) {
     strikes(&mut scenario);
     let world = World::new(scenario).expect("a world");
     let (mut taken, mut rested) = (0, 0);
-    for seed in 1..=LONG_WALKS {
+    for seed in fresh(1..=LONG_WALKS) {
         let (steps, at_rest) = walk(&world, seed, |_| LONG_STEPS, end);
         assert!(steps >= LONG_STEPS, "seed {seed}: {steps} steps");
         taken += steps;
         rested += u64::from(at_rest);
     }
-    println!("seeds 1 to {LONG_WALKS}: {taken} steps, contents {:?}", world.content_counts());
+    println!("{LONG_WALKS} walks: {taken} steps, contents {:?}", world.content_counts());
     assert!(rested > LONG_WALKS * 7 / 10, "most come to rest: {rested}");
 }
 
@@ -280,15 +285,15 @@ const AFTER_ELECTIONS: [&str; 5] = ["S1", "L1", "L2", "L3", "L4"];
 #[should_panic(expected = "S3")]
 #[ignore = "slow"]
 fn walks_with_elections_find_that_late_votes_count() {
-    walks_with_elections("redis_7_0", MORE_WALKS);
+    walks_with_elections("redis_7_0", &Vec::from_iter(1..=MORE_WALKS));
 }
 
 #[test]
 fn walks_with_elections_violate_nothing() {
-    walks_with_elections("hardened", WALKS / 2);
+    walks_with_elections("hardened", &fresh(1..=WALKS / 2));
 }
 
-fn walks_with_elections(rules: &str, walks: u64) {
+fn walks_with_elections(rules: &str, seeds: &[u64]) {
     let node = |name: &str, more: &str| format!("[[node]]\nname = \"{name}\"\n{more}\n");
     let mut text = format!(
         "name = \"elections\"\nfamily = \"failover\"\nabout = \"elections\"\nrules = \"{rules}\"\nslots = 4\nstale_headers = 1\n"
@@ -307,11 +312,12 @@ fn walks_with_elections(rules: &str, walks: u64) {
     scenario.faults.resets = 4.into();
     let world = World::new(scenario).expect("a world");
     let (mut taken, mut rested) = (0, 0);
-    for seed in 1..=walks {
+    let walks = seeds.len() as u64;
+    for &seed in seeds {
         let (steps, at_rest) = walk_asking(&world, seed, |w| w.pick(STEPS), &OF_ELECTIONS, &AFTER_ELECTIONS);
         taken += steps;
         rested += u64::from(at_rest);
     }
-    println!("seeds 1 to {walks}: {taken} steps, {rested} came to rest");
+    println!("{walks} walks: {taken} steps, {rested} came to rest");
     assert!(rested > walks * 9 / 10, "nearly all come to rest: {rested}");
 }

@@ -6,19 +6,20 @@ use std::time::Duration;
 use clap::ValueEnum;
 use slotproof::lab::torture::{AnyFault, Plan, Strain, run_among};
 
+use crate::seed::seed_or;
 #[test]
 #[ignore = "slow"]
 fn a_strained_node_confirms_only_what_it_keeps() -> io::Result<()> {
-    const SEED: u64 = 3;
-    let plan = Plan { seed: SEED, time: Duration::MAX, rounds: 1, node_timeout_ms: 1000, faults: Vec::new() };
+    let seed = seed_or(3);
+    let plan = Plan { seed, time: Duration::MAX, rounds: 1, node_timeout_ms: 1000, faults: Vec::new() };
     for &strain in Strain::value_variants() {
         let fault = AnyFault::Strain(strain);
         let outcome = run_among(crate::support::tool(), &plan, &[fault], |_| ())?;
-        assert_eq!(outcome.report.violations, [""; 0], "{strain:?}, seed {SEED}");
+        assert_eq!(outcome.report.violations, [""; 0], "{strain:?}, seed {seed}");
         assert_eq!(outcome.rounds, [(fault, 1)].into());
-        assert!(outcome.report.changes > 0, "{strain:?}, seed {SEED}");
+        assert!(outcome.report.changes > 0, "{strain:?}, seed {seed}");
         let replayed = slotproof::lab::conform::conform(&outcome.report.traces).map_err(io::Error::other)?;
-        assert_eq!(replayed.violations, [""; 0], "{strain:?}, seed {SEED}");
+        assert_eq!(replayed.violations, [""; 0], "{strain:?}, seed {seed}");
     }
     Ok(())
 }

@@ -5,10 +5,10 @@ use std::process::Command;
 
 use slotproof_node::commands;
 
+use crate::seed::seed_or;
 use crate::support::folder::Folder;
 use crate::support::{Dice, TestClient, TestServer, Value};
 
-const SEED: u64 = 33;
 const RANDOM_USERS: usize = 12;
 
 #[test]
@@ -53,7 +53,7 @@ fn compare(program: OsString, further_users: &[&str]) {
     users.push(known.iter().map(|name| format!("+{name} ")).collect::<String>() + "~* &*");
     users.push(known.iter().fold("+@all ~* &*".to_owned(), |rules, name| rules + " -" + name));
     users.extend(categories.iter().flat_map(|it| [format!("~* &* +{it}"), format!("~* &* +@all -{it}")]));
-    let mut dice = Dice(SEED);
+    let mut dice = Dice(seed_or(33));
     for _ in 0..RANDOM_USERS {
         let rules = (0..20).map(|_| {
             let names = if dice.percent(30) { &categories } else { &known };
@@ -91,7 +91,7 @@ fn compare(program: OsString, further_users: &[&str]) {
             }
         }
     }
-    assert!(wrong.is_empty(), "seed {SEED}: {} differ:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));
 }
 
 /// Returns a request in which every key, channel, count and database is `1`.

@@ -2,6 +2,7 @@
 
 use super::{REDIS, VALKEY, hashes, start_peer, write_hashes};
 use crate::replication::{follow, start};
+use crate::seed::seed_or;
 use crate::support::folder::Folder;
 use crate::support::{Dice, TestClient, field};
 
@@ -62,7 +63,7 @@ fn state(client: &mut TestClient) -> Vec<String> {
 #[test]
 #[ignore = "needs Redis 8.8 in SLOTPROOF_REDIS8 and Valkey 9.1 in SLOTPROOF_VALKEY"]
 fn replies_are_equal_and_each_server_repeats_the_writes_of_the_other() {
-    let seed = std::env::var("SLOTPROOF_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(1);
+    let seed = seed_or(1);
     for (variable, own) in [(REDIS, OF_REDIS), (VALKEY, OF_VALKEY)] {
         let folders = [Folder::empty(), Folder::empty()];
         let [real, real_replica] = folders.each_ref().map(|folder| start_peer(variable, folder, ""));
