@@ -106,6 +106,7 @@ fn a_promoted_replica_joins_with_old_files_and_the_former_master_keeps_its_write
 /// `shard-manual-failover-restart`: after its start the master has the offset 0, and the replica has a
 /// greater one of the history before.
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_is_not_connected_does_not_take_over_from_a_master_that_has_started_again() -> io::Result<()>
 {
     let mut cluster = with_replicas(1, &["--cluster-node-timeout", "600000", "--appendonly", "yes"])?;

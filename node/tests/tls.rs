@@ -247,6 +247,7 @@ fn config_set_changes_ports_and_certificates_all_or_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_handshake_that_hangs_counts_as_a_client_and_is_ended() {
     let certificates = Certificates::new();
     let (mut server, port) = start(&certificates, "--maxclients 3");

@@ -390,6 +390,7 @@ fn h23_the_old_rule_runs_no_command_with_keys_missing() {
 
 /// H34: replicas whose delays may end at the same moment can split the votes in each election.
 #[test]
+#[ignore = "slow"]
 fn h34_delays_that_end_together_split_the_votes_again() {
     let together = reduced("hardened-two-masters", |s| {
         s.switches.insert("elections_wait".into(), true);

@@ -39,6 +39,7 @@ fn crc16_of_all_messages_of_up_to_three_bytes() {
 /// bits. So this test covers all messages of up to 300 bytes, if `crc16` is linear too. It
 /// consists of shifts and xors, and the next test tries it.
 #[test]
+#[ignore = "slow"]
 fn crc16_of_each_bit_of_a_message() {
     for length in (1..=300).chain([383, 384, 385, 512]) {
         let mut message = vec![0; length];

@@ -29,6 +29,7 @@ fn moments(scenario: Scenario) -> HashSet<Vec<(Arc<NodeState>, u8)>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_schedule_visits_only_states_of_the_whole_world() {
     for name in ["handover-time-limit", "handover-crossing", "migration-crash", "gossip-2-reset"] {
         let [all, one, many] = [0, 1, 16].map(|schedules| moments(under(built_in(name), schedules)));

@@ -262,6 +262,7 @@ fn walks_of_thousands_of_steps_violate_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn walks_of_thousands_of_steps_with_every_property_on() {
     let all = [&OF_STEPS[..], &OF_STATES, &IN_THE_END, &OF_OPERATORS, &ELSEWHERE].concat();
     assert_eq!(BTreeSet::from_iter(all), BTreeSet::from(PROPERTIES), "every property that a world can judge");

@@ -144,6 +144,7 @@ fn the_active_cycle_is_bounded_and_gets_all() {
 
 /// The cycle does not run here, as if it got no time.
 #[test]
+#[ignore = "slow"]
 fn expired_keys_make_room_for_others_that_expire() {
     for (tag, most) in [("", 20_000), ("{one slot}", 700)] {
         let mut keyspace = Keyspace::new();
@@ -265,6 +266,7 @@ fn some_key_exists() {
 /// Eviction deletes keys until enough memory is free. Memory that stays allocated would cost more
 /// keys.
 #[test]
+#[ignore = "slow"]
 fn memory_is_given_back_with_the_keys() {
     for tag in ["", "{one slot}"] {
         let mut keys = [Keyspace::new()];

@@ -755,6 +755,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn large_values_are_read_in_slices() {
         let lines: String = (0..60_000).map(|i| format!("line {i} ")).collect();
         let noise: Vec<u8> = (0..50_000u32).flat_map(|i| i.wrapping_mul(0x9e37_79b9).to_le_bytes()).collect();

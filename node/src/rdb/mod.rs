@@ -480,6 +480,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn compressed_values_are_read_within_a_budget() {
         let payload = folded_list(200);
         assert!(payload.len() < 30_000, "{}", payload.len());

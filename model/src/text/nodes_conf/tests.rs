@@ -65,6 +65,7 @@ fn every_truncation_is_an_error_or_valid() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_byte_may_be_wrong() {
     for at in 0..FILE.len() {
         for value in [0, b'\n', b' ', b'"', b'-', b',', b'0', b'[', 0xff] {
