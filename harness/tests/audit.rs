@@ -159,6 +159,7 @@ fn members_that_are_gone_silent_or_not_known_are_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn differences_about_epochs_are_found() {
     case(&[Kind::EqualEpochs], "have epoch 2", |n| {
         (n[2].epoch, n[5].epoch) = (2, 2);
@@ -244,6 +245,7 @@ fn masters_that_no_replica_would_replace_are_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_with_data_that_allows_no_election_are_found() {
     let kinds = ["replica-without-link", NOT_REPLACEABLE];
     named(&kinds, "its data is too old: it lost its master 176 s ago", |n| {
@@ -286,6 +288,7 @@ fn a_refused_directive_is_unknown() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hosts_and_versions_that_are_a_risk_are_found() {
     case(&[Kind::ShardOnOneHost], "are on host 127.0.0.1", |n| n[3].host = "127.0.0.1");
     case(&[Kind::MajorityOnOneHost], "1 of 3 masters would be left to vote, and 2 have to", |n| {

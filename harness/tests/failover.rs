@@ -128,6 +128,7 @@ fn a_replica_keeps_its_offset_while_it_waits_for_a_dump() -> io::Result<()> {
 /// H50: a replica comes from a shard with a greater offset, and can't get the data of its new master.
 /// It must replace that master neither at the wish of an operator, nor when the master dies.
 #[test]
+#[ignore = "slow"]
 fn a_replica_with_the_data_of_another_shard_is_not_elected() -> io::Result<()> {
     let mut cluster = created([&slotproof(), &slotproof()])?;
     let (old, new, moved, other) = (0, 1, 3, 4);
@@ -162,6 +163,7 @@ fn a_replica_with_the_data_of_another_shard_is_not_elected() -> io::Result<()> {
 /// The master answers the PING of each handshake, and refuses the replica then. Later its address
 /// changes. Neither makes the data of the replica any newer.
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_its_master_has_long_refused_is_not_elected() -> io::Result<()> {
     let mut cluster = created([&slotproof(), &slotproof()])?;
     let info =

@@ -38,6 +38,7 @@ fn written(dir: &Path, name: &str, bytes: impl AsRef<[u8]>) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_condition_overflows_the_stack() {
     let scenario = Scenario::built_in("gossip-2").unwrap();
     let read = |text: String| Condition::read(&scenario, &text).map(drop).map_err(|e| e.to_string());

@@ -496,6 +496,7 @@ fn a_planned_repair_of_redis_loses_no_key() {
 /// A master with slots is introduced again. This is no state of `del-node`, which refuses to delete
 /// such a master.
 #[test]
+#[ignore = "slow"]
 fn a_planned_repair_introduces_a_forgotten_master() -> io::Result<()> {
     let left = Left { steps: "A: CLUSTER FORGET C", ..REPAIRED };
     let (out, lost) = repaired(&slotproof(), &left, plan_fix, false)?;

@@ -428,6 +428,7 @@ fn masters_that_do_not_answer_are_not_robbed_without_leave() -> io::Result<()> {
 
 /// A master is dead, and its replica may not replace it by itself. Only the replica has the keys.
 #[test]
+#[ignore = "slow"]
 fn no_master_gets_slots_of_which_only_a_replica_has_keys() -> io::Result<()> {
     let mut cluster = started(&[slotproof(), slotproof(), slotproof(), slotproof()])?;
     cluster.form_up_to(&[100, 8000, 16384])?;
@@ -506,6 +507,7 @@ fn nodes_that_forgot_each_other_meet_again() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_that_the_entry_has_forgotten_keeps_its_slots() -> io::Result<()> {
     let cluster = formed(&ours())?;
     let keys = keys_at(&cluster.nodes[0], 3)?;

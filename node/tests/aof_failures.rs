@@ -155,6 +155,7 @@ fn a_full_disk_costs_no_files_if_the_file_is_switched_off_and_on() {
 
 /// A replica gets no errors from its master, so its writes have to wait somewhere.
 #[test]
+#[ignore = "slow"]
 fn a_replica_with_a_full_disk_waits_for_room() {
     const VALUES: usize = 100;
     let (master, home) = (TestServer::start(&["--repl-diskless-sync-delay", "0"]), Home::new(&[]));

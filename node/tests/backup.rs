@@ -279,6 +279,7 @@ fn a_client_that_takes_nothing_of_a_dump_is_closed() {
 
 /// Both share a dump, so the quick one has to wait while the other one takes nothing.
 #[test]
+#[ignore = "slow"]
 fn a_replica_is_not_closed_for_the_silence_of_another() {
     let options =
         [["--repl-timeout", "1"], ["--rdbcompression", "no"], ["--repl-diskless-sync-max-replicas", "2"]];

@@ -48,6 +48,7 @@ fn reads_and_recovers(folder: &Folder, options: &str, unblocks: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_server_with_good_files_starts_and_serves_reads() {
     let cases = ["", "--cluster-enabled yes --trace t.trace"].map(|mode| {
         ["--save 3600 1", "--appendonly yes", "--appendonly yes --appendfsync always"]

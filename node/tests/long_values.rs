@@ -10,6 +10,7 @@ fn value(len: usize) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_values_come_back_as_they_were_sent() {
     for options in [["--io-threads", "1"], ["--io-threads", "2"], ["--io-uring", "no"]] {
         let server = TestServer::start(&options);

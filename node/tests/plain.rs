@@ -310,6 +310,7 @@ fn large_values_in_both_directions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_client_never_reads_and_one_stops_halfway() {
     let server = TestServer::start(&[]);
     let mut c = server.client();

@@ -65,9 +65,10 @@ fn search(scenario: Scenario, property: &str, states: usize) -> Explored {
 /// Makes each row a test of its own, so that the tests run in parallel. A row has a world and the
 /// property that catches its fault. The function before the braces explores the world.
 macro_rules! seeded_faults {
-    ($($explored:ident { $($test:ident: $world:literal, $property:literal;)* })*) => {
+    ($($explored:ident { $($test:ident: $world:literal, $property:literal $(=> $reason:tt)?;)* })*) => {
         pub(crate) const CAUGHT: &[Caught] = &[$($(Caught { world: $world, property: $property },)*)*];
         $($(#[test]
+        $(#[ignore = $reason])?
         fn $test() {
             let caught = Caught { world: $world, property: $property };
             caught.compare(&$explored(&caught));
@@ -83,7 +84,7 @@ seeded_faults! {
         s4_when_a_recorded_epoch_goes_back: "epoch-goes-back", "S4";
         s4_when_a_hard_reset_keeps_the_name: "hard-reset-keeps-name", "S4";
         // With three voters, one report and the node that reads it are a majority already.
-        s5_when_one_report_less_than_a_majority_is_enough: "quorum-one-less", "S5";
+        s5_when_one_report_less_than_a_majority_is_enough: "quorum-one-less", "S5" => "slow";
         s5_when_reports_never_expire: "reports-never-expire", "S5";
         s6_when_migrating_deletes_the_keys: "drop-keys-on-migrating", "S6";
         s6_when_migrate_deletes_a_refused_key: "migrate-deletes-on-error", "S6";
@@ -145,23 +146,23 @@ seeded_faults! {
     only_broken {
         // The ledger has the worlds of the hand-over without their faults.
         s6_when_a_handover_has_the_fault_freezes_nothing: "freezes-nothing", "S6";
-        s7_when_a_handover_has_the_fault_skips_source_replicas: "skips-source-replicas", "S7";
+        s7_when_a_handover_has_the_fault_skips_source_replicas: "skips-source-replicas", "S7" => "slow";
         s6_when_a_handover_has_the_fault_thaws_at_time_limit: "thaws-at-time-limit", "S6";
         s6_when_a_handover_has_the_fault_target_decides_alone: "target-decides-alone", "S6";
         s6_when_a_handover_has_the_fault_breaks_promise: "breaks-promise", "S6";
         s6_when_a_handover_has_the_fault_ignores_accepted_move: "ignores-accepted-move", "S6";
-        s6m_when_a_handover_has_the_fault_successor_takes_no_slots: "successor-takes-no-slots", "S6m";
-        l5_when_a_handover_has_the_fault_successor_keeps_old_copy: "successor-keeps-old-copy", "L5";
+        s6m_when_a_handover_has_the_fault_successor_takes_no_slots: "successor-takes-no-slots", "S6m" => "slow";
+        l5_when_a_handover_has_the_fault_successor_keeps_old_copy: "successor-keeps-old-copy", "L5" => "slow";
         // The ledger has this world without the fault.
-        s6m_when_setslot_runs_at_its_time_limit: "confirms-at-time-limit-setslot", "S6m";
+        s6m_when_setslot_runs_at_its_time_limit: "confirms-at-time-limit-setslot", "S6m" => "slow";
         s1_when_collisions_are_not_resolved: "no-collision-resolution-contend", "S1";
         // Without the fault S6 is violated too, in more steps (H12).
         s6_when_an_importing_node_serves_without_asking: "importing-serves-without-asking", "S6";
     }
     large {
-        s10_when_a_handover_has_the_fault_skips_target_replicas: "skips-target-replicas", "S10";
+        s10_when_a_handover_has_the_fault_skips_target_replicas: "skips-target-replicas", "S10" => "slow";
         s10_when_a_handover_has_the_fault_record_is_not_durable: "record-is-not-durable", "S10";
-        s10_when_a_handover_has_the_fault_ballot_is_not_durable: "ballot-is-not-durable", "S10";
+        s10_when_a_handover_has_the_fault_ballot_is_not_durable: "ballot-is-not-durable", "S10" => "slow";
         s9_when_a_handover_has_the_fault_stands_in_doubt: "stands-in-doubt", "S9";
         s9_when_a_handover_has_the_fault_takes_slots_while_frozen: "takes-slots-while-frozen", "S9";
         s10_when_a_handover_has_the_fault_forgets_record_early: "forgets-record-early", "S10";

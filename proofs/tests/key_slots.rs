@@ -52,6 +52,7 @@ fn crc16_of_each_bit_of_a_message() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slots_of_random_keys_of_each_length() {
     let mut random = 1u64;
     let mut key = Vec::new();

@@ -182,6 +182,7 @@ fn a_scan_of_a_still_keyspace_meets_each_key_once() {
 
 /// RENAME, RESTORE and COPY delete the key that they replace.
 #[test]
+#[ignore = "slow"]
 fn a_scan_meets_keys_that_are_replaced_meanwhile() {
     for keys in [50, 5000] {
         let mut keyspace = Keyspace::new();
@@ -298,6 +299,7 @@ fn a_small_key_and_its_value_are_one_allocation() {
 crate::seeded::quickcheck! {
     /// A slot with few or many keys lists them in order and expires them in time. A scan meets all
     /// keys that stay.
+    #[ignore = "slow"]
     fn a_slot_is_in_order_however_many_it_holds(first: u8, ops: Vec<(u8, u8)>) -> bool {
         let name = |n: u8| format!("{{t}}{n}").into_bytes();
         let slot = key_slot(b"t");

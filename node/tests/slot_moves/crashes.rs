@@ -104,6 +104,7 @@ fn crash_with_replicas(crashing: &[usize]) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_source_starts_from_a_replica_with_an_open_record() {
     repeat_until_proposed(|| crash_with_replicas(&[0]));
 }

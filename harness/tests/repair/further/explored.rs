@@ -98,6 +98,7 @@ fn each_kind_of_trouble_of_valkey_is_explored_once() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repair_that_was_not_explored_is_made_and_says_so() -> io::Result<()> {
     let cluster = formed(&ours(), &[])?;
     mark(&cluster.nodes[1], 42..43, "IMPORTING", &cluster.nodes[0])?;

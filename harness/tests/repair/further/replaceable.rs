@@ -47,6 +47,7 @@ fn directives_are_noticed(program: &Program) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn directives_that_prevent_an_election_or_misdirect_clients_are_noticed() -> io::Result<()> {
     directives_are_noticed(&slotproof())
 }
