@@ -11,7 +11,8 @@ use crate::counterexamples::{compare_file, compare_list, text};
 use crate::pages::{read, table};
 
 /// Writes the counterexamples again.
-pub const COMMAND: &str = "SLOTPROOF_WRITE_TABLES=1 cargo test -p slotproof-proofs faults";
+pub const COMMAND: &str =
+    "SLOTPROOF_WRITE_TABLES=1 cargo test -p slotproof-proofs faults -- --include-ignored";
 
 /// A world with a seeded fault, and a property that the fault violates there.
 pub struct Caught {
