@@ -60,8 +60,28 @@ impl Pair {
         NodeState::from_saved(&loaded.expect("well formed").expect("not empty").saved, config)
     }
 
+    /// Waits until each node knows the epoch of the other. Before that, a slot that moves back may not get a
+    /// greater epoch, and a claim that is still on its way would win.
+    fn wait_for_epochs(&mut self) {
+        let (config, begun) = (Config::default(), Instant::now());
+        let knows = |node: &NodeState, other: &NodeState| {
+            let epoch = other.myself().config_epoch;
+            epoch != node.myself().config_epoch
+                && node.peer(&other.myself().id).is_some_and(|it| it.config_epoch == epoch)
+        };
+        loop {
+            let [first, second] = [0, 1].map(|i| self.state(i, &config));
+            if knows(&first, &second) && knows(&second, &first) {
+                return;
+            }
+            assert!(begun.elapsed() < Duration::from_secs(60), "the nodes do not hear each other");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+
     /// Moves the slot with `n` keys to the other node, and returns the time that MIGRATE took.
     fn round(&mut self, n: usize) -> Duration {
+        self.wait_for_epochs();
         let from = self.owner();
         let to = 1 - from;
         let keys: Vec<String> = (0..n).map(|k| format!("{TAG}{k}")).collect();
