@@ -4,7 +4,7 @@ use super::handover::{Call, Outcome, Terms};
 use super::job::{Job, JobName, Role, Stage};
 use crate::input::Dice;
 use crate::types::id::{Epoch, NodeId};
-use crate::types::slot::SlotSet;
+use crate::types::slot::{SLOTS, SlotSet};
 
 /// One thing that has happened to the jobs of a node. An input about a job that the node does not
 /// have is ignored.
@@ -221,6 +221,23 @@ pub enum Notice {
     },
     /// COPIED: the whole snapshot of this hand-over stands before this notice.
     Copied(JobName),
+}
+
+impl Notice {
+    /// Whether data files keep this notice. The others are only for replicas.
+    pub fn is_for_files(&self) -> bool {
+        matches!(self, Self::Importing { .. } | Self::Finished { .. })
+    }
+
+    /// Applies a notice of a data file to the open imports that stand before it in that file.
+    pub fn load_into(self, imports: &mut Vec<Self>) {
+        let (Self::Importing { job: name, .. } | Self::Finished { job: name, .. }) = self else { return };
+        imports.retain(|open| !matches!(open, Self::Importing { job, .. } if *job == name));
+        // No two imports share a slot, so only a damaged file can name more.
+        if matches!(self, Self::Importing { .. }) && imports.len() < usize::from(SLOTS) {
+            imports.push(self);
+        }
+    }
 }
 
 /// What a replica of Redis keeps of the last job of its master.

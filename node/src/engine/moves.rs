@@ -174,7 +174,7 @@ pub(crate) fn notice_request(notice: &Notice) -> OwnedArgs {
 /// Whether a request is a PING that counts as a write, because files keep it.
 pub(crate) fn is_write_of_job(request: Args<'_>) -> bool {
     let notice = ping_text(request).and_then(|text| parse_notice(text.strip_prefix(NOTICE)?));
-    notice.is_some_and(|notice| is_for_files(&notice)) || slot_that_left(request).is_some()
+    notice.is_some_and(|notice| notice.is_for_files()) || slot_that_left(request).is_some()
 }
 
 /// Returns the slot whose keys this request of a master or of a file deletes.
@@ -196,11 +196,6 @@ pub(crate) fn message_words(request: Args<'_>) -> Option<Vec<&[u8]>> {
 pub(crate) fn probe_number(request: Args<'_>) -> Option<u64> {
     let number = request.get(3).filter(|_| request.is(2, "ack"))?;
     u64::try_from(parse_i64(number)?).ok()
-}
-
-/// Whether files keep this notice. The others are only for replicas.
-fn is_for_files(notice: &Notice) -> bool {
-    matches!(notice, Notice::Importing { .. } | Notice::Finished { .. })
 }
 
 impl Server<'_> {
@@ -240,7 +235,7 @@ impl Server<'_> {
     /// Writes a notice behind all writes until now.
     pub(crate) fn propagate_notice(&mut self, notice: &Notice) {
         self.propagate_dropped();
-        match is_for_files(notice) {
+        match notice.is_for_files() {
             true => self.control.propagation.add(0, notice_request(notice).args()),
             false => self.control.propagation.add_for_replicas(notice_request(notice).args()),
         }
@@ -265,7 +260,7 @@ impl Server<'_> {
         match notice {
             Some(notice) if self.control.loading.is_some() => self.note_loaded_notice(notice),
             Some(notice) => {
-                if is_for_files(&notice) {
+                if notice.is_for_files() {
                     self.propagate_notice(&notice);
                 }
                 self.tell_jobs(JobInput::FromMaster(notice));
@@ -277,17 +272,8 @@ impl Server<'_> {
 
     /// Notes what the files say about an import. After the start the jobs know better.
     pub(crate) fn note_loaded_notice(&mut self, notice: Notice) {
-        if self.control.cluster.as_ref().is_none_or(|cluster| cluster.has_joined()) {
-            return;
-        }
-        let (Notice::Importing { job: name, .. } | Notice::Finished { job: name, .. }) = notice else {
-            return;
-        };
-        let imports = &mut self.control.moves.imports;
-        imports.retain(|open| !matches!(open, Notice::Importing { job, .. } if *job == name));
-        // No two imports share a slot, so only a damaged file can name more.
-        if matches!(notice, Notice::Importing { .. }) && imports.len() < usize::from(SLOTS) {
-            imports.push(notice);
+        if self.control.cluster.as_ref().is_some_and(|cluster| !cluster.has_joined()) {
+            notice.load_into(&mut self.control.moves.imports);
         }
     }
 

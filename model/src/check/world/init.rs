@@ -285,11 +285,8 @@ fn initial(world: &World) -> Result<Vec<WorldState>, ScenarioError> {
             })
             .collect();
     }
-    if world.shape.streams {
-        worlds.iter_mut().try_for_each(|w| world.begin_streams(w))?;
-    }
-    if world.shape.jobs {
-        worlds.iter_mut().for_each(|w| world.begin_feeds(w));
+    if world.shape.has_traffic() {
+        worlds.iter_mut().try_for_each(|w| world.begin_replication(w))?;
     }
     let under = |schedule: u8| {
         worlds.iter().map(move |w| WorldState { rest: Rest { schedule, ..w.rest.clone() }, ..w.clone() })

@@ -62,7 +62,7 @@ pub struct World {
     contents: Contents,
     /// The streams and data files, if the scenario asks for them.
     store: store::data::DataStore,
-    /// The connections of jobs and the streams of replicas, in a world with an atomic migration.
+    /// The connections of jobs and the streams of replicas.
     traffics: Interner<store::traffic::Traffic>,
     /// The scripts of each operator, one behind the other. `None` ends each script.
     scripts: Vec<Vec<Option<ScriptStep>>>,
@@ -450,17 +450,7 @@ impl World {
                 next.nodes[node].synced = cell.saved;
                 steps.add(Move::WriteBack { node: at }, StepKind::Fair, &mut next);
             }
-            if self.shape.streams {
-                self.data_moves(s, node, steps);
-                self.reads_open_slots(s, node, steps);
-                continue;
-            }
-            if self.shape.jobs {
-                self.feed_moves(s, node, steps);
-                continue;
-            }
-            self.copies_data(s, node, steps);
-            self.catches_up(s, node, steps);
+            self.data_moves(s, node, steps);
         }
     }
 
@@ -613,18 +603,6 @@ impl World {
         if outcome.unsaved {
             next.nodes[node].disk = state::Disk::Behind;
         }
-        if self.shape.jobs {
-            self.execute_for_jobs(next, node, outcome);
-        }
-        let deletes = outcome.drops != 0 || outcome.flushes;
-        for (k, spec) in self.scenario.keys.iter().enumerate().filter(|_| deletes) {
-            if outcome.drops >> spec.slot & 1 == 1 || outcome.flushes {
-                next.keys[k].memory[node] = state::Label::None;
-                if outcome.flushes || self.contents.configs[node].rules.lost_keys_stay_deleted {
-                    next.keys[k].disk[node] = state::Label::None;
-                }
-            }
-        }
         for peer in (0..self.shape.nodes).filter(|p| outcome.closed >> p & 1 == 1) {
             next.set_ping_lost(node, peer, false);
             for link in self.connection(node, peer).into_iter().chain(self.connection(peer, node)) {
@@ -633,9 +611,7 @@ impl World {
                 }
             }
         }
-        if self.shape.streams {
-            self.execute_for_data(next, node, outcome);
-        }
+        self.execute_for_data(next, node, outcome);
         true
     }
 }

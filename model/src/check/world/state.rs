@@ -43,7 +43,7 @@ pub struct Rest {
     /// The number of the streams and data files ([`super::store::data`]). It is 0 in a world without them.
     pub(crate) shards: u32,
     /// The number of the connections of jobs and the streams ([`super::store::traffic`]). It is 0 in a world
-    /// without an atomic migration.
+    /// with neither.
     pub(crate) traffic: u32,
     /// The schedule of this run ([`super::store::schedule`]). It is 0 in a world without the option `schedules`.
     pub(crate) schedule: u8,
@@ -275,6 +275,13 @@ pub(crate) struct Shape {
     pub(crate) schedules: bool,
 }
 
+impl Shape {
+    /// Whether replicas keep their connections, so that writes need a budget.
+    pub(crate) fn has_traffic(self) -> bool {
+        self.jobs || self.streams
+    }
+}
+
 impl Deref for WorldState {
     type Target = Rest;
 
@@ -363,7 +370,7 @@ impl Rest {
         if shape.streams {
             number(self.shards, out);
         }
-        if shape.jobs {
+        if shape.has_traffic() {
             number(self.traffic, out);
         }
         if shape.schedules {
@@ -445,7 +452,7 @@ impl Rest {
         if shape.streams {
             state.shards = r.number();
         }
-        if shape.jobs {
+        if shape.has_traffic() {
             state.traffic = r.number();
         }
         if shape.schedules {

@@ -240,9 +240,8 @@ impl World {
     /// Returns whether a running replica can execute an entry of its stream.
     fn feeds_are_busy(&self, s: &Rest) -> bool {
         self.traffic(s).feeds.iter().enumerate().any(|(node, feed)| {
-            feed.as_ref().is_some_and(|it| {
-                !it.unread.is_empty() && s.runs(node) && self.open_both(s, node, it.master.into())
-            })
+            feed.as_ref()
+                .is_some_and(|it| !it.unread.is_empty() && s.runs(node) && self.open_both(s, node, it.source))
         })
     }
 

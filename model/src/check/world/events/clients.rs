@@ -6,6 +6,7 @@
 //! makes all other copies old: in memory, on disk and in MIGRATE requests under way. What another
 //! node writes is called foreign. So the number of writes needs no bound.
 
+use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::Client;
 use crate::check::world::events::held_replies::Reply;
@@ -148,33 +149,25 @@ impl World {
             cell.disk.iter_mut().for_each(old);
             next.transfers.iter_mut().filter(|t| usize::from(t.key) == key).for_each(|t| old(&mut t.label));
         }
-        if self.shape.streams {
-            self.note_request(&mut next, key, legitimate);
-        }
+        self.pay_for_write(&mut next, key, legitimate);
         let own = match (op, legitimate) {
             (Op::Delete, _) => Label::None,
             (Op::Write, true) => Label::Latest,
             (Op::Write, false) => Label::Foreign,
         };
-        if self.shape.jobs {
-            self.pay_for_write(&mut next, key, legitimate);
-            self.propagate_change(&mut next, at, key, own, legitimate);
-            self.set_copy(&mut next, at, key, own);
-        } else {
-            self.put(&mut next, at, key, own);
-        }
+        self.put_as(&mut next, at, key, own, legitimate);
         next
     }
 
-    /// Changes a key at a master, which passes the change on if the world has streams.
+    /// Changes a key at a master, for no client.
     pub(crate) fn put(&self, s: &mut Rest, at: usize, key: usize, label: Label) {
-        if self.shape.streams {
-            return self.write(s, at, key, label);
-        }
-        if self.shape.jobs {
-            self.propagate_change(s, at, key, label, false);
-        }
-        self.set_copy(s, at, key, label);
+        self.put_as(s, at, key, label, false);
+    }
+
+    fn put_as(&self, s: &mut Rest, at: usize, key: usize, label: Label, is_acknowledged: bool) {
+        // A deletion also takes a key from a disk if the memory lacks it.
+        s.keys[key].disk[at] = Label::None;
+        self.write(s, at, key, label, is_acknowledged);
     }
 
     /// Sets the copy of a key at a node, in memory and on disk.

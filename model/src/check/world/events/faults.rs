@@ -1,6 +1,8 @@
 //! The steps in which something goes wrong: crashes, pauses, cuts and lost connections. Budgets
 //! limit them.
 
+use crate::check::environment::methods::*;
+use crate::check::environment::replication::start::Exit;
 use crate::check::explore::StepKind;
 use crate::check::scenario::{Account, FaultKind, Incident, link_bit};
 use crate::check::world::shell::In;
@@ -62,11 +64,10 @@ impl World {
         }
         self.link_cuts(s, steps);
         self.resets(s, steps);
-        if self.shape.streams {
-            self.stream_faults(s, steps);
-        }
-        if self.shape.jobs {
+        if self.shape.has_traffic() {
             self.job_faults(s, steps);
+            self.stream_faults(s, steps);
+            self.call_faults(s, steps);
         }
         self.taken_addresses(s, steps);
         self.time_limits(s, steps);
@@ -160,12 +161,14 @@ impl World {
             let fears_power = budgets.any(|(a, left)| left > 0 && strikes(a));
             cell.synced = if fears_power { cell.synced } else { cell.saved };
         }
-        if self.shape.streams {
-            self.lose_memory(&mut base, node, kind == FaultKind::Power);
-        }
-        if self.shape.jobs {
-            self.lose_connections(&mut base, node);
-        }
+        let exit = match kind {
+            FaultKind::Death => Exit::Death,
+            FaultKind::Power => Exit::PowerFailure,
+            _ => Exit::Crash,
+        };
+        self.lose_connections(&mut base, node);
+        self.lose_memory(&mut base, node, exit);
+        self.forget_unread_files(&mut base);
         base.remove(Removal::Crash(node as u8));
         let rest = &mut base.rest;
         rest.transfers.retain(|t| {
@@ -209,7 +212,6 @@ impl World {
         let mut loaded = s.clone();
         if self.shape.streams {
             self.join(&mut loaded, node);
-            self.refresh_keys(&mut loaded, node);
         } else {
             self.load_keys(s, &mut loaded, node);
         }
@@ -237,9 +239,7 @@ impl World {
     /// Lets a node join that has its keys in memory.
     fn start(&self, mut next: Next, node: usize, steps: &mut Events<'_>) {
         next.nodes[node].life = Life::Up;
-        if self.shape.streams {
-            self.forget_unread_files(&mut next);
-        }
+        self.forget_unread_files(&mut next);
         self.replicas_await_sync(&mut next, node);
         let outcome = self.contents.step(next.actor(node), In::Restart(next.nodes[node].saved));
         if outcome.unsaved {

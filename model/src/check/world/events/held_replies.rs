@@ -6,10 +6,12 @@
 //! it runs, and counts as marked FAIL at once if it does not. With streams each replica can be slow: the
 //! time limit may also end while its stream does not flow.
 
+use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::FaultKind;
 use crate::check::world::shell::{In, node_id};
 use crate::check::world::state::{Label, Life, OperatorPhase, Rest};
+use crate::check::world::store::data::Entry;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::shard::confirmation::{self, Acknowledged, Listing, Phase, Replica, Subject, Verdict, Wait};
@@ -80,6 +82,31 @@ impl World {
         }
     }
 
+    /// Returns whether the offset that a replica has acknowledged to a master is past each entry about a
+    /// key.
+    fn has_acknowledged_key(&self, s: &Rest, master: usize, replica: usize, key: usize) -> bool {
+        self.has_acknowledged(s, master, replica, |entry| {
+            self.shards(s).last_write(entry.writes(), key).is_some()
+        })
+    }
+
+    /// Returns whether the offset that a replica has acknowledged to a master is past this announcement.
+    fn has_acknowledged_slots(&self, s: &Rest, master: usize, replica: usize, told: In) -> bool {
+        self.data(s, master).announcement.map(In::MasterSlots) == Some(told)
+            && self.has_acknowledged(s, master, replica, |entry| matches!(entry, Entry::Report(_)))
+    }
+
+    fn has_acknowledged(
+        &self,
+        s: &Rest,
+        master: usize,
+        replica: usize,
+        counts: impl Fn(&Entry) -> bool,
+    ) -> bool {
+        self.source(s, replica) == Some(master)
+            && self.entries_ahead(s, replica).is_some_and(|unread| !unread.iter().any(counts))
+    }
+
     /// Returns the replicas of a node, as the node itself knows them.
     pub(crate) fn listed_replicas(&self, s: &Rest, master: usize) -> impl Iterator<Item = usize> {
         let state = &self.contents.facts(s.nodes[master].state).state;
@@ -139,7 +166,7 @@ impl World {
                     let mut again = next.clone();
                     // Each attempt makes a stream longer, so the budget of writes pays for it.
                     if self.shape.streams {
-                        self.note_request(&mut again, key, false);
+                        self.pay_for_write(&mut again, key, false);
                     }
                     again.operators[who] = s.operators[who];
                     again.operators[who].phase = OperatorPhase::Works;

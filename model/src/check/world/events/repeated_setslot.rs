@@ -8,11 +8,11 @@
 //! A full synchronisation brings the open slots of the master. A partial one brings none, and here it
 //! does not bring the commands that the replica has missed either.
 
+use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::ScriptStep;
 use crate::check::world::shell::{In, Shell};
 use crate::check::world::state::{KeyCell, Label, OperatorPhase, Rest, WorldState};
-use crate::check::world::store::data::Link;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, Step, World};
 use crate::input::Input;
@@ -91,13 +91,11 @@ impl World {
                 now.may_execute &= has_repeated(node) || !is_reached;
                 now.may_time_out |= !is_reached || !s.runs(node);
             }
-            let is_next = !self.shape.streams || self.entries_ahead(s, node).is_some_and(<[_]>::is_empty);
-            let is_next =
-                is_next && self.traffic(s).feeds[node].as_ref().is_none_or(|it| it.unread.is_empty());
+            let is_next = self.entries_ahead(s, node).is_none_or(<[_]>::is_empty);
             if is_online && !has_repeated(node) && is_reached && s.runs(node) && is_next {
                 let mut next = s.next();
                 next.operators[who].repeated |= 1 << node;
-                if !self.shape.streams && !self.shape.jobs {
+                if !self.shape.has_traffic() {
                     self.copy_keys(&mut next, node, master);
                 }
                 let what = Move::Repeats { node: node as u8, operator: who as u8 };
@@ -185,8 +183,8 @@ impl World {
         let is_online = self.contents.configs[replica].rules.setslot_is_replicated
             && !facts.shell.awaits_full_sync
             && !s.nodes[replica].life.has_ended()
-            && (!self.shape.jobs || self.traffic(s).feeds[replica].is_some())
-            && (!self.shape.streams || self.data(s, replica).link == Link::Up(master));
+            && (!self.shape.has_traffic()
+                || self.online(s, replica).is_some_and(|it| it.source == usize::from(master)));
         is_online.then_some(master.into())
     }
 }

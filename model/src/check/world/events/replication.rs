@@ -1,23 +1,111 @@
-//! The steps in which a replica gets data from the server at the address of its master.
+//! The steps of a replica: it connects, continues the stream or takes a full copy, repeats entries, and
+//! loses its connection. It takes each step at any moment, so it may be behind or stall without a fault.
 
+use super::jobs::JobStep;
+use super::streams::DataStep;
+use crate::check::environment::methods::*;
+use crate::check::environment::replication::Detail;
+use crate::check::environment::replication::sync::Psync;
 use crate::check::explore::StepKind;
+use crate::check::scenario::FaultKind;
 use crate::check::world::shell::In;
-use crate::check::world::state::Rest;
+use crate::check::world::shell::jobs::ForJobs;
+use crate::check::world::state::{Life, Rest};
+use crate::check::world::store::data::Entry;
+use crate::check::world::store::edit::Next;
 use crate::check::world::store::successors::Events;
-use crate::check::world::{Move, World};
+use crate::check::world::{Doing, Move, World};
+use crate::migration::JobInput;
 use crate::protocol::manual_failover::ManualFailover;
 
+/// A step of a replica in a world with jobs and without `[streams]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum FeedStep {
+    /// The replica executes the next entry.
+    Repeats,
+    /// It connects to this master, and takes a full copy.
+    Syncs(u8),
+    /// Its connection breaks.
+    Breaks,
+}
+
+impl FeedStep {
+    fn at(self, replica: usize) -> Move {
+        Move::Job(JobStep::Feed { replica: replica as u8, step: self })
+    }
+}
+
 impl World {
-    /// Finds the step in which a replica replaces its data by that of its master, or by that of a
-    /// node that it takes for its master.
-    pub(crate) fn copies_data(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
-        let Some(source) = self.source_of_data(s, node) else { return };
-        let mut next = s.next();
-        // In a world with jobs, keys come only with the stream.
-        if !self.shape.jobs {
-            self.copy_keys(&mut next, node, source.into());
+    /// Finds the next step of a running node as a replica.
+    pub(crate) fn replica_moves(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+        let dump = self.shape.streams.then(|| self.data(s, node).dump.as_ref()).flatten();
+        let fair = |step: DataStep| (step.at(node), StepKind::Fair);
+        match (dump, &self.feeds(s)[node]) {
+            (Some(dump), _) if dump.is_loading => {
+                let mut next = s.next();
+                self.load_dump(&mut next, node);
+                self.acknowledge(&mut next, node);
+                self.end_data_step(next, node, fair(DataStep::LoadsDump), steps);
+            }
+            (_, None) => self.connects(s, node, steps),
+            (None, Some(feed)) if feed.unread.is_empty() && !self.shape.streams => {
+                self.reads_slots(s.next(), node, steps);
+                self.catches_up(s, node, steps);
+            }
+            // What a node has sent still arrives while it is paused, or waits for a MIGRATE.
+            (_, Some(feed)) if !self.open_both(s, node, feed.source) => {}
+            (Some(_), Some(_)) => {
+                let mut next = s.next();
+                self.drop_data(&mut next, node);
+                self.end_data_step(next, node, fair(DataStep::DropsData), steps);
+            }
+            (None, Some(_)) => {
+                let what =
+                    if self.shape.streams { DataStep::Repeats.at(node) } else { FeedStep::Repeats.at(node) };
+                let mut next = s.next();
+                if !steps.is_outranked((what, StepKind::Fair)) && self.repeat_and_confirm(&mut next, node) {
+                    self.end_data_step(next, node, (what, StepKind::Fair), steps);
+                }
+            }
         }
-        let at = node as u8;
+    }
+
+    fn connects(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+        let Some(master) = self.contents.facts(s.nodes[node].state).replica_of.map(usize::from) else {
+            return;
+        };
+        let is_told = !self.shape.streams || self.data(s, node).master == Some(master);
+        let (source, mut next) = (self.source_of_data(s, node).filter(|_| is_told), s.next());
+        let answer = source.and_then(|source| self.connect(&mut next, node, source.into()));
+        let what = match (self.detail(s), source.zip(answer)) {
+            (Detail::Copies, _) => {
+                self.reads_slots(next, node, steps);
+                return self.catches_up(s, node, steps);
+            }
+            (Detail::Queues, None) if s.nodes[master].life.has_ended() => {
+                return self.catches_up(s, node, steps);
+            }
+            (_, None) => return,
+            (Detail::Queues, Some((source, _))) => {
+                if self.contents.configs[node].rules.setslot_is_replicated {
+                    let open_slots = In::FullSync(self.contents.own_slots_of(s.nodes[master].state));
+                    let outcome = self.contents.step(next.actor(node), open_slots);
+                    self.land(&mut next, node, outcome);
+                }
+                FeedStep::Syncs(source).at(node)
+            }
+            (_, Some((source, Psync::Continues))) => DataStep::Continues(source).at(node),
+            (_, Some((source, Psync::Full))) => DataStep::BeginsDump(source).at(node),
+        };
+        self.acknowledge(&mut next, node);
+        self.end_data_step(next, node, (what, StepKind::Fair), steps);
+    }
+
+    /// Adds the step in which a replica that has all data of its source hears of its slots. Without
+    /// offsets, no stream has these reports.
+    fn reads_slots(&self, mut next: Next, node: usize, steps: &mut Events<'_>) {
+        let (s, at) = (steps.from, node as u8);
+        let Some(source) = self.source_of_data(s, node) else { return };
         if self.contents.facts(s.nodes[node].state).replica_of != Some(source) {
             return steps.add(Move::WrongResync { node: at, there: source }, StepKind::Fair, &mut next);
         }
@@ -26,16 +114,6 @@ impl World {
         match self.full_sync(s, node).or_else(|| self.told_of_slots(s, source)) {
             Some(told) => self.take_step(next, node, told, doing, steps),
             None => steps.add(doing.0, doing.1, &mut next),
-        }
-    }
-
-    /// Gives a replica the keys of another node.
-    pub(crate) fn copy_keys(&self, s: &mut Rest, node: usize, source: usize) {
-        for key in &mut s.keys {
-            key.memory[node] = key.memory[source];
-            if self.shape.disks {
-                key.disk[node] = key.memory[node];
-            }
         }
     }
 
@@ -52,7 +130,7 @@ impl World {
     }
 
     /// Finds the step in which a replica that waits for all data of its master has them.
-    pub(crate) fn catches_up(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+    fn catches_up(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
         let (cell, facts) = (s.nodes[node], self.contents.facts(s.nodes[node].state));
         // The replication stream also contains the slots of the master.
         let has_all = |master: u8| {
@@ -82,5 +160,85 @@ impl World {
         let mut before_commands = (0..self.shape.operators).filter_map(|who| self.told_before(s, who));
         let before = before_commands.find(|(at, _)| *at == master).map(|(_, told)| told);
         Some(before.unwrap_or_else(|| In::MasterSlots(self.contents.own_slots_of(s.nodes[master].state))))
+    }
+
+    /// Returns the entries that a replica has not repeated yet, if its synchronisation is over.
+    pub(crate) fn entries_ahead<'a>(&'a self, s: &'a Rest, node: usize) -> Option<&'a [Entry]> {
+        self.online(s, node).map(|feed| &feed.unread[..])
+    }
+
+    /// Returns whether a replica is connected, and no cut holds its stream up.
+    pub(crate) fn stream_flows(&self, s: &Rest, node: usize) -> bool {
+        self.online(s, node).is_some_and(|feed| self.open_both(s, node, feed.source))
+    }
+
+    /// Finds the steps in which the connection of a replica ends or a backlog overflows.
+    pub(crate) fn stream_faults(&self, s: &Rest, steps: &mut Events<'_>) {
+        for node in 0..self.shape.nodes {
+            self.overflows(s, node, steps);
+            let Some(source) = self.source(s, node) else { continue };
+            let is_paused = [node, source].iter().any(|&end| s.nodes[end].life == Life::Paused);
+            let is_silent = is_paused || !self.open_both(s, node, source);
+            let late = (self.shape.streams && is_silent && !self.scenario.options.pauses_below_timeout)
+                .then(|| (s.next(), (DataStep::TimesOut.at(node), StepKind::Neither)));
+            let lost = match self.shape.streams {
+                true => (Move::Fault(FaultKind::StreamLoss.on(node, source)), StepKind::Fault),
+                false => (FeedStep::Breaks.at(node), StepKind::Fault),
+            };
+            let paid = self.spend_on_link(s, FaultKind::StreamLoss, node, source).map(|next| (next, lost));
+            for (mut next, doing) in paid.chain(late) {
+                self.link_down(&mut next, node);
+                self.end_data_step(next, node, doing, steps);
+            }
+        }
+    }
+
+    /// Drops the entries of a backlog that no connected replica needs. This is a step only if another
+    /// replica cannot continue afterwards.
+    fn overflows(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
+        for mut next in self.spend_on_node(s, FaultKind::BacklogOverflow, node).filter(|_| s.runs(node)) {
+            let feeds = self.feeds(s).iter().flatten().filter(|feed| feed.source == node);
+            let needed = feeds.map(|feed| feed.unread.len()).max().unwrap_or(0);
+            self.change_data(&mut next, node, |data| data.shorten_backlog(needed));
+            let all = (0..self.shape.nodes).map(|other| self.data(s, other));
+            let mut replicas =
+                all.filter(|it| it.master == Some(node) && it.may_continue(self.data(s, node)));
+            if replicas.any(|it| !it.may_continue(self.data(&next, node))) {
+                steps.add(Move::Fault(FaultKind::BacklogOverflow.at(node)), StepKind::Fault, &mut next);
+            }
+        }
+    }
+
+    /// Returns the input that the core of a node handles in a step of its data. Properties of steps judge it.
+    pub(crate) fn input_of_data_step(&self, s: &Rest, node: usize, what: Move) -> Option<In> {
+        let input = match what {
+            Move::Data { step: DataStep::TellsCore, .. } => return self.news_for_core(s, node),
+            Move::Data { step: DataStep::Repeats, .. }
+            | Move::Job(JobStep::Feed { step: FeedStep::Repeats, .. }) => {
+                match self.entries_ahead(s, node)?.first()? {
+                    Entry::Report(report) => return Some(In::MasterSlots(*report)),
+                    Entry::Notice(notice) => JobInput::FromMaster(notice.clone()),
+                    Entry::Change(_) | Entry::Trim(_) => return None,
+                }
+            }
+            Move::Job(JobStep::Feed { step: FeedStep::Syncs(source), .. }) => {
+                JobInput::Loaded(self.core(s, source.into()).job_notices())
+            }
+            _ => return None,
+        };
+        Some(In::Job(self.contents.job_inputs.id(ForJobs::Input(input))))
+    }
+
+    /// Ends a step that has changed the data of a node, and with it perhaps its header.
+    fn end_data_step(&self, mut next: Next, node: usize, doing: Doing, steps: &mut Events<'_>) {
+        if self.shape.streams && self.online(&next, node).is_some() {
+            self.tried.property_tested("S17");
+        }
+        if let Some(input) = self.input_of_data_step(steps.from, node, doing.0) {
+            let outcome = self.contents.step(next.actor(node), input);
+            return self.apply(next, node, outcome, doing, steps);
+        }
+        self.tell_core(&mut next, node);
+        self.finish_step(next, &[node], &[], doing, steps);
     }
 }

@@ -14,9 +14,9 @@ use std::cell::Cell;
 use super::successors::{Events, Hop, Sink};
 use crate::check::explore::{StepKind, Taken};
 use crate::check::scenario::Incident;
-use crate::check::world::events::feeds::FeedStep;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::links::{source, target};
+use crate::check::world::events::replication::FeedStep;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::position_of;
 use crate::check::world::state::{Rest, WorldState};
@@ -175,7 +175,11 @@ impl World {
         match step {
             JobStep::Delivers { connection, end, .. } | JobStep::HearsClose { connection, end } => {
                 let ends = &self.traffic(s).connections[usize::from(connection)].ends;
-                Some(Lane::new(Class::Job, ends[usize::from(end)].node, ends[usize::from(1 - end)].node))
+                Some(Lane::new(
+                    Class::Job,
+                    ends[usize::from(end)].node as u8,
+                    ends[usize::from(1 - end)].node as u8,
+                ))
             }
             JobStep::PauseEnds { node, .. } | JobStep::Retries { node, .. } => {
                 Some(Lane::new(Class::Timer, node, node))

@@ -85,7 +85,7 @@ impl Events<'_> {
         if self.world.shape.streams && self.world.shards(next).is_beyond {
             return self.cut(what, kind, Bound::Offset, next);
         }
-        if self.world.shape.jobs && self.world.traffic(next).is_beyond() {
+        if self.world.shape.jobs && self.world.traffic(next).is_beyond(self.world.shape.streams) {
             return self.cut(what, kind, Bound::Traffic, next);
         }
         next.tidy(self.world.shape);

@@ -156,7 +156,7 @@ impl World {
             | Content::Node(..) => {}
             Content::Data(data, _) => {
                 for entry in &mut data.backlog {
-                    if let Entry::Slots(number) = entry {
+                    if let Entry::Report(number) = entry {
                         *number = new(Kind::OwnSlots, *number);
                     }
                 }
@@ -170,6 +170,11 @@ impl World {
             Content::Traffic(traffic) => {
                 let renumbered = traffic.late_call.map(|it| it.with_input(new(Kind::JobInput, it.input())));
                 traffic.late_call = renumbered;
+                for entry in traffic.feeds.iter_mut().flatten().flat_map(|feed| &mut feed.unread) {
+                    if let Entry::Report(number) = entry {
+                        *number = new(Kind::OwnSlots, *number);
+                    }
+                }
             }
         }
     }
@@ -185,7 +190,7 @@ impl World {
         if self.shape.streams {
             rest.shards = new(Kind::Shards, rest.shards);
         }
-        if self.shape.jobs {
+        if self.shape.has_traffic() {
             rest.traffic = new(Kind::Traffic, rest.traffic);
         }
     }

@@ -1,18 +1,19 @@
 //! Describes streams and data files in words. Writes are counted from 1, in the order of the run.
 
 use super::facts::{Fact, Topic};
+use crate::check::environment::methods::*;
 use crate::check::scenario::DataFiles;
 use crate::check::world::World;
 use crate::check::world::events::streams::DataStep;
 use crate::check::world::shell::node_id;
 use crate::check::world::state::{Label, Life, Rest};
-use crate::check::world::store::data::{Entry, Link, Writes};
+use crate::check::world::store::data::{Entry, Writes};
 
 impl World {
     /// Describes a step of a node. `s` is the state before the step.
     pub(crate) fn tell_data_step(&self, s: &Rest, node: u8, step: DataStep) -> String {
         let data = self.data(s, node.into());
-        let source = data.link.source().map_or("its master", |source| self.name(source as u8));
+        let source = self.source(s, node.into()).map_or("its master", |source| self.name(source as u8));
         let what = match step {
             DataStep::TellsCore => "acts on its new offset".into(),
             DataStep::Announces if data.announcement.is_some() => "takes its report of new slots back".into(),
@@ -54,28 +55,28 @@ impl World {
         }
         let (data, mut facts) = (self.data(s, node), Vec::new());
         let mut add = |topic, name: &str, value: String| facts.push(Fact { topic, name: name.into(), value });
-        add(Topic::Whole, "writes", numbers(data.writes));
+        add(Topic::Whole, "writes", numbers(data.keys));
         add(
             Topic::Whole,
             "history",
             data.lineage.history().time().map_or("none".into(), |time| time.to_string()),
         );
         add(Topic::Whole, "offset", data.stream.offset.to_string());
-        let link = match &data.link {
-            Link::Down if data.master.is_none() => "none".into(),
-            Link::Down => "down".into(),
-            Link::Receives(source, _) => format!("dump from {}", self.name(*source)),
-            Link::Loads(..) => "loads a dump".into(),
-            Link::Up(source) => format!("from {}", self.name(*source)),
+        let link = match self.source(s, node).map(|source| self.name(source as u8)) {
+            _ if data.is_loading() => "loads a dump".into(),
+            None if data.master.is_none() => "none".into(),
+            None => "down".into(),
+            Some(source) if data.dump.is_some() => format!("dump from {source}"),
+            Some(source) => format!("from {source}"),
         };
         add(Topic::Whole, "stream", link);
         if let Some(files) = &data.files {
-            add(Topic::Whole, "writes in its files", numbers(files.written.writes));
-            if files.durable.writes != files.written.writes {
-                add(Topic::Condition, "durable writes only", numbers(files.durable.writes));
+            add(Topic::Whole, "writes in its files", numbers(files.written.keys));
+            if files.durable.keys != files.written.keys {
+                add(Topic::Condition, "durable writes only", numbers(files.durable.keys));
             }
             if let Some(backup) = &files.backup {
-                add(Topic::Condition, "writes in its backup", numbers(backup.writes));
+                add(Topic::Condition, "writes in its backup", numbers(backup.keys));
             }
         }
         if data.set_aside != 0 {

@@ -5,7 +5,6 @@ use crate::check::scenario::{FaultKind, Incident};
 use crate::check::world::events::addresses::{COPIES_DATA, HEARS_PONG};
 use crate::check::world::events::streams::DataStep;
 use crate::check::world::state::WorldState;
-use crate::check::world::store::data::Link;
 use crate::check::world::story::deeds::deed_of_fault;
 use crate::check::world::{Move, Step, World};
 
@@ -81,9 +80,9 @@ impl World {
 
     /// Returns how much a node has of the stream of its master. `None` in a world without streams.
     pub fn stream_progress(&self, s: &WorldState, node: usize) -> Option<StreamProgress> {
-        self.shape.streams.then(|| match self.data(s, node).link {
-            Link::Loads(..) => StreamProgress::Loads,
-            _ if self.entries_ahead(s, node).is_some_and(<[_]>::is_empty) => StreamProgress::Whole,
+        self.shape.streams.then(|| match self.entries_ahead(s, node) {
+            _ if self.data(s, node).is_loading() => StreamProgress::Loads,
+            Some([]) => StreamProgress::Whole,
             _ => StreamProgress::Behind,
         })
     }

@@ -1,13 +1,14 @@
 //! Describes the steps of atomic migrations, and what is under way, with positions and names. This is
 //! enough to make the same happen between real nodes, and to compare them with the world.
 
+use crate::check::environment::connections::{EndState, Item};
 use crate::check::properties::Copy;
 use crate::check::scenario::ScriptStep;
-use crate::check::world::events::feeds::FeedStep;
 use crate::check::world::events::jobs::JobStep;
+use crate::check::world::events::replication::FeedStep;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::state::{Rest, WorldState};
-use crate::check::world::store::traffic::{EndState, Entry, Item};
+use crate::check::world::store::data::{Entry, Labels};
 use crate::check::world::verdict::judge::copy;
 use crate::check::world::{Deed, Move, Step, World, node_id};
 use crate::migration::{Job, JobCommand, JobEffect, JobInput, JobName, Message, Notice};
@@ -96,26 +97,29 @@ pub struct JobConnection {
     pub is_closed: [bool; 2],
 }
 
-impl Item {
+impl Item<Labels> {
     pub(crate) fn described(&self) -> JobItem {
         match self {
-            Self::Key { key, label } => JobItem::Key { key: (*key).into(), copy: copy(*label) },
+            Self::Key(key, label) => JobItem::Key { key: *key, copy: copy(*label) },
             Self::Message(message) => JobItem::Message(message.clone()),
         }
     }
 }
 
-impl Entry {
-    pub(crate) fn described(&self) -> ReplicaEntry {
-        match self {
-            Self::Key { key, label, .. } => ReplicaEntry::Key { key: (*key).into(), copy: copy(*label) },
-            Self::Trim(slots) => ReplicaEntry::Trim(slots.clone()),
-            Self::Notice(notice) => ReplicaEntry::Notice(notice.clone()),
-        }
-    }
-}
-
 impl World {
+    /// Describes an entry of a stream, unless it is a report of slots.
+    pub(super) fn described(&self, s: &Rest, entry: &Entry) -> Option<ReplicaEntry> {
+        Some(match entry {
+            Entry::Change(change) => {
+                let write = self.write_of(s, *change);
+                ReplicaEntry::Key { key: write.key.into(), copy: copy(write.label) }
+            }
+            Entry::Trim(slots) => ReplicaEntry::Trim(slots.clone()),
+            Entry::Notice(notice) => ReplicaEntry::Notice(notice.clone()),
+            Entry::Report(_) => return None,
+        })
+    }
+
     /// Returns whether a script of this world starts or cancels an atomic migration.
     pub fn has_jobs(&self) -> bool {
         self.shape.jobs
@@ -142,23 +146,17 @@ impl World {
         let (n, traffic) = (usize::from, self.traffic(s));
         let ends = |connection: u8, end: u8| {
             let connection = &traffic.connections[n(connection)];
-            (connection.job, &connection.ends[n(end)], n(connection.ends[1 - n(end)].node))
+            (connection.job, &connection.ends[n(end)], connection.ends[1 - n(end)].node)
         };
         let named = |node: u8, job: u8| self.jobs_at(s, n(node))[n(job)].name;
         Some(match step {
             JobStep::Delivers { connection, end, stalls } => {
                 let (job, here, from) = ends(connection, end);
-                JobDeed::Delivers {
-                    from,
-                    to: n(here.node),
-                    job,
-                    item: here.inbox.first()?.described(),
-                    stalls,
-                }
+                JobDeed::Delivers { from, to: here.node, job, item: here.inbox.first()?.described(), stalls }
             }
             JobStep::HearsClose { connection, end } => {
                 let (job, here, peer) = ends(connection, end);
-                JobDeed::HearsClose { node: n(here.node), peer, job }
+                JobDeed::HearsClose { node: here.node, peer, job }
             }
             JobStep::Breaks { connection } => {
                 let connection = &traffic.connections[n(connection)];
@@ -180,11 +178,11 @@ impl World {
                 let (replica, feed) = (n(replica), traffic.feeds[n(replica)].as_ref());
                 match step {
                     FeedStep::Syncs(master) => JobDeed::Syncs { replica, master: n(master) },
-                    FeedStep::Breaks => JobDeed::LinkLost { replica, master: n(feed?.master) },
+                    FeedStep::Breaks => JobDeed::LinkLost { replica, master: feed?.source },
                     FeedStep::Repeats => JobDeed::Repeats {
                         replica,
-                        master: n(feed?.master),
-                        entry: feed?.unread.first()?.described(),
+                        master: feed?.source,
+                        entry: self.described(s, feed?.unread.first()?)?,
                     },
                 }
             }
@@ -228,8 +226,8 @@ impl World {
             let [opener, acceptor] = &connection.ends;
             JobConnection {
                 job: connection.job,
-                opener: opener.node.into(),
-                acceptor: acceptor.node.into(),
+                opener: opener.node,
+                acceptor: acceptor.node,
                 to_opener: opener.inbox.iter().map(Item::described).collect(),
                 to_acceptor: acceptor.inbox.iter().map(Item::described).collect(),
                 is_broken: connection.is_broken,
@@ -242,7 +240,7 @@ impl World {
     /// Returns the master to which a replica is connected in a world with jobs, and the entries that
     /// the replica has not executed yet.
     pub fn unread_entries(&self, s: &WorldState, replica: usize) -> Option<(usize, Vec<ReplicaEntry>)> {
-        let feed = self.traffic(s).feeds[replica].as_ref()?;
-        Some((feed.master.into(), feed.unread.iter().map(Entry::described).collect()))
+        let feed = self.traffic(s).feeds[replica].as_ref().filter(|_| self.shape.jobs)?;
+        Some((feed.source, feed.unread.iter().filter_map(|entry| self.described(s, entry)).collect()))
     }
 }

@@ -86,7 +86,7 @@ impl World {
     pub(crate) fn arrow_of_job(&self, s: &Rest, step: JobStep) -> Option<Arrow> {
         let JobStep::Delivers { connection, end, .. } = step else { return None };
         let ends = &self.traffic(s).connections[usize::from(connection)].ends;
-        let [to, from, opener] = [end, 1 - end, 0].map(|end| usize::from(ends[usize::from(end)].node));
+        let [to, from, opener] = [end, 1 - end, 0].map(|end| ends[usize::from(end)].node);
         Some(Arrow { from, to, opener, is_migrate: true })
     }
 
@@ -185,8 +185,8 @@ impl World {
             for (end, other) in [(1, 0), (0, 1)].map(|(a, b)| (&connection.ends[a], &connection.ends[b])) {
                 let place = format!(
                     "on the job's connection from {} to {}",
-                    self.name(other.node),
-                    self.name(end.node)
+                    self.name(other.node as u8),
+                    self.name(end.node as u8)
                 );
                 all.extend(
                     end.inbox
@@ -196,17 +196,15 @@ impl World {
             }
         }
         for (replica, feed) in (0..).zip(&self.traffic(s).feeds) {
-            let Some(feed) = feed else { continue };
+            let Some(feed) = feed.as_ref().filter(|_| self.shape.jobs) else { continue };
             let place = format!(
                 "on the replication stream from {} to {}",
-                self.name(feed.master),
+                self.name(feed.source as u8),
                 self.name(replica)
             );
-            all.extend(
-                feed.unread
-                    .iter()
-                    .map(|entry| format!("{place}: {}", self.tell_replica_entry(&entry.described()))),
-            );
+            all.extend(feed.unread.iter().filter_map(|entry| {
+                Some(format!("{place}: {}", self.tell_replica_entry(&self.described(s, entry)?)))
+            }));
         }
         all
     }

@@ -110,7 +110,7 @@ impl World {
             key.memory.iter_mut().chain(&mut key.disk).for_each(|copy| *copy = relabel(*copy));
             key.memory[node] = if here == Label::None { Label::None } else { Label::Latest };
             if self.shape.jobs {
-                self.change_traffic(next, |traffic| traffic.relabel(k, relabel));
+                self.relabel(next, k, &relabel);
             }
         }
     }

@@ -1,10 +1,11 @@
 //! The properties of a world with streams. They compare the writes that nodes really have, whatever
 //! their offsets and histories say.
 
+use crate::check::environment::methods::*;
 use crate::check::properties::Violation;
 use crate::check::world::World;
 use crate::check::world::state::{Label, Life, Rest};
-use crate::check::world::store::data::{Link, Write, Writes};
+use crate::check::world::store::data::Writes;
 use crate::types::slot::Slot;
 
 /// A property of the data: its name, whether it is judged only at rest, and its function.
@@ -28,15 +29,15 @@ impl World {
     fn s17_no_divergence(&self, s: &Rest) -> Violation {
         (0..self.shape.nodes).filter(|_| self.shape.streams).find_map(|node| {
             let data = self.data(s, node);
-            let Link::Up(source) = data.link else { return None };
-            let (replica, master) = (self.name(node as u8), self.name(source));
-            let Some(unread) = self.entries_ahead(s, node) else {
+            let source = self.online(s, node)?.source;
+            let (replica, master) = (self.name(node as u8), self.name(source as u8));
+            let Some(unread) = self.data(s, source).entries_after(data.stream.offset) else {
                 return Some(format!("{replica} follows {master} at an offset that {master} does not have"));
             };
             let later = unread.iter().fold(0, |writes, entry| writes | entry.writes());
-            let expected = self.data(s, source.into()).writes & !later;
-            let (verb, wrong) = match data.writes & !expected {
-                0 => ("lacks", expected & !data.writes),
+            let expected = self.data(s, source).keys & !later;
+            let (verb, wrong) = match data.keys & !expected {
+                0 => ("lacks", expected & !data.keys),
                 more => ("has", more),
             };
             let write = self.first_write_in_words(s, wrong)?;
@@ -49,7 +50,7 @@ impl World {
     fn s18_confirmed_write_served(&self, s: &Rest) -> Violation {
         self.confirmed_writes(s).find_map(|(write, key)| {
             let owner = self.legitimate(s, Slot::new(self.scenario.keys[key].slot))?;
-            let has_it = self.is_as_new(s, self.data(s, owner).writes, write, true);
+            let has_it = self.is_as_new(s, self.data(s, owner).keys, write, true);
             let lost = self.first_write_in_words(s, 1 << write).filter(|_| !has_it)?;
             Some(format!("{lost} was confirmed, and {} serves its slot without it", self.name(owner as u8)))
         })
@@ -62,7 +63,7 @@ impl World {
             let has_it = |node: usize| {
                 let data = self.data(s, node);
                 let is_of_shard = self.scenario.shard_of(node) == self.scenario.keys[key].at;
-                self.is_as_new(s, data.writes, write, is_of_shard)
+                self.is_as_new(s, data.keys, write, is_of_shard)
                     || data.set_aside != 0 && self.is_as_new(s, data.set_aside, write, is_of_shard)
             };
             let is_kept = (0..self.shape.nodes).any(|node| s.nodes[node].life != Life::Dead && has_it(node));
@@ -76,7 +77,7 @@ impl World {
     fn is_as_new(&self, s: &Rest, copy: Writes, write: usize, is_of_shard: bool) -> bool {
         let all = self.shards(s);
         let key = all.writes[write].key;
-        let is_deleted = all.writes[write..].contains(&Write { key, label: Label::None });
+        let is_deleted = all.writes[write..].iter().any(|it| it.key == key && it.label == Label::None);
         all.last_write(copy, key.into()) >= Some(write)
             || is_of_shard && is_deleted && all.value(copy, key.into()) == Label::None
     }
@@ -91,8 +92,10 @@ impl World {
             let master = usize::from(at);
             let (mine, theirs) = (self.data(s, node), self.data(s, master));
             let what = match () {
-                () if master_of(master).is_some() && !matches!(theirs.link, Link::Up(_)) => return None,
-                () if mine.link != Link::Up(at) => "is not connected with",
+                () if master_of(master).is_some() && self.online(s, master).is_none() => return None,
+                () if self.online(s, node).is_none_or(|feed| feed.source != master) => {
+                    "is not connected with"
+                }
                 () if mine.stream.offset != theirs.stream.offset => "has another offset than",
                 () if s.keys.iter().any(|key| key.memory[node] != key.memory[master]) => {
                     "has other keys than"

@@ -10,9 +10,9 @@ use crate::check::explore::Property;
 use crate::check::properties::{self as named, Cluster, Copy, KeyView, NodeStep, NodeView, Violation};
 use crate::check::questions::Asks;
 use crate::check::scenario::ScriptStep;
-use crate::check::world::events::feeds::FeedStep;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::links::{is_reply, source, target};
+use crate::check::world::events::replication::FeedStep;
 use crate::check::world::shell::{In, OF_ELECTIONS, Outcome, S5_APPLIES, S10_APPLIES, Taken, WRONG};
 use crate::check::world::state::{Actor, FULL_DISK, Label, Life, Rest, WorldState};
 use crate::check::world::store::contents::Facts;
@@ -404,7 +404,7 @@ impl World {
                     _ => return None,
                 }
             }
-            Move::Data { node, step } => (usize::from(node), self.input_of_data_step(s, node.into(), step)?),
+            Move::Data { node, .. } => (usize::from(node), self.input_of_data_step(s, node.into(), what)?),
             Move::Job(step) => self.input_of_job_step(s, step)?,
             Move::Fault(incident) => self.input_of_fault(s, incident)?,
             Move::Restart { node } => (usize::from(node), In::Restart(s.nodes[usize::from(node)].saved)),

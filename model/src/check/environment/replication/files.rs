@@ -1,0 +1,94 @@
+//! The data files of a running node, which lag behind its memory.
+
+use super::{Data, Detail, Entry, File, Files, imports_of};
+use crate::check::environment::host::{Host, Keys, Process};
+use crate::check::scenario::DataFiles;
+use crate::migration::Notice;
+use crate::shard::{FilePlace, Origin, file_report};
+use crate::types::files::Progress;
+
+impl<K: Keys, H: Host<K>> Saving<K> for H {}
+
+pub(crate) trait Saving<K: Keys>: Host<K> {
+    fn kind_of_files(&self, s: &Self::State) -> DataFiles {
+        match self.detail(s) {
+            Detail::Histories(kind) => kind,
+            Detail::Copies | Detail::Queues => DataFiles::None,
+        }
+    }
+
+    fn change_files(&self, s: &mut Self::State, node: usize, change: impl FnOnce(&mut Files<K>)) {
+        if self.data(s, node).files.is_some() {
+            self.change_data(s, node, |data| data.files.as_deref_mut().map(change));
+        }
+    }
+
+    /// Returns a file with the current data of a node, and with these notices of its jobs.
+    fn current_file(&self, s: &Self::State, node: usize, notices: Vec<Notice>) -> File<K> {
+        let Data { lineage, stream, keys, .. } = self.data(s, node);
+        let place = match self.kind_of_files(s) {
+            DataFiles::Snapshot => lineage.snapshot_place(stream),
+            DataFiles::AppendOnly => {
+                let mark =
+                    lineage.mark(stream).and_then(|(id, offset)| Origin::parse(&Origin::mark(id, offset)));
+                FilePlace::Mark(mark.unwrap_or_default())
+            }
+            DataFiles::None => {
+                let (place, progress) = (FilePlace::Mark(Origin::Unknown), Progress::default());
+                return File { keys: K::Image::default(), imports: Vec::new(), place, progress };
+            }
+        };
+        File { keys: keys.clone(), imports: imports_of(notices), place, progress: lineage.progress(stream) }
+    }
+
+    /// Saves a snapshot, or ends the rewrite of an append-only file.
+    fn save(&self, s: &mut Self::State, node: usize, notices: Vec<Notice>) {
+        let file = self.current_file(s, node, notices);
+        self.change_files(s, node, |files| {
+            (files.written, files.durable, files.is_rewriting) = (file.clone(), file, false);
+        });
+    }
+
+    fn fsync(&self, s: &mut Self::State, node: usize) {
+        self.change_files(s, node, |files| files.durable = files.written.clone());
+    }
+
+    /// Adds an entry to the append-only file of a node, and a mark of its place.
+    fn append_to_file(&self, s: &mut Self::State, node: usize, entry: Option<&Entry<K>>) {
+        let appends =
+            |files: &&Files<K>| self.kind_of_files(s) == DataFiles::AppendOnly && !files.is_rewriting;
+        let Some(files) = self.data(s, node).files.as_deref().filter(appends) else { return };
+        let File { mut keys, mut imports, .. } = files.written.clone();
+        match entry {
+            Some(Entry::Change(change)) => K::add(&mut keys, *change),
+            Some(Entry::Notice(notice)) => notice.clone().load_into(&mut imports),
+            _ => {}
+        }
+        let file = File { keys, ..self.current_file(s, node, imports) };
+        let durable = if self.may_lose_power(s, node) { &files.durable } else { &file }.clone();
+        self.change_files(s, node, |files| (files.written, files.durable) = (file, durable));
+    }
+
+    /// Gives the report of a node about its files to all peers that it reaches. Returns whether there is one.
+    fn report_files(&self, s: &mut Self::State, node: usize) -> bool {
+        let asks = |node: usize| self.config(s, node).rules.start_asks_peers;
+        let Some(files) = self.data(s, node).files.as_ref().filter(|_| asks(node)) else { return false };
+        let (written, durable) = (files.written.progress, files.durable.progress);
+        let log = (self.kind_of_files(s) == DataFiles::AppendOnly).then_some((written, durable));
+        let report = file_report(written, log, files.boot);
+        let hears = |&peer: &usize| {
+            peer != node
+                && asks(peer)
+                && self.process(s, peer) == Process::Runs
+                && self.is_open(s, node, peer)
+        };
+        let known = self.core(s, node).peers().iter().filter_map(|peer| {
+            self.node_named(s, &peer.id).filter(|&at| self.node_at(s, &peer.address) == Some(at))
+        });
+        let peers: Vec<usize> = known.filter(hears).collect();
+        if peers.iter().any(|&peer| files.reports[peer] != report) {
+            self.change_files(s, node, |files| peers.iter().for_each(|&peer| files.reports[peer] = report));
+        }
+        !peers.is_empty()
+    }
+}

@@ -1,0 +1,202 @@
+//! The end of a process leaves only its files. A node that starts from them asks its peers whether it may
+//! join, and [`Inquiry`] decides that.
+//!
+//! A round of questions and what follows from it happen at one moment. Real answers may be a second old.
+
+use super::sync::Syncing;
+use super::{Data, imports_of};
+use crate::check::environment::host::{Host, Keys, Process};
+use crate::check::scenario::DataFiles;
+use crate::shard::admission::{Admission, Objection};
+use crate::shard::{
+    Answer, Contact, Event, Inquiry, InquiryEvent, Lineage, Outcome, Own, Request, Seed, Service,
+};
+use crate::state::Saved;
+use crate::types::address::Flags;
+use crate::types::files::FileReport;
+use crate::types::id::{NODE_ID_LEN, NodeId};
+
+/// How a process ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Exit {
+    Crash,
+    PowerFailure,
+    Death,
+}
+
+impl<K: Keys, H: Host<K>> Starting<K> for H {}
+
+pub(crate) trait Starting<K: Keys>: Syncing<K> {
+    /// Lets a node join before a run begins. A replica synchronises with its master, which has joined.
+    fn first_sync(&self, s: &mut Self::State, node: usize, master: Option<usize>) {
+        self.follow(s, node, master);
+        self.join(s, node);
+        if let Some(master) = master {
+            let dump = self.serve(s, master);
+            self.take_dump(s, node, &dump);
+            self.open_feed(s, node, master, Vec::new());
+            self.link_up(s, node);
+        }
+    }
+
+    /// Handles that the process of a node has ended. Its data becomes what the next process loads.
+    fn lose_memory(&self, s: &mut Self::State, node: usize, exit: Exit) {
+        self.disconnect_replicas(s, node);
+        self.close_feed(s, node);
+        if !self.has_histories(s) {
+            return;
+        }
+        let seed = if exit == Exit::Death { Seed::new(1, 0) } else { self.seed(s, node) };
+        let old = self.data(s, node);
+        let mut new = Data::new(Lineage::new(seed).with_mutation(self.config(s, node).mutation));
+        if let Some(mut files) = old.files.clone().filter(|_| exit != Exit::Death) {
+            if exit == Exit::PowerFailure {
+                (files.written, files.boot) = (files.durable.clone(), files.boot + 1);
+            }
+            if let Some(backup) = files.backup.take() {
+                (files.written, files.durable) = (backup.clone(), backup);
+            }
+            files.is_rewriting = false;
+            let saved = self.table(s, node);
+            let me = saved.nodes.iter().find(|it| it.id == saved.me && it.flags.any(Flags::REPLICA));
+            new.master = me.and_then(|me| self.node_named(s, &me.master?));
+            (new.ids, new.set_aside) = (old.ids + 1, old.set_aside.clone());
+            (new.keys, new.imports) = (files.written.keys.clone(), files.written.imports.clone());
+            let follows = new.master.map(|_| Event::Follows);
+            for event in follows.into_iter().chain([Event::Loaded(files.written.place.clone())]) {
+                new.lineage.step(&mut new.stream, event);
+            }
+            new.files = Some(files);
+        }
+        self.change_data(s, node, |data| *data = new);
+        self.note_loaded(s, node);
+    }
+
+    /// Lets the reports of a node that has not joined promise what it has loaded.
+    fn note_loaded(&self, s: &mut Self::State, node: usize) {
+        let loaded = self.own(s, node, false).loaded.unwrap_or_default();
+        self.change_files(s, node, |files| {
+            files.written.progress = loaded;
+            files.durable.progress = files.durable.progress.min(loaded);
+        });
+    }
+
+    /// Lets a node join with the keys that it has loaded. The host gives [`Data::imports`] to the core.
+    fn join(&self, s: &mut Self::State, node: usize) {
+        let has_keys = self.has_keys(s, node);
+        self.change_data(s, node, |data| (data.is_late, data.imports) = (false, Vec::new()));
+        self.drive(s, node, Event::Named(signer(self.core(s, node).me())));
+        self.drive_with_seed(s, node, |seed| Event::Joins { has_keys, seed });
+        self.show_keys(s, node);
+    }
+
+    /// Executes [`Admission::Copy`], and returns the replica. `None` means that one of the two refuses. An
+    /// unfinished copy leaves both as they were, so the copy is one step.
+    fn copy_replica(
+        &self,
+        s: &mut Self::State,
+        node: usize,
+        inquiry: &Inquiry,
+        name: NodeId,
+    ) -> Option<usize> {
+        let (address, answer) = inquiry.answer_of(name)?;
+        let replica = self.node_at(s, address)?;
+        let data = self.data(s, replica);
+        let (id, offset) = data.lineage.request(data.stream.offset);
+        let service = answer.wait().serve(Request::Psync(id.as_bytes(), offset.to_string().as_bytes()));
+        let is_idle = self.source(s, replica).is_none() && data.dump.is_none();
+        let connects = data.master == Some(node) && is_idle && service == Service::Run;
+        if !connects || self.drive(s, replica, Event::Continues(None)) == Outcome::Refused {
+            return None;
+        }
+        self.link_up(s, replica);
+        let dump = self.accepts(s, replica, node, true).then(|| self.serve(s, replica));
+        self.link_down(s, replica);
+        let dump = dump?;
+        self.drive(s, node, Event::DataDropped);
+        self.take_dump(s, node, &dump);
+        // The dump becomes its snapshot. An append-only file is rewritten afterwards.
+        self.save(s, node, dump.notices.clone());
+        self.drive_with_seed(s, node, |seed| Event::CopiedReplica { origin: answer.origin(), seed });
+        if self.kind_of_files(s) == DataFiles::AppendOnly {
+            self.save(s, node, dump.notices.clone());
+        }
+        self.change_data(s, node, |data| data.imports = imports_of(dump.notices));
+        self.note_loaded(s, node);
+        Some(replica)
+    }
+
+    /// Lets a node that starts ask its peers, and returns their answers with its decision.
+    fn inquire(&self, s: &Self::State, node: usize) -> (Inquiry, Admission) {
+        let rules = &self.config(s, node).rules;
+        let own = self.own(s, node, self.data(s, node).is_late);
+        let mut inquiry = Inquiry::new(with_signers(self.table(s, node)));
+        let round = |inquiry: &mut Inquiry, is_alone: bool| {
+            let mut addresses = inquiry.step(rules, InquiryEvent::Round);
+            while !addresses.is_empty() {
+                let contact = |address| {
+                    let peer = self.node_at(s, &address);
+                    (address, peer.map_or(Contact::Down, |peer| self.contact(s, node, peer, is_alone)))
+                };
+                addresses =
+                    inquiry.step(rules, InquiryEvent::Contacts(addresses.into_iter().map(contact).collect()));
+            }
+            inquiry.decide(rules, &own).admission
+        };
+        let mut admission = round(&mut inquiry, false);
+        if admission == Admission::Wait(Objection::NoWitness) {
+            inquiry.step(rules, InquiryEvent::WaitedAlone { is_called: false });
+            admission = round(&mut inquiry, true);
+        }
+        (inquiry, admission)
+    }
+
+    fn own(&self, s: &Self::State, node: usize, is_late: bool) -> Own {
+        let (data, has_keys) = (self.data(s, node), self.has_keys(s, node));
+        let log_has_writes =
+            self.kind_of_files(s) == DataFiles::AppendOnly && data.keys != K::Image::default();
+        let loaded = data.lineage.loaded_progress(has_keys, log_has_writes);
+        Own::new(data.lineage.origin(has_keys), loaded, data.files.as_ref().map_or(0, |it| it.boot), is_late)
+    }
+
+    /// Returns how the questions of a node to a peer end. If the node waits alone, so do the other masters
+    /// that start, and they answer from their `nodes.conf`.
+    fn contact(&self, s: &Self::State, node: usize, peer: usize, is_alone: bool) -> Contact {
+        let (data, process) = (self.data(s, peer), self.process(s, peer));
+        match process {
+            _ if !self.is_open(s, node, peer) => return Contact::OutOfReach,
+            Process::Runs => {}
+            Process::Starts if is_alone && peer != node && data.master.is_none() => {}
+            Process::Starts | Process::Ended => return Contact::Down,
+            Process::Silent => return Contact::Silent,
+        }
+        let reports = self.data(s, node).files.as_ref().map(|files| &files.reports);
+        Contact::Answered(Box::new(Answer {
+            view: (!data.is_loading()).then(|| with_signers(self.table(s, peer))),
+            data: data.lineage.replica_data(data.stream.offset, self.has_keys(s, peer)).map(Into::into),
+            stream: (data.lineage.history().id().to_owned(), data.stream.offset),
+            report: reports.map_or(FileReport::default(), |reports| reports[peer]),
+            is_taking_over: process == Process::Runs && self.core(s, peer).is_taking_over(),
+            is_loading: data.is_loading(),
+            ..Answer::default()
+        }))
+    }
+}
+
+/// Returns the name with which a node signs its histories. A signature has the first digits of a name, and
+/// the names on the bus of a world differ only in their last digit.
+fn signer(id: NodeId) -> NodeId {
+    match id.as_str().parse() {
+        Ok(digit @ 0..10u8) => NodeId::parse(&[b'0' + digit; NODE_ID_LEN]).expect("forty digits"),
+        _ => id,
+    }
+}
+
+/// Returns a table of nodes with the names of [`signer`], which have the same order.
+fn with_signers(mut saved: Saved) -> Saved {
+    saved.me = signer(saved.me);
+    for node in &mut saved.nodes {
+        (node.id, node.master) = (signer(node.id), node.master.map(signer));
+    }
+    saved
+}
