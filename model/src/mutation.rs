@@ -171,6 +171,8 @@ pub enum Mutation {
     /// A master does not remember which replica has replaced it, and leaves its shard with a slot that has
     /// moved (Slotproof b8132e00).
     ForgetsSuccessor,
+    /// The target proposes a move although its data files lack the keys (S6; Slotproof b8132e00 with snapshots).
+    ProposesBeforeFiles,
 }
 
 impl Mutation {

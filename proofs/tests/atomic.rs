@@ -151,5 +151,8 @@ fn faults_of_jobs_and_jobs_need_each_other() {
     let error = |name: &str, lines: &str| like(name, lines).map(drop).expect_err(lines);
     assert!(error("abort-during-ask", "[faults]\njob_losses = 1").contains("wants an atomic migration"));
     assert!(error("atomic-valkey", "[faults]\ntaken_addresses = 1").contains("wants no `taken_addresses`"));
-    assert!(error("atomic-valkey", "[streams]").contains("wants no table [streams]"));
+    assert!(
+        error("atomic-valkey", "[streams]\n[options]\nmigration_writes = 2")
+            .contains("has the budget `writes`")
+    );
 }

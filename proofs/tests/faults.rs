@@ -153,6 +153,9 @@ seeded_faults! {
         s6_when_a_handover_has_the_fault_ignores_accepted_move: "ignores-accepted-move", "S6";
         s6m_when_a_handover_has_the_fault_successor_takes_no_slots: "successor-takes-no-slots", "S6m" => "slow";
         l5_when_a_handover_has_the_fault_successor_keeps_old_copy: "successor-keeps-old-copy", "L5" => "slow";
+        s6_when_a_handover_has_the_fault_proposes_before_files: "proposes-before-files", "S6";
+        s7_when_a_handover_has_the_fault_forgets_before_files: "forgets-before-files", "S7";
+        l1_when_a_handover_has_the_fault_withholds_copy_from_master: "withholds-copy-from-master", "L1";
         // The ledger has this world without the fault.
         s6m_when_setslot_runs_at_its_time_limit: "confirms-at-time-limit-setslot", "S6m" => "slow";
         s1_when_collisions_are_not_resolved: "no-collision-resolution-contend", "S1";

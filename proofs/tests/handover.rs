@@ -161,7 +161,7 @@ fn the_roles_catch_all_seeded_faults() {
     let is_ours = |file: &str, by: &str| file.starts_with("migration/handover") || by == seeded::BY_PROOF;
     let cards = cards();
     let faults = cards.iter().flat_map(|card| card.faults.iter().filter(|(_, by)| is_ours(card.file, by)));
-    assert_eq!(faults.clone().count(), 21);
+    assert_eq!(faults.clone().count(), 22);
     for (name, by) in faults {
         let fault = serde_json::from_value(seeded::key(name).into()).unwrap();
         // The choice only saves time.

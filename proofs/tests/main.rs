@@ -29,6 +29,7 @@ mod schedules;
 mod seeded;
 mod sets;
 mod snippets;
+mod stages;
 mod tables;
 mod walks;
 

@@ -3,11 +3,13 @@
 //! A connection is a queue in each direction. What was sent before an end was closed still arrives, and
 //! the other end notices the close behind it. After a crash the rest of the queue may also be lost.
 
+use std::collections::VecDeque;
+
 use serde::{Deserialize, Serialize};
 
 use super::host::{Host, Keys, Process};
 use super::replication::Entry;
-use super::replication::stream::Streaming;
+use super::replication::waits::Waiting;
 use crate::migration::{JobEffect, JobInput, JobName, Message, Role};
 
 /// A connection that a job has opened.
@@ -27,7 +29,7 @@ pub(crate) struct End<K: Keys> {
     pub(crate) node: usize,
     pub(crate) state: EndState,
     /// What is on its way to this end, the oldest item first.
-    pub(crate) inbox: Vec<Item<K>>,
+    pub(crate) inbox: VecDeque<Item<K>>,
 }
 
 /// What a node knows of a connection.
@@ -52,7 +54,7 @@ pub(crate) enum Item<K: Keys> {
 impl<K: Keys> Connection<K> {
     /// Returns what the core at one end gets for the next item.
     pub(crate) fn next_input(&self, end: usize) -> Option<JobInput> {
-        let Item::Message(message) = self.ends[end].inbox.first()?.clone() else { return None };
+        let Item::Message(message) = self.ends[end].inbox.front()?.clone() else { return None };
         Some(match self.ends[end].state {
             EndState::Pending => JobInput::Opened(message),
             _ => JobInput::Received { job: self.job, message },
@@ -73,14 +75,23 @@ impl<K: Keys> Connection<K> {
 
 impl<K: Keys, H: Host<K>> Connecting<K> for H {}
 
-pub(crate) trait Connecting<K: Keys>: Streaming<K> {
-    /// Executes an effect of a job, if it is about a connection or the data.
+pub(crate) trait Connecting<K: Keys>: Waiting<K> {
+    /// Executes those effects of a step for jobs that are about a connection or the data.
+    fn execute_job_effects(&self, s: &mut Self::State, node: usize, effects: &[JobEffect]) {
+        for effect in effects {
+            if let JobEffect::Ended { job, .. } = effect {
+                self.load_journal(s, node, job);
+            }
+        }
+        effects.iter().for_each(|effect| self.execute_job_effect(s, node, effect));
+    }
+
     fn execute_job_effect(&self, s: &mut Self::State, node: usize, effect: &JobEffect) {
         match effect {
             JobEffect::Connect { job, to } => {
                 let Some(to) = self.node_named(s, to) else { return };
                 let listens = matches!(self.process(s, to), Process::Runs | Process::Silent);
-                let end = |node, state| End { node, state, inbox: Vec::new() };
+                let end = |node, state| End { node, state, inbox: VecDeque::new() };
                 let other = end(to, if listens { EndState::Pending } else { EndState::Closed });
                 self.change_connections(s, |all| {
                     close(all, node, *job);
@@ -134,14 +145,14 @@ pub(crate) trait Connecting<K: Keys>: Streaming<K> {
     fn send_on_job(&self, s: &mut Self::State, node: usize, job: JobName, item: Item<K>) {
         let all = self.connections(s);
         if let Some((n, end)) = end_of(all, node, job).filter(|(n, _)| !all[*n].is_broken) {
-            self.change_connections(s, |all| all[n].ends[1 - end].inbox.push(item));
+            self.change_connections(s, |all| all[n].ends[1 - end].inbox.push_back(item));
         }
     }
 
     /// Returns whether the node at one end would read the next item if it ran.
     fn reads(&self, s: &Self::State, connection: &Connection<K>, end: usize) -> bool {
         let here = &connection.ends[end];
-        let Some(next) = here.inbox.first() else { return false };
+        let Some(next) = here.inbox.front() else { return false };
         let core = self.core(s, here.node);
         let is_import = match here.state {
             EndState::Closed => return false,
@@ -161,16 +172,17 @@ pub(crate) trait Connecting<K: Keys>: Streaming<K> {
     /// Takes the next item out of a connection, and stores a key. `effects` are the answer of the core to
     /// [`Connection::next_input`]. The host executes them afterwards.
     fn read_item(&self, s: &mut Self::State, (n, end): (usize, usize), effects: &[JobEffect]) {
-        let here = &self.connections(s)[n].ends[end];
+        let (job, here) = (self.connections(s)[n].job, &self.connections(s)[n].ends[end]);
         let (node, item, is_first) = (here.node, here.inbox[0].clone(), here.state == EndState::Pending);
         self.change_connections(s, |all| {
-            all[n].ends[end].inbox.remove(0);
+            all[n].ends[end].inbox.pop_front();
             if is_first {
                 answer_opening(all, n, effects);
             }
         });
         if let Item::Key(key, value) = item {
             let change = self.new_change(s, key, value, false);
+            self.add_to_journal(s, node, job, change);
             self.change_key(s, node, change);
             self.tell_core(s, node);
         }
@@ -217,7 +229,7 @@ fn answer_opening<K: Keys>(all: &mut [Connection<K>], n: usize, effects: &[JobEf
     // A process that fails an assertion has not written its answer yet.
     for effect in effects.iter().take_while(|effect| !matches!(effect, JobEffect::Abort(_))) {
         if let JobEffect::Refuse(why) = effect {
-            opener.inbox.push(Item::Message(Message::Refused(why.clone())));
+            opener.inbox.push_back(Item::Message(Message::Refused(why.clone())));
         }
     }
 }

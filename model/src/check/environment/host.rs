@@ -78,6 +78,7 @@ pub(crate) trait Host<K: Keys> {
         value: K::Value,
         is_acknowledged: bool,
     ) -> K::Change;
+    fn read_change(&self, s: &Self::State, change: K::Change) -> (usize, K::Value);
     /// Shows a change to the core and to the properties. Without histories, `is_saved` makes it durable.
     fn show_change(&self, s: &mut Self::State, node: usize, change: K::Change, is_saved: bool);
     /// Shows [`Data::keys`] to the core and to the properties.

@@ -13,4 +13,5 @@ pub(crate) mod methods {
     pub(crate) use super::replication::start::Starting as _;
     pub(crate) use super::replication::stream::Streaming as _;
     pub(crate) use super::replication::sync::Syncing as _;
+    pub(crate) use super::replication::waits::Waiting as _;
 }

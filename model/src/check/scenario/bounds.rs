@@ -104,6 +104,12 @@ impl Scenario {
                     .into(),
             );
         }
+        if self.has_jobs() && self.streams.is_none() {
+            all.push(
+                "data files that lag, and a fault while a job waits for its own node; add a table [streams] to try them"
+                    .into(),
+            );
+        }
         if self.has_redis_jobs() && self.nodes.iter().any(|node| node.replica_of.is_some()) {
             all.push(
                 "a replica that is still behind when a failed import starts again; no world can try it"

@@ -212,7 +212,8 @@ impl Scenario {
         };
         let has_clients = self.clients + self.client_kinds.len() > 0;
         let of_streams = self.streams.as_ref().filter(|_| has_clients).map(|streams| streams.writes);
-        let of_jobs = (has_clients && self.has_jobs()).then_some(self.options.migration_writes);
+        let of_jobs = (has_clients && self.has_jobs() && self.streams.is_none())
+            .then_some(self.options.migration_writes);
         vec![
             row("most_faults", "faults in one run", self.options.most_faults),
             row("writes", "writes of clients", of_streams),

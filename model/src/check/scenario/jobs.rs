@@ -1,7 +1,7 @@
 //! Reads the lines of scripts that start or cancel an atomic migration. A scenario with such a line
 //! is a *world with jobs*: its replicas read ordered streams, and its writes have a budget.
 
-use super::{FaultKind, Refusal, Scenario, ScenarioError, ScriptStep};
+use super::{FaultKind, Options, Refusal, Scenario, ScenarioError, ScriptStep};
 use crate::input::Input;
 use crate::migration::{Export, JobCommand};
 use crate::types::id::NodeId;
@@ -146,7 +146,11 @@ impl Scenario {
     /// Refuses keys that a world with jobs cannot honour.
     pub(super) fn check_jobs(&self) -> Result<(), ScenarioError> {
         let what = match self.has_jobs() {
-            true if self.streams.is_some() => "no table [streams]: its replicas have streams of their own",
+            true if self.streams.is_some()
+                && self.options.migration_writes != Options::default().migration_writes =>
+            {
+                "no `migration_writes` beside [streams]: that table has the budget `writes`"
+            }
             true if self.faults.given().any(|kind| kind == FaultKind::TakenAddress) => "no `taken_addresses`",
             true if self.nodes.iter().flat_map(|node| &node.believes).any(|it| it.address_of.is_some()) => {
                 "no `address_of`"

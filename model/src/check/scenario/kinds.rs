@@ -141,7 +141,7 @@ kinds! {
         );
 
     /// Replication connections that break, also within a dump. With the link `R -> A`, it is the one that
-    /// the replica R has opened to A. Only with `[streams]`, or with an atomic migration. With the latter, the
+    /// the replica R has opened to A. Only with `[streams]`, or with an atomic migration. Without `[streams]`, the
     /// replica then takes a full copy.
     stream_losses: StreamLoss = of_links("stream lost", "streams lost")
         .steps(&["the replication connection of {node} to {peer} breaks"])

@@ -95,7 +95,9 @@ impl Scenario {
         match property {
             "S17" | "S18" | "S19" | "L8" if self.streams.is_none() => Some("streams: add a table [streams]"),
             "S17" | "S18" | "S19" if self.keys.is_empty() => Some("a key: add a table [[key]]"),
-            "S18" | "S19" if moves_keys() => Some("keys that stay in their shard: with MOVE, ask for S6m"),
+            "S18" | "S19" if moves_keys() || self.has_jobs() => {
+                Some("keys that stay in their shard: with MOVE, ask for S6m")
+            }
             _ => None,
         }
     }

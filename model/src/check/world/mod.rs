@@ -508,7 +508,7 @@ impl World {
         if self.excuses {
             let keys = next.keys;
             self.excuse_lag(steps.from, &mut next, node);
-            if self.shape.streams {
+            if self.shape.streams && !self.shape.jobs {
                 self.excuse_writes(&mut next, node, &keys);
             }
         }

@@ -19,7 +19,7 @@ use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply, Stamp, To};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
-use crate::migration::{JobEffect, JobInput};
+use crate::migration::{JobEffect, JobInput, Notice};
 use crate::protocol::command::Command;
 use crate::protocol::extensions::Extensions;
 use crate::protocol::invitation::is_invitation;
@@ -69,6 +69,8 @@ pub(crate) struct Shell {
     pub(crate) awaits_full_sync: bool,
     /// Whether such a replica has only followed a failover in its shard, and can try a partial one.
     pub(crate) may_continue: bool,
+    /// The imports in the data files of a node that starts, in a world with streams.
+    pub(crate) imports: Vec<Notice>,
 }
 
 /// The header and the gossip of a heartbeat, without the fields that no receiver reads.
@@ -376,13 +378,19 @@ impl Contents {
             unrefined: None,
         };
         if let In::Restart(_) = key {
-            step.load_files(&before);
+            step.load_files(if self.streams {
+                self.facts(state).shell.imports.clone()
+            } else {
+                before.job_notices()
+            });
         }
         match self.input_of_jobs(key) {
             Some(input) => step.handle(&input),
             None => step.give_to_bus(&input),
         }
-        step.finish();
+        if !self.streams {
+            step.finish();
+        }
         let Stepping { unsaved, unrefined, .. } = step;
         let asked_by = match (&input, key) {
             (Input::Receive { message, .. }, In::HandshakeRequest(_, of)) => {
@@ -453,8 +461,10 @@ impl Contents {
             && (before.may_continue || !before.awaits_full_sync)
             && !outcome.joins_shard
             && !matches!(key, In::Restart(_));
-        outcome.to =
-            self.intern_with(taken.after, Shell { differing, old_imports, awaits_full_sync, may_continue });
+        outcome.to = self.intern_with(
+            taken.after,
+            Shell { differing, old_imports, awaits_full_sync, may_continue, imports: Vec::new() },
+        );
         outcome.epoch_beyond = self.facts(outcome.to).epoch_beyond;
         outcome
     }

@@ -19,8 +19,8 @@ impl NodeState {
     ///
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
-    /// - **Worlds**: `handover-early-tidy`
-    /// - **Seeded faults**: `ForgetsRecordEarly` (S10), `ForgetsBeforeFiles` (prove)
+    /// - **Worlds**: `handover-early-tidy`, `handover-snapshots`
+    /// - **Seeded faults**: `ForgetsRecordEarly` (S10), `ForgetsBeforeFiles` (S7)
     pub(in crate::migration) fn tidy(&mut self, job: JobName, cx: &StepContext<'_>) {
         let Some(record) = self.record(job).filter(|record| !record.is_open()) else { return };
         // Until a heartbeat has the epoch of the move, the record keeps old claims of the source away.

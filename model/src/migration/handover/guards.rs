@@ -40,8 +40,8 @@ impl NodeState {
     ///
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
-    /// - **Worlds**: `handover-crash`
-    /// - **Seeded faults**: `WithholdsCopyFromMaster` (prove)
+    /// - **Worlds**: `handover-restart-copies`
+    /// - **Seeded faults**: `WithholdsCopyFromMaster` (L1)
     pub fn may_feed(&self, config: &Config, asker: Option<NodeId>, is_full: bool) -> bool {
         self.handovers().iter().filter(|record| record.is_open()).all(|record| {
             let (Some(asker), Some(side)) = (asker, record.side) else { return !is_full };

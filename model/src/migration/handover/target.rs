@@ -42,14 +42,20 @@ impl NodeState {
             (At::Restoring, Proceed) => self.finish_second_copy(job, cx)?,
             (At::ReceivingSnapshot, Received(Message::SnapshotEof)) => {
                 self.emit(JobEffect::TellReplicas(Notice::Copied(job.name)));
-                self.enter(job, Stage::CatchingUp);
+                match mutation!(cx.config, ProposesBeforeFiles) {
+                    true => self.send_and_enter(job, Message::RequestPause, Stage::WaitingForPaused),
+                    false => self.enter(job, Stage::CatchingUp),
+                }
             }
             (At::CatchingUp, Proceed) => {
                 self.require_whole_shard(job)?;
                 self.send_and_enter(job, Message::RequestPause, Stage::WaitingForPaused);
             }
             (At::WaitingForPaused, Received(Message::Frozen { terms, epoch })) => {
-                self.secure(job, &terms, epoch)?
+                self.secure(job, &terms, epoch)?;
+                if mutation!(cx.config, ProposesBeforeFiles) {
+                    self.handover_event(job.name, Proceed, cx);
+                }
             }
             (At::Securing, Proceed) => {
                 self.enter(job, Stage::Confirming);
@@ -76,8 +82,8 @@ impl NodeState {
     ///
     /// - **Source**: none, no server has such a rule
     /// - **Switches**: `hands_over`
-    /// - **Worlds**: `handover-target-dies`, `handover-slow-replica`
-    /// - **Seeded faults**: `SkipsTargetReplicas` (S10)
+    /// - **Worlds**: `handover-target-dies`, `handover-slow-replica`, `handover-snapshots`, `handover-journal`
+    /// - **Seeded faults**: `SkipsTargetReplicas` (S10), `ProposesBeforeFiles` (S6)
     fn secure(&mut self, job: &Job, terms: &Terms, epoch: Epoch) -> Result<(), String> {
         let has_slots = terms.slots.iter().eq(job.slots.iter());
         if terms.job != job.name || !has_slots || terms.source.first() != job.peer.as_ref() {

@@ -3,7 +3,7 @@
 use super::{Data, Detail, Entry, File, Files, imports_of};
 use crate::check::environment::host::{Host, Keys, Process};
 use crate::check::scenario::DataFiles;
-use crate::migration::Notice;
+use crate::migration::{Notice, Stage};
 use crate::shard::{FilePlace, Origin, file_report};
 use crate::types::files::Progress;
 
@@ -49,8 +49,14 @@ pub(crate) trait Saving<K: Keys>: Host<K> {
         });
     }
 
+    /// Makes the append-only file durable, and the journal of each import that has its last write.
     fn fsync(&self, s: &mut Self::State, node: usize) {
-        self.change_files(s, node, |files| files.durable = files.written.clone());
+        self.change_files(s, node, |files| {
+            files.durable = files.written.clone();
+            for whole in files.barriers.iter().filter(|it| it.stage == Some(Stage::Securing)) {
+                files.journal.iter_mut().for_each(|it| it.is_durable |= it.job == whole.job);
+            }
+        });
     }
 
     /// Adds an entry to the append-only file of a node, and a mark of its place.

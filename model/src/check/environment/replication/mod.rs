@@ -8,9 +8,11 @@ pub(crate) mod files;
 pub(crate) mod start;
 pub(crate) mod stream;
 pub(crate) mod sync;
+pub(crate) mod waits;
 
 use serde::{Deserialize, Serialize};
 
+use self::waits::{Barrier, Journalled};
 use super::host::Keys;
 use crate::check::scenario::DataFiles;
 use crate::migration::Notice;
@@ -38,6 +40,8 @@ pub(crate) struct Feed<K: Keys> {
     pub(crate) source: usize,
     /// The entries that the replica has not repeated, the oldest first. They are lost with the connection.
     pub(crate) unread: Vec<Entry<K>>,
+    /// How many of them are older than the connection. They are counted only if a record waits for them.
+    missed: usize,
 }
 
 /// An entry of a replication stream.
@@ -112,6 +116,8 @@ pub(crate) struct Files<K: Keys> {
     pub(crate) boot: u32,
     /// The last report that each other node has got, by its position.
     pub(crate) reports: Vec<FileReport>,
+    pub(crate) barriers: Vec<Barrier>,
+    pub(crate) journal: Vec<Journalled<K>>,
 }
 
 /// The content of a data file.
@@ -185,8 +191,17 @@ impl<K: Keys> Data<K> {
 impl<K: Keys> Files<K> {
     /// Returns durable files, of which none of these nodes has heard.
     pub(crate) fn new(written: File<K>, nodes: usize) -> Self {
-        let reports = vec![FileReport::default(); nodes];
-        Self { durable: written.clone(), written, is_rewriting: false, backup: None, boot: 1, reports }
+        let (reports, barriers, journal) = (vec![FileReport::default(); nodes], Vec::new(), Vec::new());
+        Self {
+            durable: written.clone(),
+            written,
+            is_rewriting: false,
+            backup: None,
+            boot: 1,
+            reports,
+            barriers,
+            journal,
+        }
     }
 }
 

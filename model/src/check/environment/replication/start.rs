@@ -56,7 +56,8 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
             if let Some(backup) = files.backup.take() {
                 (files.written, files.durable) = (backup.clone(), backup);
             }
-            files.is_rewriting = false;
+            (files.is_rewriting, files.barriers) = (false, Vec::new());
+            files.journal.retain(|it| it.is_durable);
             let saved = self.table(s, node);
             let me = saved.nodes.iter().find(|it| it.id == saved.me && it.flags.any(Flags::REPLICA));
             new.master = me.and_then(|me| self.node_named(s, &me.master?));

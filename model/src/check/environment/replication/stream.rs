@@ -57,6 +57,7 @@ pub(crate) trait Streaming<K: Keys>: Saving<K> {
             self.change_data(s, node, |data| {
                 (data.master, data.dump, data.announcement) = (master, None, None)
             });
+            self.change_files(s, node, |files| files.barriers.retain(|it| it.stage.is_some()));
             match master {
                 Some(_) => drop(self.drive(s, node, Event::Follows)),
                 None => self.drive_with_seed(s, node, Event::Promoted),
@@ -143,7 +144,12 @@ pub(crate) trait Streaming<K: Keys>: Saving<K> {
     /// Lets a replica repeat its next entry, and pass it on. The host gives a notice or a report to the core.
     fn repeat(&self, s: &mut Self::State, node: usize) -> Option<Entry<K>> {
         let entry = self.online(s, node)?.unread.first()?.clone();
-        self.change_feeds(s, |feeds| feeds[node].as_mut().map(|feed| feed.unread.remove(0)));
+        self.change_feeds(s, |feeds| {
+            feeds[node].as_mut().map(|feed| {
+                feed.missed = feed.missed.saturating_sub(1);
+                feed.unread.remove(0)
+            })
+        });
         match entry {
             Entry::Change(change) => {
                 self.extend_stream(s, node, &Entry::Change(K::passed_on(change)));

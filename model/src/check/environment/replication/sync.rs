@@ -1,6 +1,6 @@
 //! How a replica connects: it continues the stream of its source, or takes a full copy.
 
-use super::stream::Streaming;
+use super::waits::Waiting;
 use super::{Data, Detail, Dump, Entry, Feed};
 use crate::check::environment::host::{Host, Keys};
 use crate::check::scenario::DataFiles;
@@ -15,7 +15,7 @@ pub(crate) enum Psync {
 
 impl<K: Keys, H: Host<K>> Syncing<K> for H {}
 
-pub(crate) trait Syncing<K: Keys>: Streaming<K> {
+pub(crate) trait Syncing<K: Keys>: Waiting<K> {
     /// Lets a replica without a connection send PSYNC. `None` means that one of the two nodes refuses.
     /// Without histories, the replica has the full copy at once.
     fn connect(&self, s: &mut Self::State, node: usize, source: usize) -> Option<Psync> {
@@ -49,6 +49,7 @@ pub(crate) trait Syncing<K: Keys>: Streaming<K> {
         self.change_data(s, source, |data| data.has_joined = true);
         self.tell_core(s, source);
         self.append_to_file(s, source, None);
+        self.watch_files(s, source);
         Some(if continues { Psync::Continues } else { Psync::Full })
     }
 
@@ -71,7 +72,8 @@ pub(crate) trait Syncing<K: Keys>: Streaming<K> {
     }
 
     fn open_feed(&self, s: &mut Self::State, node: usize, source: usize, unread: Vec<Entry<K>>) {
-        self.change_feeds(s, |feeds| feeds[node] = Some(Feed { source, unread }));
+        let missed = if self.core(s, node).handovers().is_empty() { 0 } else { unread.len() };
+        self.change_feeds(s, |feeds| feeds[node] = Some(Feed { source, unread, missed }));
     }
 
     /// Lets a node accept a replica, and returns the dump that it would send.

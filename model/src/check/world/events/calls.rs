@@ -1,16 +1,21 @@
 //! The steps of hand-overs that need no connection of a job: calls, time limits, and the end of records.
 //!
-//! Calls are not queued. A node derives its requests from its state and repeats them, so one step
-//! delivers a *current* request, and another one the answer to a request that has arrived. A lost call
-//! needs no step. A call can outlive the state that it came from only with the budget `late_calls`.
+//! In a world with `[streams]`, each call that a node emits waits in a queue for its receiver. It may be
+//! lost when a message of the bus may. A node repeats its requests when its calls have arrived, and a
+//! request or its answer would change something. With the budget `late_calls`, a call leaves its queue or
+//! is repeated at any moment, and arrives at any later one or never.
+//!
+//! Other worlds have no queues: one step repeats a request and delivers it, or the answer to it. There a call
+//! can outlive the state that it came from only with `late_calls`.
 
+use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::FaultKind;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::links::{is_reply, source, target};
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::{In, Outcome, position_of};
-use crate::check::world::state::Rest;
+use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::{Next, Only};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World, node_id};
@@ -40,7 +45,7 @@ impl Given {
 /// The inputs that would change a node now.
 #[derive(Default)]
 struct Due {
-    /// Calls that are repeated until they arrive.
+    /// Calls that arrive sooner or later, and the inputs that repeat them.
     repeated: Vec<Given>,
     /// Outcomes that are sent once, so nothing may rely on them.
     once: Vec<Given>,
@@ -56,7 +61,9 @@ impl World {
             self.change_traffic(&mut next, |traffic| traffic.late_call = None);
             self.take_job_step(next, JobStep::ArrivesLate(late), StepKind::Neither, steps);
         }
-        if (0..self.shape.nodes).all(|node| self.records(s, node).is_empty()) {
+        if (0..self.shape.nodes).all(|node| self.records(s, node).is_empty())
+            && self.traffic(s).calls.is_empty()
+        {
             return;
         }
         let mut due = self.due_calls(s);
@@ -64,8 +71,10 @@ impl World {
             due.repeated.truncate(1);
             due.once.truncate(usize::from(due.repeated.is_empty()));
         }
-        let mut give =
-            |next: Next, given: Given, kind| self.take_job_step(next, JobStep::Gets(given), kind, steps);
+        let mut give = |mut next: Next, given: Given, kind| {
+            self.dequeue(&mut next, given);
+            self.take_job_step(next, JobStep::Gets(given), kind, steps);
+        };
         due.repeated.iter().for_each(|given| give(s.next(), *given, StepKind::Fair));
         due.once.iter().for_each(|given| give(s.next(), *given, StepKind::Neither));
         let is_early = self.scenario.options.early_tidy;
@@ -86,11 +95,21 @@ impl World {
         }
     }
 
-    /// Finds the time limits that end early, and the calls that are held up.
+    /// Finds the time limits that end early, and the calls that are lost or held up.
     pub(crate) fn call_faults(&self, s: &Rest, steps: &mut Events<'_>) {
         for given in self.overdue(s, |_, _| true) {
             for next in self.spend_on_node(s, FaultKind::ExpiredPause, given.node.into()) {
                 self.take_job_step(next, JobStep::Gets(given), StepKind::Fault, steps);
+            }
+        }
+        for &(from, last) in self.call_queues(s).filter_map(<[_]>::last) {
+            let (from, to) = (usize::from(from), usize::from(last.node));
+            let is_up =
+                [from, to].iter().all(|&end| s.nodes[end].life == Life::Up) && self.open_both(s, from, to);
+            let paid = self.spend_on_link(s, FaultKind::Reset, from, to).map(|next| (next, StepKind::Fault));
+            for (mut next, kind) in paid.chain((!is_up).then(|| (s.next(), StepKind::Neither))) {
+                self.dequeue(&mut next, last);
+                steps.add(Move::Job(JobStep::IsLost(last)), kind, &mut next);
             }
         }
         let is_free = self.traffic(s).late_call.is_none();
@@ -98,13 +117,47 @@ impl World {
             if self.spend_on_node(s, FaultKind::LateCall, from).next().is_none() {
                 continue;
             }
-            for given in self.calls_of(s, from) {
+            let queued = self.traffic(s).calls.iter().filter(|(it, _)| usize::from(*it) == from);
+            for given in self.calls_of(s, from).into_iter().chain(queued.map(|(_, call)| *call)) {
                 for mut next in self.spend_on_node(s, FaultKind::LateCall, from) {
+                    self.dequeue(&mut next, given);
                     self.change_traffic(&mut next, |traffic| traffic.late_call = Some(given));
                     steps.add(Move::Job(JobStep::IsHeldUp(given)), StepKind::Fault, &mut next);
                 }
             }
         }
+    }
+
+    /// Queues the calls among the effects of a step. A queue has each call once.
+    pub(crate) fn send_calls(&self, s: &mut Rest, from: usize, effects: &[JobEffect]) {
+        for effect in effects.iter().filter(|_| self.shape.streams) {
+            if let JobEffect::Call { to, call } = effect
+                && let Some(call) = self.call_to(from, to, call)
+                && !s.nodes[usize::from(call.node)].life.has_ended()
+                && !self.traffic(s).calls.contains(&(from as u8, call))
+            {
+                self.change_traffic(s, |traffic| traffic.calls.push((from as u8, call)));
+            }
+        }
+    }
+
+    /// Empties the queues to a node whose process ends.
+    pub(crate) fn lose_calls(&self, s: &mut Rest, node: usize) {
+        self.traffic(s)
+            .calls
+            .iter()
+            .filter(|(_, it)| usize::from(it.node) == node)
+            .for_each(|(_, it)| self.dequeue(s, *it));
+    }
+
+    fn dequeue(&self, s: &mut Rest, call: Given) {
+        if let Some(at) = self.traffic(s).calls.iter().position(|(_, it)| *it == call) {
+            self.change_traffic(s, |traffic| traffic.calls.remove(at));
+        }
+    }
+
+    fn call_queues(&self, s: &Rest) -> impl Iterator<Item = &[(u8, Given)]> {
+        self.traffic(s).calls.chunk_by(|a, b| (a.0, a.1.node) == (b.0, b.1.node))
     }
 
     /// Returns whether a replica that has lost an election waits until some node has learned the outcome
@@ -135,9 +188,12 @@ impl World {
 
     /// Returns the calls that a node may send now: its requests, and its answers to those of other nodes.
     fn calls_of(&self, s: &Rest, from: usize) -> Vec<Given> {
-        let mut all: Vec<Given> = self.requests(s, from).collect();
+        let mut all: Vec<Given> = self.requests(s, from).map(|(_, request)| request).collect();
         for asker in (0..self.shape.nodes).filter(|&node| s.runs(node)) {
-            let asked = self.requests(s, asker).filter(|given| usize::from(given.node) == from);
+            let asked = self
+                .requests(s, asker)
+                .map(|(_, request)| request)
+                .filter(|given| usize::from(given.node) == from);
             for request in asked.filter(|request| !self.is_news(s, *request)) {
                 all.extend(self.sent_after(s, request).map(|(answer, _)| *answer));
             }
@@ -146,13 +202,23 @@ impl World {
     }
 
     fn due_calls(&self, s: &Rest) -> Due {
-        let mut due = Due::default();
+        let heads = self.call_queues(s).map(|queue| queue[0]);
+        let heads: Vec<_> =
+            heads.filter(|(from, it)| self.reaches(s, (*from).into(), it.node.into())).collect();
+        let mut due = Due { repeated: heads.iter().map(|(_, call)| *call).collect(), ..Due::default() };
         for from in (0..self.shape.nodes).filter(|&node| s.runs(node) && !self.records(s, node).is_empty()) {
-            due.tidying
-                .extend(Some(self.given(from, JobInput::Tidy)).filter(|given| self.is_news(s, *given)));
-            for request in self.requests(s, from) {
+            let tidying = self.tidying(s, from).into_iter().map(|input| self.given(from, input));
+            due.tidying.extend(tidying.filter(|given| self.is_news(s, *given)));
+            if heads.iter().any(|(sender, call)| [*sender, call.node].contains(&(from as u8))) {
+                continue;
+            }
+            for (repetition, request) in self.requests(s, from) {
+                let add = |list: &mut Vec<Given>, call: Given| match self.shape.streams {
+                    true => list.extend((!list.contains(&repetition)).then_some(repetition)),
+                    false => list.push(call),
+                };
                 if self.is_news(s, request) {
-                    due.repeated.push(request);
+                    add(&mut due.repeated, request);
                     continue;
                 }
                 for (answer, call) in
@@ -161,19 +227,21 @@ impl World {
                     let is_closed = |it: &Handover| it.terms().job == call.job() && !it.is_open();
                     let only_tidies =
                         matches!(call, Call::Settled(_)) && self.records(s, from).iter().any(is_closed);
-                    let list = if only_tidies { &mut due.tidying } else { &mut due.repeated };
-                    list.push(*answer);
+                    add(if only_tidies { &mut due.tidying } else { &mut due.repeated }, *answer);
                 }
             }
-            due.once.extend(self.outcomes(s, from).filter(|given| self.is_news(s, *given)));
+            if !self.shape.streams {
+                due.once.extend(self.outcomes(s, from).filter(|given| self.is_news(s, *given)));
+            }
         }
         due
     }
 
-    /// Returns the requests of a node that can arrive now.
-    fn requests<'a>(&'a self, s: &'a Rest, from: usize) -> impl Iterator<Item = Given> {
-        let inputs = [JobInput::Repeat, JobInput::Tidy].into_iter();
-        inputs.flat_map(move |input| self.sent_after(s, self.given(from, input))).map(|(given, _)| *given)
+    /// Returns the requests of a node that can arrive now, each behind the input that makes the node send it.
+    fn requests<'a>(&'a self, s: &'a Rest, from: usize) -> impl Iterator<Item = (Given, Given)> {
+        let inputs = [JobInput::Repeat].into_iter().chain(self.tidying(s, from));
+        let inputs = inputs.map(move |input| self.given(from, input));
+        inputs.flat_map(move |input| self.sent_after(s, input).map(move |(request, _)| (input, *request)))
     }
 
     /// Returns the calls that a node sends when it gets an input, as far as they can arrive now.
@@ -253,7 +321,7 @@ impl World {
         self.contents.step(s.actor(given.node.into()), In::Job(given.input()))
     }
 
-    fn given(&self, node: usize, input: JobInput) -> Given {
+    pub(super) fn given(&self, node: usize, input: JobInput) -> Given {
         let [a, b, c, rest] = self.contents.job_inputs.id(ForJobs::Input(input)).to_le_bytes();
         assert_eq!(rest, 0, "a world has fewer than 16 million different inputs of jobs");
         Given { node: node as u8, input: [a, b, c] }

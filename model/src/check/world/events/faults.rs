@@ -167,6 +167,7 @@ impl World {
             _ => Exit::Crash,
         };
         self.lose_connections(&mut base, node);
+        self.lose_calls(&mut base, node);
         self.lose_memory(&mut base, node, exit);
         self.forget_unread_files(&mut base);
         base.remove(Removal::Crash(node as u8));
@@ -240,6 +241,7 @@ impl World {
     fn start(&self, mut next: Next, node: usize, steps: &mut Events<'_>) {
         next.nodes[node].life = Life::Up;
         self.forget_unread_files(&mut next);
+        next.nodes[node].state = self.starting_content(steps.from, node);
         self.replicas_await_sync(&mut next, node);
         let outcome = self.contents.step(next.actor(node), In::Restart(next.nodes[node].saved));
         if outcome.unsaved {

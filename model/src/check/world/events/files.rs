@@ -5,10 +5,12 @@ use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::{DataFiles, FaultKind};
 use crate::check::world::World;
+use crate::check::world::shell::Shell;
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::Next;
 use crate::check::world::store::successors::Events;
 use crate::shard::admission::Admission;
+use crate::state::NodeState;
 
 impl World {
     /// Finds the steps in which the files of a running node catch up with its memory, and in which its
@@ -16,20 +18,21 @@ impl World {
     pub(crate) fn file_moves(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
         let data = self.data(s, node);
         let Some(files) = &data.files else { return };
-        let saves = match self.stream_spec().files {
-            _ if data.is_loading() => None,
-            DataFiles::AppendOnly => files.is_rewriting.then_some(StepKind::Fair),
-            DataFiles::Snapshot => Some(StepKind::Neither),
-            DataFiles::None => None,
-        };
-        if let Some(kind) = saves {
+        let must_save = self.must_save(s, node);
+        if must_save || self.stream_spec().files == DataFiles::Snapshot && !data.is_loading() {
             let mut next = s.next();
             self.save(&mut next, node, self.core(s, node).job_notices());
-            steps.add(DataStep::Saves.at(node), kind, &mut next);
+            self.watch_files(&mut next, node);
+            steps.add(
+                DataStep::Saves.at(node),
+                if must_save { StepKind::Fair } else { StepKind::Neither },
+                &mut next,
+            );
         }
-        if files.durable != files.written {
+        if files.durable != files.written || files.journal.iter().any(|it| !it.is_durable) {
             let mut next = s.next();
             self.fsync(&mut next, node);
+            self.watch_files(&mut next, node);
             steps.add(DataStep::Syncs.at(node), StepKind::Fair, &mut next);
         }
         let mut next = s.next();
@@ -52,21 +55,38 @@ impl World {
         budgets.any(|(it, left)| left > 0 && kinds.contains(&it.kind) && it.nodes >> node & 1 == 1)
     }
 
-    /// Removes the files from which no start can follow, so that they make no further states.
+    fn may_start_again(&self, s: &Rest, node: usize) -> bool {
+        let kinds = [FaultKind::Crash, FaultKind::Power, FaultKind::Absence];
+        match s.nodes[node].life {
+            Life::Down | Life::Absent => true,
+            Life::Up | Life::Paused => self.shape.aborts || self.may_strike(s, node, &kinds),
+            Life::Dead => false,
+        }
+    }
+
+    /// Removes the files from which no start can follow, so that they make no further states. A journal is
+    /// also read after the start.
     pub(crate) fn forget_unread_files(&self, s: &mut Rest) {
         for node in (0..self.shape.nodes).filter(|_| self.shape.streams) {
-            let starts = match s.nodes[node].life {
-                Life::Down | Life::Absent => true,
-                Life::Up | Life::Paused => {
-                    self.may_strike(s, node, &[FaultKind::Crash, FaultKind::Power, FaultKind::Absence])
-                }
-                Life::Dead => false,
-            };
-            if !starts {
-                self.change_data(s, node, |data| data.files = None);
+            if !self.may_start_again(s, node) {
+                self.change_data(s, node, |data| data.files.take_if(|it| it.journal.is_empty()));
             } else if !self.may_strike(s, node, &[FaultKind::Power]) {
-                self.fsync(s, node);
+                self.change_files(s, node, |files| files.durable = files.written.clone());
+                if self.data(s, node).files.as_ref().is_some_and(|it| !it.barriers.is_empty()) {
+                    self.watch_files(s, node);
+                }
             }
+        }
+    }
+
+    /// Returns the content with which a node that is down starts: its shell has the imports of its files.
+    pub(crate) fn starting_content(&self, s: &Rest, node: usize) -> u32 {
+        let facts = self.contents.facts(s.nodes[node].state);
+        match self.shape.streams.then(|| self.data(s, node).imports.clone()).filter(|it| !it.is_empty()) {
+            Some(imports) => self
+                .contents
+                .intern_with(NodeState::clone(&facts.state), Shell { imports, ..facts.shell.clone() }),
+            None => s.nodes[node].state,
         }
     }
 

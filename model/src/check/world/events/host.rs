@@ -1,6 +1,7 @@
 //! A world as the host of the [environment](crate::check::environment).
 
 use crate::check::environment::host::{Host, Process};
+use crate::check::environment::replication::waits::Waiting;
 use crate::check::environment::replication::{Detail, Feed};
 use crate::check::scenario::FaultKind;
 use crate::check::world::World;
@@ -104,6 +105,11 @@ impl Host<Labels> for World {
         })
     }
 
+    fn read_change(&self, s: &Rest, change: Change) -> (usize, Label) {
+        let write = self.write_of(s, change);
+        (write.key.into(), write.label)
+    }
+
     #[inline]
     fn show_change(&self, s: &mut Rest, node: usize, change: Change, is_saved: bool) {
         match change {
@@ -151,7 +157,8 @@ impl Host<Labels> for World {
 
     #[inline]
     fn tell_core(&self, s: &mut Rest, node: usize) {
-        if self.shape.streams {
+        if self.shape.streams && !s.nodes[node].life.has_ended() {
+            self.watch_files(s, node);
             self.tell_core_quietly(s, node);
         }
     }

@@ -47,10 +47,11 @@ pub(crate) enum JobStep {
         replica: u8,
         step: FeedStep,
     },
-    /// A node gets a call of a hand-over, or another input about its records.
+    /// A node gets a call of a hand-over, or another input about its records or the end of a wait.
     Gets(Given),
     IsHeldUp(Given),
     ArrivesLate(Given),
+    IsLost(Given),
 }
 
 impl World {
@@ -78,6 +79,14 @@ impl World {
         }
         for node in (0..self.shape.nodes).filter(|&node| s.runs(node)) {
             for (n, job) in (0..).zip(self.jobs_at(s, node)) {
+                if let Some(input) = self.shape.streams.then(|| self.end_of_wait(s, node, job)).flatten() {
+                    self.take_job_step(
+                        s.next(),
+                        JobStep::Gets(self.given(node, input)),
+                        StepKind::Fair,
+                        steps,
+                    );
+                }
                 // The limit is ten seconds, so without a fault all messages come first.
                 if job.runs(JobTimer::Pause) && !self.jobs_are_busy(s) && !self.heartbeats_have_news(s) {
                     let mut next = s.next();
@@ -129,11 +138,14 @@ impl World {
         }
     }
 
-    /// Returns whether a node can read from a connection of a job, or notice its end.
+    /// Returns whether a node can read from a connection of a job, notice its end, or end a wait.
     pub(crate) fn jobs_are_busy(&self, s: &Rest) -> bool {
         let is_busy =
             |it: &Connection| (0..2).any(|end| self.can_read(s, it, end) || self.can_hear_close(s, it, end));
-        self.shape.jobs && self.traffic(s).connections.iter().any(is_busy)
+        let waits = |node: usize| s.runs(node) && self.core(s, node).waiting_job().is_some();
+        self.shape.jobs
+            && (self.traffic(s).connections.iter().any(is_busy)
+                || self.shape.streams && (0..self.shape.nodes).any(waits))
     }
 
     pub(crate) fn jobs_at(&self, s: &Rest, node: usize) -> &[Job] {
@@ -216,7 +228,7 @@ impl World {
                 let (it, end) = (numbered(connection), usize::from(end));
                 (it.ends[end].node, ForJobs::Input(it.last_input(end)?))
             }
-            JobStep::Breaks { .. } | JobStep::IsHeldUp(_) => return None,
+            JobStep::Breaks { .. } | JobStep::IsHeldUp(_) | JobStep::IsLost(_) => return None,
             JobStep::Gets(given) | JobStep::ArrivesLate(given) => {
                 return Some((given.node.into(), In::Job(given.input())));
             }

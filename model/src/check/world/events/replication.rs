@@ -224,6 +224,9 @@ impl World {
             Move::Job(JobStep::Feed { step: FeedStep::Syncs(source), .. }) => {
                 JobInput::Loaded(self.core(s, source.into()).job_notices())
             }
+            Move::Data { step: DataStep::LoadsDump, .. } if self.shape.jobs => {
+                JobInput::Loaded(self.data(s, node).dump.as_ref()?.notices.clone())
+            }
             _ => return None,
         };
         Some(In::Job(self.contents.job_inputs.id(ForJobs::Input(input))))

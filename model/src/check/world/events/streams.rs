@@ -36,7 +36,7 @@ pub(crate) enum DataStep {
     TimesOut,
     /// A node saves a snapshot, or ends the rewrite of its append-only file.
     Saves,
-    /// The append-only file becomes durable.
+    /// The append-only file becomes durable, or the journal of an import.
     Syncs,
     /// The other nodes hear how far the files of a node go.
     ReportsFiles,
@@ -94,7 +94,10 @@ impl World {
         if outcome.tells_replicas && self.shape.streams {
             self.report_slots(s, node, self.contents.own_slots_of(outcome.to), false);
         }
-        outcome.jobs.iter().for_each(|effect| self.execute_job_effect(s, node, effect));
+        if !outcome.jobs.is_empty() {
+            self.execute_job_effects(s, node, &outcome.jobs);
+            self.send_calls(s, node, &outcome.jobs);
+        }
         self.tell_core(s, node);
     }
 
@@ -139,7 +142,11 @@ impl World {
     pub(crate) fn tell_core_quietly(&self, s: &mut Rest, node: usize) {
         let Some(input) = self.news_for_core(s, node).filter(|_| s.runs(node)) else { return };
         let outcome = self.contents.step(s.actor(node), input);
-        if outcome.sent.is_empty() && outcome.ballot.is_none() && outcome.wrong == 0 && !outcome.epoch_beyond
+        if outcome.sent.is_empty()
+            && outcome.ballot.is_none()
+            && outcome.wrong == 0
+            && !outcome.epoch_beyond
+            && !outcome.aborts()
         {
             if input == In::ReplicaJoined {
                 self.change_data(s, node, |data| data.has_joined = false);

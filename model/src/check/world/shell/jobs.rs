@@ -1,5 +1,5 @@
-//! The part of a node's shell that gives inputs to its jobs. The node never has to wait for itself:
-//! a snapshot, a drained buffer and the end of a turn are part of the step that causes them.
+//! The part of a node's shell that gives inputs to its jobs. Without `[streams]` a node never waits for
+//! itself: a snapshot, a drained buffer and the end of a turn are part of the step that causes them.
 
 use crate::check::environment::replication::imports_of;
 use crate::check::spec::{Cause, RealStep, check_step};
@@ -7,7 +7,7 @@ use crate::check::world::node_id;
 use crate::config::{Config, Keyspace};
 use crate::effect::Effects;
 use crate::input::Input;
-use crate::migration::{JobEffect, JobInput, JobName, JobTimer, Message, Wait};
+use crate::migration::{JobEffect, JobInput, JobName, JobTimer, Message, Notice, Wait};
 use crate::state::NodeState;
 use crate::types::slot::Slot;
 
@@ -52,10 +52,9 @@ impl Stepping<'_> {
         }
     }
 
-    /// Loads the append-only file of a process that has ended in the state `before`. The file has the
-    /// imports of Valkey. Redis writes no task into it.
-    pub(super) fn load_files(&mut self, before: &NodeState) {
-        let notices = imports_of(before.job_notices());
+    /// Loads the data files of a node whose jobs had these notices.
+    pub(super) fn load_files(&mut self, notices: Vec<Notice>) {
+        let notices = imports_of(notices);
         if !notices.is_empty() {
             self.give(JobInput::Loaded(notices));
         }

@@ -17,6 +17,7 @@ use crate::check::scenario::Incident;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::links::{source, target};
 use crate::check::world::events::replication::FeedStep;
+use crate::check::world::events::streams::DataStep;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::position_of;
 use crate::check::world::state::{Rest, WorldState};
@@ -39,6 +40,7 @@ enum Class {
     Loss,
     Doubt,
     End,
+    Snapshot,
 }
 
 /// The steps of one class that one node takes because of another, or by itself.
@@ -88,7 +90,7 @@ impl Lane {
 
     /// Whether its steps need not happen at all.
     fn is_optional(self) -> bool {
-        matches!(self.class, Class::Outcome | Class::Loss | Class::Doubt)
+        matches!(self.class, Class::Outcome | Class::Loss | Class::Doubt | Class::Snapshot)
     }
 }
 
@@ -148,6 +150,13 @@ impl World {
             (StepKind::Neither, Move::Job(step @ JobStep::Gets(_))) => {
                 self.lane_of_job(s, step).map(|lane| Lane { class: Class::Outcome, ..lane })
             }
+            (StepKind::Neither, Move::Job(step @ JobStep::IsLost(_))) => {
+                self.lane_of_job(s, step).map(|lane| Lane { class: Class::Loss, ..lane })
+            }
+            // A job has its own snapshots. Further ones at any moment would leave no room for faults.
+            (StepKind::Neither, Move::Data { node, step: DataStep::Saves }) if self.shape.jobs => {
+                Some(Lane::new(Class::Snapshot, node, node))
+            }
             (StepKind::Neither, Move::Pfail { node, peer }) => Some(Lane::new(Class::Doubt, node, peer)),
             (StepKind::Fair, Move::Restart { node } | Move::Fault(Incident { node, .. })) => {
                 self.scenario.options.scheduled_ends.then_some(Lane::new(Class::End, node, node))
@@ -164,6 +173,11 @@ impl World {
                 Some(Lane::new(Class::Timer, node, node))
             }
             (StepKind::Fair, Move::WriteBack { node }) => Some(Lane::new(Class::Disk, node, node)),
+            (StepKind::Fair, Move::Data { node, step: DataStep::Saves | DataStep::Syncs })
+                if self.shape.jobs =>
+            {
+                Some(Lane::new(Class::Disk, node, node))
+            }
             (StepKind::Fair, Move::Resync { node } | Move::HasAllData { node } | Move::Data { node, .. }) => {
                 Some(Lane::new(Class::Stream, node, node))
             }
@@ -187,12 +201,14 @@ impl World {
             JobStep::Feed { replica, step: FeedStep::Repeats | FeedStep::Syncs(_) } => {
                 Some(Lane::new(Class::Stream, replica, replica))
             }
-            JobStep::Gets(given) => Some(match self.contents.job_inputs.get(given.input()) {
-                ForJobs::Input(JobInput::Called { from, .. }) => {
-                    Lane::new(Class::Call, given.node, position_of(from)?)
-                }
-                _ => Lane::new(Class::Timer, given.node, given.node),
-            }),
+            JobStep::Gets(given) | JobStep::IsLost(given) => {
+                Some(match self.contents.job_inputs.get(given.input()) {
+                    ForJobs::Input(JobInput::Called { from, .. }) => {
+                        Lane::new(Class::Call, given.node, position_of(from)?)
+                    }
+                    _ => Lane::new(Class::Timer, given.node, given.node),
+                })
+            }
             JobStep::Feed { step: FeedStep::Breaks, .. }
             | JobStep::Breaks { .. }
             | JobStep::IsHeldUp(_)

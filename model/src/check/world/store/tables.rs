@@ -168,8 +168,9 @@ impl World {
                 }
             }
             Content::Traffic(traffic) => {
-                let renumbered = traffic.late_call.map(|it| it.with_input(new(Kind::JobInput, it.input())));
-                traffic.late_call = renumbered;
+                for call in traffic.calls.iter_mut().map(|(_, call)| call).chain(&mut traffic.late_call) {
+                    *call = call.with_input(new(Kind::JobInput, call.input()));
+                }
                 for entry in traffic.feeds.iter_mut().flatten().flat_map(|feed| &mut feed.unread) {
                     if let Entry::Report(number) = entry {
                         *number = new(Kind::OwnSlots, *number);

@@ -27,6 +27,9 @@ pub(crate) struct Traffic {
     pub(crate) writes_left: u8,
     /// The nodes that have crashed because an assertion about a job has failed, as bits.
     pub(crate) aborted: u8,
+    /// The calls of hand-overs in a world with streams, each with its sender. They are sorted by sender and
+    /// receiver, and then by age.
+    pub(crate) calls: Vec<(u8, Given)>,
     /// The call of a hand-over that is held up. It may arrive at any moment, or never.
     pub(crate) late_call: Option<Given>,
 }
@@ -64,6 +67,7 @@ impl Traffic {
         }
         self.connections.retain(|it| it.ends.iter().any(|end| end.state != EndState::Closed));
         self.connections.sort_by_key(|it| it.job);
+        self.calls.sort_by_key(|(from, call)| (*from, call.node));
     }
 }
 

@@ -25,11 +25,15 @@ impl World {
             DataStep::Repeats => {
                 let entry = self.entries_ahead(s, node.into()).and_then(<[Entry]>::first);
                 let write = entry.and_then(|entry| self.first_write_in_words(s, entry.writes()));
+                let write = write.or_else(|| Some(self.tell_replica_entry(&self.described(s, entry?)?)));
                 format!("gets {} from {source}", write.as_deref().unwrap_or("a report of slots"))
             }
             DataStep::TimesOut => format!("loses its connection to {source} after `repl-timeout`"),
             DataStep::Saves if self.stream_spec().files == DataFiles::Snapshot => "saves a snapshot".into(),
             DataStep::Saves => "has rewritten its append-only file".into(),
+            DataStep::Syncs if self.stream_spec().files == DataFiles::Snapshot => {
+                "makes the journal of its import durable".into()
+            }
             DataStep::Syncs => "makes its append-only file durable".into(),
             DataStep::ReportsFiles => "tells its peers how far its files go".into(),
             DataStep::IsLate => "has waited for its silent replica until its time limit".into(),
@@ -74,6 +78,14 @@ impl World {
             add(Topic::Whole, "writes in its files", numbers(files.written.keys));
             if files.durable.keys != files.written.keys {
                 add(Topic::Condition, "durable writes only", numbers(files.durable.keys));
+            }
+            if !files.written.imports.is_empty() {
+                add(Topic::Condition, "open imports in its files", files.written.imports.len().to_string());
+            }
+            let journal =
+                files.journal.iter().filter(|it| it.is_durable).map(|it| Entry::Change(it.change).writes());
+            if let Some(writes) = journal.reduce(|all, write| all | write) {
+                add(Topic::Condition, "writes in its journal", numbers(writes));
             }
             if let Some(backup) = &files.backup {
                 add(Topic::Condition, "writes in its backup", numbers(backup.keys));

@@ -64,6 +64,7 @@ impl World {
         let why = match step.what {
             Move::Fault(Incident { kind: FaultKind::TakenAddress, .. }) => return None,
             _ if !self.shape.streams => return self.cannot_replay(step),
+            _ if self.shape.jobs => "hold a job in each of its stages, as a world with [streams] does".into(),
             Move::Fault(incident) if deed_of_fault(incident).is_none() => {
                 format!("bring about the fault `{}`", incident.kind.key())
             }

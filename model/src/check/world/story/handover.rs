@@ -8,7 +8,7 @@ use crate::migration::{Call, JobInput, MAX_VOTERS};
 
 impl World {
     /// Describes that a node gets an input of a hand-over.
-    pub(super) fn tell_given(&self, node: usize, input: &JobInput, is_late: bool) -> String {
+    pub(super) fn tell_given(&self, s: &Rest, node: usize, input: &JobInput, is_late: bool) -> String {
         let name = self.name(node as u8);
         match input {
             JobInput::Called { from, call } => {
@@ -16,14 +16,20 @@ impl World {
                 format!("{name} hears {late}{} from {}", tell_call(call), self.named(from))
             }
             JobInput::Overdue(job) => format!("at {name}, the outcome of the hand-over {job:?} is overdue"),
+            JobInput::Proceed(job) | JobInput::Voters { job, .. } => {
+                format!("the job of {name} goes on{}", self.which_job(s, node, *job))
+            }
+            JobInput::Repeat => format!("{name} repeats its requests"),
+            JobInput::TidyUp(job) => format!("{name} finds out whether a node needs its record of {job:?}"),
+            _ if self.shape.streams => format!("{name} finds out whether a node needs its records"),
             _ => format!("{name} forgets the records that no node needs"),
         }
     }
 
-    /// Describes that a call is held up on its way to a node.
-    pub(super) fn tell_held_up(&self, node: usize, input: &JobInput) -> String {
+    /// Describes a call on its way to a node.
+    pub(super) fn tell_call_to(&self, node: usize, input: &JobInput) -> String {
         let JobInput::Called { from, call } = input else { return "?".into() };
-        format!("{} from {} to {} is held up", tell_call(call), self.named(from), self.name(node as u8))
+        format!("{} from {} to {}", tell_call(call), self.named(from), self.name(node as u8))
     }
 
     /// Returns a fact for each record of a node.

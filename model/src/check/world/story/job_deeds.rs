@@ -39,10 +39,12 @@ pub enum JobDeed {
     Syncs { replica: usize, master: usize },
     /// The connection of a replica to its master breaks, and the unread entries are lost.
     LinkLost { replica: usize, master: usize },
-    /// A node gets a call of a hand-over, or a time limit of a record ends. A late call was held up before.
+    /// A node gets a call of a hand-over, or a wait or a time limit ends. A late call was held up before.
     Gets { node: usize, input: JobInput, is_late: bool },
     /// A call of a hand-over is held up on its way to a node.
     IsHeldUp { node: usize, input: JobInput },
+    /// A call of a hand-over is lost on its way to a node.
+    IsLost { node: usize, input: JobInput },
 }
 
 /// What travels on the connection of a job.
@@ -152,7 +154,7 @@ impl World {
         Some(match step {
             JobStep::Delivers { connection, end, stalls } => {
                 let (job, here, from) = ends(connection, end);
-                JobDeed::Delivers { from, to: here.node, job, item: here.inbox.first()?.described(), stalls }
+                JobDeed::Delivers { from, to: here.node, job, item: here.inbox.front()?.described(), stalls }
             }
             JobStep::HearsClose { connection, end } => {
                 let (job, here, peer) = ends(connection, end);
@@ -163,12 +165,16 @@ impl World {
                 let (source, target) = self.source_and_target(connection);
                 JobDeed::Breaks { source, target, job: connection.job }
             }
-            JobStep::Gets(given) | JobStep::ArrivesLate(given) | JobStep::IsHeldUp(given) => {
+            JobStep::Gets(given)
+            | JobStep::ArrivesLate(given)
+            | JobStep::IsHeldUp(given)
+            | JobStep::IsLost(given) => {
                 let ForJobs::Input(input) = self.contents.job_inputs.get(given.input()).clone() else {
                     return None;
                 };
                 match step {
                     JobStep::IsHeldUp(_) => JobDeed::IsHeldUp { node: n(given.node), input },
+                    JobStep::IsLost(_) => JobDeed::IsLost { node: n(given.node), input },
                     _ => JobDeed::Gets { node: n(given.node), input, is_late: step != JobStep::Gets(given) },
                 }
             }

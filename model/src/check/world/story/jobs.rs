@@ -5,6 +5,7 @@ use super::facts::{Change, Fact, Topic};
 use super::job_deeds::{JobDeed, JobItem, ReplicaEntry};
 use crate::check::properties::Copy;
 use crate::check::world::events::jobs::JobStep;
+use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::{Move, World, WorldState};
 use crate::migration::{End, JobEffect, JobName, Message, Notice, Outcome, Role, Task};
@@ -47,8 +48,9 @@ impl World {
             JobDeed::LinkLost { replica, master } => {
                 format!("the replication connection of {} to {} breaks", n(replica), n(master))
             }
-            JobDeed::Gets { node, input, is_late } => self.tell_given(node, &input, is_late),
-            JobDeed::IsHeldUp { node, input } => self.tell_held_up(node, &input),
+            JobDeed::Gets { node, input, is_late } => self.tell_given(s, node, &input, is_late),
+            JobDeed::IsHeldUp { node, input } => self.tell_call_to(node, &input) + " is held up",
+            JobDeed::IsLost { node, input } => self.tell_call_to(node, &input) + " is lost",
             JobDeed::Command { text, .. } => text,
         }
     }
@@ -91,7 +93,7 @@ impl World {
     }
 
     /// Names the slots of a job, if the node has several jobs.
-    fn which_job(&self, s: &Rest, node: usize, name: JobName) -> String {
+    pub(super) fn which_job(&self, s: &Rest, node: usize, name: JobName) -> String {
         let jobs = self.jobs_at(s, node);
         let job = jobs.iter().find(|job| job.name == name).filter(|_| jobs.len() > 1);
         job.map_or(String::new(), |job| format!(" ({})", slots(&job.slots)))
@@ -130,7 +132,7 @@ impl World {
         word.into()
     }
 
-    fn tell_replica_entry(&self, entry: &ReplicaEntry) -> String {
+    pub(super) fn tell_replica_entry(&self, entry: &ReplicaEntry) -> String {
         match entry {
             ReplicaEntry::Key { key, copy } => self.tell_change(*key, *copy),
             ReplicaEntry::Trim(of) => format!("TRIMSLOTS of {}", slots(of)),
@@ -171,14 +173,14 @@ impl World {
             add(String::new(), "pausing all writes".into());
         }
         let is_cut_off = facts.replica_of.is_some() && self.traffic(s).feeds[node].is_none();
-        if self.shape.jobs && is_cut_off && s.nodes[node].life == Life::Up {
+        if self.shape.jobs && !self.shape.streams && is_cut_off && s.nodes[node].life == Life::Up {
             add(String::new(), "without a replication stream".into());
         }
         all.extend(self.record_facts(s, node));
         all
     }
 
-    /// Returns a line for each item on the connection of a job, and for each unread entry of a replica.
+    /// Returns a line for each item on the connection of a job, each call, and each unread entry of a replica.
     pub(crate) fn traffic_under_way(&self, s: &Rest) -> Vec<String> {
         let mut all = Vec::new();
         for connection in &self.traffic(s).connections {
@@ -193,6 +195,11 @@ impl World {
                         .iter()
                         .map(|item| format!("{place}: {}", self.tell_job_item(&item.described()))),
                 );
+            }
+        }
+        for (_, call) in &self.traffic(s).calls {
+            if let ForJobs::Input(input) = self.contents.job_inputs.get(call.input()) {
+                all.push(format!("on the bus: {}", self.tell_call_to(call.node.into(), input)));
             }
         }
         for (replica, feed) in (0..).zip(&self.traffic(s).feeds) {

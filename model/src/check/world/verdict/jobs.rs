@@ -3,6 +3,7 @@
 
 use crate::check::properties::Violation;
 use crate::check::world::state::{Label, Life, Rest};
+use crate::check::world::store::data::Entry;
 use crate::check::world::{World, node_id};
 use crate::types::slot::Slot;
 
@@ -80,19 +81,39 @@ impl World {
         })
     }
 
+    /// Returns the copy of a key in the memory of a node. With streams, a node that is down has that of its files.
+    fn kept(&self, s: &Rest, node: usize, key: usize) -> Label {
+        if !self.shape.streams || !s.nodes[node].life.has_ended() {
+            return s.keys[key].memory[node];
+        }
+        let data = self.data(s, node);
+        let journal = data.files.iter().flat_map(|files| &files.journal).filter(|_| !data.imports.is_empty());
+        self.shards(s).value(journal.fold(data.keys, |all, it| all | Entry::Change(it.change).writes()), key)
+    }
+
     /// S10 for a step in which a node deletes keys. It may delete the latest value of a key only if a
     /// node has it that claims the slot, or that can replace a dead node which does. A node that cleans
     /// up after an import is not to blame if the shard of the owner is dead.
     pub(crate) fn deletes_needed_key(&self, from: &Rest, to: &Rest, node: usize) -> Violation {
         let facts = |s: &Rest, n: usize| self.contents.facts(s.nodes[n].state);
         let lives = |n: usize| to.nodes[n].life != Life::Dead;
+        // A master that starts from old files copies its replica.
+        let starts = |n: usize| {
+            self.shape.streams
+                && to.nodes[n].life.has_ended()
+                && self.contents.configs[n].rules.start_asks_peers
+        };
         let nodes = || 0..self.shape.nodes;
         if facts(from, node).replica_of.is_some() && facts(to, node).replica_of.is_some() {
             return None;
         }
         self.scenario.keys.iter().enumerate().find_map(|(k, spec)| {
             let was_down = from.nodes[node].life.has_ended();
-            let had = if was_down { from.keys[k].disk[node] } else { from.keys[k].memory[node] };
+            let had = if was_down && !self.shape.streams {
+                from.keys[k].disk[node]
+            } else {
+                self.kept(from, node, k)
+            };
             if had != Label::Latest || to.keys[k].memory[node] != Label::None || !to.keys[k].written {
                 return None;
             }
@@ -101,11 +122,15 @@ impl World {
                 facts(to, owner).state.migrating().get(&Slot::new(spec.slot)) == Some(&node_id(n))
             };
             let stands_for = |n: usize, owner: usize| match lives(owner) {
-                true => n == owner || asks(owner, n),
+                true => {
+                    n == owner
+                        || asks(owner, n)
+                        || starts(owner) && facts(to, n).replica_of == Some(owner as u8)
+                }
                 false => facts(to, n).replica_of == Some(owner as u8),
             };
             let mut owners = nodes().filter(|&n| claims(to, n));
-            let has_it = |n: usize| lives(n) && to.keys[k].memory[n] == Label::Latest;
+            let has_it = |n: usize| lives(n) && self.kept(to, n, k) == Label::Latest;
             let is_kept = owners.clone().any(|owner| nodes().any(|n| has_it(n) && stands_for(n, owner)));
             let is_other_shard = |owner: usize| facts(from, node).replica_of != Some(owner as u8);
             let is_cleanup = !claims(from, node)

@@ -13,6 +13,7 @@ use crate::check::scenario::ScriptStep;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::events::links::{is_reply, source, target};
 use crate::check::world::events::replication::FeedStep;
+use crate::check::world::events::streams::DataStep;
 use crate::check::world::shell::{In, OF_ELECTIONS, Outcome, S5_APPLIES, S10_APPLIES, Taken, WRONG};
 use crate::check::world::state::{Actor, FULL_DISK, Label, Life, Rest, WorldState};
 use crate::check::world::store::contents::Facts;
@@ -413,6 +414,12 @@ impl World {
         let mask = match what {
             // The node handles its input with the keys that it has just loaded.
             Move::Job(JobStep::Feed { step: FeedStep::Syncs(master), .. }) => s.key_mask(master.into()),
+            Move::Data { step: DataStep::LoadsDump, .. } => to.key_mask(at),
+            Move::Restart { .. } if self.shape.jobs && self.shape.streams => {
+                let actor =
+                    Actor { state: self.starting_content(s, at), ..self.before_start(s, at).actor(at) };
+                return Some(Acted { actor, input });
+            }
             Move::Restart { .. } if self.shape.jobs => s.mask_on_disk(at),
             Move::Restart { .. } => to.key_mask(at) | self.before_start(s, at).key_mask(at) & !FULL_DISK,
             _ => s.key_mask(at),

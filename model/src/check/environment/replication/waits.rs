@@ -1,0 +1,141 @@
+//! What the jobs and the records of a node wait for at the node itself, above all for its data files.
+//!
+//! A real node also waits until replicas and target nearly have all writes. That only keeps the freeze
+//! short, so nothing waits for it here.
+
+use serde::{Deserialize, Serialize};
+
+use super::stream::Streaming;
+use crate::check::environment::host::{Host, Keys};
+use crate::check::scenario::DataFiles;
+use crate::migration::{Handover, Job, JobInput, JobName, Role, Stage, Wait};
+
+/// Stands for the data of the moment at which a job has entered a stage, or without one, at which its
+/// record was closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Barrier {
+    pub(super) job: JobName,
+    pub(super) stage: Option<Stage>,
+    /// Whether that data is durable.
+    is_reached: bool,
+}
+
+/// A write of an import that follows its copy, at a target with snapshots.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(bound = "")]
+pub(crate) struct Journalled<K: Keys> {
+    pub(super) job: JobName,
+    pub(crate) change: K::Change,
+    pub(crate) is_durable: bool,
+}
+
+impl<K: Keys, H: Host<K>> Waiting<K> for H {}
+
+pub(crate) trait Waiting<K: Keys>: Streaming<K> {
+    /// Sets the barriers that a running node needs, and notes which ones its files have reached. The host
+    /// calls this after each change of the core, the data or the files.
+    fn watch_files(&self, s: &mut Self::State, node: usize) {
+        let (core, Some(files)) = (self.core(s, node), &self.data(s, node).files) else { return };
+        let of_jobs =
+            core.jobs().iter().filter(|job| waits_for_files(job)).map(|job| (job.name, Some(job.stage)));
+        let closed = core.handovers().iter().filter(|it| is_closed(it) && self.has_caught_up(s, node));
+        let barrier = |(job, stage)| {
+            let has_all = || match self.kind_of_files(s) {
+                DataFiles::AppendOnly => !files.is_rewriting && files.durable == files.written,
+                DataFiles::Snapshot if stage == Some(Stage::Securing) => {
+                    files.journal.iter().all(|it| it.job != job || it.is_durable)
+                }
+                _ => files.durable == self.current_file(s, node, core.job_notices()),
+            };
+            Barrier { job, stage, is_reached: self.is_in_files(s, node, job, stage) || has_all() }
+        };
+        let barriers: Vec<Barrier> =
+            of_jobs.chain(closed.map(|it| (it.terms().job, None))).map(barrier).collect();
+        let mut journal = files.journal.clone();
+        journal.retain(|it| {
+            core.job(&it.job).is_some() || core.handovers().iter().any(|of| of.terms().job == it.job)
+        });
+        if (&barriers, &journal) != (&files.barriers, &files.journal) {
+            self.change_files(s, node, |files| (files.barriers, files.journal) = (barriers, journal));
+        }
+    }
+
+    /// Returns whether a node is a master, or has all that its master had when it connected.
+    fn has_caught_up(&self, s: &Self::State, node: usize) -> bool {
+        self.data(s, node).master.is_none() || self.online(s, node).is_some_and(|feed| feed.missed == 0)
+    }
+
+    fn is_in_files(&self, s: &Self::State, node: usize, job: JobName, stage: Option<Stage>) -> bool {
+        let reached = Barrier { job, stage, is_reached: true };
+        self.data(s, node).files.as_ref().is_none_or(|files| files.barriers.contains(&reached))
+    }
+
+    /// Returns whether a node has begun a snapshot or a rewrite, which ends sooner or later.
+    fn must_save(&self, s: &Self::State, node: usize) -> bool {
+        let (data, has_snapshots) = (self.data(s, node), self.kind_of_files(s) == DataFiles::Snapshot);
+        let waits = |it: &Barrier| has_snapshots && !it.is_reached && it.stage != Some(Stage::Securing);
+        !data.is_loading()
+            && data.files.as_ref().is_some_and(|it| it.is_rewriting || it.barriers.iter().any(waits))
+    }
+
+    /// Returns the input that ends the wait of a job, if it can end now.
+    fn end_of_wait(&self, s: &Self::State, node: usize, job: &Job) -> Option<JobInput> {
+        if job.waits_for()? == Wait::Voters {
+            let able = (0..self.node_count(s)).filter(|&peer| self.config(s, peer).rules.hands_over);
+            return Some(JobInput::Voters {
+                job: job.name,
+                able: able.map(|it| self.core(s, it).me()).collect(),
+            });
+        }
+        let is_over = !waits_for_files(job) || self.is_in_files(s, node, job.name, Some(job.stage));
+        is_over.then_some(JobInput::Proceed(job.name))
+    }
+
+    /// Returns the inputs that ask whether records can go. They leave out those that a start would need.
+    fn tidying(&self, s: &Self::State, node: usize) -> Vec<JobInput> {
+        let is_ready = |it: &&Handover| {
+            !self.has_histories(s)
+                || !is_closed(it)
+                || self.has_caught_up(s, node) && self.is_in_files(s, node, it.terms().job, None)
+        };
+        let records = self.core(s, node).handovers();
+        match records.iter().all(|it| is_ready(&it)) {
+            true => vec![JobInput::Tidy],
+            false => records.iter().filter(is_ready).map(|it| JobInput::TidyUp(it.terms().job)).collect(),
+        }
+    }
+
+    /// Adds a write of an import to the journal, if the target keeps one.
+    fn add_to_journal(&self, s: &mut Self::State, node: usize, job: JobName, change: K::Change) {
+        let has_copy = |it: &Job| it.is_handover && it.stage != Stage::ReceivingSnapshot;
+        if self.kind_of_files(s) == DataFiles::Snapshot && self.core(s, node).job(&job).is_some_and(has_copy)
+        {
+            self.change_files(s, node, |files| {
+                files.journal.push(Journalled { job, change, is_durable: false })
+            });
+        }
+    }
+
+    /// Repeats the journal of an import that ends, if it came from files and the node has its slots.
+    fn load_journal(&self, s: &mut Self::State, node: usize, job: &Job) {
+        if self.kind_of_files(s) != DataFiles::Snapshot || job.role != Role::Tracking {
+            return;
+        }
+        let journal = self.data(s, node).files.as_ref().map_or(Vec::new(), |files| files.journal.clone());
+        for write in journal.iter().filter(|it| it.job == job.name && it.is_durable) {
+            let (key, value) = self.read_change(s, write.change);
+            if self.core(s, node).myself().slots.contains(self.slot_of(s, key)) {
+                let change = self.new_change(s, key, value, false);
+                self.change_key(s, node, change);
+            }
+        }
+    }
+}
+
+fn waits_for_files(job: &Job) -> bool {
+    matches!(job.waits_for(), Some(Wait::Durable | Wait::CaughtUp))
+}
+
+fn is_closed(record: &Handover) -> bool {
+    record.side().is_some() && !record.is_open()
+}
