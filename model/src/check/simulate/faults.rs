@@ -1,14 +1,17 @@
 //! The faults of a plan, and what they do to the machines and to the network.
 
-use super::jobs::SILENCE;
+use super::host::host;
 use super::node::Life;
 use super::run::{Event, Run, Step};
-use super::settings::Micros;
+use super::settings::{MILLI, Micros};
+use crate::check::environment::methods::*;
+use crate::check::environment::replication::start::Exit;
 use crate::check::scenario::FaultKind;
 use crate::effect::Effects;
 use crate::input::Input;
-use crate::migration::{JobInput, Notice};
+use crate::migration::JobInput;
 use crate::pace::Timers;
+use crate::shard::Limit;
 use crate::state::NodeState;
 
 /// A fault, and how long it lasts if it is of a kind that ends.
@@ -128,8 +131,8 @@ impl Run<'_> {
             Kind::Reset(at, peer) => return self.disconnect(at, &self.nodes[peer].core.me()),
             Kind::EarlyPfail(at, peer) => return self.suspect(at, self.nodes[peer].core.me()),
             Kind::LostReply(..) => return self.active.push(number),
-            Kind::StreamLoss(at, master) if self.nodes[at].data.master == Some(master) => {
-                return self.lose_stream(at);
+            Kind::StreamLoss(at, master) if host().source(self, at) == Some(master) => {
+                return host().link_down(self, at);
             }
             Kind::StreamLoss(..) => return,
             Kind::JobLoss(at, peer) => return self.break_pipes(at, peer),
@@ -171,29 +174,33 @@ impl Run<'_> {
         (self.nodes[at].life, self.nodes[at].is_dead) = (life, is_for_good);
         self.judge.has_news = true;
         self.close_all(at);
-        self.close_pipes(at, None);
-        self.lose_stream(at);
-        // Replicas notice a silent master only after `repl-timeout`.
-        self.nodes[at].busy_until = self.now + if life == Life::Silent { SILENCE } else { 0 };
-        self.close_feeds(at);
+        host().lose_connections(self, at);
+        let exit = if life == Life::Silent { Exit::PowerFailure } else { Exit::Crash };
+        host().lose_memory(self, at, if is_for_good { Exit::Death } else { exit });
     }
 
     pub(super) fn restart(&mut self, at: usize) {
-        self.tell_cause(|run| format!("{} starts again", run.name(at)));
-        let (clock, factor, node) = (self.clock(), self.validity_factor(), &mut self.nodes[at]);
-        let durable = node.durable.as_ref().filter(|_| node.life == Life::Silent);
-        let file = durable.or(node.older.as_ref()).unwrap_or(&node.written);
+        if self.nodes[at].data.started_at.is_none() {
+            self.tell_cause(|run| format!("{} starts again", run.name(at)));
+        }
+        if !self.is_admitted(at) {
+            return self
+                .later(Limit::Pause.millis(self.settings.node_timeout_ms) * MILLI, Event::Restarts(at));
+        }
+        let imports = self.nodes[at].data.history.imports.clone();
+        host().join(self, at);
+        self.judge.note_change(self.now);
+        let (clock, node) = (self.clock(), &mut self.nodes[at]);
+        let file = node.on_disk();
         let mut core = NodeState::from_saved(&file.saved(), &node.config);
         core.shards.clone_from(&file.shards);
         if let Some(records) = file.saved_handovers() {
             core.load_handovers(&records).expect("the node has written them");
         }
         node.written = core::mem::replace(&mut node.core, core);
-        let mut imports = node.written.job_notices();
-        imports.retain(|notice| matches!(notice, Notice::Importing { .. }));
         (node.life, node.busy_until, node.routes, node.table_changed) = (Life::Up, 0, None, true);
         (node.writes_stopped, node.writes_paused, node.timers) = (false, false, Timers::default());
-        (node.data.master, node.data.lacks_data) = (None, factor != 0 && node.core.myself().is_replica());
+        node.data.started_at = None;
         node.job_timers.clear();
         node.undecided.clear();
         for contact in &mut node.contacts {

@@ -1,83 +1,72 @@
-//! The shell of atomic migrations: the connections of jobs, their timers, and the records of hand-overs.
-//! [`crate::migration`] says what such a shell must do. A job never waits for its own node here.
+//! Gives times to atomic migrations: to the connections of jobs, their timers, and the records of hand-overs.
 
-use std::collections::VecDeque;
-
-use super::data::{Entry, Value};
+use super::data::Followed;
+use super::host::host;
 use super::node::Life;
 use super::run::{Cargo, Event, Run, Step};
 use super::settings::{Micros, SECOND};
+use crate::check::environment::connections::{Connection, EndState, Item};
+use crate::check::environment::methods::*;
 use crate::effect::To;
-use crate::migration::{JobEffect, JobInput, JobName, JobTimer, Message, Role};
+use crate::migration::{JobEffect, JobInput, JobTimer, Message};
 use crate::pace::{GRANTED_MS, Millis, PAUSE_MS};
 
 /// The default of `repl-timeout`, after which a node gives up a silent connection.
-pub(super) const SILENCE: Micros = 60 * SECOND;
+const SILENCE: Micros = 60 * SECOND;
 /// The time after which Redis starts a failed import again.
 const RETRY_MS: Millis = 1_000;
 
-pub(super) enum Item {
-    Message(Message),
-    Key(usize, Option<Value>),
-    Closed,
+/// The connections of jobs. None is removed, so each keeps its position.
+#[derive(Default)]
+pub(super) struct Pipes {
+    pub(super) all: Vec<Connection<Followed>>,
+    transits: Vec<[Transit; 2]>,
+    /// The end whose next item is the input of the current step.
+    reading: Option<(usize, usize)>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
-    /// The node has not read the first message.
-    Pending,
-    Open,
-    Closed,
-}
-
-struct PipeEnd {
-    node: usize,
-    state: State,
-    inbox: VecDeque<Item>,
-    /// When the last item for this end arrives.
+/// What is on its way to one end of a connection.
+#[derive(Clone, Copy, Default)]
+struct Transit {
+    /// How many items of its inbox have been sent, and how many have arrived.
+    sent: usize,
+    arrived: usize,
+    /// When the last one arrives.
     arrival: Micros,
-}
-
-/// The connection of a job. Its first end has opened it.
-pub(super) struct Pipe {
-    job: JobName,
-    ends: [PipeEnd; 2],
+    /// Whether the close has arrived, if it was sent.
+    close: Option<bool>,
 }
 
 impl Run<'_> {
-    pub(super) fn execute_for_job(&mut self, at: usize, effect: JobEffect) {
-        let clock = self.clock();
-        if self.nodes[at].life.has_ended() {
-            return;
+    /// Executes the effects of a step for jobs, and lets a job go on that has nothing to wait for.
+    pub(super) fn execute_for_jobs(&mut self, at: usize, mut effects: Vec<JobEffect>) {
+        if let Some(abort) = effects.iter().find(|it| matches!(it, JobEffect::Abort(_))) {
+            effects = vec![abort.clone()];
         }
+        if let Some((pipe, side)) = self.pipes.reading.take() {
+            let transit = &mut self.pipes.transits[pipe][side];
+            (transit.sent, transit.arrived) = (transit.sent - 1, transit.arrived - 1);
+            host().read_item(self, (pipe, side), &effects);
+        }
+        effects.iter().for_each(|effect| self.execute_for_job(at, effect.clone()));
+        host().execute_job_effects(self, at, &effects);
+        self.end_wait(at);
+    }
+
+    fn end_wait(&mut self, at: usize) {
+        if self.nodes[at].runs() && self.nodes[at].core.waiting_job().is_some() {
+            self.tend_files(at);
+            if let Some(input) =
+                self.nodes[at].core.jobs().iter().find_map(|job| host().end_of_wait(self, at, job))
+            {
+                self.step(at, Step::Job(input), None);
+            }
+        }
+    }
+
+    fn execute_for_job(&mut self, at: usize, effect: JobEffect) {
+        let clock = self.clock();
         match effect {
-            JobEffect::Connect { job, to } => {
-                self.close_pipes(at, Some(job));
-                let Some(to) = self.position(&to) else { return };
-                let end = |node, state| PipeEnd { node, state, inbox: VecDeque::new(), arrival: 0 };
-                self.pipes.push(Pipe { job, ends: [end(at, State::Open), end(to, State::Pending)] });
-            }
-            JobEffect::Accept(job) => {
-                self.close_pipes(at, Some(job));
-                let is_new = |it: &&mut Pipe| {
-                    it.job == job && it.ends[1].node == at && it.ends[1].state == State::Pending
-                };
-                self.pipes
-                    .iter_mut()
-                    .filter(is_new)
-                    .take(1)
-                    .for_each(|pipe| pipe.ends[1].state = State::Open);
-            }
-            JobEffect::Send { job, message } => self.send_on_job(at, job, Item::Message(message), 0),
-            JobEffect::SendSnapshot { job, slots } => {
-                let keys = self.nodes[at].data.keys.iter().filter(|(_, value)| slots.contains(value.slot));
-                for (key, value) in keys.map(|(key, value)| (*key, *value)).collect::<Vec<_>>() {
-                    self.send_on_job(at, job, Item::Key(key, Some(value)), 0);
-                }
-                let time = self.settings.copy_time(self.unfollowed_keys(slots.len()));
-                self.send_on_job(at, job, Item::Message(Message::SnapshotEof), time);
-            }
-            JobEffect::Close(job) => self.close_pipes(at, Some(job)),
             JobEffect::PauseWrites(pauses) => self.nodes[at].writes_paused = pauses,
             JobEffect::Arm { job, timer } => {
                 let wait = if timer == JobTimer::Pause { PAUSE_MS } else { RETRY_MS };
@@ -87,8 +76,7 @@ impl Run<'_> {
                 let end = self.nodes[at].job_timers.entry((job, JobTimer::Pause)).or_default();
                 *end = (*end).max(clock + GRANTED_MS);
             }
-            JobEffect::DeleteKeys(slots) => self.delete_keys(at, |slot| slots.contains(slot), true),
-            JobEffect::TellReplicas(notice) => self.propagate(at, &Entry::Notice(notice)),
+            JobEffect::DeleteKeys(slots) => self.tell_deletion(at, &|slot| slots.contains(slot)),
             JobEffect::Abort(why) => {
                 self.violate(
                     "L5",
@@ -107,8 +95,10 @@ impl Run<'_> {
                     format!("the job of {} ends: {} {message}", run.name(at), end.name(job.stage))
                 });
             }
-            // The reader of the first message closes a connection that no job has accepted.
-            JobEffect::Refuse(_) => {}
+            // The environment executes these.
+            JobEffect::Connect { .. } | JobEffect::Accept(_) | JobEffect::Refuse(_) | JobEffect::Close(_) => {
+            }
+            JobEffect::Send { .. } | JobEffect::SendSnapshot { .. } | JobEffect::TellReplicas(_) => {}
         }
     }
 
@@ -118,102 +108,77 @@ impl Run<'_> {
         all * slots as u64 / u64::from(self.setup.slots())
     }
 
-    fn open_ends(&self, at: usize, job: Option<JobName>) -> Vec<(usize, usize)> {
-        let ends = (0..self.pipes.len()).flat_map(|pipe| [(pipe, 0), (pipe, 1)]);
-        let is_it = |&(pipe, side): &(usize, usize)| {
-            let end = &self.pipes[pipe].ends[side];
-            end.node == at && end.state == State::Open && job.is_none_or(|job| job == self.pipes[pipe].job)
-        };
-        ends.filter(is_it).collect()
-    }
-
-    fn send_on_job(&mut self, at: usize, job: JobName, item: Item, time: Micros) {
-        if let Some(&(pipe, side)) = self.open_ends(at, Some(job)).first() {
-            self.send_item(pipe, side, item, time);
+    /// Sends the items that are new in the connections, and each close.
+    pub(super) fn ship_items(&mut self) {
+        self.pipes.transits.resize(self.pipes.all.len(), Default::default());
+        for (pipe, side) in (0..self.pipes.all.len()).flat_map(|pipe| [(pipe, 0), (pipe, 1)]) {
+            let (connection, mut transit) = (&self.pipes.all[pipe], self.pipes.transits[pipe][side]);
+            let Connection { job, is_broken, ref ends } = *connection;
+            let (from, to, is_closed) =
+                (ends[1 - side].node, ends[side].node, ends[1 - side].state == EndState::Closed);
+            if ends[side].state == EndState::Closed {
+                continue;
+            }
+            while let Some(item) = self.pipes.all[pipe].ends[side].inbox.get(transit.sent) {
+                if *item == Item::Message(Message::SnapshotEof) {
+                    let slots = self.nodes[from].core.job(&job).map_or(0, |job| job.slots.len());
+                    let time = self.settings.copy_time(self.unfollowed_keys(slots));
+                    transit.arrival = transit.arrival.max(self.now) + time;
+                }
+                transit.arrival =
+                    self.ship((from, to), transit.arrival, Cargo::Job { pipe, side, closes: false });
+                transit.sent += 1;
+            }
+            if (is_broken || is_closed) && transit.close.is_none() {
+                let not_before = match self.nodes[from].life {
+                    Life::Silent => self.now + SILENCE,
+                    _ if is_broken => self.now,
+                    _ => transit.arrival,
+                };
+                self.ship((from, to), not_before, Cargo::Job { pipe, side, closes: true });
+                transit.close = Some(false);
+            }
+            self.pipes.transits[pipe][side] = transit;
         }
-    }
-
-    /// Sends an item from one end. It takes `time` to write it.
-    fn send_item(&mut self, pipe: usize, side: usize, item: Item, time: Micros) {
-        let ends = &self.pipes[pipe].ends;
-        let (nodes, not_before) =
-            ((ends[side].node, ends[1 - side].node), ends[1 - side].arrival.max(self.now) + time);
-        self.pipes[pipe].ends[1 - side].arrival =
-            self.ship(nodes, not_before, Cargo::Job(pipe, 1 - side, item));
-    }
-
-    /// Closes the connection of a job at one node, or those of all its jobs.
-    pub(super) fn close_pipes(&mut self, at: usize, job: Option<JobName>) {
-        self.open_ends(at, job).into_iter().for_each(|(pipe, side)| self.close_pipe(pipe, side));
-    }
-
-    fn close_pipe(&mut self, pipe: usize, side: usize) {
-        let end = &mut self.pipes[pipe].ends[side];
-        end.state = State::Closed;
-        let time = if self.nodes[end.node].life == Life::Silent { SILENCE } else { 0 };
-        self.send_item(pipe, side, Item::Closed, time);
     }
 
     /// Breaks the connections of jobs between two nodes.
     pub(super) fn break_pipes(&mut self, node: usize, peer: usize) {
-        for (pipe, side) in self.open_ends(node, None) {
-            if self.pipes[pipe].ends[1 - side].node == peer {
-                self.pipes[pipe].ends[side].inbox.clear();
-                self.item_arrives(pipe, side, Item::Closed);
-            }
-        }
+        host().change_connections(self, |all| {
+            let between =
+                all.iter_mut().filter(|it| it.ends.iter().all(|end| [node, peer].contains(&end.node)));
+            between.for_each(Connection::break_off);
+        });
     }
 
-    /// Sends the change of a key to the target of the job that moves its slot.
-    pub(super) fn forward(&mut self, at: usize, key: usize, value: Option<Value>) {
-        let mut jobs = self.nodes[at].core.jobs().iter();
-        if let Some(job) =
-            jobs.find(|job| job.forwards_writes() && job.slots.contains(self.plan.keys[key].slot))
-        {
-            self.send_on_job(at, job.name, Item::Key(key, value), 0);
+    pub(super) fn item_arrives(&mut self, pipe: usize, side: usize, closes: bool) {
+        let transit = &mut self.pipes.transits[pipe][side];
+        if closes {
+            transit.close = Some(true)
+        } else {
+            transit.arrived += 1
         }
-    }
-
-    pub(super) fn item_arrives(&mut self, pipe: usize, side: usize, item: Item) {
-        let end = &mut self.pipes[pipe].ends[side];
-        match (end.state, self.nodes[end.node].life.has_ended()) {
-            (State::Closed, _) => {}
-            (_, true) => self.close_pipe(pipe, side),
-            (_, false) => {
-                end.inbox.push_back(item);
-                self.read_pipe(pipe, side);
-            }
-        }
+        self.read_pipe(pipe, side);
     }
 
     fn read_pipe(&mut self, pipe: usize, side: usize) {
-        let (job, at) = (self.pipes[pipe].job, self.pipes[pipe].ends[side].node);
+        let at = self.pipes.all[pipe].ends[side].node;
         while self.nodes[at].runs() {
             self.fire_job_timers(at);
-            let (end, core) = (&mut self.pipes[pipe].ends[side], &self.nodes[at].core);
-            let is_import = match end.state {
-                State::Closed => return,
-                State::Pending => matches!(end.inbox.front(), Some(Item::Message(Message::Establish { .. }))),
-                State::Open => core.job(&job).is_some_and(|job| job.role == Role::Target),
+            let (connection, transit) = (&self.pipes.all[pipe], self.pipes.transits[pipe][side]);
+            let input = if transit.arrived > 0 && host().reads(self, connection, side) {
+                self.pipes.reading = Some((pipe, side));
+                connection.next_input(side)
+            } else if transit.close == Some(true) && host().is_gone(self, connection, side) {
+                let input = connection.last_input(side);
+                host().change_connections(self, |all| all[pipe].ends[side].state = EndState::Closed);
+                input
+            } else {
+                return;
             };
-            let (state, is_postponed) = (end.state, is_import && !core.reads_imports());
-            let Some(item) = (!is_postponed).then(|| end.inbox.pop_front()).flatten() else { return };
-            let input = match (item, state) {
-                (Item::Key(key, value), _) => {
-                    self.write(at, key, value);
-                    continue;
-                }
-                (Item::Message(message), State::Pending) => JobInput::Opened(message),
-                (Item::Message(message), _) => JobInput::Received { job, message },
-                (Item::Closed, State::Pending) => return self.close_pipe(pipe, side),
-                (Item::Closed, _) => {
-                    self.close_pipe(pipe, side);
-                    JobInput::ConnectionLost(job)
-                }
-            };
-            self.step(at, Step::Job(input), None);
-            if self.pipes[pipe].ends[side].state == State::Pending {
-                self.close_pipe(pipe, side);
+            match input {
+                Some(input) => drop(self.step(at, Step::Job(input), None)),
+                None => self.execute_for_jobs(at, Vec::new()),
             }
         }
     }
@@ -232,9 +197,11 @@ impl Run<'_> {
     /// Runs in each cron: reads what was postponed, fires timers, and gives the records their time.
     pub(super) fn tend_jobs(&mut self, at: usize) {
         self.fire_job_timers(at);
-        for (pipe, side) in (0..self.pipes.len()).flat_map(|pipe| [(pipe, 0), (pipe, 1)]) {
-            let end = &self.pipes[pipe].ends[side];
-            if end.node == at && !end.inbox.is_empty() {
+        self.tend_files(at);
+        self.end_wait(at);
+        for (pipe, side) in (0..self.pipes.all.len()).flat_map(|pipe| [(pipe, 0), (pipe, 1)]) {
+            let end = &self.pipes.all[pipe].ends[side];
+            if end.node == at && end.state != EndState::Closed {
                 self.read_pipe(pipe, side);
             }
         }
@@ -250,7 +217,8 @@ impl Run<'_> {
             let next = clock + patience + node.random.below(patience / 2 + 1);
             node.undecided.insert(job, earlier.filter(|end| *end > clock).unwrap_or(next));
         }
-        for input in inputs.into_iter().chain([JobInput::Repeat, JobInput::Tidy]) {
+        // A time limit may close a record, and the files do not have that yet.
+        for input in host().tidying(self, at).into_iter().chain(inputs).chain([JobInput::Repeat]) {
             self.step(at, Step::Job(input), None);
         }
     }

@@ -156,7 +156,8 @@ impl Run<'_> {
         let (old, new) = (before.myself(), after.myself());
         let has_new_claim = (old.id, old.flags, old.config_epoch, &old.slots)
             != (new.id, new.flags, new.config_epoch, &new.slots);
-        let replaced = node.data.master.filter(|_| input.is_some() && old.is_replica() && new.is_voting());
+        let replaced =
+            node.data.history.master.filter(|_| input.is_some() && old.is_replica() && new.is_voting());
         verdicts.into_iter().for_each(|(property, violation)| self.violate(property, violation));
         if has_new_claim {
             self.judge.voters = None;

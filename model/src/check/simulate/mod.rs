@@ -30,6 +30,7 @@ mod clients;
 mod cron;
 mod data;
 mod faults;
+mod host;
 mod jobs;
 mod judge;
 mod measure;
@@ -43,6 +44,7 @@ mod settings;
 mod setup;
 mod shrink;
 mod story;
+mod streams;
 
 use serde::Serialize;
 
@@ -155,8 +157,7 @@ impl Setup {
         let mut all = Vec::from(
             [
                 "the processor time of nodes, the bandwidth of the bus, and clocks that differ",
-                "data files and partial synchronisation: a write is durable at once, a full copy takes one packet, and a \
-                 node that starts asks no peer",
+                "the time that data files and full copies take; without a world's [streams], each write is durable at once",
                 "the time limits of MIGRATE and of replies that wait for a replica",
                 "all orders of events that no seed has drawn: a run without a violation proves nothing",
             ]

@@ -107,6 +107,12 @@ impl Node {
         self.life == Life::Up
     }
 
+    /// Returns the state in nodes.conf, after the process has ended.
+    pub(super) fn on_disk(&self) -> &NodeState {
+        let durable = self.durable.as_ref().filter(|_| self.life == Life::Silent);
+        durable.or(self.older.as_ref()).unwrap_or(&self.written)
+    }
+
     pub(super) fn holds_writes(&self) -> bool {
         self.writes_stopped || self.writes_paused
     }

@@ -1,7 +1,7 @@
 //! Operators: the scripts of a world, and the script of a rebalance, which comes from [`crate::recipe`].
 //! An operator reaches each node that runs, and waits for one that does not.
 
-use super::data::Entry;
+use super::data::Report;
 use super::random::Random;
 use super::run::{Event, Run, Step};
 use super::settings::{MILLI, Micros, Settings, SimulationError};
@@ -330,7 +330,7 @@ impl Run<'_> {
             }
             Action::Until(condition) => self.is_so(condition),
             &Action::Replicated(at) => {
-                let mark = *self.operators[number].mark.get_or_insert(self.nodes[at].data.offset);
+                let mark = *self.operators[number].mark.get_or_insert(self.nodes[at].data.offset());
                 self.all_have(at, mark)
             }
             &Action::ClaimWins(from, to) => {
@@ -356,14 +356,15 @@ impl Run<'_> {
 
     /// Sends a CLUSTER command. The replicas of the node hear of some commands first.
     fn command(&mut self, number: usize, at: usize, mut input: Input, text: &str) -> Turn {
+        let is_linked = self.is_linked(at);
         let node = &mut self.nodes[at];
         let (mut told, rules) = (None, node.config.rules);
         if let Input::Command { command, dice } = &mut input {
             *dice = node.random.dice();
             if let Command::Failover(Failover::Agreed { connected }) = command {
-                *connected = node.data.is_linked();
+                *connected = is_linked;
             }
-            told = node.core.own_slots_before(command, &rules).map(|slots| Entry::Slots(slots.into()));
+            told = node.core.own_slots_before(command, &rules).map(|slots| Report::Slots(slots.into()));
         }
         if rules.setslot_is_replicated
             && matches!(input, Input::Command { command: Command::SetSlot { .. }, .. })
@@ -371,16 +372,16 @@ impl Run<'_> {
             let mut out = crate::Effects::new();
             node.core.clone().step(&node.config, input.clone(), &node.data, &mut out);
             told = (out.reply() == Some(&Reply::Ok) && node.core.is_master())
-                .then(|| Entry::Command(input.clone()));
+                .then(|| Report::Command(input.clone()));
         }
         if let Some(told) = told {
             if self.operators[number].mark.is_none() {
                 if self.nodes[at].holds_writes() {
                     return Turn::Waits;
                 }
-                self.propagate(at, &told);
+                self.propagate(at, told);
             }
-            let mark = *self.operators[number].mark.get_or_insert(self.nodes[at].data.offset);
+            let mark = *self.operators[number].mark.get_or_insert(self.nodes[at].data.offset());
             if !if rules.setslot_is_replicated {
                 self.all_have(at, mark)
             } else {
@@ -443,7 +444,7 @@ impl Run<'_> {
         });
         self.write(to, key, Some(value));
         let progress = &mut self.operators[number];
-        (progress.transfer, progress.mark) = (Some((from, to, key)), Some(self.nodes[to].data.offset));
+        (progress.transfer, progress.mark) = (Some((from, to, key)), Some(self.nodes[to].data.offset()));
         Turn::GoesOn(round_trip)
     }
 

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 
 use super::bus::{Connections, End, Packet};
 use super::clients::{Attempt, Session};
-use super::data::{Data, Entry, Truth};
-use super::jobs::{Item, Pipe};
+use super::data::{Data, Followed, Report, Truth};
+use super::host::{Positions, host};
+use super::jobs::Pipes;
 use super::judge::Judge;
 use super::measure::Meter;
 use super::node::{Life, Names, Node};
@@ -18,10 +19,14 @@ use super::random::Random;
 use super::settings::{MAX_FLYING_BYTES, MILLI, Micros, SECOND, Settings, SimulationError};
 use super::setup::Setup;
 use super::story::Chronicle;
+use super::streams::Transit;
+use crate::check::environment::methods::*;
+use crate::check::environment::replication::Feed;
 use crate::effect::{Effect, Effects, Reply};
 use crate::input::{Delay, Input, Receipt, Timer};
 use crate::migration::JobInput;
 use crate::pace::{CRON_MS, Millis};
+use crate::protocol::own_slots::OwnSlots;
 use crate::types::id::NodeId;
 
 /// What the clocks of the nodes show at the start. A time stamp of 0 means never.
@@ -42,7 +47,7 @@ pub(super) enum Event {
     Operator(usize),
     Strikes(usize),
     Heals(usize),
-    /// A process starts again that has ended itself.
+    /// A process starts again that has ended itself, or asks its peers again whether it may join.
     Restarts(usize),
     Judge,
 }
@@ -50,10 +55,14 @@ pub(super) enum Event {
 /// What travels between two nodes.
 pub(super) enum Cargo {
     Bus(End, Packet),
-    /// An entry of the replication stream with this number, and the offset behind it.
-    Stream(u64, u64, Entry),
-    /// An item for one end of the connection of a job.
-    Job(usize, usize, Item),
+    /// The next entry of the replication stream with this number, or with the slots of its master a full copy.
+    Stream(u64, Option<Box<OwnSlots>>),
+    /// The next item for one end of the connection of a job, or the close.
+    Job {
+        pipe: usize,
+        side: usize,
+        closes: bool,
+    },
 }
 
 /// An input of the core, by the function that takes it.
@@ -77,7 +86,10 @@ pub(super) struct Run<'a> {
     pub(super) nodes: Vec<Node>,
     pub(super) names: Names,
     pub(super) connections: Connections,
-    pub(super) pipes: Vec<Pipe>,
+    pub(super) positions: Positions,
+    pub(super) pipes: Pipes,
+    pub(super) feeds: Vec<Option<Feed<Followed>>>,
+    pub(super) transits: Vec<Option<Transit>>,
     pub(super) truths: Vec<Truth>,
     pub(super) sessions: Vec<Session>,
     pub(super) operators: Vec<Progress>,
@@ -120,7 +132,12 @@ impl<'a> Run<'a> {
         let node = |(at, member): (usize, &super::setup::Member)| {
             let shard = member.own().master.map_or(at, |master| names.number(&master));
             let shard = if shard < setup.nodes() { shard } else { at };
-            Node::new(member, Data::new(&plan.keys, at), shard, Random::new(plan.seed, at as u64))
+            Node::new(
+                member,
+                Data::new(&plan.keys, at, &member.config),
+                shard,
+                Random::new(plan.seed, at as u64),
+            )
         };
         let mut run = Self {
             nodes: setup.members.iter().enumerate().map(node).collect(),
@@ -134,7 +151,10 @@ impl<'a> Run<'a> {
             active: Vec::new(),
             names,
             connections: Connections::new(setup),
-            pipes: Vec::new(),
+            positions: setup.positions(),
+            pipes: Pipes::default(),
+            feeds: vec![None; setup.nodes()],
+            transits: vec![None; setup.nodes()],
             truths: plan.keys.iter().map(Truth::new).collect(),
             sessions: Vec::new(),
             operators: Vec::new(),
@@ -153,7 +173,7 @@ impl<'a> Run<'a> {
             }
             run.begin_connections(at);
         }
-        (0..setup.nodes()).for_each(|at| run.begin_stream(at));
+        run.begin_streams();
         run.begin_faults();
         run.begin_clients();
         run.begin_operators();
@@ -181,10 +201,12 @@ impl<'a> Run<'a> {
                 self.held.push(event);
             }
             Event::Arrives { what: Cargo::Bus(end, packet), .. } => self.packet_arrives(end, packet),
-            Event::Arrives { to, what: Cargo::Stream(stream, offset, entry), .. } => {
-                self.entry_arrives(to, (stream, offset), entry);
+            Event::Arrives { to, what: Cargo::Stream(stream, slots), .. } => {
+                self.entry_arrives(to, stream, slots);
             }
-            Event::Arrives { what: Cargo::Job(pipe, side, item), .. } => self.item_arrives(pipe, side, item),
+            Event::Arrives { what: Cargo::Job { pipe, side, closes }, .. } => {
+                self.item_arrives(pipe, side, closes)
+            }
             Event::Client(attempt) => self.attempt(attempt),
             Event::Operator(operator) => self.operate(operator),
             Event::Strikes(fault) => self.strike(fault),
@@ -256,17 +278,13 @@ impl<'a> Run<'a> {
             Step::FromMaster(input) => core.step_from_master(config, input, data, &mut out),
             Step::Job(input) => core.job_step(config, input, data, &mut out),
         }
-        let mut of_jobs = core.take_job_effects();
-        if core.jobs().iter().any(|job| job.waits_for().is_some()) {
-            core.proceed_promptly(config, data, &mut out);
-            of_jobs.append(&mut core.take_job_effects());
-        }
+        let of_jobs = core.take_job_effects();
         self.meter.steps += 1;
         self.observe(at, &out);
         self.judge_step(at, Some(&judged), &out);
         let reply = out.reply().cloned();
         out.0.into_iter().for_each(|effect| self.execute(at, effect, origin));
-        of_jobs.into_iter().for_each(|effect| self.execute_for_job(at, effect));
+        self.execute_for_jobs(at, of_jobs);
         reply
     }
 
@@ -300,11 +318,11 @@ impl<'a> Run<'a> {
             Effect::DropKeys(slot) => self.drop_keys(at, slot),
             Effect::FlushAll => self.delete_keys(at, |_| true, true),
             Effect::Replicate(master) => self.follow(at, master),
-            Effect::JoinedShard => (node.data.offset, node.data.lacks_data) = (0, true),
+            Effect::JoinedShard => drop(host().drive(self, at, crate::shard::Event::JoinedShard)),
             Effect::RoutesChanged => (node.routes, node.table_changed) = (None, true),
             Effect::TellReplicas => {
                 let slots = Box::new(node.core.own_slots());
-                self.propagate(at, &Entry::Slots(slots));
+                self.propagate(at, Report::Slots(slots));
             }
             Effect::StopWrites(stop) => node.writes_stopped = stop,
             Effect::Log(_) | Effect::StateChanged { .. } | Effect::Deliver { .. } | Effect::Reply(_) => {}
