@@ -7,9 +7,9 @@ use serde::Serialize;
 use slotproof_model::check::scenario::Evidence;
 
 use super::crashes::includes;
-use super::report::Notes;
+use super::notes::Notes;
 use super::snapshot::Snapshot;
-use super::trial::{Cause, Finding, Harm, Tried};
+use super::tried::{Cause, Finding, Harm, Tried};
 use super::{Faults, Limits, Tool};
 use crate::admin::manager::counted;
 

@@ -25,7 +25,6 @@ use super::cluster::Cluster;
 use super::settings::Settings;
 use super::snapshot::Node;
 use super::words::Words;
-use crate::admin::manager::ranges_text;
 
 /// The greatest number of classes of slots in one small cluster.
 const MAX_CLASSES: usize = 16;
@@ -352,13 +351,4 @@ fn scale(nodes: &[&Node]) -> BTreeMap<u64, u64> {
         scale.insert(epoch, small);
     }
     scale
-}
-
-/// Returns the ranges of a set of slots as text, or only their number if there are many ranges.
-pub(super) fn shown(slots: &SlotSet) -> String {
-    match slots.ranges().count() {
-        0 => "no slots".into(),
-        1..=4 => ranges_text(slots),
-        _ => format!("{} slots", slots.len()),
-    }
 }

@@ -6,9 +6,8 @@ use serde::Serialize;
 use slotproof_model::recipe::Atomic;
 
 use super::answer::if_fault;
-use super::report::Report;
 use super::strategy::Strategy;
-use super::trial::Harm;
+use super::tried::Harm;
 
 /// The greatest number of faults that the text names for one way. The JSON has all of them.
 const MAX_NAMED: usize = 4;
@@ -51,7 +50,8 @@ pub enum Safer {
     NotCompared,
 }
 
-/// What the plan of one way has found. Fields with the names of those of [`Report`] mean the same.
+/// What the plan of one way has found. Fields with the names of those of
+/// [`Report`](super::Report) mean the same.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Outcome {
@@ -84,28 +84,6 @@ pub struct Loss {
 }
 
 impl Outcome {
-    pub(super) fn new(way: Strategy, report: &Report) -> Self {
-        let answer = &report.answer;
-        let mut all: Vec<_> = answer.of_change().filter(|tried| tried.harm() > Harm::Untidy).collect();
-        all.sort_by_key(|tried| std::cmp::Reverse(tried.harm()));
-        let mut losses: Vec<Loss> = Vec::new();
-        for tried in all {
-            if losses.iter().all(|known| known.fault != tried.fault) {
-                losses.push(Loss { fault: tried.fault.clone(), harm: tried.harm() });
-            }
-        }
-        Self {
-            way,
-            verdict: report.verdict.clone(),
-            safe: answer.safe,
-            complete: report.is_complete(),
-            without_faults: answer.without_faults,
-            with_faults: answer.with_faults,
-            losses,
-            not_tried: answer.not_tried.clone(),
-        }
-    }
-
     /// Returns what decides a comparison: a loss that needs no fault, and then the worst harm that
     /// clients notice.
     fn rank(&self) -> (Harm, Harm) {

@@ -6,13 +6,10 @@ use std::collections::BTreeSet;
 use slotproof_model::{Flags, NodeId};
 
 use super::cluster::Cluster;
-use super::report::Notes;
-use super::snapshot::{Facts, Node, Snapshot};
+use super::notes::Notes;
+use super::snapshot::{Facts, Node, Snapshot, UNAPPLIED};
 use crate::admin::manager::counted;
 use crate::admin::reshard::short;
-
-/// The field of INFO in which a Slotproof replica names a write of its master that it could not apply.
-pub(super) const UNAPPLIED: &str = "slave_unapplied_write";
 
 /// Returns the write of its master that a replica could not apply, if there is one.
 pub(super) fn unapplied<'a>(facts: &'a Facts, replica: &NodeId) -> Option<&'a str> {

@@ -9,9 +9,8 @@ use slotproof_model::{Flags, NodeId};
 use super::cast::Cast;
 use super::cluster::Cluster;
 use super::crashes::{Combination, Crash, End, combinations};
-use super::doubts::UNAPPLIED;
 use super::draft::{Draft, Key, REPLACEMENT};
-use super::snapshot::Node;
+use super::snapshot::{Node, UNAPPLIED};
 use super::trial::Trial;
 use super::{Faults, Part, Way};
 use crate::admin::manager::{self, Survey};
@@ -248,7 +247,7 @@ impl Part for Successor {
             let text = "Use neither --force nor --takeover: the master then stops all writes until the replica has them";
             ways.push((text.to_string(), Way { agreed: true, ..way.clone() }));
         }
-        ways.extend(super::remedy::hardened(snapshot, way));
+        ways.extend(super::part::hardened(snapshot, way));
         ways
     }
 

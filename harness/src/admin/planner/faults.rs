@@ -2,11 +2,6 @@
 
 use serde::Serialize;
 
-use super::cast::rules_of;
-use super::draft::Draft;
-use super::snapshot::Node;
-use super::trial::Trial;
-
 /// How often each kind of fault may happen in one run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Faults {
@@ -38,27 +33,6 @@ const NOT_IN_WORLDS: [&str; 7] = [
 ];
 
 impl Faults {
-    /// Returns the world in which nodes lose power, if that is to be explored. `when` is a part of
-    /// the sentence that describes the fault.
-    pub(super) fn power(self, quiet: &Draft<'_>, when: &str) -> Option<Trial> {
-        (self.power_failures > 0).then(|| {
-            let fault = format!("a node loses power{when} and starts again at once");
-            let world = quiet.with_short_fault("power_failures", self.power_failures);
-            let hazard = can_forget_setslot(quiet).then_some("H21");
-            Trial { hazard, ..Trial::new(fault, &world) }
-        })
-    }
-
-    /// Returns the world in which nodes are cut off, if that is to be explored.
-    ///
-    /// Only what a node sends is held up. If it received nothing either, nothing more could happen:
-    /// such a message is like one that arrives later. While one direction of a connection is cut,
-    /// the messages of both may be lost, and no MIGRATE gets through.
-    pub(super) fn cut(self, quiet: &Draft<'_>) -> Option<Trial> {
-        let fault = "a node is cut off from the others for less than the node timeout";
-        (self.cuts > 0).then(|| Trial::new(fault, &quiet.with_short_fault("cuts_out", self.cuts)))
-    }
-
     /// Returns these faults as a part of a sentence: `against one crash or 2 power failures`.
     pub(super) fn against(self) -> String {
         let kinds = [
@@ -126,10 +100,4 @@ impl Faults {
         all.extend(NOT_IN_WORLDS.map(String::from));
         all
     }
-}
-
-/// Whether a power failure can undo a SETSLOT in this world (H21).
-fn can_forget_setslot(draft: &Draft<'_>) -> bool {
-    let forgets = |node: &&Node| !rules_of(node, draft.rules).setslot_fsyncs;
-    draft.script.iter().any(|line| line.contains("SETSLOT")) && draft.cast.nodes.iter().any(forgets)
 }

@@ -4,7 +4,7 @@
 use std::io;
 
 use super::moves::{Choice, Moves};
-use super::trial::Harm;
+use super::tried::Harm;
 use super::{By, Evidence, Faults, Limits, Report, Strategy, Tool};
 use crate::admin::manager::replacement::Replacement;
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, accepted};

@@ -10,7 +10,7 @@ use super::crashes::{Crash, End, combinations};
 use super::draft::{Draft, Key};
 use super::report::Report;
 use super::trial::Trial;
-use super::{Faults, Limits, Part, Way, answer, doubts};
+use super::{Faults, Limits, Part, Way, doubts, study};
 use crate::admin::manager::{Add, Survey};
 use crate::admin::reshard::Peer;
 
@@ -63,7 +63,7 @@ pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits, way: Way) 
     let (joining, _) = Cluster::read(&mut new)?;
     snapshot.nodes.extend(joining.snapshot.nodes);
     snapshot.settings.extend(joining.settings);
-    answer(&snapshot, &survey.entry, &[Box::new(Joiner { id, host, master })], (limits, way), notes)
+    study::answer(&snapshot, &survey.entry, &[Box::new(Joiner { id, host, master })], (limits, way), notes)
 }
 
 /// Whether a node has keys, also ones that it hides because it does not own their slots.
@@ -135,7 +135,7 @@ impl Part for Joiner {
     }
 
     fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
-        super::remedy::hardened(snapshot, way).into_iter().collect()
+        super::part::hardened(snapshot, way).into_iter().collect()
     }
 
     fn delays_left_out(&self, snapshot: &Cluster, _: &Way) -> Vec<&'static str> {

@@ -19,13 +19,17 @@ mod failover;
 mod faults;
 mod guard;
 mod handover;
+mod laboratory;
 mod members;
 mod moves;
+mod notes;
+mod part;
 mod preflight;
 mod remedy;
 mod repair;
 mod replace;
 mod report;
+mod request;
 mod server;
 mod settings;
 mod slots;
@@ -34,16 +38,15 @@ mod strategy;
 mod study;
 #[cfg(test)]
 mod tests;
+mod theorem;
 mod trial;
+mod tried;
 mod unforwarded;
 mod words;
 
 use std::io;
-use std::time::Duration;
 
-use slotproof_model::recipe::Atomic;
-
-use crate::admin::manager::{self, Add, Health, Rebalance, Reshard, Survey};
+use crate::admin::manager::{self, Health, Survey};
 use crate::admin::reshard::{Access, Move};
 
 pub use answer::{Answer, Remedy};
@@ -51,91 +54,19 @@ use cluster::Cluster;
 pub use comparison::{Comparison, Loss, Outcome, Safer};
 pub use faults::Faults;
 pub(crate) use guard::{allow_replacement, choose};
-pub use handover::{Assumption, Theorem};
 pub(crate) use moves::Choice;
 use moves::Moves;
+use part::{Part, Way};
 pub(crate) use repair::{CheckedRepair, Checker};
 pub use repair::{Repair, Treatment, carry_out, plan_repair};
 pub use replace::report_replacement;
 pub use report::{Evidence, Report};
+pub use request::{Change, Limits};
 pub use server::{RulesUsed, Server};
 pub use snapshot::{Node, Snapshot};
-pub use strategy::{Strategy, Tool};
-use study::answer;
-use trial::Trial;
-pub use trial::{Cause, Finding, Harm, Tried};
-
-/// A change that is planned.
-#[derive(Clone, Debug)]
-pub enum Change {
-    /// Slots move to one master.
-    Reshard(Reshard),
-    /// Slots are distributed by weight.
-    Rebalance(Rebalance),
-    /// A node joins.
-    AddNode(Add),
-    /// The node with this name leaves.
-    DelNode(String),
-    /// The replica at the entry replaces its master.
-    Failover(manager::Way),
-}
-
-/// The tool that sends the commands. The order of the commands depends on it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum By {
-    /// `slotproof cluster`
-    #[default]
-    Slotproof,
-    /// `redis-cli --cluster`
-    RedisCli,
-}
-
-/// What is explored, and for how long.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// How often each kind of fault may happen in one run.
-    pub faults: Faults,
-    /// The tool that sends the commands.
-    pub by: By,
-    /// The time limit for all searches together.
-    pub time: Duration,
-}
-
-/// How a change is made.
-#[derive(Clone, Debug, Default)]
-struct Way {
-    tool: Tool,
-    /// The atomic migration that moves the slots. With `None` they move key by key.
-    atomic: Option<Atomic>,
-    /// The target of the slots takes a new epoch first.
-    bump_first: bool,
-    /// No replica may replace its master meanwhile.
-    no_failover: bool,
-    /// The master stops all writes before a replica replaces it.
-    agreed: bool,
-    /// The rules for all nodes. `None` leaves each node its own rules.
-    rules: Option<&'static str>,
-}
-
-/// One part of a change, for which worlds are explored.
-trait Part {
-    /// Describes the part as a sentence.
-    fn sentence(&self, snapshot: &Cluster) -> String;
-
-    /// Returns its worlds. Their number, order and faults must not depend on `way`.
-    fn trials(&self, snapshot: &Cluster, faults: Faults, way: &Way) -> Vec<Trial>;
-
-    /// Returns other ways to do it, each with a sentence that tells an operator what to do.
-    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)>;
-
-    /// Returns what its worlds leave out of late heartbeats and slow replicas.
-    fn delays_left_out(&self, _: &Cluster, _: &Way) -> Vec<&'static str> {
-        vec!["a slow replica"]
-    }
-
-    /// Returns what its worlds leave out, if this number of crashes may happen.
-    fn left_out(&self, snapshot: &Cluster, crashes: u8, way: &Way) -> Vec<&'static str>;
-}
+pub use strategy::{By, Strategy, Tool};
+pub use theorem::{Assumption, Theorem};
+pub use tried::{Cause, Finding, Harm, Tried};
 
 /// Like [`report`], but returns only what the worlds have shown. Checks without a result are listed in
 /// [`Answer::not_tried`].
@@ -182,7 +113,7 @@ pub fn report_for(
         Change::Failover(way) => Box::new(failover::Successor::find(&mut survey, *way)?),
     };
     let (snapshot, facts) = Cluster::read(&mut survey)?;
-    answer(&snapshot, entry, &[part], (limits, way), doubts::notes(&snapshot, &facts))
+    study::answer(&snapshot, entry, &[part], (limits, way), doubts::notes(&snapshot, &facts))
 }
 
 /// Like [`report_for`], for `reshard --ranges`: these slots move to the master `to`.

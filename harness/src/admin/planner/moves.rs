@@ -8,8 +8,9 @@ use slotproof_model::recipe::Atomic;
 
 use super::cluster::Cluster;
 use super::comparison::{Comparison, Outcome, Safer, compare};
+use super::notes::Notes;
 use super::preflight::ByWay;
-use super::report::{Notes, Report};
+use super::report::Report;
 use super::snapshot::Facts;
 use super::strategy::{Strategy, Tool};
 use super::{Answer, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded};
@@ -132,7 +133,7 @@ impl<'a> Moves<'a> {
         };
         if let Some((atomic, reason)) = only {
             let report = self.one_way(atomic, by_way, limits)?;
-            let ways = vec![Outcome::new(strategy(atomic), &report)];
+            let ways = vec![report.outcome(strategy(atomic))];
             return Ok((self.with_comparison(report, atomic, (Safer::NotCompared, reason), ways), atomic));
         }
         // The way that a program takes in any case comes first, and gets most of the time.
@@ -143,7 +144,7 @@ impl<'a> Moves<'a> {
         let time = limits.time.saturating_sub(begun.elapsed());
         let other = self.one_way(second, by_way, &Limits { time, ..*limits })?;
         let (by_job, by_keys) = if first.is_some() { (one, other) } else { (other, one) };
-        let ways = [Outcome::new(Strategy::Atomic, &by_job), Outcome::new(Strategy::KeyByKey, &by_keys)];
+        let ways = [by_job.outcome(Strategy::Atomic), by_keys.outcome(Strategy::KeyByKey)];
         let (safer, reason, better) = compare(&ways[0], &ways[1]);
         let (report, atomic) = match fixed.unwrap_or(better) {
             Strategy::Atomic => (by_job, atomic),

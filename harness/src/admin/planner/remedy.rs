@@ -4,7 +4,8 @@
 use std::io;
 
 use super::cluster::Cluster;
-use super::trial::{Harm, Laboratory};
+use super::laboratory::Laboratory;
+use super::tried::Harm;
 use super::{Faults, Part, Remedy, Way};
 
 /// Returns the first other way in which clients lose nothing, if there is one. It must be safe
@@ -34,12 +35,4 @@ pub(super) fn find(
         }
     }
     Ok(None)
-}
-
-/// Proposes the hardened rules, if all nodes are Slotproof nodes and some have other rules.
-pub(super) fn hardened(snapshot: &Cluster, way: &Way) -> Option<(String, Way)> {
-    let own = snapshot.nodes.iter().all(|n| n.server.is_slotproof());
-    let text = "Start the nodes with cluster-rules hardened, one after the other";
-    let some = snapshot.nodes.iter().any(|n| n.server.can_be_hardened());
-    (own && some).then(|| (text.to_string(), Way { rules: Some("hardened"), ..way.clone() }))
 }

@@ -11,7 +11,7 @@ use super::failover::Successor;
 use super::members::{Joiner, Leaver};
 use super::report::Report;
 use super::trial::Trial;
-use super::{Faults, Limits, Part, Way, answer, doubts, preflight};
+use super::{Faults, Limits, Part, Way, doubts, preflight, study};
 use crate::admin::manager::Seen;
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::reshard::Access;
@@ -51,7 +51,7 @@ pub(super) fn plan(replacement: &mut Replacement, limits: &Limits) -> io::Result
     }
     parts.push(Box::new(Later { part: Leaver { id: old }, before }));
     let way = Way { tool: limits.by.into(), ..Way::default() };
-    answer(&cluster, &replacement.survey.entry, &parts, (limits, way), notes)
+    study::answer(&cluster, &replacement.survey.entry, &parts, (limits, way), notes)
 }
 
 /// A step that was made without a fault, and that all nodes have learned of.

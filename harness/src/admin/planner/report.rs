@@ -1,16 +1,17 @@
 //! The whole result of a plan: its answer, the rules behind it, and what the nodes have reported.
 //! `slotproof plan` and `slotproof cluster` print their verdict from it, so that they cannot differ.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::Serialize;
 
 use super::Answer;
-use super::comparison::Comparison;
-use super::handover::Theorem;
+use super::comparison::{Comparison, Loss, Outcome};
+use super::notes::Notes;
 use super::server::RulesUsed;
-use super::trial::{Harm, Tried};
+use super::strategy::Strategy;
+use super::theorem::Theorem;
+use super::tried::{Harm, Tried};
 
 /// The answer to a plan, with all that an operator must know to rely on it.
 #[derive(Clone, Debug, Serialize)]
@@ -56,25 +57,6 @@ pub enum Evidence {
     Sampled,
 }
 
-/// What was found out beside the worlds. Each text is a sentence without its full stop.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Notes {
-    /// Reasons for which the change is refused.
-    pub(super) obstacles: Vec<String>,
-    pub(super) warnings: Vec<String>,
-    pub(super) unchecked: Vec<String>,
-    /// Results that need no world, such as losses that are known from real servers.
-    pub(super) losses: Vec<Tried>,
-    /// Additions to [`Answer::not_tried`].
-    pub(super) not_tried: Vec<String>,
-    /// The conditions that a verdict SAFE names.
-    pub(super) conditions: Vec<String>,
-    /// Whether a replica may replace a master of a hand-over, which loses the writes that it lacks.
-    pub(super) may_fail_over: bool,
-    pub(super) rules: BTreeSet<RulesUsed>,
-    pub(super) theorem: Option<Theorem>,
-}
-
 impl Report {
     pub(super) fn new(mut answer: Answer, mut notes: Notes) -> Self {
         answer.trials.append(&mut notes.losses);
@@ -109,6 +91,29 @@ impl Report {
     /// Whether all worlds were explored completely, the theorem applies to each hand-over, and all checks have a result.
     pub fn is_complete(&self) -> bool {
         self.answer.complete && self.unchecked.is_empty()
+    }
+
+    /// Returns what a comparison needs of the plan of one way.
+    pub(super) fn outcome(&self, way: Strategy) -> Outcome {
+        let answer = &self.answer;
+        let mut all: Vec<_> = answer.of_change().filter(|tried| tried.harm() > Harm::Untidy).collect();
+        all.sort_by_key(|tried| std::cmp::Reverse(tried.harm()));
+        let mut losses: Vec<Loss> = Vec::new();
+        for tried in all {
+            if losses.iter().all(|known| known.fault != tried.fault) {
+                losses.push(Loss { fault: tried.fault.clone(), harm: tried.harm() });
+            }
+        }
+        Outcome {
+            way,
+            verdict: self.verdict.clone(),
+            safe: answer.safe,
+            complete: self.is_complete(),
+            without_faults: answer.without_faults,
+            with_faults: answer.with_faults,
+            losses,
+            not_tried: answer.not_tried.clone(),
+        }
     }
 
     /// Returns the lines that follow the verdict.

@@ -6,12 +6,14 @@ use std::io;
 
 use slotproof_model::{Flags, NodeId, SlotSet};
 
-use super::doubts::UNAPPLIED;
 use super::server::Server;
 use super::settings::Settings;
 use crate::admin::manager::info::Info;
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Member, Seen, Survey};
+
+/// The field of INFO in which a Slotproof replica names a write of its master that it could not apply.
+pub(super) const UNAPPLIED: &str = "slave_unapplied_write";
 
 /// A node, according to itself.
 #[derive(Clone, Debug)]

@@ -8,7 +8,6 @@ use serde::Serialize;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
-use super::By;
 use super::snapshot::{Node, Snapshot};
 use crate::admin::reshard::Move;
 
@@ -25,6 +24,16 @@ pub enum Strategy {
     Atomic,
     /// With SETSLOT and MIGRATE.
     KeyByKey,
+}
+
+/// The tool that sends the commands. The order of the commands depends on it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum By {
+    /// `slotproof cluster`
+    #[default]
+    Slotproof,
+    /// `redis-cli --cluster`
+    RedisCli,
 }
 
 /// The program that sends the commands. Unlike [`By`], this list can grow.

@@ -8,9 +8,12 @@ use std::io;
 use super::cluster::{Cluster, MAX_LINEUPS};
 use super::crashes::includes;
 use super::faults::REPLICATION_STREAM;
-use super::report::{Notes, Report};
+use super::laboratory::Laboratory;
+use super::notes::Notes;
+use super::report::Report;
 use super::server::RulesUsed;
-use super::trial::{Cause, Harm, Laboratory, Round, Trial, Tried};
+use super::trial::{Round, Trial};
+use super::tried::{Cause, Harm, Tried};
 use super::{Answer, Limits, Part, Way, remedy};
 
 /// A world of one part of the change.

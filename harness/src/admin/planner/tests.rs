@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slotproof_model::recipe::Atomic;
 use slotproof_model::{Address, Flags, NodeId, Rules, SlotSet};
 
 use super::crashes::{End, Kind, includes};
-use super::report::Notes;
+use super::laboratory::Laboratory;
+use super::notes::Notes;
 use super::settings::Settings;
 use super::slots::{Pair, pairs};
-use super::trial::{Laboratory, Round};
+use super::trial::{Round, Trial};
 use super::*;
 use crate::admin::manager::{Seen, set_of};
 
@@ -171,7 +173,7 @@ fn many_pairs_of_masters_have_few_worlds() {
 fn planned(snapshot: &Cluster, slots: u16, by: By, faults: Faults) -> Answer {
     let limits = Limits { faults, by, time: UNLIMITED };
     let part = Box::new(pair(snapshot, slots));
-    let report = answer(
+    let report = study::answer(
         snapshot,
         "10.0.0.1:7000",
         &[part],
@@ -403,7 +405,7 @@ fn a_migration_that_never_runs_is_not_called_safe() {
     let quiet = pair(&snapshot, 10).trials(&snapshot, Faults::default(), &way).remove(0);
     let tried = explored(&[quiet]).remove(0);
     assert!(tried.harm() == Harm::None && !tried.complete, "{tried:?}");
-    assert_eq!(tried.bounds, [trial::NEVER_MADE]);
+    assert_eq!(tried.bounds, [laboratory::NEVER_MADE]);
 }
 
 /// The source keeps other slots while it gives some to the first target, and none after the second.

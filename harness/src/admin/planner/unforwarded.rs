@@ -8,9 +8,10 @@ use std::io;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
-use super::report::Notes;
+use super::notes::Notes;
 use super::snapshot::Snapshot;
-use super::trial::{Finding, Harm, Round, Tried};
+use super::trial::Round;
+use super::tried::{Finding, Harm, Tried};
 use crate::admin::manager::Survey;
 use crate::admin::reshard::Move;
 use crate::admin::reshard::info::Info;

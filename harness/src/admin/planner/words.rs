@@ -4,7 +4,7 @@
 use slotproof_model::check::world::Story;
 use slotproof_model::{SLOTS, SlotSet};
 
-use super::cast::shown;
+use crate::admin::manager::ranges_text;
 
 /// The addresses and slots for which the names and slots of a small world stand.
 #[derive(Clone, Debug, Default)]
@@ -64,6 +64,15 @@ impl Words {
             format!("{}{fault}", self.tell(&event.text))
         };
         story.events.iter().map(step).collect()
+    }
+}
+
+/// Returns the ranges of a set of slots as text, or only their number if there are many ranges.
+pub(super) fn shown(slots: &SlotSet) -> String {
+    match slots.ranges().count() {
+        0 => "no slots".into(),
+        1..=4 => ranges_text(slots),
+        _ => format!("{} slots", slots.len()),
     }
 }
 

@@ -3,23 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Serialize;
 use slotproof_model::NodeId;
 use slotproof_model::migration::MAX_VOTERS;
 
-use super::{Job, named};
+use super::job::{Job, named};
 use crate::admin::manager::Survey;
 use crate::admin::manager::jobs::{Lack, unready};
-use crate::admin::planner::report::Notes;
+use crate::admin::planner::notes::Notes;
 use crate::admin::planner::snapshot::{Facts, Node};
-use crate::admin::planner::trial::Tried;
+use crate::admin::planner::theorem::{Assumption, Theorem};
+use crate::admin::planner::tried::Tried;
 use crate::admin::reshard::short;
 
 /// The `handover_version` of INFO that the theorem is about.
 const VERSION: &str = "2";
-
-/// The greatest number of failures of one assumption that are printed. The JSON has all of them.
-const MAX_SHOWN: usize = 10;
 
 const PROVED: [&str; 5] = [
     "each job has one outcome",
@@ -38,32 +35,6 @@ const NOT_CHECKABLE: [&str; 7] = [
     "the node does what was proved: its core is checked within bounds, and its files and streams are only tested",
     "what was checked still holds when each job begins",
 ];
-
-/// The theorem of the hand-over, applied to one cluster. Each text is a part of a sentence.
-#[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
-pub struct Theorem {
-    /// Whether all checked assumptions hold.
-    pub applies: bool,
-    /// What the theorem says, if it applies.
-    pub statements: Vec<&'static str>,
-    /// The assumptions that were checked on this cluster.
-    pub checked: Vec<Assumption>,
-    /// The assumptions that no request to a node can check.
-    pub not_checkable: Vec<&'static str>,
-}
-
-/// An assumption of the theorem that was checked.
-#[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
-pub struct Assumption {
-    /// Its name for programs: `version`, `replicas-known`, `slots-at-rest` or `nodes-ready`.
-    pub name: &'static str,
-    /// What is assumed.
-    pub text: &'static str,
-    /// The nodes at which it fails or cannot be read, each with the reason. Empty if it holds.
-    pub failures: Vec<String>,
-}
 
 /// Adds the theorem to `notes`. Before any plan of moves, the tool has refused a cluster with a master that
 /// does not answer, an open slot, a job, or different views of the owners.
@@ -156,26 +127,4 @@ pub(super) fn check(survey: &Survey, facts: &Facts, jobs: &[Job<'_>], notes: &mu
         checked: checked.into(),
         not_checkable: NOT_CHECKABLE.into(),
     });
-}
-
-impl Theorem {
-    /// Returns it as lines of text.
-    pub(in crate::admin::planner) fn lines(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        if self.applies {
-            lines.push("Proved of the hand-over, for any number of nodes, crashes, power failures and lost or late calls (slotproof prove):".into());
-            lines.extend(self.statements.iter().map(|text| format!("    - {text}")));
-        }
-        lines.push("Assumptions of the hand-over's theorem, checked on this cluster:".into());
-        for Assumption { text, failures, .. } in &self.checked {
-            lines.push(format!("    {} {text}", if failures.is_empty() { "yes:" } else { "NO: " }));
-            lines.extend(failures.iter().take(MAX_SHOWN).map(|why| format!("         - {why}")));
-            if failures.len() > MAX_SHOWN {
-                lines.push(format!("         - and {} more", failures.len() - MAX_SHOWN));
-            }
-        }
-        lines.push("Assumptions that no plan can check:".into());
-        lines.extend(self.not_checkable.iter().map(|text| format!("    - {text}")));
-        lines
-    }
 }

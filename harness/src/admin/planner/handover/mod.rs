@@ -3,47 +3,21 @@
 //! harm that the theorem does not exclude (`risks`).
 
 mod assumptions;
+mod job;
 mod risks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use slotproof_model::migration::MAX_WITNESSES;
 use slotproof_model::{Flags, NodeId};
 
 use super::Faults;
 use super::cluster::Cluster;
-use super::report::Notes;
+use super::notes::Notes;
 use super::snapshot::{Facts, Node};
 use crate::admin::manager::{Survey, jobs};
 use crate::admin::reshard::Move;
-pub use assumptions::{Assumption, Theorem};
-
-/// One hand-over, in the cluster that the earlier jobs of the change leave.
-struct Job<'a> {
-    /// The nodes of both shards that answer, each beginning with its master.
-    source: Vec<&'a Node>,
-    target: Vec<&'a Node>,
-    /// The other masters that can vote. At most [`MAX_WITNESSES`] of them do.
-    witnesses: Vec<&'a Node>,
-    /// The number of nodes that may have joined the two shards, because their own has lost its last slot.
-    joined: usize,
-    /// The nodes without the hand-over that another move of the change may make replicas of the target.
-    strangers: Vec<&'a Node>,
-    /// The number of masters with slots, before and after the job.
-    masters: [usize; 2],
-}
-
-impl<'a> Job<'a> {
-    fn members(&self) -> impl Iterator<Item = &'a Node> {
-        self.source.iter().chain(&self.target).copied()
-    }
-
-    /// Returns the number of voters, without the nodes that may have joined.
-    fn voters(&self) -> usize {
-        self.members().count() + self.witnesses.len().min(MAX_WITNESSES)
-    }
-}
+use job::Job;
 
 /// Whether these masters agree on the hand-over when one gives the other slots by atomic migration.
 pub(super) fn is_between(cluster: &Cluster, masters: [NodeId; 2]) -> bool {
@@ -129,9 +103,4 @@ fn jobs_of<'a>(survey: &Survey, cluster: &'a Cluster, moves: &[Move], notes: &mu
         job.strangers = joins.copied().filter(|n| !n.server.hands_over()).collect();
     }
     all
-}
-
-/// Returns the addresses of these nodes, with commas between them.
-fn named<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> String {
-    nodes.into_iter().map(|n| n.address.as_str()).collect::<Vec<_>>().join(", ")
 }

@@ -7,7 +7,7 @@ use std::io;
 use slotproof_node::data::EncodingLimits;
 use slotproof_node::rdb::{self, BadPayload};
 
-use super::{Preflight, Transfer, key_name};
+use super::context::{Preflight, Transfer, key_name};
 use crate::admin::planner::snapshot::Node;
 use crate::admin::reshard::short;
 use crate::admin::resp::Value;

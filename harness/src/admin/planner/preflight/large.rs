@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{ByWay, Preflight, Transfer, bytes, key_name};
+use super::context::{ByWay, Preflight, Transfer, bytes, key_name};
 use crate::admin::manager::counted;
 use crate::admin::planner::snapshot::Node;
 

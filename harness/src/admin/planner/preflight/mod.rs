@@ -4,6 +4,7 @@
 //! **No check changes data, and none blocks a node for a time that grows with its data.** A request
 //! that a node refuses makes the result unknown, and never lets a check pass.
 
+mod context;
 mod formats;
 mod keys;
 mod large;
@@ -17,43 +18,16 @@ use std::time::Duration;
 
 use slotproof_model::NodeId;
 
-use super::report::Notes;
+use super::notes::Notes;
 use super::snapshot::{Facts, Node, Snapshot};
-use super::{cast, doubts};
+use super::{doubts, words};
 use crate::admin::manager::{Survey, counted, set_of};
 use crate::admin::reshard::{Checked, Move};
+pub(super) use context::ByWay;
+use context::{Preflight, Transfer, refuse_because};
 pub(super) use keys::{BRIEF, Effort, THOROUGH};
 use keys::{Budget, Keys};
 pub(super) use successor::replacement;
-
-/// The greatest number of obstacles that an error names.
-const MAX_OBSTACLES: usize = 10;
-
-/// The results of checks that hold for only one way to move slots.
-#[derive(Debug, Default)]
-pub(super) struct ByWay {
-    pub(super) key_by_key: Notes,
-    pub(super) atomic: Notes,
-}
-
-/// The checks of one change.
-struct Preflight<'a> {
-    survey: &'a mut Survey,
-    snapshot: &'a Snapshot,
-    facts: &'a Facts,
-    notes: &'a mut Notes,
-    /// The version of the dumps that each node writes, as far as it was asked.
-    versions: BTreeMap<NodeId, Option<u16>>,
-}
-
-/// The keys that move from one master to another.
-struct Transfer<'a> {
-    source: &'a Node,
-    target: &'a Node,
-    keys: Keys,
-    /// The node timeout of the source, if it is known.
-    node_timeout: Option<Duration>,
-}
 
 /// Checks these moves, and adds the results to `notes`. Those that depend on the way in which slots move
 /// go to `by_way`.
@@ -121,29 +95,11 @@ impl Preflight<'_> {
             }
         }
     }
-
-    /// Returns a field of INFO as a number, if the node reports it.
-    fn number(&self, node: &Node, name: &str) -> Option<u64> {
-        self.facts.field(&node.id, name)?.parse().ok()
-    }
 }
 
 /// Returns an error that names the obstacles, if there are any.
 pub(super) fn refuse(obstacles: &[String]) -> io::Result<()> {
     refuse_because("these slots cannot be moved safely:", obstacles)
-}
-
-/// Like [`refuse`], with this first line.
-fn refuse_because(headline: &str, obstacles: &[String]) -> io::Result<()> {
-    if obstacles.is_empty() {
-        return Ok(());
-    }
-    let mut text = headline.to_string();
-    obstacles.iter().take(MAX_OBSTACLES).for_each(|obstacle| text += &format!("\n    - {obstacle}."));
-    if obstacles.len() > MAX_OBSTACLES {
-        text += &format!("\n    - and {}.", counted(obstacles.len() - MAX_OBSTACLES, "other obstacle"));
-    }
-    Err(io::Error::other(text))
 }
 
 /// Returns an obstacle for each target that has keys of a slot before the slot moves there. The worlds
@@ -164,7 +120,7 @@ pub(super) fn keys_at_targets(survey: &mut Survey, moves: &[Move]) -> io::Result
                 "{name} holds {} of slots that it is to get: {}. After the move clients would find these old keys, also \
                  those that they have deleted. First: slotproof plan {entry} fix",
                 counted(held.values().copied().fold(0, usize::saturating_add), "key"),
-                cast::shown(&set_of(held.into_keys())),
+                words::shown(&set_of(held.into_keys())),
             ));
         } else if let hidden @ 1.. = peer.hidden_keys()? {
             obstacles.push(format!(
@@ -175,17 +131,4 @@ pub(super) fn keys_at_targets(survey: &mut Survey, moves: &[Move]) -> io::Result
         }
     }
     Ok(obstacles)
-}
-
-/// Returns a number of bytes for people.
-fn bytes(n: u64) -> String {
-    match n {
-        0..1_000_000 => format!("{} kB", n.div_ceil(1000)),
-        _ => format!("{}.{} MB", n / 1_000_000, n / 100_000 % 10),
-    }
-}
-
-/// Returns the name of a key for a message.
-fn key_name(key: &[u8]) -> String {
-    format!("\"{}\"", crate::admin::reshard::short(&key[..key.len().min(1000)].escape_ascii().to_string()))
 }

@@ -4,7 +4,7 @@
 use std::io;
 use std::time::Duration;
 
-use super::{Preflight, Transfer};
+use super::context::{Preflight, Transfer};
 use crate::admin::reshard::Reached;
 
 /// The bounds of the timeout of one attempt. Between them it is a tenth of the node timeout.

@@ -1,6 +1,6 @@
 //! Checks that the keys fit into the memory of the target and of its replicas.
 
-use super::{Preflight, Transfer, bytes};
+use super::context::{Preflight, Transfer, bytes};
 use crate::admin::planner::snapshot::Node;
 use crate::admin::reshard::short;
 

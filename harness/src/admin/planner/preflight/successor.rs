@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
+use super::context::{Preflight, Transfer, refuse_because};
 use super::formats::CORE_TYPES;
 use super::keys::{Budget, Keys};
-use super::{Preflight, Transfer, refuse_because};
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::planner::doubts;
-use crate::admin::planner::report::Notes;
+use crate::admin::planner::notes::Notes;
 use crate::admin::planner::snapshot::{Facts, Node, Snapshot};
 use crate::admin::reshard::{Access, Peer, short};
 use crate::admin::resp::Value;

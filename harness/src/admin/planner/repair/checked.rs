@@ -14,7 +14,8 @@ use slotproof_model::recipe::{Attempt, Diagnosis, Masters, Step, Trouble};
 use slotproof_model::{NodeId, SlotSet};
 
 use super::super::cluster::Cluster;
-use super::super::trial::{Harm, Laboratory};
+use super::super::laboratory::Laboratory;
+use super::super::tried::Harm;
 use super::search::{Executor, Explored, Patient};
 use crate::admin::manager::{Survey, set_of};
 

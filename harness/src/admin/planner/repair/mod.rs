@@ -15,10 +15,10 @@ use slotproof_model::recipe::{Command, Step};
 use slotproof_model::{NodeId, SlotSet};
 
 use super::Limits;
-use super::cast::shown;
 use super::cluster::Cluster;
+use super::laboratory::Laboratory;
 use super::snapshot::Snapshot;
-use super::trial::Laboratory;
+use super::words::shown;
 use crate::admin::manager::hidden::{self, Hidden};
 use crate::admin::manager::masterless::{self, Promotion};
 use crate::admin::manager::shell::quote;

@@ -13,8 +13,10 @@ use slotproof_model::{NodeId, Slot, SlotSet};
 use super::super::cast::{Cast, LEFT_OUT};
 use super::super::cluster::Cluster;
 use super::super::draft::{Draft, Key};
+use super::super::laboratory::Laboratory;
 use super::super::snapshot::Node;
-use super::super::trial::{Finding, Harm, Laboratory, Trial, Tried};
+use super::super::trial::Trial;
+use super::super::tried::{Finding, Harm, Tried};
 
 /// The greatest number of nodes in a small world.
 const MAX_NODES: usize = 5;

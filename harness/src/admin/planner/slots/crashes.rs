@@ -6,7 +6,7 @@ use slotproof_model::NodeId;
 use slotproof_model::check::scenario::MAX_NODES;
 use slotproof_model::recipe::{Attempt, Epochs, Step, Wait};
 
-use super::Pair;
+use super::pair::Pair;
 use crate::admin::planner::cast::{Cast, Opened};
 use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::crashes::{Combination, Crash, End, combinations};

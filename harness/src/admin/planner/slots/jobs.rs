@@ -6,7 +6,7 @@
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
-use super::Pair;
+use super::pair::Pair;
 use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::draft::Draft;
 use crate::admin::planner::trial::{Round, Trial};

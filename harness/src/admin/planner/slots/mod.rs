@@ -3,72 +3,23 @@
 
 mod crashes;
 mod jobs;
+mod pair;
 mod script;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::collections::BTreeSet;
 
+use slotproof_model::NodeId;
 use slotproof_model::recipe::{SlotMove, Step, Wait};
-use slotproof_model::{NodeId, Slot, SlotSet};
-
-use super::cast::{Cast, LEFT_OUT, shown};
-use super::delays::awaited_replica;
-use super::draft::{Draft, Key};
 
 use super::cluster::Cluster;
+use super::delays::awaited_replica;
 use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
+use super::words::shown;
 use super::{Faults, Part, Tool, Way};
 use crate::admin::manager::set_of;
 use crate::admin::reshard::Move;
-use script::Commands;
-
-/// Slots that move from one master to another.
-#[derive(Clone, Debug)]
-pub(super) struct Pair {
-    pub(super) from: NodeId,
-    pub(super) to: NodeId,
-    pub(super) slots: SlotSet,
-    /// The slots that the source has given to other targets before, if this one is its last target.
-    given_before: SlotSet,
-    /// Whether the nodes of its worlds stand in the order of their roles. A test compares both ways.
-    pub(super) by_role: bool,
-    /// Whether several slots move to the target.
-    with_others: bool,
-    /// All masters that give or take slots in the whole change.
-    masters: Rc<BTreeSet<NodeId>>,
-}
-
-/// The mark of the slot that moves.
-const MOVES: u8 = 1;
-
-/// The properties that are checked in each world.
-const PROPERTIES: [&str; 5] = ["L1", "L2", "L5", "S7", "S8"];
-
-/// Groups moves by their pairs of masters.
-pub(super) fn pairs(moves: &[Move]) -> Vec<Pair> {
-    let mut slots: BTreeMap<(NodeId, NodeId), Vec<u16>> = BTreeMap::new();
-    moves.iter().for_each(|it| slots.entry((it.from, it.to)).or_default().push(it.slot));
-    let mut received: BTreeMap<NodeId, usize> = BTreeMap::new();
-    moves.iter().for_each(|it| *received.entry(it.to).or_default() += 1);
-    let several = |to: NodeId| received.get(&to).is_some_and(|slots| *slots > 1);
-    let masters: Rc<BTreeSet<NodeId>> = Rc::new(moves.iter().flat_map(|it| [it.from, it.to]).collect());
-    let last: BTreeMap<NodeId, NodeId> = moves.iter().map(|it| (it.from, it.to)).collect();
-    let given_before = |from: NodeId, to: NodeId| match last.get(&from) == Some(&to) {
-        true => set_of(moves.iter().filter(|it| it.from == from && it.to != to).map(|it| it.slot)),
-        false => set_of([]),
-    };
-    let pair = |((from, to), slots)| Pair {
-        given_before: given_before(from, to),
-        from,
-        to,
-        slots: set_of(slots),
-        by_role: true,
-        with_others: several(to),
-        masters: Rc::clone(&masters),
-    };
-    slots.into_iter().map(pair).collect()
-}
+pub(super) use pair::{Pair, pairs};
 
 /// Returns what can happen in these moves, and no world has.
 pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way, faults: Faults) -> Vec<String> {
@@ -127,7 +78,7 @@ impl Part for Pair {
             format!("Send CLUSTER BUMPEPOCH to {target} first, and wait until CLUSTER NODES of all masters shows its new epoch"),
             Way { bump_first: true, ..way.clone() },
         ));
-        ways.extend(super::remedy::hardened(snapshot, way));
+        ways.extend(super::part::hardened(snapshot, way));
         // The worlds of this pair stand for those of other pairs too, so the advice is for all.
         let may_replace = |n: &&Node| n.master.is_some_and(|id| self.masters.contains(&id)) && !n.no_failover;
         let replicas: Vec<&str> =
@@ -272,39 +223,6 @@ impl Pair {
             target.current_epoch = target.epoch;
         }
         Cluster { snapshot: Snapshot { nodes }, settings: snapshot.settings.clone(), ..Cluster::default() }
-    }
-
-    fn cast<'a>(&self, snapshot: &'a Cluster, ids: &[NodeId]) -> Cast<'a> {
-        let mark = |slot| match Slot::new(slot) {
-            slot if self.slots.contains(slot) => MOVES,
-            slot if self.given_before.contains(slot) => LEFT_OUT,
-            _ => 0,
-        };
-        let rises = |id: &NodeId| *id == self.to || snapshot.node(id).is_some_and(|n| !n.is_master());
-        let rising: Vec<NodeId> = ids.iter().copied().filter(rises).collect();
-        if self.by_role {
-            Cast::by_role(snapshot, ids, &rising, mark)
-        } else {
-            Cast::new(snapshot, ids, mark)
-        }
-    }
-
-    fn commands<'a>(&self, cast: &'a Cast<'a>) -> Commands<'a> {
-        Commands { cast, slot: cast.marked(MOVES).unwrap_or(0), from: self.from, to: self.to }
-    }
-
-    fn draft<'a>(&self, cast: &'a Cast<'a>, way: &Way) -> Draft<'a> {
-        let commands = self.commands(cast);
-        Draft {
-            clients: 1,
-            keys: vec![Key { name: "key", slot: commands.slot, at: cast.name(&self.from), exists: true }],
-            script: commands.all(way, false),
-            again: commands.all(way, true),
-            properties: ["S6"].into_iter().chain(PROPERTIES).collect(),
-            goal: way.atomic.map(|_| commands.has_moved()),
-            rules: way.rules,
-            ..Draft::new(cast, "A slot moves, as slotproof plan was asked.")
-        }
     }
 }
 

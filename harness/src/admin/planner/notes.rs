@@ -1,0 +1,26 @@
+//! What the checks of the live cluster add to a plan.
+
+use std::collections::BTreeSet;
+
+use super::server::RulesUsed;
+use super::theorem::Theorem;
+use super::tried::Tried;
+
+/// What was found out beside the worlds. Each text is a sentence without its full stop.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Notes {
+    /// Reasons for which the change is refused.
+    pub(super) obstacles: Vec<String>,
+    pub(super) warnings: Vec<String>,
+    pub(super) unchecked: Vec<String>,
+    /// Results that need no world, such as losses that are known from real servers.
+    pub(super) losses: Vec<Tried>,
+    /// Additions to [`Answer::not_tried`](super::Answer::not_tried).
+    pub(super) not_tried: Vec<String>,
+    /// The conditions that a verdict SAFE names.
+    pub(super) conditions: Vec<String>,
+    /// Whether a replica may replace a master of a hand-over, which loses the writes that it lacks.
+    pub(super) may_fail_over: bool,
+    pub(super) rules: BTreeSet<RulesUsed>,
+    pub(super) theorem: Option<Theorem>,
+}
