@@ -74,6 +74,7 @@ mod handover;
 mod job;
 mod redis;
 mod shared;
+mod step;
 mod valkey;
 mod vocabulary;
 mod words;
@@ -84,7 +85,5 @@ pub(crate) use handover::Lead;
 pub use handover::{Call, Handover, MAX_RECORDS, MAX_VOTERS, MAX_WITNESSES, Outcome, Terms};
 pub(crate) use job::Jobs;
 pub use job::{Job, JobName, Role, Stage, Wait};
+use shared::Refusal;
 pub use vocabulary::{End, Export, JobCommand, JobEffect, JobInput, JobTimer, Message, Notice, Task};
-
-/// The error text of a refused request, without `-ERR `.
-type Refusal = Box<str>;

@@ -1,0 +1,260 @@
+//! The entry points of jobs. They give each input to the protocol and the role that it concerns.
+
+use super::handover;
+use super::job::{JobName, Role, Stage};
+use super::shared::{Event, Refusal};
+use super::vocabulary::{JobCommand, JobEffect, JobInput, Message, Notice};
+use crate::config::{Config, Keyspace};
+use crate::effect::{Effect, Effects, Reply};
+use crate::input::Dice;
+use crate::protocol::step::StepContext;
+use crate::state::NodeState;
+
+impl NodeState {
+    /// Takes one input of the jobs, like [`Self::step`]. The shell executes `out`, and then
+    /// [`Self::take_job_effects`]. A node whose disk may be full uses [`Self::job_step_and_save`].
+    pub fn job_step(&mut self, config: &Config, input: JobInput, keys: &dyn Keyspace, out: &mut Effects) {
+        self.scratch.jobs = Default::default();
+        self.with_jobs(&mut StepContext { config, keys, out }, |node, cx| node.job_input(input, cx));
+    }
+
+    /// Takes one input like [`Self::job_step`], and saves its result like [`Self::step_and_save`].
+    ///
+    /// If `save` fails, the step is taken back, as if its input had been lost. A command is answered with
+    /// the error, and the job of the input fails if it still may. Only what my master has settled is kept.
+    pub fn job_step_and_save(
+        &mut self,
+        config: &Config,
+        input: JobInput,
+        keys: &dyn Keyspace,
+        out: &mut Effects,
+        save: impl FnOnce(&Self, bool) -> Result<(), Box<str>>,
+    ) {
+        let (start, before) = (out.0.len(), self.clone());
+        self.job_step(config, input.clone(), keys, out);
+        let Some(&Effect::Persist { fsync }) = out.0.get(start) else { return };
+        let Err(why) = save(self, fsync) else { return };
+        if let JobInput::FromMaster(Notice::Settled { .. }) | JobInput::Loaded(_) = input {
+            return self.keep_unsaved(start, out);
+        }
+        *self = before;
+        self.scratch.jobs = Default::default();
+        out.0.truncate(start);
+        let why = format!("error saving the cluster node config: {why}");
+        match input {
+            JobInput::Command { .. } => out.push(Effect::Reply(Reply::Error(why.into()))),
+            JobInput::Received { job, .. } | JobInput::Proceed(job) | JobInput::Voters { job, .. } => {
+                let Some(job) = self.job(&job).filter(|it| it.role != Role::Tracking).cloned() else {
+                    return;
+                };
+                let cx = &mut StepContext { config, keys, out };
+                self.with_jobs(cx, |node, cx| node.fail_job(&job, &why, cx));
+                self.keep_unsaved(start, out);
+            }
+            _ => {}
+        }
+    }
+
+    /// Keeps a step that cannot be saved, except for what it has promised.
+    fn keep_unsaved(&mut self, start: usize, out: &mut Effects) {
+        if let Some(Effect::Persist { .. }) = out.0.get(start) {
+            out.0.remove(start);
+            self.take_back_promise(start, out);
+        }
+    }
+
+    /// Takes one input like [`Self::job_step`], and lets all jobs proceed until none waits for
+    /// anything at this node.
+    pub fn job_step_promptly(
+        &mut self,
+        config: &Config,
+        input: JobInput,
+        keys: &dyn Keyspace,
+        out: &mut Effects,
+    ) {
+        self.scratch.jobs = Default::default();
+        self.with_jobs(&mut StepContext { config, keys, out }, |node, cx| {
+            node.job_input(input, cx);
+            node.proceed_with_all(cx);
+        });
+    }
+
+    /// Continues the last step, and lets all jobs proceed until none waits for anything at this node.
+    pub fn proceed_promptly(&mut self, config: &Config, keys: &dyn Keyspace, out: &mut Effects) {
+        if self.waiting_job().is_some() {
+            self.with_jobs(&mut StepContext { config, keys, out }, Self::proceed_with_all);
+        }
+    }
+
+    /// Returns what the last step has asked the shell to do for jobs, in order.
+    pub fn take_job_effects(&mut self) -> Vec<JobEffect> {
+        core::mem::take(&mut self.scratch.jobs).effects
+    }
+
+    /// Returns what a full copy of my data says about jobs.
+    pub fn job_notices(&self) -> Vec<Notice> {
+        let of_jobs = self.jobs().iter().filter_map(|job| match job.stage {
+            Stage::Waiting | Stage::Failed => None,
+            stage if stage.is_of_redis() => Some(job.task(None)),
+            _ if job.role == Role::Source => None,
+            _ => Some(Notice::Importing { job: job.name, slots: job.slots.clone() }),
+        });
+        let of_master = self.jobs.of_master.iter().filter(|task| task.end.is_none());
+        of_jobs.chain(of_master.cloned().map(Notice::Task)).collect()
+    }
+
+    fn with_jobs(&mut self, cx: &mut StepContext<'_>, change: impl FnOnce(&mut Self, &mut StepContext<'_>)) {
+        let start = cx.out.0.len();
+        let (was_paused, was_master, before) =
+            (self.jobs_pause_writes(), self.is_master(), self.before_job_step());
+        (self.scratch.successor, self.scratch.has_news) = (None, false);
+        self.scratch.promise = Default::default();
+        change(self, cx);
+        self.trim_and_start(cx);
+        self.before_sleep(start, cx);
+        // The outcome of a hand-over can change my role, which concerns my other jobs.
+        match self.is_master() == was_master {
+            true => self.report_pause(was_paused),
+            false => self.jobs_after(before, start, cx),
+        }
+        self.announce_changes(start, cx);
+        if core::mem::take(&mut self.scratch.routes_changed) {
+            cx.out.push(Effect::RoutesChanged);
+        }
+    }
+
+    pub(crate) fn waiting_job(&self) -> Option<JobName> {
+        self.jobs().iter().find(|job| job.waits_for().is_some()).map(|job| job.name)
+    }
+
+    fn proceed_with_all(&mut self, cx: &mut StepContext<'_>) {
+        self.trim_and_start(cx);
+        while let Some(name) = self.waiting_job() {
+            self.job_event(name, Event::Proceed, cx);
+        }
+    }
+
+    fn job_input(&mut self, input: JobInput, cx: &mut StepContext<'_>) {
+        match input {
+            JobInput::Command { command, dice } => {
+                let reply = self.job_command(command, dice, cx).unwrap_or_else(Reply::Error);
+                cx.out.push(Effect::Reply(reply));
+            }
+            JobInput::Opened(message) => {
+                if let Err(text) = self.stream_opened(message, cx) {
+                    self.emit(JobEffect::Refuse(text));
+                }
+            }
+            JobInput::Received { job, message } => self.job_event(job, Event::Received(message), cx),
+            JobInput::Proceed(job) => self.job_event(job, Event::Proceed, cx),
+            JobInput::ConnectionLost(job) => self.job_event(job, Event::ConnectionLost, cx),
+            JobInput::DataRefused(job) => self.job_event(job, Event::DataRefused, cx),
+            JobInput::Timer { job, timer } => self.job_event(job, Event::Timer(timer), cx),
+            JobInput::FromMaster(_) if self.is_master() => {}
+            JobInput::FromMaster(notice) => self.notice(notice, cx),
+            JobInput::Loaded(notices) => {
+                self.fail_imports("Full resynchronization occurred", cx);
+                self.master_has_no_task();
+                if self.started {
+                    self.data_is_settled();
+                }
+                self.jobs.to_trim.clear();
+                for notice in notices {
+                    match notice {
+                        Notice::Importing { job, slots } if cx.config.rules.exports_slots => {
+                            self.load_import(job, &slots)
+                        }
+                        Notice::Handover(_) | Notice::Settled { .. } | Notice::Copied(_) => {}
+                        notice => self.notice(notice, cx),
+                    }
+                }
+            }
+            JobInput::Voters { job, able } => self.handover_event(job, handover::Event::Voters(&able), cx),
+            JobInput::Called { from, call } => self.called(from, call, cx),
+            JobInput::Overdue(job) => self.overdue(job, cx),
+            JobInput::Repeat => self.recorded_jobs().into_iter().for_each(|job| self.send_requests(job)),
+            JobInput::Tidy => self.recorded_jobs().into_iter().for_each(|job| self.tidy(job, cx)),
+            JobInput::TidyUp(job) => self.tidy(job, cx),
+            JobInput::Flushed => {
+                // The keys are gone already, so a trim has nothing to do.
+                self.cancel_task("FLUSHALL");
+                self.jobs.to_trim.clear();
+                for job in self.jobs().to_vec() {
+                    self.fail_job(&job, "Data was flushed", cx);
+                }
+            }
+        }
+    }
+
+    fn job_command(
+        &mut self,
+        command: JobCommand,
+        dice: Dice,
+        cx: &mut StepContext<'_>,
+    ) -> Result<Reply, Refusal> {
+        let rules = &cx.config.rules;
+        match command {
+            JobCommand::MigrateSlots(exports) if rules.exports_slots => {
+                self.migrate_slots(&exports, dice, cx)?
+            }
+            JobCommand::CancelSlotMigrations if rules.exports_slots => self.cancel_exports(cx)?,
+            JobCommand::DecideAlone if rules.hands_over => self.decide_alone(cx)?,
+            JobCommand::Import(slots) if rules.imports_slots => {
+                return Ok(Reply::Status(self.start_import(&slots, dice)?.as_str().into()));
+            }
+            JobCommand::Cancel(name) if rules.imports_slots => {
+                let is_meant = self.task().is_some_and(|job| name.is_none_or(|name| name == job.name));
+                if is_meant {
+                    self.cancel_task("user request");
+                }
+                return Ok(Reply::Status(u8::from(is_meant).to_string().into()));
+            }
+            other => return Err(format!("unknown subcommand '{}'. Try CLUSTER HELP.", other.name()).into()),
+        }
+        Ok(Reply::Ok)
+    }
+
+    fn stream_opened(&mut self, message: Message, cx: &mut StepContext<'_>) -> Result<(), Refusal> {
+        let rules = &cx.config.rules;
+        match message {
+            Message::Establish { job, source, slots } if rules.exports_slots => {
+                self.establish(job, source, &slots, cx)
+            }
+            Message::Sync { job, target, slots } if rules.imports_slots => self.sync(job, target, &slots),
+            _ => Err("syntax error".into()),
+        }
+    }
+
+    fn notice(&mut self, notice: Notice, cx: &mut StepContext<'_>) {
+        let rules = &cx.config.rules;
+        match notice {
+            Notice::Importing { job, slots } if rules.exports_slots => self.track_import(job, &slots, cx),
+            Notice::Finished { job, success } => self.finish_tracking(job, success),
+            Notice::Task(task) if rules.imports_slots => self.track_task(task),
+            Notice::Handover(terms) if rules.hands_over => self.read_terms(&terms, cx),
+            Notice::Copied(job) => {
+                self.handover_event(job, handover::Event::Received(Message::SnapshotEof), cx)
+            }
+            Notice::Settled { job, outcome } => self.master_settled(job, outcome, cx),
+            Notice::Importing { .. } | Notice::Task(_) | Notice::Handover(_) => {}
+        }
+    }
+
+    fn job_event(&mut self, name: JobName, event: Event, cx: &mut StepContext<'_>) {
+        let Some(job) = self.job(&name).cloned() else { return };
+        match (&event, job.stage.is_of_redis(), job.role) {
+            (Event::Timer(timer), ..) if !job.runs(*timer) => {}
+            // A replica has no connection of its own for the job.
+            (Event::Received(_) | Event::DataRefused, _, Role::Tracking) => {}
+            _ if job.follows_handover(cx.config) => self.handover_event(name, event.into(), cx),
+            (Event::Received(message), ..) if job.becomes_handover(message, cx.config) => {
+                self.begin_handover(name, cx)
+            }
+            (_, _, Role::Tracking) => {}
+            (_, false, Role::Source) => self.export_event(&job, event),
+            (_, false, Role::Target) => self.import_event(&job, event, cx),
+            (_, true, Role::Source) => self.source_event(&job, event, cx),
+            (_, true, Role::Target) => self.target_event(&job, event, cx),
+        }
+    }
+}
