@@ -1,19 +1,29 @@
 //! Claim: the modules of the three crates use each other in one direction, as ARCHITECTURE.md says,
 //! and the core uses no clock, socket, file, thread, randomness or float.
+//!
+//! The test reads formatted source files, and knows no types. It sees each path that leads into the
+//! crate, also through the re-exports of a folder. In the folders of [`INNER_LAYERS`] it also sees
+//! `self.method()` and `Type::method`. It sees `value.some_method()` there if the name has several
+//! words, and only one method of the crate has it.
+//!
+//! It does not see other calls, fields, what a macro adds, or unit tests. It does not check the own
+//! file of a folder, unless the list has `mod`.
 
 mod sources;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use sources::{Crate, code, paths};
+use sources::{Crate, Use, code, module_of, paths};
 
 /// The modules of one folder, from the lowest layer to the highest. `<` separates the layers. A
-/// module may use its own layer and those below it.
+/// module may use its own layer and those below it. A folder stands for all its files, except those
+/// that the list names, as in `folder/file`. `mod` is the folder's own file.
+#[derive(Clone, Copy)]
 struct Layers {
     package: &'static str,
     folder: &'static str,
     order: &'static str,
-    /// The uses that go upwards, as `file -> module`.
+    /// The uses that go upwards, as `file -> module` or `module -> module`.
     exceptions: &'static [&'static str],
 }
 
@@ -93,37 +103,115 @@ const LAYERS: &[Layers] = &[
     },
 ];
 
+const PLANNER: Layers = Layers {
+    package: "harness",
+    folder: "admin/planner",
+    order: "settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
+            < tried < laboratory < theorem < notes < doubts < answer < comparison < report < part < remedy < study \
+            < preflight < unforwarded < handover < failover < members < slots < moves < replace < repair < guard < mod",
+    exceptions: &[],
+};
+
+/// The folders in which calls of methods count too.
+const INNER_LAYERS: &[Layers] = &[
+    Layers {
+        package: "model",
+        folder: "migration",
+        order: "job vocabulary < shared < copy < handover < valkey < redis < words < bus < step < mod",
+        // The state holds the records of hand-overs, and inputs hold their calls. A hand-over begins as a
+        // job of Valkey's stream, so what begins or ends such a job asks the records and passes the end on.
+        exceptions: &["job -> handover", "vocabulary -> handover", "copy -> handover"],
+    },
+    PLANNER,
+    Layers { folder: "admin/planner/handover", order: "job < assumptions < risks < mod", ..PLANNER },
+    Layers {
+        folder: "admin/planner/preflight",
+        order: "keys < context < formats < large < reach < room < successor < mod",
+        ..PLANNER
+    },
+    Layers { folder: "admin/planner/repair", order: "trouble < shell < search < checked < mod", ..PLANNER },
+    Layers { folder: "admin/planner/slots", order: "script < pair < jobs < crashes < mod", ..PLANNER },
+];
+
 impl Layers {
     fn layer(&self, module: &str) -> Option<usize> {
         self.order.split('<').position(|layer| layer.split_whitespace().any(|name| name == module))
     }
+
+    /// Returns the module of this folder that a file counts for.
+    fn module(&self, file: &str) -> Option<String> {
+        let (path, folder) = (module_of(file), Vec::from_iter(self.folder.split_terminator('/')));
+        let inside = path.strip_prefix(&folder[..])?;
+        let own = if inside.is_empty() { "mod".into() } else { inside.join("/") };
+        self.layer(&own).map(|_| own).or(inside.first().map(ToString::to_string))
+    }
+
+    fn mistakes(&self, source: &Crate, uses: &BTreeSet<Use<'_>>) -> Vec<String> {
+        let modules = BTreeMap::from_iter(
+            source.files.iter().filter_map(|it| Some((&*it.name, self.module(&it.name)?))),
+        );
+        let listed = BTreeSet::from_iter(self.order.split_whitespace().filter(|word| *word != "<"));
+        let misplaced = &listed ^ &modules.values().map(String::as_str).collect();
+        let mut mistakes =
+            Vec::from_iter(misplaced.iter().map(|it| format!("{it} is not in both the folder and the list")));
+        let (mut needless, mut downwards) = (self.exceptions.to_vec(), 0);
+        for Use { user: file, used, item } in uses {
+            let Some((user, used)) = modules.get(file).zip(modules.get(used)) else { continue };
+            let Some((from, to)) = self.layer(user).zip(self.layer(used)) else { continue };
+            downwards += usize::from(from > to);
+            if from < to {
+                let names = [format!("{file} -> {used}"), format!("{user} -> {used}")];
+                match self.exceptions.iter().find(|it| names.contains(&it.to_string())) {
+                    Some(exception) => needless.retain(|it| it != exception),
+                    None => mistakes.push(format!("{file} -> {used} goes upwards: {item}")),
+                }
+            }
+        }
+        assert!(downwards >= 3, "{}: only {downwards} uses were found", self.folder);
+        mistakes.extend(needless.iter().map(|it| format!("the exception {it} is not needed")));
+        mistakes
+    }
+}
+
+/// Checks the folders of one crate.
+fn modules_use_only_their_own_layer_and_those_below(package: &str) {
+    let source = Crate::read(package);
+    let (mut uses, mut mistakes) = (BTreeSet::new(), Vec::new());
+    for (folders, further) in [(LAYERS, source.named()), (INNER_LAYERS, source.called())] {
+        uses.extend(further);
+        for layers in folders.iter().filter(|it| it.package == package) {
+            let found = layers.mistakes(&source, &uses);
+            mistakes.extend(found.iter().map(|it| format!("{package}/src/{}: {it}", layers.folder)));
+        }
+    }
+    assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
 }
 
 #[test]
-fn modules_use_only_their_own_layer_and_those_below() {
-    let mut mistakes = Vec::new();
-    for layers in LAYERS {
-        let (source, place) =
-            (Crate::read(layers.package), format!("{}/src/{}", layers.package, layers.folder));
-        let listed: BTreeSet<&str> = layers.order.split_whitespace().filter(|word| *word != "<").collect();
-        let modules = source.modules_in(layers.folder);
-        mistakes.extend(
-            listed
-                .symmetric_difference(&modules)
-                .map(|m| format!("{place}: {m} is not in both the folder and the list")),
-        );
+fn the_model_has_layers() {
+    modules_use_only_their_own_layer_and_those_below("model");
+}
 
-        let uses = source.uses_in(layers.folder);
-        assert!(uses.len() >= 3, "{place}: only {} uses were found", uses.len());
-        let upwards = uses.iter().filter(|u| layers.layer(&u.user) < layers.layer(&u.used));
-        let upwards: BTreeSet<String> = upwards.map(|u| format!("{} -> {}", u.file, u.used)).collect();
-        let allowed: BTreeSet<String> = layers.exceptions.iter().map(ToString::to_string).collect();
-        mistakes.extend(upwards.difference(&allowed).map(|u| format!("{place}: {u} goes upwards")));
-        mistakes.extend(
-            allowed.difference(&upwards).map(|u| format!("{place}: the exception {u} is not needed")),
-        );
+#[test]
+fn the_node_has_layers() {
+    modules_use_only_their_own_layer_and_those_below("node");
+}
+
+#[test]
+fn the_harness_has_layers() {
+    modules_use_only_their_own_layer_and_those_below("harness");
+}
+
+/// Each file has a layer of its own, and none has an exception.
+#[test]
+fn the_layers_of_the_planner_allow_no_circle() {
+    let source = Crate::read(PLANNER.package);
+    for file in source.files.iter().filter(|file| file.name.starts_with(PLANNER.folder)) {
+        let (folder, name) = file.name.trim_end_matches(".rs").rsplit_once('/').expect("a folder");
+        let layers = INNER_LAYERS.iter().find(|it| it.folder == folder).expect(folder);
+        assert!(layers.layer(name).is_some() && layers.exceptions.is_empty(), "{}", file.name);
+        assert!(layers.order.split('<').all(|layer| layer.split_whitespace().count() == 1), "{folder}");
     }
-    assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
 }
 
 /// Returns the words of a source file that a pure function has no use for.
@@ -168,9 +256,58 @@ fn uses_are_seen_through_lists_and_re_exports() {
             "// crate::c\nuse crate::{Thing, b::{self, X}};\n#[cfg(test)]\nmod tests { use crate::d; }",
         ),
         ("b/deep.rs", "fn f() { super::super::a::g(); }"),
+        ("b/mod.rs", ""),
         ("c.rs", ""),
         ("d.rs", ""),
     ]);
-    let uses: Vec<String> = source.uses_in("").iter().map(|u| format!("{} -> {}", u.user, u.used)).collect();
-    assert_eq!(uses, ["a -> b", "a -> c", "b -> a"]);
+    let uses = BTreeSet::from_iter(source.named().iter().map(|it| format!("{} -> {}", it.user, it.used)));
+    assert_eq!(
+        Vec::from_iter(uses),
+        ["a/mod.rs -> b/mod.rs", "a/mod.rs -> c.rs", "b/deep.rs -> a/mod.rs", "lib.rs -> c.rs"]
+    );
+}
+
+/// Returns the mistakes of a small folder whose lowest file has this code.
+fn mistakes_with(low: &str, exceptions: &'static [&'static str]) -> Vec<String> {
+    let source = Crate::of([
+        ("x/y/mod.rs", "pub use high::Item;\nuse low::{A, B};\nstruct Top;"),
+        ("x/y/high/mod.rs", "pub use deep::Item;"),
+        (
+            "x/y/high/deep.rs",
+            "impl<'a> World<'a> {\n    pub fn take(&self) {}\n    pub fn two_words(&self) {}\n}",
+        ),
+        ("x/y/low.rs", low),
+        ("x/mod.rs", ""),
+    ]);
+    let layers = Layers { package: "", folder: "x/y", order: "low < high < mod", exceptions };
+    layers.mistakes(&source, &source.named().into_iter().chain(source.called()).collect())
+}
+
+#[test]
+fn each_kind_of_use_that_goes_upwards_is_a_mistake() {
+    for (code, used, item) in [
+        ("use super::Item;", "high", "super::Item"),
+        ("fn f() { crate::x::y::high::deep::g() }", "high", "crate::x::y::high::deep::g"),
+        ("use super::Top;", "mod", "super::Top"),
+        ("use super::*;", "mod", "super::*"),
+        ("impl World {\n    fn f(&self) { self\n        .take() }\n}", "high", "take()"),
+        ("impl Drop for World {\n    fn drop(&mut self) { Self::take(self) }\n}", "high", "take()"),
+        ("fn f() { all.map(World::take) }", "high", "take()"),
+        ("fn f() { first().two_words() }", "high", "two_words()"),
+    ] {
+        assert_eq!(mistakes_with(code, &[]), [format!("x/y/low.rs -> {used} goes upwards: {item}")]);
+    }
+    for code in
+        ["pub(in crate::x::y) fn f() { list.take(1) }", "impl Other {\n    fn f(&self) { self.take() }\n}"]
+    {
+        assert_eq!(mistakes_with(code, &[]), [""; 0]);
+    }
+}
+
+#[test]
+fn an_exception_must_be_needed() {
+    for exception in [&["x/y/low.rs -> high"], &["low -> high"]] {
+        assert_eq!(mistakes_with("use super::Item;", exception), [""; 0]);
+        assert_eq!(mistakes_with("", exception), [format!("the exception {} is not needed", exception[0])]);
+    }
 }

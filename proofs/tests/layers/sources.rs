@@ -1,6 +1,6 @@
 //! Reads from the source files of a crate which module uses which.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::read_to_string;
 use std::path::Path;
 
@@ -16,12 +16,12 @@ pub(super) struct Crate {
     pub(super) files: Vec<File>,
 }
 
-/// A file of the module `user` names an item of the module `used`.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Use {
-    pub(super) file: String,
-    pub(super) user: String,
-    pub(super) used: String,
+/// One file names an item of another one, or calls one of its methods.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Use<'a> {
+    pub(super) user: &'a str,
+    pub(super) used: &'a str,
+    pub(super) item: String,
 }
 
 /// Returns a source file without its comments and its unit tests.
@@ -56,29 +56,81 @@ pub(super) fn paths(code: &str) -> Vec<Vec<String>> {
     found
 }
 
-impl File {
-    fn module(&self) -> Vec<&str> {
-        self.name
-            .trim_end_matches(".rs")
-            .split('/')
-            .filter(|part| !["mod", "lib", "main"].contains(part))
-            .collect()
+fn is_in_name(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
+}
+
+/// Returns the name with which a text begins.
+fn first_name(text: &str) -> &str {
+    text.split(|c| !is_in_name(c)).next().unwrap_or_default()
+}
+
+/// Divides formatted code into its items. An `impl` comes with the name of its type.
+fn items(code: &str) -> impl Iterator<Item = (Option<&str>, &str)> {
+    code.split("\n}").map(|item| {
+        let head = item.lines().rfind(|line| first_name(line) == "impl" && !line.ends_with('}'));
+        let named = head.and_then(|head| match head.split_once(" for ") {
+            None if head.starts_with("impl<") => head.split_once("> "),
+            None => head.split_once(' '),
+            with_trait => with_trait,
+        });
+        (named.and_then(|(_, path)| path.rsplit("::").next()).map(first_name), item)
+    })
+}
+
+/// Returns each `receiver.method(` and `Type::method` of some code, as these two names.
+fn calls(code: &str) -> impl Iterator<Item = (&str, &str)> {
+    code.match_indices('.').chain(code.match_indices("::")).filter_map(|(at, sign)| {
+        let (before, after) = (code[..at].trim_end(), &code[at + sign.len()..]);
+        let (receiver, method) = (before.rsplit(|c| !is_in_name(c)).next()?, first_name(after));
+        let is_call = match sign {
+            "." => !before.ends_with('.') && after[method.len()..].starts_with('('),
+            _ => receiver.starts_with(char::is_uppercase),
+        };
+        is_call.then_some((receiver, method))
+    })
+}
+
+/// Returns the path of the module that a file holds.
+pub(super) fn module_of(file: &str) -> Vec<&str> {
+    file.trim_end_matches(".rs").split('/').filter(|part| !["mod", "lib", "main"].contains(part)).collect()
+}
+
+/// Each module, written as `/a/b`, with the name of its file and the paths in that file.
+struct Modules<'a>(BTreeMap<String, (&'a str, Vec<Vec<String>>)>);
+
+impl<'a> Modules<'a> {
+    fn of(files: impl Iterator<Item = &'a File>) -> Self {
+        let entry = |File { name, text }: &'a File| {
+            let module = module_of(name).iter().flat_map(|part| ["/", part]).collect();
+            // A visibility is no use, so its path must lead nowhere.
+            let code = code(text).replace("pub(in ", "pub(in _");
+            (module, (name.as_str(), paths(&code)))
+        };
+        Self(files.map(entry).collect())
     }
 
-    /// Returns the paths that begin with `crate` or `super`, as paths from the root of the crate.
-    fn own_paths(&self) -> Vec<Vec<String>> {
-        let from_root = |path: Vec<String>| {
-            let (module, ups) = (self.module(), path.iter().take_while(|part| *part == "super").count());
-            match (path[0].as_str(), ups) {
-                ("crate", _) => Some(path[1..].to_vec()),
-                (_, 0) => None,
+    /// Returns the file that a path leads to from a module. An item that a module imports from one of
+    /// its own parts belongs to that part.
+    fn home(&self, module: &str, path: &[String]) -> Option<&'a str> {
+        let inner = |module: &str, part: &str| Some(self.0.get_key_value(&[module, part].join("/"))?.0);
+        let mut module = module;
+        for (n, part) in path.iter().enumerate() {
+            module = match (part.as_str(), inner(module, part)) {
+                ("crate", _) => "",
+                ("super", _) => module.rsplit_once('/')?.0,
+                ("self", _) => module,
+                (_, Some(inner)) => inner,
+                _ if n == 0 => return None,
                 _ => {
-                    let above = module[..module.len().checked_sub(ups)?].iter().map(ToString::to_string);
-                    Some(above.chain(path[ups..].iter().cloned()).collect())
+                    let is_import =
+                        |it: &&Vec<String>| it.last() == Some(part) && inner(module, &it[0]).is_some();
+                    let Some(import) = self.0.get(module)?.1.iter().find(is_import) else { break };
+                    return self.home(module, import);
                 }
             }
-        };
-        paths(&code(&self.text)).into_iter().filter_map(from_root).collect()
+        }
+        Some(self.0.get(module)?.0)
     }
 }
 
@@ -101,38 +153,51 @@ impl Crate {
         }
     }
 
-    /// Returns the modules in `src`, or in one of its folders.
-    pub(super) fn modules_in(&self, folder: &str) -> BTreeSet<&str> {
-        self.files.iter().filter_map(|file| first_below(&file.module(), folder).copied()).collect()
-    }
-
-    /// Returns the uses between different modules of a folder. An item that the folder's own file
-    /// imports counts for the module that it comes from.
-    pub(super) fn uses_in(&self, folder: &str) -> BTreeSet<Use> {
-        let modules = self.modules_in(folder);
-        let own_files = self.files.iter().filter(|file| file.module().join("/") == folder);
-        let mut imports: Vec<Vec<String>> = own_files.flat_map(|file| paths(&code(&file.text))).collect();
-        imports.retain(|path| modules.contains(path[0].as_str()));
-        let home = |item: &String| match modules.contains(item.as_str()) {
-            true => Some(item.clone()),
-            false => imports.iter().find(|path| path.last() == Some(item)).map(|path| path[0].clone()),
-        };
+    /// Returns the uses that paths show, in imports and elsewhere.
+    pub(super) fn named(&self) -> BTreeSet<Use<'_>> {
+        let modules = Modules::of(self.files.iter().filter(|file| file.name != "main.rs"));
         let mut uses = BTreeSet::new();
-        for file in &self.files {
-            let Some(user) = first_below(&file.module(), folder).map(ToString::to_string) else { continue };
-            let used = file.own_paths().into_iter().filter_map(|path| home(first_below(&path, folder)?));
-            for used in used.filter(|used| *used != user) {
-                uses.insert(Use { file: file.name.clone(), user: user.clone(), used });
+        for (module, (user, paths)) in &modules.0 {
+            for path in paths {
+                let used = modules.home(module, path).filter(|used| used != user);
+                uses.extend(used.map(|used| Use { user, used, item: path.join("::") }));
             }
         }
         uses
     }
-}
 
-/// Returns the part of a path that follows the folder, if the path leads into it.
-fn first_below<'p, S: AsRef<str>>(path: &'p [S], folder: &str) -> Option<&'p S> {
-    match folder {
-        "" => path.first(),
-        _ => path.get(1).filter(|_| path[0].as_ref() == folder),
+    /// Returns the uses that calls of methods show. The header of `layers.rs` says which are seen.
+    pub(super) fn called(&self) -> BTreeSet<Use<'_>> {
+        let files = Vec::from_iter(self.files.iter().map(|file| (&*file.name, code(&file.text))));
+        // Each name of a method has the types and the files that define one.
+        let mut methods: BTreeMap<&str, Vec<(Option<&str>, &str)>> = BTreeMap::new();
+        for (file, code) in &files {
+            for (owner, item) in items(code) {
+                for (_, rest) in item.lines().filter_map(|line| line.strip_prefix("   ")?.split_once(" fn "))
+                {
+                    methods.entry(first_name(rest)).or_default().push((owner, file));
+                }
+            }
+        }
+        let mut uses = BTreeSet::new();
+        for (user, code) in &files {
+            for (own, item) in items(code) {
+                for (receiver, name) in calls(item) {
+                    let is_meant = |owner: Option<&str>| match receiver {
+                        "self" | "Self" => owner == own,
+                        _ if receiver.starts_with(char::is_uppercase) => owner == Some(receiver),
+                        // A name of one word is often that of a method of the standard library too.
+                        _ => name.contains('_'),
+                    };
+                    let meant = methods.get(name).into_iter().flatten().filter(|(owner, _)| is_meant(*owner));
+                    if let [(_, used)] = Vec::from_iter(meant)[..]
+                        && used != user
+                    {
+                        uses.insert(Use { user, used, item: format!("{name}()") });
+                    }
+                }
+            }
+        }
+        uses
     }
 }
