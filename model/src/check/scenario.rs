@@ -18,11 +18,12 @@ mod servers;
 mod smaller;
 mod start;
 mod streams;
+mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Deserialize;
 use serde::de::{Deserializer, Error, Unexpected, Visitor};
+use serde::{Deserialize, Serialize};
 
 use super::language;
 use super::questions::{NeverSpec, ReachSpec};
@@ -43,6 +44,7 @@ pub(crate) use kinds::{End, FaultKind, Incident, Suspicion};
 pub use node::{Belief, DiskSpec, ElectionSpec, FailoverPart, NodeSpec};
 pub use script::{Refusal, ScriptStep};
 pub use streams::{DataFiles, StreamSpec};
+pub(super) use write::is_default;
 
 /// The greatest number of nodes in one world. Nodes, keys, clients and operators are limited,
 /// because a state keeps them in small arrays.
@@ -55,7 +57,7 @@ pub const MAX_CLIENTS: usize = 3;
 pub const MAX_OPERATORS: usize = 3;
 
 /// A world as a user describes it.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
     /// The name of the scenario, such as `move-a-slot`.
@@ -72,17 +74,17 @@ pub struct Scenario {
     pub stale_headers: u8,
     /// Greater values of `stale_headers` at which `slotproof check --all` explores the world too.
     /// They take too long for everyday tests.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub also_with: Vec<u8>,
     /// The world takes too long for everyday tests: `slotproof check` explores it only with
     /// `--all`, or if it is named.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub long: bool,
     /// The rules of all nodes that have no `rules` of their own.
     #[serde(default = "redis_7_0")]
     pub rules: String,
     /// Switches that differ from the set of rules named in `rules`.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub switches: BTreeMap<String, bool>,
     /// The nodes. The order of their names in the protocol is the order in which they are listed
     /// here.
@@ -92,57 +94,57 @@ pub struct Scenario {
     /// when such nodes change places are explored as one. In a counterexample the names of these
     /// nodes may change from line to line. The key is for worlds without operators, clients and
     /// keys.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub symmetric: Vec<Vec<String>>,
     /// The keys whose copies are followed in the world.
-    #[serde(default, rename = "key")]
+    #[serde(default, rename = "key", skip_serializing_if = "is_default")]
     pub keys: Vec<KeySpec>,
     /// The number of clients that write and delete any key at any node at any moment.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub clients: usize,
     /// Clients that do only a part of what those of `clients` do.
-    #[serde(default, rename = "client")]
+    #[serde(default, rename = "client", skip_serializing_if = "is_default")]
     pub client_kinds: Vec<ClientSpec>,
     /// Operators, each with its script.
-    #[serde(default, rename = "operator")]
+    #[serde(default, rename = "operator", skip_serializing_if = "is_default")]
     pub operators: Vec<OperatorSpec>,
     /// What may go wrong, and how often.
-    #[serde(default)]
+    #[serde(default, serialize_with = "write::changes", skip_serializing_if = "is_default")]
     pub faults: Faults,
     /// With this table each replica has a replication stream with offsets, and each node has data files
     /// that lag behind its memory. Without it a replica gets all keys in one step, and each write is
     /// durable at once.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub streams: Option<StreamSpec>,
     /// Directives in which some nodes differ from the others.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub directives: Vec<DirectiveSpec>,
     /// Abstractions and capacities.
-    #[serde(default)]
+    #[serde(default, serialize_with = "write::changes", skip_serializing_if = "is_default")]
     pub options: Options,
     /// Nodes that operators remove with CLUSTER FORGET. L7 requires that in the end no other node
     /// knows them.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub forgotten: Vec<String>,
     /// The expected result of each property: `holds` or `violated`. A property is named by its
     /// short name (`S1`, `L2`). Properties that are not named are not checked.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub expect: BTreeMap<String, Expect>,
     /// Questions whether a state can be reached.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub reach: Vec<ReachSpec>,
     /// States that must never be reached. These are checked together with the properties.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub never: Vec<NeverSpec>,
     /// Things that are meant never to happen in this world. `slotproof check` lists each command
     /// that is refused in every run, each operator that never finishes, each fault that never
     /// strikes, each client that never acts and each property that is never put to the test. It
     /// also says if nothing happens at all. The world is as expected only if all of this is named
     /// here.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub untried: BTreeSet<String>,
     /// A fault that is seeded into the protocol: one of its rules is broken on purpose.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub mutation: Option<Mutation>,
 }
 
@@ -151,7 +153,7 @@ fn redis_7_0() -> String {
 }
 
 /// The part of the protocol that a scenario is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Family {
     /// Membership, heartbeats, epochs, and the ownership of slots.
@@ -165,7 +167,7 @@ pub enum Family {
 }
 
 /// A key.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KeySpec {
     /// The name of the key.
@@ -176,26 +178,27 @@ pub struct KeySpec {
     pub at: String,
     /// The node `at` does not own the slot of the key. If this is not said, such a start is refused,
     /// unless the slot is open.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub misplaced: bool,
     /// Whether the key exists at the start: `yes`, `no`, or `either` (both are explored).
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub exists: Initially,
     /// Whether a replica has confirmed the last write of the key (`WAIT`). Then S6m never excuses
     /// its loss. Replicas of the node `at` confirm the write in any case.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub confirmed: bool,
     /// Nodes that have an old copy of the key: an earlier value, or one that has been deleted
     /// since.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub old_at: Vec<String>,
     /// Nodes whose data on disk does not contain the key yet. A restart of such a node loses it.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub unsaved_at: Vec<String>,
 }
 
 /// Whether a key exists at the start.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Initially {
     /// The key exists.
     #[default]
@@ -235,26 +238,26 @@ impl<'de> Deserialize<'de> for Initially {
 }
 
 /// An operator.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OperatorSpec {
     /// The steps of the operator, one on each line. `slotproof explain script` lists their forms.
     pub script: Vec<String>,
     /// Scripts that the operator may begin when it returns after it died. Each is an alternative to
     /// going on with the interrupted script.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub resume: Vec<Vec<String>>,
     /// Scripts with which the operator reacts to an event, such as a failover. Each begins with a
     /// `wait`. When its condition holds, the operator leaves the script that it works on, or in which
     /// a command was refused, and goes on here. It never goes back to an earlier script of this list,
     /// and does nothing once it has come to the end of a script.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub recover: Vec<Vec<String>>,
     /// Whether the operator may return and go on with the interrupted script.
     #[serde(default = "yes")]
     pub goes_on: bool,
     /// How often the operator may die. It dies between two steps.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub deaths: u8,
 }
 
@@ -263,7 +266,7 @@ fn yes() -> bool {
 }
 
 /// Abstractions and capacities of a world.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Options {
     /// Each node opens a connection to each peer, so two nodes have two connections. With one
@@ -448,7 +451,7 @@ impl Default for Options {
 }
 
 /// The expected result of a property.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Expect {
     /// The property holds in the whole state space.
@@ -505,8 +508,13 @@ impl Scenario {
             Some(_) => Self::whole(own, 0).and_then(|t| t.try_into().map_err(wrong)).map_err(located)?,
         };
         file.complete(&mut scenario);
-        scenario.check().and_then(|()| World::new(scenario.clone())).map_err(located)?;
+        scenario.validate().map_err(located)?;
         Ok(scenario)
+    }
+
+    /// Checks a scenario that a program has built or changed, as [`Self::parse`] checks that of a file.
+    pub fn validate(&self) -> Result<(), ScenarioError> {
+        self.check().and_then(|()| World::new(self.clone())).map(drop)
     }
 
     /// Merges a file into the built-in scenario that it names as `like`. Tables are merged key by

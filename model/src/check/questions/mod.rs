@@ -11,9 +11,9 @@ mod read;
 mod sound;
 mod states;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
-use super::scenario::{Expect, PROPERTIES, Scenario, ScenarioError};
+use super::scenario::{Expect, PROPERTIES, Scenario, ScenarioError, is_default};
 
 pub use condition::Condition;
 pub(crate) use condition::{Moment, NULL, STRANGER};
@@ -23,7 +23,7 @@ pub use names::{GLOBALS, NAMES, Name, Type};
 pub(crate) use states::{States, found_number, number};
 
 /// Asks whether a state can be reached. The answer is the shortest path to it, or no.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReachSpec {
     /// The name of the question. The default is the condition.
@@ -31,7 +31,7 @@ pub struct ReachSpec {
     /// The condition that the state must meet, such as `A.claims(0) && B.claims(0)`.
     pub state: String,
     /// Only states count in which the world can come to rest.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub at_rest: bool,
     /// The expected answer: `yes` or `no`. With any other answer the world is not as expected.
     pub expect: Option<YesNo>,
@@ -39,7 +39,7 @@ pub struct ReachSpec {
 
 /// Requires that a state is never reached. If it can be reached, that is a violation, and the
 /// shortest path to it is shown.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NeverSpec {
     /// The name of the violation. The default is the condition.
@@ -47,15 +47,15 @@ pub struct NeverSpec {
     /// The condition that no state may meet, such as `A.serves(k) && B.serves(k)`.
     pub state: String,
     /// Only states count in which the world can come to rest.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub at_rest: bool,
     /// The expected result: `holds` or `violated`. The default is `holds`.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub expect: NeverExpect,
 }
 
 /// An expected answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum YesNo {
     /// Such a state can be reached.
@@ -65,7 +65,7 @@ pub enum YesNo {
 }
 
 /// The expected result of a `[[never]]`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Expect")]
 pub struct NeverExpect(pub Expect);
 

@@ -1,11 +1,11 @@
 //! The clients of a scenario, and what each may do.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::{MAX_CLIENTS, Scenario, ScenarioError};
 
 /// Clients of one kind.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientSpec {
     /// The number of clients of this kind.
@@ -28,7 +28,7 @@ fn one() -> usize {
 }
 
 /// What a client does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Does {
     /// The client writes a key.
@@ -38,7 +38,7 @@ pub enum Does {
 }
 
 /// A redirection that a client follows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Follows {
     /// ASK, which is valid for one request.

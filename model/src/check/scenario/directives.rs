@@ -1,6 +1,6 @@
 //! The tables `[[directives]]`, which give some nodes other settings than the rest of a world.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::{Scenario, ScenarioError};
 use crate::config::Config;
@@ -9,7 +9,7 @@ use crate::config::Config;
 ///
 /// New keys of worlds go here, because [`Scenario`] and most of its parts cannot grow without breaking
 /// programs.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DirectiveSpec {

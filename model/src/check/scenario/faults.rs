@@ -2,18 +2,18 @@
 
 use core::fmt;
 
-use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Serialize, Serializer};
 
 use super::{FaultKind, Faults, Scenario, ScenarioError};
 
 /// The budgets of one kind of fault. A file gives them as a number, a table, or a list of tables.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Budgets(pub Vec<BudgetSpec>);
 
 /// A budget as a table: how often a fault may happen, and where.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BudgetSpec {
     /// How often the fault may happen, in all places together.
@@ -44,6 +44,16 @@ impl Budgets {
     /// Returns how often the fault may happen, in all places together.
     pub(super) fn times(&self) -> usize {
         self.0.iter().map(|budget| usize::from(budget.times)).sum()
+    }
+}
+
+impl Serialize for Budgets {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        match &self.0[..] {
+            [BudgetSpec { times, nodes: None, links: None }] => times.serialize(to),
+            [one] => one.serialize(to),
+            all => all.serialize(to),
+        }
     }
 }
 

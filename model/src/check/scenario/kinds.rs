@@ -6,7 +6,7 @@
 //! real nodes take them. The fields of [`Faults`] are released, so the budget of a new kind belongs
 //! in [`DirectiveSpec`](super::DirectiveSpec).
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::{Budgets, NodeSpec, Scenario};
 use crate::protocol::command::{Command, SetSlot};
@@ -16,7 +16,7 @@ macro_rules! kinds {
     ($($(#[doc = $doc:literal])* $key:ident: $kind:ident = $row:expr;)*) => {
         /// Fault budgets. Each says how often one kind of fault may happen. A budget is a number, or a
         /// table that also says where the fault may happen (see `times`), or a list of such tables.
-        #[derive(Clone, Debug, Default, Deserialize)]
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
         #[serde(deny_unknown_fields, default)]
         pub struct Faults {
             $($(#[doc = $doc])* pub $key: Budgets,)*

@@ -1,11 +1,11 @@
 //! The table `[streams]`, with which a world gets replication streams and data files.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::{Scenario, ScenarioError, ScriptStep};
 
 /// Replication streams and data files. Each write is one entry of a stream, and has one offset.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct StreamSpec {
@@ -29,7 +29,7 @@ pub struct StreamSpec {
 }
 
 /// The files in which nodes keep their data.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 #[serde(rename_all = "kebab-case")]
 pub enum DataFiles {

@@ -5,3 +5,4 @@ mod changed;
 mod mistakes;
 mod smaller;
 mod start;
+mod written;
