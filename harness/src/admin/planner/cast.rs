@@ -17,14 +17,15 @@
 //! counts as on disk.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 
+use slotproof_model::check::scenario::{Belief, NodeSpec};
 use slotproof_model::{Flags, NodeId, Rules, SLOTS, Slot, SlotSet};
 
 use super::cluster::Cluster;
 use super::settings::Settings;
 use super::snapshot::Node;
 use super::words::Words;
+use crate::admin::manager::Seen;
 
 /// The greatest number of classes of slots in one small cluster.
 const MAX_CLASSES: usize = 16;
@@ -116,8 +117,11 @@ impl<'a> Cast<'a> {
 
     /// Returns the name of a node in the small cluster.
     pub(super) fn name(&self, id: &NodeId) -> String {
-        let position = self.nodes.iter().position(|n| n.id == *id);
-        position.map_or_else(|| "nobody".into(), |n| format!("node_{n}"))
+        self.known_name(id).unwrap_or_else(|| "nobody".into())
+    }
+
+    fn known_name(&self, id: &NodeId) -> Option<String> {
+        self.nodes.iter().position(|n| n.id == *id).map(|n| format!("node_{n}"))
     }
 
     /// Returns the names of all nodes except these.
@@ -176,100 +180,86 @@ impl<'a> Cast<'a> {
         self.epochs.get(&epoch).copied().unwrap_or(epoch)
     }
 
-    /// Returns the tables `[[node]]` of its scenario. `rules` replaces the rules of all nodes. An
+    /// Returns the nodes of its scenario. `rules` replaces the rules of all nodes. An
     /// `opened` slot is marked at its source and its target, and at their replicas if these know the
     /// open slots of their masters.
-    pub(super) fn tables(&self, rules: Option<&str>, opened: Option<&Opened>) -> String {
-        let mut text = String::new();
-        for (i, node) in self.nodes.iter().enumerate() {
-            self.table(&mut text, i, node, rules, opened);
-        }
-        text
+    pub(super) fn specs(&self, rules: Option<&str>, opened: Option<&Opened>) -> Vec<NodeSpec> {
+        (0..self.nodes.len()).map(|position| self.spec(position, rules, opened)).collect()
     }
 
-    fn table(&self, text: &mut String, i: usize, node: &Node, rules: Option<&str>, opened: Option<&Opened>) {
-        let claims = |viewer: usize, owner: usize| {
-            let owned = self.classes.iter().enumerate().filter(|(_, c)| c.owners[viewer] == owner as u8 + 1);
-            owned.map(|(n, _)| n).collect::<Vec<_>>()
-        };
-        let slots = if node.is_master() { claims(i, i) } else { Vec::new() };
-        let epoch = if node.is_master() { self.epoch(node.epoch) } else { 0 };
-        let _ = writeln!(text, "[[node]]\nname = \"node_{i}\"\nepoch = {epoch}\nslots = {slots:?}");
-        let _ = writeln!(text, "current_epoch = {}", self.epoch(node.current_epoch));
-        if rules.is_none() && node.server.rules_name() != self.usual_rules() {
-            let _ = writeln!(text, "rules = \"{}\"", node.server.rules_name());
-        }
-        if node.is_down {
-            let _ = writeln!(text, "down = true");
-        }
-        let position = |id: &NodeId| self.nodes.iter().position(|n| n.id == *id);
-        if let Some(master) = node.master.as_ref().and_then(position) {
-            let _ = writeln!(text, "replica_of = \"node_{master}\"");
-            if !node.is_down && self.nodes[master].is_master() && !self.nodes[master].is_down {
-                let _ = writeln!(text, "has_report = true");
-            }
-            if node.no_failover && !self.forced.contains(&self.nodes[master].id) {
-                let _ = writeln!(text, "no_failover = true");
-            }
-        }
+    fn spec(&self, position: usize, rules: Option<&str>, opened: Option<&Opened>) -> NodeSpec {
+        let (node, (epoch, slots)) = (self.nodes[position], self.claim(position));
+        let master = self.nodes.iter().copied().find(|n| Some(n.id) == node.master);
         // CLUSTER NODES of a replica does not show the open slots that its master has reported.
-        let master = node.master.filter(|_| knows_open_slots(node, rules));
-        let shows = self.nodes.iter().find(|n| Some(n.id) == master).unwrap_or(&node);
-        for (name, open) in [("migrating", &shows.migrating), ("importing", &shows.importing)] {
-            let there = self.classes.iter().enumerate().filter_map(|(n, class)| {
-                // A world cannot start with a slot in state MIGRATING at a node that does not own
-                // it.
-                if name == "migrating" && node.is_master() && !slots.contains(&n) {
-                    return None;
-                }
-                let other = open.get(&class.example).and_then(position)?;
-                Some(format!("[{n}, \"node_{other}\"]"))
-            });
-            let mut list: Vec<String> = there.collect();
-            if let Some(Opened { slot, from, to }) = opened {
-                let (at, other) = if name == "migrating" { (from, to) } else { (to, from) };
-                list.extend((*at == shows.id).then(|| format!("[{slot}, \"{}\"]", self.name(other))));
-            }
-            if !list.is_empty() {
-                let _ = writeln!(text, "{name} = [{}]", list.join(", "));
-            }
+        let shows = master.filter(|_| knows_open_slots(node, rules)).unwrap_or(node);
+        let (mut migrating, mut importing) = (self.open(&shows.migrating), self.open(&shows.importing));
+        // A world cannot start with a slot in state MIGRATING at a node that does not own it.
+        migrating.retain(|(slot, _)| !node.is_master() || slots.contains(slot));
+        if let Some(&Opened { slot, from, to }) = opened {
+            migrating.extend((from == shows.id).then(|| (slot as u16, self.name(&to))));
+            importing.extend((to == shows.id).then(|| (slot as u16, self.name(&from))));
         }
-        let mut knows = vec![format!("\"node_{i}\"")];
-        let mut believes = Vec::new();
-        for (j, other) in self.nodes.iter().enumerate().filter(|(j, _)| *j != i) {
+        let (mut knows, mut believes) = (vec![self.name(&node.id)], Vec::new());
+        for (about, other) in self.nodes.iter().enumerate().filter(|(n, _)| *n != position) {
             let Some(seen) = node.view.iter().find(|seen| seen.id == other.id) else { continue };
-            knows.push(format!("\"node_{j}\""));
-            let mut belief = vec![format!("node = \"node_{j}\"")];
-            // For a replica, CLUSTER NODES shows the epoch of its master.
-            let actual = if other.is_master() { self.epoch(other.epoch) } else { 0 };
-            if self.epoch(seen.epoch) != actual {
-                belief.push(format!("epoch = {}", self.epoch(seen.epoch)));
-            }
-            let (seen_slots, own) = (claims(i, j), claims(j, j));
-            let own = if other.is_master() { own } else { Vec::new() };
-            if seen_slots != own {
-                belief.push(format!("slots = {seen_slots:?}"));
-            }
-            if seen.flags.any(Flags::FAIL) {
-                belief.push("flag = \"fail\"".into());
-            } else if seen.flags.any(Flags::PFAIL) {
-                belief.push("flag = \"pfail\"".into());
-            }
-            let master = seen.master.filter(|_| seen.flags.any(Flags::REPLICA));
-            if master != other.master && master.is_none_or(|m| position(&m).is_some()) {
-                let name = master.and_then(|m| position(&m)).map_or(String::new(), |m| format!("node_{m}"));
-                belief.push(format!("replica_of = \"{name}\""));
-            }
-            if belief.len() > 1 {
-                believes.push(format!("{{ {} }}", belief.join(", ")));
-            }
+            knows.push(self.name(&other.id));
+            believes.extend(self.belief(position, about, seen));
         }
-        if knows.len() < self.nodes.len() {
-            let _ = writeln!(text, "knows = [{}]", knows.join(", "));
+        NodeSpec {
+            name: self.name(&node.id),
+            epoch,
+            slots,
+            current_epoch: Some(self.epoch(node.current_epoch)),
+            rules: Some(node.server.rules_name()).filter(|own| rules.is_none() && *own != self.usual_rules()),
+            down: node.is_down,
+            replica_of: master.map(|it| self.name(&it.id)),
+            has_report: master.is_some_and(|it| !node.is_down && it.is_master() && !it.is_down),
+            no_failover: master.is_some_and(|it| node.no_failover && !self.forced.contains(&it.id)),
+            migrating,
+            importing,
+            knows: (knows.len() < self.nodes.len()).then_some(knows),
+            believes,
+            ..NodeSpec::default()
         }
-        if !believes.is_empty() {
-            let _ = writeln!(text, "believes = [{}]", believes.join(", "));
+    }
+
+    /// Returns the config epoch and the slots of the node at a position. A replica has none: CLUSTER
+    /// NODES shows the epoch of its master.
+    fn claim(&self, position: usize) -> (u64, Vec<u16>) {
+        match self.nodes[position] {
+            node if node.is_master() => (self.epoch(node.epoch), self.slots_seen(position, position)),
+            _ => (0, Vec::new()),
         }
+    }
+
+    fn slots_seen(&self, viewer: usize, owner: usize) -> Vec<u16> {
+        let owned = (0..).zip(&self.classes).filter(|(_, class)| class.owners[viewer] == owner as u8 + 1);
+        owned.map(|(slot, _)| slot).collect()
+    }
+
+    /// Translates the open slots of a real node, as far as the cast has their other nodes.
+    fn open(&self, real: &BTreeMap<u16, NodeId>) -> Vec<(u16, String)> {
+        let other = |class: &Class| self.known_name(real.get(&class.example)?);
+        (0..).zip(&self.classes).filter_map(|(slot, class)| Some((slot, other(class)?))).collect()
+    }
+
+    /// Returns how the view of one node differs from what another one is, if it does.
+    fn belief(&self, viewer: usize, about: usize, seen: &Seen) -> Option<Belief> {
+        let (epoch, slots) = self.claim(about);
+        let flag =
+            [(Flags::FAIL, "fail"), (Flags::PFAIL, "pfail")].into_iter().find(|it| seen.flags.any(it.0));
+        let differences = Belief {
+            epoch: Some(self.epoch(seen.epoch)).filter(|it| *it != epoch),
+            slots: Some(self.slots_seen(viewer, about)).filter(|it| *it != slots),
+            flag: flag.map(|(_, word)| word.into()),
+            replica_of: match seen.master.filter(|_| seen.flags.any(Flags::REPLICA)) {
+                master if master == self.nodes[about].master => None,
+                Some(master) => self.known_name(&master),
+                None => Some(String::new()),
+            },
+            ..Belief::default()
+        };
+        (differences != Belief::default()).then(|| Belief { node: self.name(&seen.id), ..differences })
     }
 
     /// Returns the greatest epoch that the small cluster has room for.

@@ -2,11 +2,10 @@
 //! crashes. With `--crashes N`, every combination of up to N of them gets worlds of its own, which
 //! contain only the nodes that it needs.
 
-use std::collections::BTreeMap;
-
 use slotproof_model::NodeId;
+use slotproof_model::check::scenario::BudgetSpec;
 
-use super::draft::{Draft, REPLACEMENT};
+use super::draft::{Draft, FaultKind, replacement_options};
 
 /// What follows a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,9 +122,10 @@ impl Draft<'_> {
     /// Returns this scenario with crashes that no other node notices. So no replica replaces a master.
     pub(super) fn with_unnoticed(&self, crashes: &Combination<'_>) -> Self {
         let mut draft = self.without_suspicions();
-        draft.add_budgets(crashes, "crashes", &[]);
+        draft.add_budgets(crashes, |it| &mut it.crashes, &[]);
         if crashes.count() > 1 {
-            draft.options.extend(["early_answers = true", "keep_views_of_dead = false"]);
+            draft.options.early_answers = true;
+            draft.options.keep_views_of_dead = false;
         }
         draft
     }
@@ -136,19 +136,17 @@ impl Draft<'_> {
     /// If a master without a replica ends for good, the cluster stays down. Then only the question
     /// remains whether keys of other masters are destroyed.
     pub(super) fn with_noticed(&self, crashes: &Combination<'_>, kept: &[NodeId]) -> Self {
-        let mut draft = Self { options: REPLACEMENT.to_vec(), ..self.clone() };
-        draft.add_budgets(crashes, "absences", kept);
+        let mut draft = Self { options: replacement_options(), ..self.clone() };
+        draft.add_budgets(crashes, |it| &mut it.absences, kept);
         let dead: Vec<NodeId> =
             crashes.victims(End::Death).into_iter().filter(|id| !kept.contains(id)).collect();
         let all = &self.cast.nodes;
         if crashes.away().len() + all.iter().filter(|n| n.is_down).count() > 1 {
-            draft.options.push("keep_majority = true");
+            draft.options.keep_majority = true;
         }
-        draft.options.extend([
-            "keep_views_of_dead = false",
-            "pauses_below_timeout = true",
-            "early_answers = true",
-        ]);
+        draft.options.keep_views_of_dead = false;
+        draft.options.pauses_below_timeout = true;
+        draft.options.early_answers = true;
         let is_alone = |id: &NodeId| !all.iter().any(|n| n.master == Some(*id));
         let is_down = all.iter().any(|n| dead.contains(&n.id) && !n.slots.is_empty() && is_alone(&n.id));
         let reads_keys = |name: &str| ["S6", "S6m"].contains(&name);
@@ -159,31 +157,30 @@ impl Draft<'_> {
 
     /// Adds the budgets of these crashes. `returning` is the kind of fault for nodes that may be away for
     /// long.
-    fn add_budgets(&mut self, crashes: &Combination<'_>, returning: &'static str, kept: &[NodeId]) {
-        let mut budgets: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    fn add_budgets(&mut self, crashes: &Combination<'_>, returning: FaultKind, kept: &[NodeId]) {
         for &(crash, times) in &crashes.0 {
             let is_there = |id: &&NodeId| self.cast.nodes.iter().any(|n| n.id == **id);
             let there: Vec<&NodeId> = victims(crash, times).iter().filter(is_there).collect();
-            let key = match crash.kind.1 {
+            let kind: FaultKind = match crash.kind.1 {
                 End::Operator => {
                     self.deaths = times;
                     continue;
                 }
                 _ if there.is_empty() => continue,
-                End::Restart => "crashes",
-                End::Death if !there.iter().any(|id| kept.contains(id)) => "deaths",
+                End::Restart => |it| &mut it.crashes,
+                End::Death if !there.iter().any(|id| kept.contains(id)) => |it| &mut it.deaths,
                 End::Death | End::Return => returning,
             };
             let mut names: Vec<String> = there.iter().map(|id| self.cast.name(id)).collect();
             names.sort();
-            budgets.entry(key).or_default().push(format!("{{ times = {times}, nodes = {names:?} }}"));
+            kind(&mut self.faults).0.push(BudgetSpec { times, nodes: Some(names), links: None });
         }
-        self.options
-            .extend(budgets.keys().any(|key| *key != "deaths").then_some("keep_unread_disks = false"));
+        self.options.keep_unread_disks &=
+            self.faults.crashes.0.is_empty() && self.faults.absences.0.is_empty();
         if crashes.count() > 1 {
             // Each crash can leave messages and a MIGRATE behind.
-            self.options.extend(["link_capacity = 12", "stray_capacity = 3"]);
+            self.options.link_capacity = 12;
+            self.options.stray_capacity = 3;
         }
-        self.faults.extend(budgets.iter().map(|(key, all)| format!("{key} = [{}]", all.join(", "))));
     }
 }

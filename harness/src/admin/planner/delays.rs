@@ -2,6 +2,7 @@
 //! confirm a step in time. No option asks for them, because they can happen in any healthy cluster.
 
 use slotproof_model::NodeId;
+use slotproof_model::check::scenario::BudgetSpec;
 
 use super::draft::Draft;
 use super::snapshot::{Node, Snapshot};
@@ -43,8 +44,8 @@ impl Draft<'_> {
     fn with_slow_replica(&self, replica: &Node) -> Self {
         let mut draft = self.clone();
         if self.cast.nodes.iter().any(|node| node.id == replica.id) {
-            let name = self.cast.name(&replica.id);
-            draft.faults.push(format!("pauses = {{ times = 1, nodes = [{name:?}] }}"));
+            let nodes = Some(vec![self.cast.name(&replica.id)]);
+            draft.faults.pauses.0.push(BudgetSpec { times: 1, nodes, links: None });
         }
         // The operator may give up after an error, so the slot may stay open.
         draft.properties.retain(|name| *name != "L5");

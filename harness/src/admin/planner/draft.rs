@@ -1,10 +1,10 @@
-//! Writes scenarios: a cast, the commands of an operator, and the possible faults. `slotproof
-//! check` can read them like any other scenario file.
-
-use std::fmt::Write;
+//! Builds scenarios from a cast, the commands of an operator, and the possible faults.
 
 use slotproof_model::NodeId;
-use slotproof_model::check::language;
+use slotproof_model::check::questions::{NeverExpect, NeverSpec, ReachSpec, YesNo};
+use slotproof_model::check::scenario::{
+    Budgets, Expect, Family, Faults, Initially, KeySpec, OperatorSpec, Options, Scenario,
+};
 
 use super::cast::{Cast, Opened};
 use super::server::RulesUsed;
@@ -42,10 +42,9 @@ pub(super) struct Draft<'a> {
     pub(super) again: Vec<String>,
     /// The scripts with which the operator goes on after replicas have replaced masters.
     pub(super) recover: Vec<Vec<String>>,
-    /// Lines of `[faults]`.
-    pub(super) faults: Vec<String>,
-    /// Lines of `[options]`.
-    pub(super) options: Vec<&'static str>,
+    pub(super) faults: Faults,
+    /// The options, except `epoch_capacity`, which follows from the cast.
+    pub(super) options: Options,
     /// The properties to check.
     pub(super) properties: Vec<&'static str>,
     /// A node that joins or leaves. Clients do not ask it, so S6 would be wrong: it asks all nodes.
@@ -78,19 +77,22 @@ pub(super) const GOAL: &str = "the change is made";
 /// end, so it still reacts to a failover.
 pub(super) const NOT_FINISHED: &str = "wait operator(1).done";
 
-/// The option with which commands, requests and faults wait until no message is under way.
-pub(super) const ONE_AT_A_TIME: &str = "one_at_a_time = true";
+/// A kind of fault, as the place of its budgets.
+pub(super) type FaultKind = fn(&mut Faults) -> &mut Budgets;
 
-/// Options for worlds in which a node may be away for longer than the node timeout. They leave out how
-/// its failure is detected, and messages that change nothing.
-pub(super) const REPLACEMENT: [&str; 6] = [
-    "known_failures = true",
-    "late_failures = true",
-    "late_retries = true",
-    "clear_reports = true",
-    "gossip = false",
-    "outdated_messages = false",
-];
+/// Returns the options for worlds in which a node may be away for longer than the node timeout. They
+/// leave out how its failure is detected, and messages that change nothing.
+pub(super) fn replacement_options() -> Options {
+    Options {
+        known_failures: true,
+        late_failures: true,
+        late_retries: true,
+        clear_reports: true,
+        gossip: false,
+        outdated_messages: false,
+        ..Options::default()
+    }
+}
 
 impl<'a> Draft<'a> {
     pub(super) fn new(cast: &'a Cast<'a>, about: impl Into<String>) -> Self {
@@ -105,8 +107,8 @@ impl<'a> Draft<'a> {
             deaths: 0,
             again: Vec::new(),
             recover: Vec::new(),
-            faults: Vec::new(),
-            options: Vec::new(),
+            faults: Faults::default(),
+            options: Options::default(),
             properties: Vec::new(),
             outsider: None,
             forgotten: Vec::new(),
@@ -120,19 +122,18 @@ impl<'a> Draft<'a> {
 
     /// Returns this scenario with a fault that ends within the node timeout. So no node is
     /// suspected, and no replica replaces a master.
-    pub(super) fn with_short_fault(&self, kind: &str, times: u8) -> Self {
+    pub(super) fn with_short_fault(&self, kind: FaultKind, times: u8) -> Self {
         let mut draft = self.without_suspicions();
-        draft.faults.push(format!("{kind} = {times}"));
+        *kind(&mut draft.faults) = times.into();
         draft
     }
 
     /// Returns this scenario without any node that is suspected.
     pub(super) fn without_suspicions(&self) -> Self {
         let mut draft = self.clone();
-        let of_failures =
-            |option: &str| ["known_failures", "late_failures"].iter().any(|o| option.starts_with(o));
-        draft.options.retain(|option| !of_failures(option));
-        draft.options.push("pauses_below_timeout = true");
+        draft.options.known_failures = false;
+        draft.options.late_failures = false;
+        draft.options.pauses_below_timeout = true;
         draft
     }
 
@@ -155,11 +156,10 @@ impl<'a> Draft<'a> {
     /// Returns the other values that this scenario needs for directives that are not known.
     pub(super) fn guesses(&self) -> Vec<Guess> {
         let nodes = &self.cast.nodes;
-        let may =
-            |kinds: &[&str]| self.faults.iter().any(|line| kinds.iter().any(|kind| line.starts_with(kind)));
+        let Faults { crashes, absences, power_failures, .. } = &self.faults;
         let has_replicas = nodes.iter().any(|n| !n.is_master());
-        let has_failures = self.options.contains(&REPLACEMENT[0]) || nodes.iter().any(|n| n.is_down);
-        let restarts = has_replicas && may(&["crashes", "absences", "power_failures"]);
+        let has_failures = self.options.known_failures || nodes.iter().any(|n| n.is_down);
+        let restarts = has_replicas && [crashes, absences, power_failures].iter().any(|it| !it.0.is_empty());
         let has_last_slot = nodes.iter().any(|n| n.is_master() && self.cast.owned_by(&n.id).is_none());
         let has_siblings = nodes
             .iter()
@@ -174,87 +174,96 @@ impl<'a> Draft<'a> {
         settings::guesses(&self.cast.running(), events)
     }
 
-    /// Returns the text of the scenario file.
-    pub(super) fn toml(&self) -> String {
-        let mut text = String::new();
-        let _ = writeln!(text, "version = {}", language::VERSION);
-        let _ = writeln!(text, "name = \"plan\"\nfamily = \"slot-migration\"\nabout = {:?}", self.about);
-        let slots = self.cast.classes.len().max(1);
-        let _ = writeln!(text, "slots = {slots}\nstale_headers = {}\nclients = {}", self.d, self.clients);
-        let _ =
-            writeln!(text, "rules = {:?}", self.rules.map_or_else(|| self.cast.usual_rules(), String::from));
-        let is_part = |script: &Vec<String>| script.last().is_some_and(|line| line == NOT_FINISHED);
-        if is_part(&self.script) {
-            let never_ends = self.recover.iter().all(is_part).then_some("operator 1");
-            let _ = writeln!(
-                text,
-                "untried = {:?}",
-                [NOT_FINISHED].into_iter().chain(never_ends).collect::<Vec<_>>()
-            );
+    /// Returns the scenario. It is validated when it is explored.
+    pub(super) fn scenario(&self) -> Scenario {
+        let goal = |state: &String| ReachSpec {
+            name: Some(GOAL.into()),
+            state: state.clone(),
+            at_rest: false,
+            expect: Some(YesNo::Yes),
+        };
+        Scenario {
+            name: "plan".into(),
+            family: Family::SlotMigration,
+            about: self.about.clone(),
+            slots: self.cast.classes.len().max(1) as u16,
+            stale_headers: self.d,
+            rules: self.rules.map_or_else(|| self.cast.usual_rules(), String::from),
+            switches: self.switched_off.iter().map(|name| (name.to_string(), false)).collect(),
+            nodes: self.cast.specs(self.rules, self.opened.as_ref()),
+            directives: settings::tables(&self.cast.running()),
+            keys: self.keys.iter().map(|key| self.key(key)).collect(),
+            clients: self.clients,
+            operators: Vec::from_iter(self.operator()),
+            faults: self.faults.clone(),
+            options: Options { epoch_capacity: self.cast.epoch_capacity(), ..self.options.clone() },
+            forgotten: self.forgotten.clone(),
+            expect: self.properties.iter().map(|name| (name.to_string(), Expect::Holds)).collect(),
+            reach: self.goal.iter().map(goal).collect(),
+            never: self.bad_ends(),
+            untried: self.untried().iter().map(ToString::to_string).collect(),
+            also_with: Vec::new(),
+            long: false,
+            symmetric: Vec::new(),
+            client_kinds: Vec::new(),
+            streams: None,
+            mutation: None,
         }
-        if !self.forgotten.is_empty() {
-            let _ = writeln!(text, "forgotten = {:?}", self.forgotten);
-        }
-        for switch in &self.switched_off {
-            let _ = writeln!(text, "switches.{switch} = false");
-        }
-        text += &self.cast.tables(self.rules, self.opened.as_ref());
-        text += &settings::tables(&self.cast.running());
-        for Key { name, slot, at, exists } in &self.keys {
-            let _ = writeln!(text, "[[key]]\nname = \"{name}\"\nslot = {slot}\nat = \"{at}\"");
+    }
+
+    fn key(&self, key: &Key) -> KeySpec {
+        KeySpec {
+            name: key.name.into(),
+            slot: key.slot as u16,
+            at: key.at.clone(),
+            misplaced: key.exists && !self.cast.owns(&key.at, key.slot),
+            exists: if key.exists { Initially::Yes } else { Initially::No },
             // The replicas have had time to receive a key that exists at the start. So its loss is never
             // excused as a write that was not replicated yet, also not if the key has just moved (H47).
-            let _ = match exists {
-                true => writeln!(text, "exists = \"yes\"\nconfirmed = true"),
-                false => writeln!(text, "exists = \"no\""),
-            };
-            if *exists && !self.cast.owns(at, *slot) {
-                let _ = writeln!(text, "misplaced = true");
+            confirmed: key.exists,
+            old_at: Vec::new(),
+            unsaved_at: Vec::new(),
+        }
+    }
+
+    fn operator(&self) -> Option<OperatorSpec> {
+        let again = if self.again.is_empty() { &self.script } else { &self.again };
+        (!self.script.is_empty()).then(|| OperatorSpec {
+            script: self.script.clone(),
+            resume: Vec::from_iter((self.deaths > 0).then(|| again.clone())),
+            recover: self.recover.clone(),
+            goes_on: self.deaths == 0,
+            deaths: self.deaths,
+        })
+    }
+
+    /// Returns the states in which no run may come to rest.
+    fn bad_ends(&self) -> Vec<NeverSpec> {
+        let mut all = Vec::new();
+        let mut add = |name, state| {
+            all.push(NeverSpec { name: Some(name), state, at_rest: true, expect: NeverExpect::default() })
+        };
+        for (n, Key { name: k, .. }) in self.keys.iter().enumerate() {
+            let name = if n == 0 { DESTROYED.into() } else { format!("{DESTROYED} {k}") };
+            add(name, format!("{k}.written && !nodes.exists(n, n.up && n.copy({k}) == 'latest')"));
+        }
+        if let Some(outsider) = &self.outsider {
+            for Key { name: k, .. } in &self.keys {
+                let misses = format!("n.up && n != {outsider} && n.get({k}) != 'latest'");
+                add(format!("{MISSED} {k}"), format!("{k}.written && nodes.exists(n, {misses})"));
             }
         }
-        if !self.script.is_empty() {
-            let _ = writeln!(text, "[[operator]]\nscript = {:?}", self.script);
-            if self.deaths > 0 {
-                let again = if self.again.is_empty() { &self.script } else { &self.again };
-                let _ = writeln!(text, "deaths = {}\ngoes_on = false\nresume = [{again:?}]", self.deaths);
-            }
-            if !self.recover.is_empty() {
-                let _ = writeln!(text, "recover = {:?}", self.recover);
-            }
+        self.never.iter().for_each(|&(name, state)| add(name.into(), state.into()));
+        all
+    }
+
+    /// Returns what is meant never to happen, because the scripts have only the first commands.
+    fn untried(&self) -> &[&str] {
+        let is_part = |script: &Vec<String>| script.last().is_some_and(|line| line == NOT_FINISHED);
+        match (is_part(&self.script), self.recover.iter().all(is_part)) {
+            (false, _) => &[],
+            (true, false) => &[NOT_FINISHED],
+            (true, true) => &[NOT_FINISHED, "operator 1"],
         }
-        for (key, question) in (0..).zip(&self.keys) {
-            let name =
-                if key == 0 { DESTROYED.to_string() } else { format!("{DESTROYED} {}", question.name) };
-            let k = question.name;
-            let _ = writeln!(
-                text,
-                "[[never]]\nname = \"{name}\"\nat_rest = true\n\
-                 state = \"{k}.written && !nodes.exists(n, n.up && n.copy({k}) == 'latest')\""
-            );
-        }
-        for (outsider, key) in
-            self.outsider.iter().flat_map(|node| self.keys.iter().map(move |key| (node, key)))
-        {
-            let k = key.name;
-            let _ = writeln!(
-                text,
-                "[[never]]\nname = \"{MISSED} {k}\"\nat_rest = true\n\
-                 state = \"{k}.written && nodes.exists(n, n.up && n != {outsider} && n.get({k}) != 'latest')\""
-            );
-        }
-        for (name, state) in &self.never {
-            let _ = writeln!(text, "[[never]]\nname = \"{name}\"\nat_rest = true\nstate = \"{state}\"");
-        }
-        if let Some(goal) = &self.goal {
-            let _ = writeln!(text, "[[reach]]\nname = \"{GOAL}\"\nstate = \"{goal}\"\nexpect = \"yes\"");
-        }
-        if !self.faults.is_empty() {
-            let _ = writeln!(text, "[faults]\n{}", self.faults.join("\n"));
-        }
-        let _ = writeln!(text, "[options]\nepoch_capacity = {}", self.cast.epoch_capacity());
-        self.options.iter().for_each(|line| text += &format!("{line}\n"));
-        text += "[expect]\n";
-        self.properties.iter().for_each(|name| text += &format!("{name} = \"holds\"\n"));
-        text
     }
 }

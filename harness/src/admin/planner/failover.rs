@@ -9,7 +9,7 @@ use slotproof_model::{Flags, NodeId};
 use super::cast::Cast;
 use super::cluster::Cluster;
 use super::crashes::{Combination, Crash, End, combinations};
-use super::draft::{Draft, Key, REPLACEMENT};
+use super::draft::{Draft, Key, replacement_options};
 use super::snapshot::{Node, UNAPPLIED};
 use super::trial::Trial;
 use super::{Faults, Part, Way};
@@ -190,7 +190,7 @@ impl Successor {
             },
             keys,
             script: vec![format!("{replica}: FAILOVER{word}")],
-            options: REPLACEMENT.to_vec(),
+            options: replacement_options(),
             unbinds_slots: true,
             rules: way.rules,
             ..Draft::new(cast, "A replica replaces its master, as slotproof plan was asked.")

@@ -46,7 +46,7 @@ pub(super) struct Laboratory {
     until: Instant,
     threads: usize,
     pub(super) max_states: usize,
-    known: HashMap<String, Result>,
+    known: HashMap<Scenario, Result>,
 }
 
 /// The result of a world, with the world's own names.
@@ -97,13 +97,14 @@ impl Laboratory {
     /// As [`Self::explore`].
     pub(super) fn one(&mut self, trial: &Trial, time: Duration) -> io::Result<Tried> {
         let begun = Instant::now();
-        let mut worst = self.exactly(trial, &trial.text, time)?;
+        let mut worst = self.exactly(trial, &trial.scenario, time)?;
         for guess in &trial.guesses {
             if !worst.complete || worst.harm() >= Harm::Unreachable {
                 break;
             }
-            let text = format!("{}{}", trial.text, guess.tables);
-            let mut other = self.exactly(trial, &text, time.saturating_sub(begun.elapsed()))?;
+            let mut scenario = trial.scenario.clone();
+            scenario.directives.extend(guess.tables.clone());
+            let mut other = self.exactly(trial, &scenario, time.saturating_sub(begun.elapsed()))?;
             for finding in &mut other.findings {
                 finding.complaint += &format!(", if the nodes have {}", guess.words.join(" and "));
             }
@@ -122,24 +123,28 @@ impl Laboratory {
     }
 
     /// Explores one scenario of a trial.
-    fn exactly(&mut self, trial: &Trial, text: &str, time: Duration) -> io::Result<Tried> {
-        let known = self.known.get(text).filter(|known| known.findings.evidence != Evidence::CutOff).cloned();
+    fn exactly(&mut self, trial: &Trial, scenario: &Scenario, time: Duration) -> io::Result<Tried> {
+        let known =
+            self.known.get(scenario).filter(|known| known.findings.evidence != Evidence::CutOff).cloned();
         let checked = match known {
             Some(known) => known,
             None => {
-                let checked = Result::new(self.search(text, time)?);
-                self.known.insert(text.into(), Result::clone(&checked));
+                let checked = Result::new(self.search(scenario, time)?);
+                self.known.insert(scenario.clone(), Result::clone(&checked));
                 checked
             }
         };
-        Ok(tried(trial, text, &checked, self.max_states))
+        Ok(tried(trial, &scenario.to_toml().map_err(io::Error::other)?, &checked, self.max_states))
     }
 
-    fn search(&self, text: &str, time: Duration) -> io::Result<Run> {
-        let wrong = |e| io::Error::other(format!("the plan's scenario is wrong: {e}\n{text}"));
-        let scenario = Scenario::parse(text).map_err(wrong)?;
+    fn search(&self, scenario: &Scenario, time: Duration) -> io::Result<Run> {
+        let wrong = |e| {
+            let text = scenario.to_toml().unwrap_or_default();
+            io::Error::other(format!("the plan's scenario is wrong: {e}\n{text}"))
+        };
+        scenario.validate().map_err(wrong)?;
         let limits = Limits { time: Some(time), states: Some(self.max_states), ..Limits::default() };
-        Run::new(&scenario, &[], Method::Alone(self.threads, &OnDisk::default()), &limits, |_| ())
+        Run::new(scenario, &[], Method::Alone(self.threads, &OnDisk::default()), &limits, |_| ())
             .map_err(wrong)
     }
 }
@@ -204,5 +209,6 @@ fn tried(trial: &Trial, text: &str, run: &Run, max_states: usize) -> Tried {
         seconds: checked.seconds,
         unreplicated_writes_lost: checked.excused_writes,
         scenario: text.into(),
+        world: Some(run.scenario.clone()),
     }
 }

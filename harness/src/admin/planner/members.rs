@@ -3,6 +3,7 @@
 use std::io;
 
 use slotproof_model::NodeId;
+use slotproof_model::check::scenario::Options;
 
 use super::cast::Cast;
 use super::cluster::Cluster;
@@ -217,7 +218,7 @@ impl Part for Leaver {
             properties: vec!["L1", "L7"],
             outsider: Some(leaver.clone()),
             forgotten: vec![leaver],
-            options: vec!["blacklist_outlasts_messages = true"],
+            options: Options { blacklist_outlasts_messages: true, ..Options::default() },
             switched_off: repeated_meet(snapshot),
             rules: way.rules,
             ..Draft::new(&cast, "A node leaves.")

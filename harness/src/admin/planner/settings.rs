@@ -3,10 +3,10 @@
 //! **A directive that a node does not report is not assumed.** Each world in which it can matter is
 //! explored with its default and with the opposite value.
 
-use std::fmt::Write;
 use std::io;
 
 use slotproof_model::Rules;
+use slotproof_model::check::scenario::DirectiveSpec;
 
 use crate::admin::reshard::Peer;
 use crate::admin::resp::Value;
@@ -27,8 +27,8 @@ pub(super) struct Events {
 /// A directive that the protocol reads. A world has it as a number: 0 is `no`, and 1 is `yes`.
 struct Directive {
     name: &'static str,
-    /// Its key in `[[directives]]`.
-    key: &'static str,
+    /// Gives it a value in a scenario.
+    set: fn(&mut DirectiveSpec, u64),
     is_number: bool,
     default: u64,
     /// Whether a world with these events needs the opposite value too, if the real one is not known.
@@ -38,21 +38,21 @@ struct Directive {
 const DIRECTIVES: [Directive; 6] = [
     Directive {
         name: "cluster-allow-replica-migration",
-        key: "allow_replica_migration",
+        set: |table, value| table.allow_replica_migration = Some(value != 0),
         is_number: false,
         default: 1,
         matters: |events| events.changes_of_shard,
     },
     Directive {
         name: "cluster-require-full-coverage",
-        key: "require_full_coverage",
+        set: |table, value| table.require_full_coverage = Some(value != 0),
         is_number: false,
         default: 1,
         matters: |events| events.uncovered_slots,
     },
     Directive {
         name: "cluster-replica-validity-factor",
-        key: "replica_validity_factor",
+        set: |table, value| table.replica_validity_factor = Some(value),
         is_number: true,
         default: 10,
         matters: |events| events.elections_after_restarts,
@@ -60,7 +60,7 @@ const DIRECTIVES: [Directive; 6] = [
     // A greater barrier keeps replicas in their shards, as `cluster-allow-replica-migration no` does.
     Directive {
         name: "cluster-migration-barrier",
-        key: "migration_barrier",
+        set: |table, value| table.migration_barrier = Some(value),
         is_number: true,
         default: 1,
         matters: |_| false,
@@ -68,14 +68,14 @@ const DIRECTIVES: [Directive; 6] = [
     // With the default, clients find fewer keys. Reads change nothing else.
     Directive {
         name: "cluster-allow-reads-when-down",
-        key: "allow_reads_when_down",
+        set: |table, value| table.allow_reads_when_down = Some(value != 0),
         is_number: false,
         default: 0,
         matters: |_| false,
     },
     Directive {
         name: "cluster-start-asks-peers",
-        key: "start_asks_peers",
+        set: |table, value| table.start_asks_peers = Some(value != 0),
         is_number: false,
         default: 1,
         matters: |events| events.restarts,
@@ -100,7 +100,7 @@ pub(super) struct Guess {
     /// The directives with their values, as in a configuration file.
     pub(super) words: Vec<String>,
     /// The tables to append to the scenario.
-    pub(super) tables: String,
+    pub(super) tables: Vec<DirectiveSpec>,
 }
 
 impl Settings {
@@ -181,24 +181,26 @@ impl Directive {
         }
     }
 
-    fn table(&self, nodes: &[&String], value: u64) -> String {
-        let value = if self.is_number { value.to_string() } else { (value != 0).to_string() };
-        format!("[[directives]]\nnodes = {nodes:?}\n{} = {value}\n", self.key)
+    fn table(&self, nodes: &[&String], value: u64) -> DirectiveSpec {
+        let mut table = DirectiveSpec::default();
+        table.nodes = nodes.iter().copied().cloned().collect();
+        (self.set)(&mut table, value);
+        table
     }
 }
 
 /// Returns the tables for the known directives of these nodes that differ from their defaults. Each node
 /// is given by its name in the scenario.
-pub(super) fn tables(nodes: &[(String, Settings)]) -> String {
-    let mut text = String::new();
+pub(super) fn tables(nodes: &[(String, Settings)]) -> Vec<DirectiveSpec> {
+    let mut all = Vec::new();
     for (name, settings) in nodes {
         for (directive, value) in DIRECTIVES.iter().zip(settings.0) {
             if let Some(value) = value.filter(|value| *value != directive.default) {
-                let _ = write!(text, "{}", directive.table(&[name], value));
+                all.push(directive.table(&[name], value));
             }
         }
     }
-    text
+    all
 }
 
 /// Returns each combination of other values for the directives that are not known and can matter. All
@@ -213,7 +215,7 @@ pub(super) fn guesses(nodes: &[(String, Settings)], events: Events) -> Vec<Guess
         let opposite = u64::from(directive.default == 0);
         for mut guess in all.clone() {
             guess.words.push(directive.line(opposite));
-            guess.tables += &directive.table(&silent, opposite);
+            guess.tables.push(directive.table(&silent, opposite));
             all.push(guess);
         }
     }

@@ -5,6 +5,8 @@
 use std::collections::{BTreeSet, HashSet};
 use std::io;
 
+use slotproof_model::check::scenario::Scenario;
+
 use super::cluster::{Cluster, MAX_LINEUPS};
 use super::crashes::includes;
 use super::faults::REPLICATION_STREAM;
@@ -81,7 +83,7 @@ impl Study<'_> {
     /// Describes the parts in the answer, and returns their worlds in the order in which they are
     /// explored.
     fn worlds(&mut self) -> Vec<World> {
-        let (mut worlds, mut texts) = (Vec::new(), HashSet::new());
+        let (mut worlds, mut known) = (Vec::new(), HashSet::new());
         let all = self.lineups.iter().enumerate();
         for ((lineup, cluster), (position, part)) in
             all.flat_map(|it| self.parts.iter().enumerate().map(move |part| (it, part)))
@@ -96,7 +98,7 @@ impl Study<'_> {
                 self.rules.extend(trial.rules.iter().cloned());
                 // Pairs of masters that differ only by their names have equal worlds.
                 let unknown = trial.guesses.last().map(|guess| guess.tables.clone());
-                match texts.insert((trial.text.clone(), unknown)) {
+                match known.insert((trial.scenario.clone(), unknown)) {
                     true => worlds.push(World { lineup, part: position, number, trial }),
                     false => self.answer.alike += 1,
                 }
@@ -158,10 +160,12 @@ impl Study<'_> {
         if self.is_known(trial, harm) {
             return Ok(Cause::FewerFaults);
         }
-        let Some(text) = trial.without_change.clone() else { return Ok(Cause::Change) };
+        let (Some(unchanged), Some(world)) = (&trial.without_change, &tried.world) else {
+            return Ok(Cause::Change);
+        };
         // The comparison needs the values of unknown directives with which the harm was found.
-        let text = text + tried.scenario.strip_prefix(&trial.text).unwrap_or_default();
-        let unchanged = Trial { text, guesses: Vec::new(), ..trial.clone() };
+        let scenario = Scenario { directives: world.directives.clone(), ..unchanged.clone() };
+        let unchanged = Trial { scenario, guesses: Vec::new(), ..trial.clone() };
         let unchanged = self.laboratory.one(&unchanged, self.laboratory.left() / 4)?;
         Ok(if unchanged.harm() >= harm { Cause::Cluster } else { Cause::Change })
     }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use slotproof_model::check::questions::NeverSpec;
+use slotproof_model::check::scenario::Scenario;
 use slotproof_model::recipe::Atomic;
 use slotproof_model::{Address, Flags, NodeId, Rules, SlotSet};
 
@@ -146,7 +148,7 @@ fn names_matter_only_for_nodes_that_take_new_epochs() {
         pair.by_role = by_role;
         pair.trials(&snapshot, ONE_CRASH, &Way::default())
     });
-    assert_ne!(by_role[0].text, by_name[0].text);
+    assert_ne!(by_role[0].scenario, by_name[0].scenario);
     let results =
         |trials: &[Trial]| explored(trials).iter().map(|t| (t.states, verdict(t))).collect::<Vec<_>>();
     assert_eq!(results(&by_role), results(&by_name));
@@ -164,9 +166,9 @@ fn many_pairs_of_masters_have_few_worlds() {
         sources.filter_map(|n| Some(Move { slot: n.slots.iter().next()?.into(), from: n.id, to })).collect();
     let worlds = |pair: &Pair| pair.trials(&snapshot, ONE_CRASH, &Way::default());
     let pairs = pairs(&moves);
-    let texts: std::collections::BTreeSet<String> =
-        pairs.iter().step_by(5).flat_map(worlds).map(|t| t.text).collect();
-    assert_eq!(texts.len(), 2 * worlds(&pairs[0]).len());
+    let different: std::collections::HashSet<Scenario> =
+        pairs.iter().step_by(5).flat_map(worlds).map(|t| t.scenario).collect();
+    assert_eq!(different.len(), 2 * worlds(&pairs[0]).len());
 }
 
 /// Plans a reshard of the first slots from the first master to the second.
@@ -311,6 +313,52 @@ fn any_two_nodes_can_end_in_one_run() {
     assert!(trials.iter().any(|it| it.crashes == [("other", End::Death); 2]), "two other masters");
 }
 
+/// Checks that the worlds of a trial are valid, and that their files describe the same worlds.
+fn reads_back(trial: &Trial) {
+    let mut guessed = trial.scenario.clone();
+    guessed.directives.extend(trial.guesses.iter().flat_map(|guess| guess.tables.clone()));
+    for scenario in [&guessed].into_iter().chain(&trial.without_change) {
+        let text = scenario.to_toml().expect("a text");
+        assert_eq!(Scenario::parse(&text).as_ref(), Ok(scenario), "{text}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_file_of_each_world_reads_back_as_that_world() {
+    let mut snapshot = cluster(&masters(3), &[0, 1], "hardened");
+    let [master, other, replica, leaver] = [0, 2, 3, 4].map(|n| snapshot.nodes[n].id);
+    snapshot.nodes[2].server = Server::new(|name| (name == "valkey_version").then_some("8.0.2"), None);
+    snapshot.nodes[2].view.pop();
+    snapshot.nodes[2].view[3].flags = Flags::MASTER.with(Flags::PFAIL);
+    snapshot.nodes[4].no_failover = true;
+    snapshot.settings.remove(&other);
+    snapshot.settings.get_mut(&replica).expect("a node").set("cluster-replica-validity-factor", "0");
+    let parts: [(&dyn Part, _); 4] = [
+        (&pair(&snapshot, 10), None),
+        (&pair(&snapshot, 10), Some(Atomic::Valkey)),
+        (&failover::Successor::agreed(replica, master), None),
+        (&members::Leaver { id: leaver }, None),
+    ];
+    for (part, atomic) in parts {
+        let faults = Faults { crashes: 1, power_failures: 1, cuts: 1 };
+        let trials = part.trials(&snapshot, faults, &Way { atomic, ..Way::default() });
+        assert!(trials.len() > 5);
+        trials.iter().for_each(reads_back);
+    }
+}
+
+/// S6 would hold in a world without a key.
+#[test]
+fn a_world_is_validated_before_it_is_explored() {
+    let snapshot = cluster(&masters(3), &[], "redis_7_0");
+    let mut trial = pair(&snapshot, 10).trials(&snapshot, Faults::default(), &Way::default()).remove(0);
+    trial.scenario.keys.clear();
+    trial.scenario.never.clear();
+    let error = Laboratory::new(UNLIMITED).one(&trial, UNLIMITED).expect_err("a mistake");
+    assert!(error.to_string().contains("is about something that this world lacks"), "{error}");
+}
+
 /// Each world must be one that the checker accepts, whatever the cluster looks like.
 #[test]
 #[ignore = "long: 20 s"]
@@ -326,10 +374,7 @@ fn all_worlds_with_three_crashes_can_be_read() {
             "other ways have the same worlds"
         );
         for trial in usual.iter().chain(&kept).step_by(7) {
-            for text in [&trial.text].into_iter().chain(&trial.without_change) {
-                slotproof_model::check::scenario::Scenario::parse(text)
-                    .unwrap_or_else(|e| panic!("{e}\n{text}"));
-            }
+            reads_back(trial);
         }
     }
 }
@@ -342,8 +387,15 @@ fn a_move_survives_the_end_of_both_of_its_masters() {
     let mut worlds = worlds_with(&snapshot, &[("source", End::Death), ("target", End::Death)]);
     assert_eq!(worlds.len(), 2, "one with commands, and one with clients");
     // The planner takes a violated question that it does not know for something untidy.
-    worlds[0].text += "[[never]]\nname = 'moved'\nstate = 'nodes.filter(n, n.down).size() == 2 && operator(1).done \
-                       && nodes.exists(n, n.up && n.is_master && n.claims(0) && n.has(key))'";
+    let state = "nodes.filter(n, n.down).size() == 2 && operator(1).done \
+                 && nodes.exists(n, n.up && n.is_master && n.claims(0) && n.has(key))";
+    let moved = NeverSpec {
+        name: Some("moved".into()),
+        state: state.into(),
+        at_rest: false,
+        expect: Default::default(),
+    };
+    worlds[0].scenario.never.push(moved);
     let results = explored(&worlds);
     assert!(results.iter().all(|it| it.complete && it.harm() < Harm::Unreachable), "{results:?}");
     assert!(results[0].findings.iter().any(|it| it.property == "moved"));
@@ -356,7 +408,8 @@ fn a_loss_by_two_crashes_is_laid_to_the_change_only_if_it_needs_the_change() {
     let snapshot = cluster(&masters(3), &[1], "hardened");
     for (end, without_change) in [(End::Return, Harm::Unreachable), (End::Death, Harm::KeyLost)] {
         let world = worlds_with(&snapshot, &[("target", End::Death), ("target's", end)]).remove(0);
-        let unchanged = Trial { text: world.without_change.clone().expect("a comparison"), ..world.clone() };
+        let unchanged =
+            Trial { scenario: world.without_change.clone().expect("a comparison"), ..world.clone() };
         let results = explored(&[world, unchanged]);
         assert!(results.iter().all(|it| it.complete), "{results:?}");
         assert_eq!([results[0].harm(), results[1].harm()], [Harm::KeyLost, without_change], "{end:?}");
@@ -383,7 +436,7 @@ fn no_failover_removes_no_crash_from_the_search() {
     let deaths = |snapshot: &Cluster| {
         let trials = pair(snapshot, 10).trials(snapshot, ONE_CRASH, &Way::default());
         let of_pair = |it: &Trial| matches!(it.crashes[..], [("source" | "target", End::Death)]);
-        trials.into_iter().filter(of_pair).map(|it| it.text).collect::<Vec<_>>()
+        trials.into_iter().filter(of_pair).map(|it| it.scenario).collect::<Vec<_>>()
     };
     let before = deaths(&snapshot);
     snapshot.nodes[5..].iter_mut().for_each(|replica| replica.no_failover = true);

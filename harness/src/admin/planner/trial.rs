@@ -1,10 +1,11 @@
 //! A small world of a plan, with the fault that may happen in it.
 
 use slotproof_model::NodeId;
+use slotproof_model::check::scenario::Scenario;
 
 use super::cast::rules_of;
 use super::crashes::{Combination, End, Kind};
-use super::draft::{Draft, ONE_AT_A_TIME};
+use super::draft::Draft;
 use super::faults::Faults;
 use super::server::RulesUsed;
 use super::settings::Guess;
@@ -16,8 +17,7 @@ use super::words::Words;
 pub(super) struct Trial {
     /// The fault, as part of a sentence: `127.0.0.1:7000 restarts`. Empty if no fault may happen.
     pub(super) fault: String,
-    /// The text of its scenario.
-    pub(super) text: String,
+    pub(super) scenario: Scenario,
     /// The other values of unknown directives with which it is explored too.
     pub(super) guesses: Vec<Guess>,
     pub(super) words: Words,
@@ -27,8 +27,8 @@ pub(super) struct Trial {
     pub(super) crashes: Vec<Kind>,
     /// Its place in the order of the worlds.
     pub(super) round: Round,
-    /// The text of a scenario with the same crashes, in which the change is not made.
-    pub(super) without_change: Option<String>,
+    /// A scenario with the same crashes, in which the change is not made.
+    pub(super) without_change: Option<Scenario>,
     /// The rules that stand for its servers.
     pub(super) rules: Vec<RulesUsed>,
     /// Whether a master starts again in it, although its fault says that the master ends for good.
@@ -53,10 +53,10 @@ pub(super) enum Round {
 
 impl Trial {
     pub(super) fn new(fault: impl Into<String>, draft: &Draft<'_>) -> Self {
-        let (text, words) = (draft.toml(), draft.cast.words());
+        let (scenario, words) = (draft.scenario(), draft.cast.words());
         Self {
             fault: fault.into(),
-            text,
+            scenario,
             guesses: draft.guesses(),
             words,
             hazard: None,
@@ -77,14 +77,14 @@ impl Trial {
     pub(super) fn of_crashes(crashes: &Combination<'_>, draft: &Draft<'_>, holders: &[NodeId]) -> Vec<Self> {
         let trial = |round, draft: &Draft<'_>| {
             let is_compared = crashes.count() > 1 && !holders.is_empty();
-            let without_change = is_compared.then(|| draft.without_change(holders).toml());
+            let without_change = is_compared.then(|| draft.without_change(holders).scenario());
             Self { crashes: crashes.kinds(), round, without_change, ..Self::new(crashes.text(), draft) }
         };
         match crashes.count() {
             1 => vec![trial(if crashes.has(End::Return) { Round::Second } else { Round::First }, draft)],
             count => {
                 let mut orderly = draft.clone();
-                orderly.options.push(ONE_AT_A_TIME);
+                orderly.options.one_at_a_time = true;
                 vec![trial(Round::Orderly(count), &orderly), trial(Round::Racing(count), draft)]
             }
         }
@@ -97,7 +97,7 @@ impl Faults {
     pub(super) fn power(self, quiet: &Draft<'_>, when: &str) -> Option<Trial> {
         (self.power_failures > 0).then(|| {
             let fault = format!("a node loses power{when} and starts again at once");
-            let world = quiet.with_short_fault("power_failures", self.power_failures);
+            let world = quiet.with_short_fault(|it| &mut it.power_failures, self.power_failures);
             let hazard = can_forget_setslot(quiet).then_some("H21");
             Trial { hazard, ..Trial::new(fault, &world) }
         })
@@ -110,7 +110,7 @@ impl Faults {
     /// the messages of both may be lost, and no MIGRATE gets through.
     pub(super) fn cut(self, quiet: &Draft<'_>) -> Option<Trial> {
         let fault = "a node is cut off from the others for less than the node timeout";
-        (self.cuts > 0).then(|| Trial::new(fault, &quiet.with_short_fault("cuts_out", self.cuts)))
+        (self.cuts > 0).then(|| Trial::new(fault, &quiet.with_short_fault(|it| &mut it.cuts_out, self.cuts)))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The result of one world of a plan, and the harm that it means to clients.
 
 use serde::Serialize;
-use slotproof_model::check::scenario::Evidence;
+use slotproof_model::check::scenario::{Evidence, Scenario};
 
 use super::crashes::Kind;
 use super::trial::Round;
@@ -102,6 +102,9 @@ pub struct Tried {
     /// The text of the scenario.
     #[serde(skip)]
     pub scenario: String,
+    /// The scenario itself. `None` for a fault that is judged without a search.
+    #[serde(skip)]
+    pub(super) world: Option<Scenario>,
 }
 
 impl Tried {
@@ -124,12 +127,13 @@ impl Tried {
             seconds: 0.0,
             unreplicated_writes_lost: false,
             scenario: String::new(),
+            world: None,
         }
     }
 
     /// Whether it is the result of a search.
     pub(super) fn has_world(&self) -> bool {
-        !self.scenario.is_empty()
+        self.world.is_some()
     }
 
     /// Whether it is a sample for which the plan has no search of all orders.

@@ -11,7 +11,7 @@ use crate::admin::planner::cast::{Cast, Opened};
 use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::crashes::{Combination, Crash, End, combinations};
 use crate::admin::planner::delays::awaited_replica;
-use crate::admin::planner::draft::{Draft, NOT_FINISHED, ONE_AT_A_TIME};
+use crate::admin::planner::draft::{Draft, NOT_FINISHED};
 use crate::admin::planner::snapshot::Node;
 use crate::admin::planner::trial::{Round, Trial};
 use crate::admin::planner::{Tool, Way};
@@ -313,7 +313,7 @@ impl<'a> Worlds<'a> {
         // The source holds no reply in these worlds, because they have no clients.
         if let Some(replica) = awaited_replica(self.snapshot, &master).filter(|_| master == self.pair.to) {
             // With races, the second world would have a million states.
-            last.options.push(ONE_AT_A_TIME);
+            last.options.one_at_a_time = true;
             let slow =
                 |(trial, draft): (&Trial, Draft<'_>)| trial.and_slow_replica(&self.reopened(draft), replica);
             let slow: Vec<Trial> = trials.iter().zip([first, last]).map(slow).collect();

@@ -24,8 +24,10 @@ impl Pair {
         let healthy =
             |fault: &str, draft: &Draft<'_>| Trial { round: Round::Delays, ..Trial::new(fault, draft) };
         // A full output buffer ends the connection in a healthy cluster too.
-        let mut trials =
-            vec![healthy("the connection of the job breaks", &quiet.with_short_fault("job_losses", 1))];
+        let mut trials = vec![healthy(
+            "the connection of the job breaks",
+            &quiet.with_short_fault(|it| &mut it.job_losses, 1),
+        )];
         // Before the grant, a cancel at the source of Valkey has the effect of a broken connection.
         if atomic == Atomic::Redis {
             let script = [quiet.script.clone(), self.commands(quiet.cast).cancellation()].concat();
@@ -38,12 +40,12 @@ impl Pair {
         }
         if faults.cuts > 0 {
             let fault = "the hand-over is so slow that the pause of the writes runs out";
-            let world = quiet.with_short_fault("expired_pauses", faults.cuts);
+            let world = quiet.with_short_fault(|it| &mut it.expired_pauses, faults.cuts);
             trials.push(Trial { hazard: Some("H03"), ..Trial::new(fault, &world) });
         }
         if faults.cuts > 0 && atomic == Atomic::Redis {
             let fault = "the source stands still until the pause of the writes has run out";
-            let world = quiet.with_short_fault("stalled_handoffs", faults.cuts);
+            let world = quiet.with_short_fault(|it| &mut it.stalled_handoffs, faults.cuts);
             trials.push(Trial { hazard: Some("H04"), ..Trial::new(fault, &world) });
         }
         trials
