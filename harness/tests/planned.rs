@@ -1,6 +1,7 @@
 //! Tests of `slotproof plan`, which says what a change can lose. The clusters are real nodes, and a
 //! large one that is scripted.
 
+mod agreement;
 mod checks;
 mod theorem;
 mod ways;

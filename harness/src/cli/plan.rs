@@ -222,10 +222,14 @@ fn fix(args: &Plan, access: &Access, limits: &Limits, yes: bool) -> io::Result<E
 fn write_worlds(dir: &std::path::Path, answer: &Answer) -> io::Result<()> {
     std::fs::create_dir_all(dir)?;
     for (n, tried) in (1..).zip(answer.trials.iter().filter(|tried| !tried.scenario.is_empty())) {
-        let file = dir.join(format!("plan-{n}.toml"));
         let fault = if tried.fault.is_empty() { "no fault" } else { &tried.fault };
-        std::fs::write(&file, format!("# {fault}\n{}", tried.scenario))?;
-        out::aside(format_args!("slotproof check {}: {fault}", file.display()));
+        let variants = (2..).zip(&tried.variants).map(|(k, text)| (format!("plan-{n}-{k}.toml"), text));
+        for (name, text) in [(format!("plan-{n}.toml"), &tried.scenario)].into_iter().chain(variants) {
+            // The fault has addresses from the nodes, which must not end the comment.
+            let (file, comment) = (dir.join(name), fault.replace(char::is_control, " "));
+            std::fs::write(&file, format!("# {comment}\n{text}"))?;
+            out::aside(format_args!("slotproof check {}: {fault}", file.display()));
+        }
     }
     Ok(())
 }

@@ -7,8 +7,10 @@ use serde::Serialize;
 use slotproof_model::check::scenario::Evidence;
 
 use super::crashes::includes;
+use super::evidence::{Conditions, Totals, add_new, in_words};
 use super::notes::Notes;
 use super::snapshot::Snapshot;
+use super::trial::Round;
 use super::tried::{Cause, Finding, Harm, Tried};
 use super::{Faults, Limits, Tool};
 use crate::admin::manager::counted;
@@ -16,8 +18,10 @@ use crate::admin::manager::counted;
 /// The greatest number of counterexamples with several crashes whose steps are printed. The JSON has
 /// all of them.
 const MOST_STORIES: usize = 3;
+/// The greatest number of untried parts that are printed for one fault. The JSON has all of them.
+const MOST_UNTRIED: usize = 3;
 
-/// A way to avoid a loss, which was explored.
+/// A way to avoid a loss. [`Tried::remedy_evidence`] says how far it was searched.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Remedy {
     /// What to do, as a sentence without its full stop.
@@ -49,7 +53,7 @@ pub struct Answer {
     /// Whether clients lost or missed no key in anything that was explored. The change is known to be
     /// safe only if [`Self::complete`] is true too.
     pub safe: bool,
-    /// Whether all worlds were explored completely, and the theorem applies to each hand-over.
+    /// Whether each world is [complete](Tried::complete), and the theorem applies to each hand-over.
     pub complete: bool,
     /// The worst that can happen without any fault. A heartbeat may be late, and a replica slow.
     pub without_faults: Harm,
@@ -119,22 +123,53 @@ impl Answer {
 
     /// Adds events that were not explored.
     pub(super) fn add_not_tried(&mut self, events: Vec<&str>) {
-        for event in events {
-            if !self.not_tried.iter().any(|known| known == event) {
-                self.not_tried.push(event.into());
-            }
-        }
+        add_new(&mut self.not_tried, &events);
     }
 
-    /// Adds a way to avoid a loss.
-    pub(super) fn avoid(&mut self, found: Remedy) {
-        match self.remedies.iter_mut().find(|r| r.text == found.text) {
-            Some(known) => {
-                known.against.extend(found.against);
-                known.states += found.states;
-            }
-            None => self.remedies.push(found),
-        }
+    /// Adds a way to avoid a loss, and returns its position.
+    pub(super) fn avoid(&mut self, found: Remedy) -> usize {
+        let Some(position) = self.remedies.iter().position(|known| known.text == found.text) else {
+            self.remedies.push(found);
+            return self.remedies.len() - 1;
+        };
+        self.remedies[position].against.extend(found.against);
+        self.remedies[position].states += found.states;
+        position
+    }
+
+    /// Returns what the searches of the remedy at this position show.
+    fn evidence_of_remedy(&self, position: usize) -> String {
+        let avoided = self.trials.iter().filter(|tried| tried.remedy == Some(position));
+        in_words(&Vec::from_iter(avoided.filter_map(|tried| tried.remedy_evidence)))
+    }
+
+    /// Returns the evidence of each world.
+    pub(super) fn searches(&self) -> Vec<Evidence> {
+        self.trials.iter().filter_map(|tried| tried.evidence).collect()
+    }
+
+    /// Counts the samples whose crashes were not explored to the end in all orders too.
+    pub(super) fn only_sampled(&self) -> usize {
+        let is_repeated = |sample: &Tried| {
+            let Round::Orderly(count) = sample.round else { return false };
+            let is_twin = |it: &&Tried| it.round == Round::Racing(count) && it.kinds == sample.kinds;
+            let mut twins = self.trials.iter().filter(is_twin).peekable();
+            twins.peek().is_some() && twins.all(|it| it.evidence == Some(Evidence::Explored))
+        };
+        self.trials.iter().filter(|it| it.evidence == Some(Evidence::Sampled) && !is_repeated(it)).count()
+    }
+
+    /// Returns the conditions of all worlds together.
+    pub(super) fn conditions(&self) -> Conditions {
+        let mut all = Conditions::default();
+        self.trials.iter().for_each(|tried| all.add(&tried.conditions));
+        all
+    }
+
+    /// Returns the lines that say what the worlds rest on.
+    pub(super) fn basis(&self) -> Vec<String> {
+        let totals = self.has_worlds().then(|| format!("Worlds: {}.", Evidence::totals(&self.searches())));
+        totals.into_iter().chain(self.conditions().lines()).collect()
     }
 
     /// Returns the worlds whose harm is due to the change, and is not known from a simpler world.
@@ -202,17 +237,17 @@ impl Answer {
                 text += &format!("\n    {}: {}.", if_fault(&tried.fault), tried.harm().sentence());
             }
         }
-        for remedy in &self.remedies {
+        for (n, remedy) in self.remedies.iter().enumerate() {
             let part = if self.one_way_avoids_all() { "it" } else { "a part of it" };
-            text += &format!("\n    This avoids {part}: {}.", remedy.text);
+            text += &format!("\n    This avoids {part}: {} ({}).", remedy.text, self.evidence_of_remedy(n));
         }
         for fault in self.faults_without_remedy() {
             text += &format!("\n    {}, no way was found to avoid it.", if_fault(fault));
         }
-        let open: BTreeSet<&str> =
-            self.trials.iter().filter(|t| !t.complete && t.has_world()).map(|t| &*t.fault).collect();
-        for fault in open.into_iter().filter(|_| self.safe) {
-            text += &format!("\n    {}: not explored to the end.", if_fault(fault));
+        let open = || self.trials.iter().filter(|t| self.safe && !t.complete && t.has_world());
+        for fault in BTreeSet::from_iter(open().map(|t| &t.fault)) {
+            let worlds = Vec::from_iter(open().filter(|t| t.fault == *fault));
+            text += &format!("\n    {}: {}.", if_fault(fault), how_far(&worlds));
         }
         text
     }
@@ -248,6 +283,22 @@ impl Answer {
         ))
     }
 
+    fn why_unknown(&self) -> String {
+        let first = |is_it: fn(&Tried) -> bool| {
+            self.trials.iter().filter(|it| is_it(it)).find_map(|it| it.bounds.first())
+        };
+        match (first(|it| !it.has_world()), first(Tried::shows_nothing)) {
+            (Some(why), _) => format!("the theorem of the hand-over does not apply, because {why}"),
+            (_, Some(why)) => format!("a world shows nothing about the change, because {why}"),
+            _ => format!(
+                "no loss was found as far as it was explored, but the search was {} in {} of {}",
+                Evidence::CutOff,
+                Totals::of(&self.searches()).cut_off,
+                counted(self.searches().len(), "world")
+            ),
+        }
+    }
+
     /// Returns the verdict, which names each harm.
     pub(super) fn headline(&self, notes: &Notes) -> String {
         let against = self.faults.against();
@@ -255,8 +306,6 @@ impl Answer {
         let restart = (!self.without_append_only_file.is_empty()).then_some("a restart keeps the data");
         let conditions = restart.into_iter().chain(notes.conditions.iter().map(String::as_str));
         let condition: String = conditions.map(|text| format!(", if {text}")).collect();
-        let unproved =
-            self.trials.iter().filter(|tried| !tried.has_world()).find_map(|tried| tried.bounds.first());
         let except =
             match notes.may_fail_over || self.trials.iter().any(|tried| tried.unreplicated_writes_lost) {
                 true => ", except what a master had not sent to its replica when it ended",
@@ -268,24 +317,13 @@ impl Answer {
         };
         let (first, named) = match (self.safe, self.without_faults >= Harm::Unreachable) {
             (true, _) if !self.complete => {
-                let open = self.trials.iter().filter(|tried| !tried.complete).count();
-                let text = match unproved {
-                    Some(why) => format!(
-                        "UNKNOWN {against}: the theorem of the hand-over does not apply, because {why}."
-                    ),
-                    None => format!(
-                        "UNKNOWN {against}: no loss was found as far as it was explored, but the search is not \
-                         complete in {open} of {}.",
-                        counted(self.trials.len(), "world")
-                    ),
-                };
-                (text, Harm::None)
+                (format!("UNKNOWN {against}: {}.", self.why_unknown()), Harm::None)
             }
             (true, _) => {
                 let finds = "clients find every key that they have written";
-                let sampled = match self.trials.iter().filter(|tried| tried.is_only_sampled()).count() {
+                let sampled = match self.only_sampled() {
                     0 => String::new(),
-                    n => format!(" Only sampled, without races: {n} of {} worlds.", self.trials.len()),
+                    n => format!(" Only sampled, without races: {n} of {} worlds.", self.searches().len()),
                 };
                 (format!("SAFE {against}{far}{condition}: {finds}{except}{unless}.{sampled}"), Harm::None)
             }
@@ -300,6 +338,20 @@ impl Answer {
         let others: Vec<&str> =
             self.harms().into_iter().filter(|harm| *harm != named).map(Harm::sentence).collect();
         if others.is_empty() { first } else { format!("{first} Also found: {}.", others.join("; ")) }
+    }
+}
+
+/// Returns the evidence of some worlds, and what the least complete one lacks.
+fn how_far(worlds: &[&Tried]) -> String {
+    let word = in_words(&Vec::from_iter(worlds.iter().filter_map(|tried| tried.evidence)));
+    match worlds
+        .iter()
+        .filter(|tried| !tried.complete)
+        .min_by_key(|tried| (tried.shows_nothing(), tried.depth))
+    {
+        None => word,
+        Some(least) if least.shows_nothing() => format!("{word}, but {}", least.bounds.join(", ")),
+        Some(least) => format!("{word} after {} steps ({})", least.depth, least.bounds.join(", ")),
     }
 }
 
@@ -319,7 +371,8 @@ impl fmt::Display for Finding {
 
 impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write(f, &self.headline(&Notes::default()), self.restart_warning().as_slice())
+        let remarks = Vec::from_iter(self.basis().into_iter().chain(self.restart_warning()));
+        self.write(f, &self.headline(&Notes::default()), &remarks)
     }
 }
 
@@ -376,14 +429,14 @@ impl Answer {
         }
         match self.remedies.len() {
             0 => {}
-            1 if self.one_way_avoids_all() => writeln!(f, "\nThis avoids it, and was explored too:")?,
-            1 => writeln!(f, "\nThis avoids a part of it, and was explored against that part:")?,
+            1 if self.one_way_avoids_all() => writeln!(f, "\nThis avoids it, and was searched too:")?,
+            1 => writeln!(f, "\nThis avoids a part of it, and was searched against that part:")?,
             _ => {
-                writeln!(f, "\nEach of these ways avoids a part of it, and was explored against that part:")?
+                writeln!(f, "\nEach of these ways avoids a part of it, and was searched against that part:")?
             }
         }
-        for remedy in &self.remedies {
-            writeln!(f, "    - {} ({} states).", remedy.text, remedy.states)?;
+        for (n, remedy) in self.remedies.iter().enumerate() {
+            writeln!(f, "    - {} ({} states, {}).", remedy.text, remedy.states, self.evidence_of_remedy(n))?;
         }
         for fault in self.faults_without_remedy() {
             writeln!(f, "    {}, no way was found to avoid it.", if_fault(fault))?;
@@ -423,19 +476,18 @@ impl Answer {
         }
         writeln!(f, "\nExplored:")?;
         for (name, all) in lines {
-            let whole = match all.iter().filter(|t| !t.complete).min_by_key(|t| t.depth) {
-                None if all.iter().all(|t| t.evidence == Some(Evidence::Explored)) => {
-                    Evidence::Explored.to_string()
-                }
-                None => Evidence::Sampled.to_string(),
-                Some(least) => {
-                    format!("{} after {} steps ({})", Evidence::CutOff, least.depth, least.bounds.join(", "))
-                }
-            };
             let states: usize = all.iter().map(|t| t.states).sum();
             let seconds: f64 = all.iter().map(|t| t.seconds).sum();
             let worlds = if all.len() > 1 { format!(" in {} worlds", all.len()) } else { String::new() };
-            writeln!(f, "    {name}: {states} states{worlds}, {whole}, {seconds:.1} s")?;
+            writeln!(f, "    {name}: {states} states{worlds}, {}, {seconds:.1} s", how_far(&all))?;
+            let untried = BTreeSet::from_iter(all.iter().flat_map(|tried| &tried.untried));
+            untried
+                .iter()
+                .take(MOST_UNTRIED)
+                .try_for_each(|text| writeln!(f, "        not tried: {text}"))?;
+            if untried.len() > MOST_UNTRIED {
+                writeln!(f, "        and {} more", untried.len() - MOST_UNTRIED)?;
+            }
         }
         if self.alike > 0 {
             writeln!(f, "    {} more worlds are like these", self.alike)?;

@@ -6,6 +6,7 @@ use serde::Serialize;
 use slotproof_model::recipe::Atomic;
 
 use super::answer::if_fault;
+use super::evidence::{Evidence, Totals};
 use super::strategy::Strategy;
 use super::tried::Harm;
 
@@ -61,8 +62,12 @@ pub struct Outcome {
     pub verdict: String,
     /// Whether clients lost or missed no key in anything that was explored.
     pub safe: bool,
-    /// Whether all worlds were explored completely, and all checks have a result.
+    /// Whether each world is [complete](super::Tried::complete), and all checks have a result.
     pub complete: bool,
+    /// What the verdict rests on.
+    pub evidence: Evidence,
+    /// How far its worlds were searched.
+    pub worlds: Totals,
     /// The worst that can happen without any fault.
     pub without_faults: Harm,
     /// The worst that can happen with or without a fault.
@@ -99,6 +104,9 @@ impl Outcome {
     /// Describes the worst harm, as a part of a sentence.
     fn worst(&self) -> String {
         match self.rank() {
+            (Harm::None, Harm::None) if self.evidence == Evidence::Sampled => {
+                "no loss was found, but some worlds were only sampled".into()
+            }
             (Harm::None, Harm::None) if self.complete => "clients find every key".into(),
             (Harm::None, Harm::None) => "no loss was found, but not everything was explored".into(),
             (Harm::None, harm) => format!("at worst {}", harm.sentence()),
@@ -118,7 +126,7 @@ pub(super) fn compare(atomic: &Outcome, key_by_key: &Outcome) -> (Safer, String,
         _ => Safer::Unknown,
     };
     let reason = match safer {
-        Safer::Neither => format!("in both ways {}", atomic.worst()),
+        Safer::Neither if atomic.worst() == key_by_key.worst() => format!("in both ways {}", atomic.worst()),
         _ => format!("atomically, {}; key by key, {}", atomic.worst(), key_by_key.worst()),
     };
     let is_better = order.then(key_by_key.is_settled().cmp(&atomic.is_settled())).is_le();
@@ -170,6 +178,8 @@ mod tests {
             verdict: String::new(),
             safe: with_faults < Harm::Unreachable,
             complete,
+            evidence: if complete { Evidence::Explored } else { Evidence::CutOff },
+            worlds: Totals::of(&[]),
             without_faults,
             with_faults,
             losses: Vec::new(),

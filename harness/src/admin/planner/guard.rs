@@ -106,9 +106,11 @@ fn judge(
     let answer = &report.answer;
     if answer.safe {
         if report.evidence == Evidence::None {
-            console.say(format_args!(
-                "[WARNING] It is not known whether this is safe: the theorem does not apply."
-            ));
+            let why = match &report.theorem {
+                Some(theorem) if !theorem.applies => "the theorem does not apply",
+                _ => "a world shows nothing about the change",
+            };
+            console.say(format_args!("[WARNING] It is not known whether this is safe: {why}."));
         } else if !answer.complete {
             console.say(format_args!(
                 "[WARNING] It is not known whether this is safe: not everything was explored in this time. --plan-time gives it more."

@@ -3,7 +3,7 @@
 //! The views of the nodes become the start of small worlds (`cast`), in which an operator sends the
 //! commands of the change. The checker explores the orders of events in them, without faults and
 //! with them. `preflight` checks the real keys. The answer says that nothing is lost, or what is lost, with the shortest way to the
-//! loss and a way to avoid it. **Every proposal was explored like the change itself.**
+//! loss and a way to avoid it. **Every proposal was searched like the change itself.**
 //!
 //! A hand-over has no worlds: `handover` checks the assumptions of its theorem.
 
@@ -15,6 +15,7 @@ mod crashes;
 mod delays;
 mod doubts;
 mod draft;
+mod evidence;
 mod failover;
 mod faults;
 mod guard;
@@ -52,6 +53,7 @@ use crate::admin::reshard::{Access, Move};
 pub use answer::{Answer, Remedy};
 use cluster::Cluster;
 pub use comparison::{Comparison, Loss, Outcome, Safer};
+pub use evidence::{Conditions, Evidence, Totals};
 pub use faults::Faults;
 pub(crate) use guard::{allow_replacement, choose};
 pub(crate) use moves::Choice;
@@ -60,7 +62,7 @@ use part::{Part, Way};
 pub(crate) use repair::{CheckedRepair, Checker};
 pub use repair::{Repair, Treatment, carry_out, plan_repair};
 pub use replace::report_replacement;
-pub use report::{Evidence, Report};
+pub use report::Report;
 pub use request::{Change, Limits};
 pub use server::{RulesUsed, Server};
 pub use snapshot::{Node, Snapshot};

@@ -5,10 +5,10 @@ use std::io;
 
 use super::cluster::Cluster;
 use super::laboratory::Laboratory;
-use super::tried::Harm;
+use super::tried::{Harm, Tried};
 use super::{Faults, Part, Remedy, Way};
 
-/// Returns the first other way in which clients lose nothing, if there is one. It must be safe
+/// Returns the first other way in which clients lose nothing, with its result. It must be safe
 /// in the world that has this position and this fault. A way that needs a dead master to start again
 /// does not count against its death.
 ///
@@ -21,7 +21,7 @@ pub(super) fn find(
     (number, fault): (usize, &str),
     faults: Faults,
     way: &Way,
-) -> io::Result<Option<Remedy>> {
+) -> io::Result<Option<(Remedy, Tried)>> {
     for (text, other) in part.other_ways(snapshot, way) {
         let trials = part.trials(snapshot, faults, &other);
         let Some(trial) = trials.get(number) else { continue };
@@ -31,7 +31,7 @@ pub(super) fn find(
                 true => format!("{fault}, if that master can be started again after all"),
                 false => fault.to_string(),
             };
-            return Ok(Some(Remedy { text, against: vec![against], states: tried.states }));
+            return Ok(Some((Remedy { text, against: vec![against], states: tried.states }, tried)));
         }
     }
     Ok(None)

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::Answer;
 use super::comparison::{Comparison, Loss, Outcome};
+use super::evidence::{Conditions, Evidence, Totals};
 use super::notes::Notes;
 use super::server::RulesUsed;
 use super::strategy::Strategy;
@@ -35,26 +36,14 @@ pub struct Report {
     pub migration: Option<Comparison>,
     /// What the verdict rests on. If the parts of the change differ, it is the weakest kind.
     pub evidence: Evidence,
+    /// How far its worlds were searched.
+    pub worlds: Totals,
+    /// The conditions of all its worlds together.
+    #[serde(flatten)]
+    pub conditions: Conditions,
     /// The theorem of the hand-over with its assumptions. `None` if no slots move by hand-over.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub theorem: Option<Theorem>,
-}
-
-/// The kind of evidence for a verdict.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Evidence {
-    /// The theorem of the hand-over applies to this cluster.
-    Proved,
-    /// Small worlds were explored to their ends.
-    Explored,
-    /// The search of a world is not complete.
-    CutOff,
-    /// An assumption of the theorem fails, or cannot be read.
-    None,
-    /// No search was cut off, but a world was searched only in some of its orders.
-    Sampled,
 }
 
 impl Report {
@@ -67,16 +56,19 @@ impl Report {
                 .not_tried
                 .push("the ways in which a server differs from the rules that stand in for it".into());
         }
-        let verdict = answer.headline(&notes);
+        let (verdict, worlds) = (answer.headline(&notes), Totals::of(&answer.searches()));
         let evidence = match &notes.theorem {
             Some(theorem) if !theorem.applies => Evidence::None,
+            _ if answer.trials.iter().any(Tried::shows_nothing) => Evidence::None,
+            _ if worlds.cut_off > 0 => Evidence::CutOff,
+            _ if answer.only_sampled() > 0 => Evidence::Sampled,
             Some(_) if !answer.has_worlds() => Evidence::Proved,
-            _ if answer.complete && answer.trials.iter().any(Tried::is_only_sampled) => Evidence::Sampled,
-            _ if answer.complete => Evidence::Explored,
-            _ => Evidence::CutOff,
+            _ => Evidence::Explored,
         };
         Self {
             evidence,
+            worlds,
+            conditions: answer.conditions(),
             theorem: notes.theorem,
             verdict,
             harms: answer.harms(),
@@ -88,7 +80,7 @@ impl Report {
         }
     }
 
-    /// Whether all worlds were explored completely, the theorem applies to each hand-over, and all checks have a result.
+    /// Whether [`Answer::complete`] is true, and all checks have a result.
     pub fn is_complete(&self) -> bool {
         self.answer.complete && self.unchecked.is_empty()
     }
@@ -109,6 +101,8 @@ impl Report {
             verdict: self.verdict.clone(),
             safe: answer.safe,
             complete: self.is_complete(),
+            evidence: self.evidence,
+            worlds: self.worlds,
             without_faults: answer.without_faults,
             with_faults: answer.with_faults,
             losses,
@@ -119,7 +113,7 @@ impl Report {
     /// Returns the lines that follow the verdict.
     fn remarks(&self) -> Vec<String> {
         let ways = self.migration.iter().flat_map(Comparison::lines);
-        let rules = ways.chain(self.rules.iter().map(ToString::to_string));
+        let rules = ways.chain(self.rules.iter().map(ToString::to_string)).chain(self.answer.basis());
         let warnings = self.warnings.iter().map(|text| format!("[WARNING] {text}."));
         let unchecked = self.unchecked.iter().map(|text| format!("[WARNING] It is not known {text}."));
         let theorem = self.theorem.iter().flat_map(Theorem::lines);

@@ -131,7 +131,10 @@ impl Study<'_> {
                     self.limits.faults,
                     &self.way,
                 )?;
-                found.into_iter().for_each(|remedy| self.answer.avoid(remedy));
+                if let Some((remedy, search)) = found {
+                    (tried.remedy, tried.remedy_evidence) =
+                        (Some(self.answer.avoid(remedy)), search.evidence);
+                }
             }
             self.answer.trials.push(tried);
         }

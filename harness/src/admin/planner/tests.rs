@@ -456,9 +456,95 @@ fn a_migration_that_never_runs_is_not_called_safe() {
     let snapshot = cluster(&masters(3), &[], "redis_7_0");
     let way = Way { atomic: Some(Atomic::Valkey), ..Way::default() };
     let quiet = pair(&snapshot, 10).trials(&snapshot, Faults::default(), &way).remove(0);
-    let tried = explored(&[quiet]).remove(0);
+    let report = studied(&snapshot, |_| vec![quiet.clone()]);
+    let tried = &report.answer.trials[0];
     assert!(tried.harm() == Harm::None && !tried.complete, "{tried:?}");
-    assert_eq!(tried.bounds, [laboratory::NEVER_MADE]);
+    assert_eq!(tried.bounds, [tried::NEVER_MADE]);
+    assert_eq!((report.evidence, report.worlds.explored), (Evidence::None, 1));
+    says(
+        &report,
+        &[
+            "\nUNKNOWN ",
+            "to the end, but the slot has moved in no run",
+            "not tried: no atomic migration moves a slot in any run\n",
+        ],
+    );
+}
+
+/// A part with chosen worlds: as they are, and under the hardened rules.
+struct Chosen([Vec<Trial>; 2]);
+
+impl Part for Chosen {
+    fn sentence(&self, _: &Cluster) -> String {
+        String::new()
+    }
+
+    fn trials(&self, _: &Cluster, _: Faults, way: &Way) -> Vec<Trial> {
+        self.0[usize::from(way.rules.is_some())].clone()
+    }
+
+    fn other_ways(&self, snapshot: &Cluster, way: &Way) -> Vec<(String, Way)> {
+        Vec::from_iter(part::hardened(snapshot, way))
+    }
+
+    fn left_out(&self, _: &Cluster, _: u8, _: &Way) -> Vec<&'static str> {
+        Vec::new()
+    }
+}
+
+/// Returns the report of a plan that has only these worlds.
+fn studied(snapshot: &Cluster, worlds: impl Fn(&Way) -> Vec<Trial>) -> Report {
+    let part = Chosen([None, Some("hardened")].map(|rules| worlds(&Way { rules, ..Way::default() })));
+    let limits = Limits { faults: ONE_CRASH, by: By::Slotproof, time: UNLIMITED };
+    study::answer(snapshot, "", &[Box::new(part)], (&limits, Way::default()), Notes::default())
+        .expect("a plan")
+}
+
+#[track_caller]
+fn says(report: &Report, parts: &[&str]) {
+    let text = report.to_string();
+    parts.iter().for_each(|part| assert!(text.contains(part), "no {part:?} in {text}"));
+}
+
+#[test]
+fn a_sample_is_the_evidence_until_all_orders_of_its_crashes_are_explored() {
+    let snapshot = cluster(&masters(3), &[0], "redis_7_0");
+    let mut twins =
+        members::Leaver { id: snapshot.nodes[3].id }.trials(&snapshot, TWO_CRASHES, &Way::default());
+    twins.retain(|it| it.crashes == [("operator", End::Operator); 2]);
+    let [sample, both] = [1, 2].map(|count| studied(&snapshot, |_| twins[..count].to_vec()));
+    assert_eq!([sample.evidence, both.evidence], [Evidence::Sampled, Evidence::Explored]);
+    says(
+        &sample,
+        &["Only sampled, without races: 1 of 1", "Worlds: 0 explored to the end, 1 sampled, 0 cut off."],
+    );
+    assert!(both.briefly().contains("\nWorlds: 1 explored to the end, 1 sampled, 0 cut off.\nAssumed in "));
+    assert!(!both.verdict.contains("sampled"), "{both}");
+}
+
+#[test]
+fn a_remedy_that_was_sampled_is_not_called_explored() {
+    let snapshot = cluster(&masters(3), &[1], "redis_7_0");
+    let report = studied(&snapshot, |way| {
+        let mut worlds = pair(&snapshot, 10).trials(&snapshot, ONE_CRASH, way);
+        worlds.retain(|it| it.hazard == Some("H47"));
+        worlds[0].scenario.options.one_at_a_time = true;
+        worlds
+    });
+    says(&report, &["\nNOT SAFE", "- Start the nodes with cluster-rules hardened", " states, sampled).\n"]);
+    assert!(report.briefly().contains("one after the other (sampled)."), "{}", report.briefly());
+}
+
+/// S16 says that the effects of a step do not fit its state. No other result of such a world counts.
+#[test]
+fn a_world_that_breaks_a_property_of_the_checker_is_not_called_safe() {
+    let snapshot = cluster(&masters(3), &[], "redis_7_0");
+    let mut quiet = pair(&snapshot, 10).trials(&snapshot, Faults::default(), &Way::default()).remove(0);
+    quiet.scenario.mutation = Some(slotproof_model::mutation::Mutation::ForgetsRoutes);
+    quiet.scenario.clients = 0;
+    quiet.scenario.expect.clear();
+    let report = studied(&snapshot, |_| vec![quiet.clone()]);
+    says(&report, &["\nUNKNOWN ", "because S16 is violated"]);
 }
 
 /// The source keeps other slots while it gives some to the first target, and none after the second.

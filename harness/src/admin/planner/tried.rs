@@ -1,10 +1,35 @@
 //! The result of one world of a plan, and the harm that it means to clients.
 
 use serde::Serialize;
-use slotproof_model::check::scenario::{Evidence, Scenario};
+use slotproof_model::check::questions::Asks;
+use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
+use slotproof_model::check::world::{Judged, Standing};
 
 use super::crashes::Kind;
-use super::trial::Round;
+use super::draft::{DESTROYED, GOAL, MISSED};
+use super::evidence::{Conditions, add_new};
+use super::trial::{Round, Trial};
+use super::words::Words;
+use crate::report::check::Run;
+use crate::report::check::limits::Limit;
+
+/// The reason for a search that shows nothing about the change.
+pub(super) const NEVER_MADE: &str = "the slot has moved in no run";
+
+/// The harm that the violation of each property means to clients.
+const HARMS: [(&str, Harm); 11] = [
+    ("S6", Harm::Unreachable),
+    ("S6m", Harm::Unreachable),
+    ("L1", Harm::Unreachable),
+    ("L4", Harm::Unreachable),
+    ("S8", Harm::KeyReturns),
+    ("S7", Harm::Untidy),
+    ("S11", Harm::Untidy),
+    ("S12", Harm::Untidy),
+    ("L2", Harm::Untidy),
+    ("L5", Harm::Untidy),
+    ("L7", Harm::Untidy),
+];
 
 /// How much harm a change can do. Later values are worse.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -85,11 +110,26 @@ pub struct Tried {
     pub hazard: Option<&'static str>,
     /// The number of states that were explored.
     pub states: usize,
-    /// Whether the search has come to its end. This is true of a sample too.
+    /// Whether the search has come to its end, and shows what the change does. This is true of a sample too.
     pub complete: bool,
     /// What the search shows. `None` for a fault that is judged without one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub evidence: Option<Evidence>,
+    /// The options that make the world a sample.
+    pub sampled_by: Vec<&'static str>,
+    /// What the result rests on.
+    #[serde(flatten)]
+    pub conditions: Conditions,
+    /// The parts of the world that no run has tried, such as a command that is always refused.
+    pub untried: Vec<String>,
+    /// The position in [`Answer::remedies`](super::Answer::remedies) of the way that avoids this harm.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remedy: Option<usize>,
+    /// What the search of this world shows with that way.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remedy_evidence: Option<Evidence>,
+    #[serde(skip)]
+    pub(super) stopped_by: Option<Limit>,
     /// The number of steps up to which all runs were explored.
     pub depth: usize,
     /// Why the search was not complete.
@@ -102,12 +142,114 @@ pub struct Tried {
     /// The text of the scenario.
     #[serde(skip)]
     pub scenario: String,
+    /// The texts of the scenarios with other values for directives that the nodes do not show. Their states
+    /// count too, and their harm is not greater.
+    #[serde(skip)]
+    pub variants: Vec<String>,
     /// The scenario itself. `None` for a fault that is judged without a search.
     #[serde(skip)]
     pub(super) world: Option<Scenario>,
 }
 
+/// Returns what the violation of a property means to clients, if a plan knows that.
+fn harm_of(property: &str) -> Option<Harm> {
+    HARMS.iter().find(|(name, _)| *name == property).map(|(_, harm)| *harm)
+}
+
+impl Finding {
+    /// Translates a result of the checker, if it is a violation.
+    fn of(result: &Judged, words: &Words) -> Option<Self> {
+        let story = result.story.as_ref();
+        let (harm, property, complaint) = match (result.asks, result.name.as_str()) {
+            (asks, _) if result.standing != Standing::Found || asks == Some(Asks::Reach) => return None,
+            (None, name) => {
+                (harm_of(name).unwrap_or(Harm::Untidy), name, story.map_or("", |it| &it.complaint))
+            }
+            (_, name) if name.starts_with(DESTROYED) => {
+                (Harm::KeyLost, "S6", "no node has the last value of the key any more")
+            }
+            (_, name) if name.starts_with(MISSED) => (Harm::Unreachable, "S6", "clients do not find the key"),
+            (_, name) => (Harm::Untidy, name, name),
+        };
+        let steps = story.map_or_else(Vec::new, |story| words.steps(story));
+        Some(Self { harm, property: property.into(), complaint: words.tell(complaint), steps })
+    }
+}
+
+/// Returns the reasons for which a search does not show that the change does no other harm.
+fn gaps(run: &Run) -> Vec<String> {
+    let of_result = |it: &Judged| match (it.standing, it.asks) {
+        (Standing::NotFound(_), _) if it.name == GOAL => Some(NEVER_MADE.into()),
+        (Standing::NotJudged, _) => Some(format!("{} is {}", it.name, it.word())),
+        // The checker adds properties that say whether the world itself works.
+        (Standing::Found, None) if harm_of(&it.name).is_none() => {
+            Some(format!("{} is {}", it.name, it.word()))
+        }
+        _ => None,
+    };
+    match (run.stopped_by, run.findings.evidence) {
+        (Some(Limit::Time), _) => vec!["the time was over".into()],
+        (Some(Limit::States | Limit::Memory), _) => vec!["more states would take too much memory".into()],
+        (Some(limit), _) => vec![limit.to_string()],
+        (None, Evidence::CutOff) => run.findings.cut_off_by.clone(),
+        (None, _) => run.findings.results.iter().filter_map(of_result).collect(),
+    }
+}
+
 impl Tried {
+    /// Translates the result of a search. No other part of a plan judges one.
+    pub(super) fn of(trial: &Trial, run: &Run) -> Result<Self, ScenarioError> {
+        let (found, bounds) = (&run.findings, gaps(run));
+        let mut findings =
+            Vec::from_iter(found.results.iter().filter_map(|it| Finding::of(it, &trial.words)));
+        findings.sort_by_key(|f| (std::cmp::Reverse(f.harm), f.steps.len()));
+        let is_loss = findings.first().is_some_and(|worst| worst.harm >= Harm::Unreachable);
+        // The rest of such a sentence is advice for the author of a file.
+        let told = |text: &String| trial.words.tell(text.split(" (if that is wanted").next().unwrap_or(text));
+        Ok(Self {
+            fault: trial.fault.clone(),
+            findings,
+            crashes: trial.crashes.len(),
+            one_at_a_time: run.scenario.options.one_at_a_time,
+            round: trial.round,
+            kinds: trial.crashes.clone(),
+            cause: Cause::Change,
+            hazard: trial.hazard.filter(|_| is_loss),
+            states: found.states,
+            complete: found.evidence != Evidence::CutOff && bounds.is_empty(),
+            evidence: Some(found.evidence),
+            sampled_by: found.sampled_by.clone(),
+            conditions: Conditions::of(found),
+            untried: found.untried.iter().map(told).collect(),
+            remedy: None,
+            remedy_evidence: None,
+            stopped_by: run.stopped_by,
+            depth: run.checked.complete_steps(),
+            bounds,
+            seconds: run.checked.seconds,
+            unreplicated_writes_lost: found.excused_writes,
+            scenario: run.scenario.to_toml()?,
+            variants: Vec::new(),
+            world: Some(run.scenario.clone()),
+        })
+    }
+
+    /// Joins the results of two variants of one world. The worse harm and the weaker evidence count.
+    pub(super) fn with(self, other: Self) -> Self {
+        let (mut worst, other) = if other.harm() > self.harm() { (other, self) } else { (self, other) };
+        worst.states += other.states;
+        worst.seconds += other.seconds;
+        worst.unreplicated_writes_lost |= other.unreplicated_writes_lost;
+        worst.conditions.add(&other.conditions);
+        add_new(&mut worst.untried, &other.untried);
+        worst.variants.extend([other.scenario].into_iter().chain(other.variants));
+        if !other.complete {
+            (worst.complete, worst.evidence, worst.stopped_by) = (false, other.evidence, other.stopped_by);
+            (worst.depth, worst.bounds) = (other.depth, other.bounds);
+        }
+        worst
+    }
+
     /// Returns an empty result for a fault that is judged without a search.
     pub(super) fn without_world(fault: String) -> Self {
         Self {
@@ -122,11 +264,18 @@ impl Tried {
             states: 0,
             complete: true,
             evidence: None,
+            sampled_by: Vec::new(),
+            conditions: Conditions::default(),
+            untried: Vec::new(),
+            remedy: None,
+            remedy_evidence: None,
+            stopped_by: None,
             depth: 0,
             bounds: Vec::new(),
             seconds: 0.0,
             unreplicated_writes_lost: false,
             scenario: String::new(),
+            variants: Vec::new(),
             world: None,
         }
     }
@@ -136,9 +285,9 @@ impl Tried {
         self.world.is_some()
     }
 
-    /// Whether it is a sample for which the plan has no search of all orders.
-    pub(super) fn is_only_sampled(&self) -> bool {
-        self.evidence == Some(Evidence::Sampled) && !matches!(self.round, Round::Orderly(_))
+    /// Whether its search has ended, and shows nothing about the change. [`Self::bounds`] says why.
+    pub(super) fn shows_nothing(&self) -> bool {
+        !self.complete && self.evidence.is_some_and(|it| it != Evidence::CutOff)
     }
 
     /// Whether no node and no link fails in this world. A message or a replica may be slow.

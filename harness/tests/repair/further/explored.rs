@@ -46,7 +46,7 @@ fn begin_with(lines: &[String], beginnings: &[String]) {
 }
 
 fn explored(slot: u16) -> String {
-    format!("[OK] The repair of slot {slot}, and of each slot in its state, was explored (")
+    format!("[OK] The repair of slot {slot}, and of each slot in its state, was explored to the end (")
 }
 
 const LEFT_OUT: &str = "Not explored: faults during the repair";

@@ -16,7 +16,7 @@ use slotproof_model::{NodeId, SlotSet};
 use super::super::cluster::Cluster;
 use super::super::laboratory::Laboratory;
 use super::super::tried::Harm;
-use super::search::{Executor, Explored, Patient};
+use super::search::{Executor, Explored, Found, NEEDED, Patient};
 use crate::admin::manager::{Survey, set_of};
 
 /// The parts of the whole time that the usual repair of one kind of trouble gets, and a search for
@@ -37,10 +37,7 @@ pub(crate) struct CheckedRepair {
 
 #[derive(Debug)]
 enum Verdict {
-    Safe {
-        states: usize,
-        may_stop: bool,
-    },
+    Safe(Found),
     Harmful(Harm),
     /// Holds the reason.
     NotExplored(String),
@@ -127,17 +124,15 @@ impl Checker {
         let mut laboratory = Laboratory::new(left);
         let harm = match patient.explore(&mut laboratory, self.time / USUAL_SHARE, usual.to_vec(), attempt) {
             Ok(Explored::Heals(found)) => {
-                return (None, Verdict::Safe { states: found.states, may_stop: found.may_stop });
+                return (None, Verdict::Safe(found));
             }
             Ok(Explored::Harms(finding)) => finding.harm,
-            Ok(Explored::Incomplete) => return not_explored("its search did not come to an end"),
+            Ok(Explored::Incomplete) => return not_explored("its search was cut off"),
             Err(_) => return not_explored("no model can start from this state"),
         };
         let keep = laboratory.left().saturating_sub(self.time / SEARCH_SHARE);
         match patient.search(&mut laboratory, keep) {
-            Ok(Some(found)) => {
-                (Some(found.steps), Verdict::Safe { states: found.states, may_stop: found.may_stop })
-            }
+            Ok(Some(found)) => (Some(found.steps.clone()), Verdict::Safe(found)),
             _ => (None, Verdict::Harmful(harm)),
         }
     }
@@ -148,15 +143,15 @@ impl fmt::Display for CheckedRepair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = format!("The repair of slot {}, and of each slot in its state,", self.slot);
         match &self.verdict {
-            Verdict::Safe { states, may_stop } => {
+            Verdict::Safe(Found { states, may_stop, conditions, .. }) => {
                 write!(
                     f,
-                    "[OK] {subject} was explored ({states} states): it loses no key whatever clients do meanwhile."
+                    "[OK] {subject} was {NEEDED} ({states} states): it loses no key whatever clients do meanwhile."
                 )?;
                 if *may_stop {
                     write!(f, " If a client writes a key before it has moved, the key has two values.")?;
                 }
-                Ok(())
+                conditions.lines().try_for_each(|line| write!(f, "\n    {line}"))
             }
             Verdict::Harmful(harm) => write!(
                 f,

@@ -11,11 +11,13 @@ use std::io;
 use std::ops::ControlFlow;
 
 use serde::Serialize;
+use slotproof_model::check::scenario::Evidence;
 use slotproof_model::recipe::{Command, Step};
 use slotproof_model::{NodeId, SlotSet};
 
 use super::Limits;
 use super::cluster::Cluster;
+use super::evidence::Conditions;
 use super::laboratory::Laboratory;
 use super::snapshot::Snapshot;
 use super::words::shown;
@@ -25,7 +27,7 @@ use crate::admin::manager::shell::quote;
 use crate::admin::manager::{self, Console, Health, Survey, accepted, counted};
 use crate::admin::reshard::{Access, Gathered, Keep, Transport};
 pub(crate) use checked::{CheckedRepair, Checker};
-use search::{Executor, Patient};
+use search::{Executor, Found, NEEDED, Patient};
 use shell::{Routes, redis_cli};
 
 /// The greatest number of rounds in which a cluster is examined and repaired.
@@ -42,6 +44,11 @@ pub struct Treatment {
     pub commands: Vec<String>,
     /// The number of states that were explored.
     pub states: usize,
+    /// What the searches of these commands show. `None` if no repair was found.
+    pub evidence: Option<Evidence>,
+    /// What that rests on.
+    #[serde(flatten)]
+    pub conditions: Conditions,
     /// Whether both values of a key may stay where they are, if a client writes the key before it
     /// has moved.
     pub may_stop: bool,
@@ -227,8 +234,8 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
         let keep = laboratory.left() / (count - n + 1) * (count - n);
         let patient = Patient::new(&snapshot, &masters, &trouble, (&slots, &broken), Executor::Shell);
         let found = patient.search(&mut laboratory, keep)?;
-        let (steps, states, may_stop) =
-            found.map_or((Vec::new(), 0, false), |found| (found.steps, found.states, found.may_stop));
+        let evidence = found.is_some().then_some(NEEDED);
+        let Found { steps, states, may_stop, conditions } = found.unwrap_or_default();
         let routes = shell::routes(&mut survey, &steps)?;
         repair.treatments.push(Treatment {
             slots: shown(&slots),
@@ -236,6 +243,8 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
             commands: in_subshell(lines(&snapshot, access, &routes, &steps, &slots)),
             may_revive: trouble.has_misplaced_keys(),
             states,
+            evidence,
+            conditions,
             may_stop,
             steps,
             set: slots,
@@ -357,7 +366,7 @@ impl fmt::Display for Repair {
             }
             write!(
                 f,
-                "\n    These commands repair it, and lose no key whatever clients do meanwhile ({} states):",
+                "\n    These commands repair it, and lose no key whatever clients do meanwhile ({} states, {NEEDED}):",
                 t.states
             )?;
             t.commands.iter().try_for_each(|line| write!(f, "\n    {line}"))?;
@@ -371,6 +380,8 @@ impl fmt::Display for Repair {
                 )?;
             }
         }
-        Ok(())
+        let mut conditions = Conditions::default();
+        self.treatments.iter().for_each(|it| conditions.add(&it.conditions));
+        conditions.lines().try_for_each(|line| write!(f, "\n{line}"))
     }
 }

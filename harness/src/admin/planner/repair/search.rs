@@ -7,12 +7,14 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
+use slotproof_model::check::scenario::Evidence;
 use slotproof_model::recipe::{Attempt, Command, Masters, Need, Script, Step, Trouble, Wait};
 use slotproof_model::{NodeId, Slot, SlotSet};
 
 use super::super::cast::{Cast, LEFT_OUT};
 use super::super::cluster::Cluster;
 use super::super::draft::{Draft, Key};
+use super::super::evidence::Conditions;
 use super::super::laboratory::Laboratory;
 use super::super::snapshot::Node;
 use super::super::trial::Trial;
@@ -32,8 +34,11 @@ const MAX_OPTIONAL: usize = 20;
 /// The time limit of a search for one list of steps.
 const LIMIT: Duration = Duration::from_secs(10);
 
+/// The evidence that a repair needs. It promises something of all orders, so a sample is not enough.
+pub(super) const NEEDED: Evidence = Evidence::Explored;
+
 /// Steps that repair some slots.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Found {
     pub(super) steps: Vec<Step>,
     /// The number of states that were explored with these steps.
@@ -41,6 +46,7 @@ pub(super) struct Found {
     /// Whether both values of a key may stay where they are, if a client writes the key before it
     /// has moved. Nothing is lost in that case.
     pub(super) may_stop: bool,
+    pub(super) conditions: Conditions,
 }
 
 /// The result of exploring some steps.
@@ -237,20 +243,21 @@ impl<'a> Patient<'a> {
         };
         let failure = |tried: &Tried, accepted: Harm| match tried.findings.first() {
             Some(worst) if worst.harm > accepted => Some(Explored::Harms(worst.clone())),
-            _ => (!tried.complete).then_some(Explored::Incomplete),
+            _ => (!tried.complete || tried.evidence != Some(NEEDED)).then_some(Explored::Incomplete),
         };
         // Most unsuitable repairs already fail without clients, which is faster to explore.
         if let Some(failure) = failure(&explore(0, &quiet.keys)?, Harm::None) {
             return Ok(failure);
         }
         let together = if self.keys_are_independent(&steps) { 1 } else { KEYS.len() };
-        let mut found = Found { steps, states: 0, may_stop: false };
+        let mut found = Found { steps, ..Found::default() };
         for keys in quiet.keys.chunks(together) {
             let tried = explore(1, keys)?;
             if let Some(failure) = failure(&tried, Harm::Untidy) {
                 return Ok(failure);
             }
             found.states += tried.states;
+            found.conditions.add(&tried.conditions);
             found.may_stop |= tried.harm() > Harm::None;
         }
         Ok(Explored::Heals(found))
