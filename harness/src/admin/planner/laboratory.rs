@@ -77,8 +77,7 @@ impl Laboratory {
             if !worst.complete || worst.harm() >= Harm::Unreachable {
                 break;
             }
-            let mut scenario = trial.scenario.clone();
-            scenario.directives.extend(guess.tables.clone());
+            let scenario = trial.variant(guess).scenario;
             let mut other = self.exactly(trial, &scenario, time.saturating_sub(begun.elapsed()))?;
             for finding in &mut other.findings {
                 finding.complaint += &format!(", if the nodes have {}", guess.words.join(" and "));

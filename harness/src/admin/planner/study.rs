@@ -119,26 +119,40 @@ impl Study<'_> {
         let results = self.laboratory.explore(&trials, self.laboratory.left() / 4)?;
         let mut results: Vec<(&World, Tried)> = worlds.into_iter().zip(results).collect();
         results.sort_by_key(|(world, _)| world.number);
-        for (world, mut tried) in results {
-            tried.cause = self.cause(&world.trial, &tried)?;
-            if tried.harm() >= Harm::Unreachable && tried.cause == Cause::Change {
-                let (part, place) = (&*self.parts[world.part], (world.number, tried.fault.as_str()));
-                let found = remedy::find(
-                    &mut self.laboratory,
-                    &self.lineups[world.lineup],
-                    part,
-                    place,
-                    self.limits.faults,
-                    &self.way,
-                )?;
-                if let Some((remedy, search)) = found {
-                    (tried.remedy, tried.remedy_evidence) =
-                        (Some(self.answer.avoid(remedy)), search.evidence);
+        for (world, tried) in results {
+            // The search of a world's variants ends at the first loss. If the verdict leaves that loss out,
+            // the change may still cause one in another variant.
+            let rest = &world.trial.guesses[tried.variants.len()..];
+            if self.record(world, tried)? == Cause::Cluster {
+                let variants = Vec::from_iter(rest.iter().map(|guess| world.trial.variant(guess)));
+                for tried in self.laboratory.explore(&variants, self.laboratory.left() / 4 * 3)? {
+                    self.record(world, tried)?;
                 }
             }
-            self.answer.trials.push(tried);
         }
         Ok(())
+    }
+
+    /// Adds a result to the answer, with its cause and a way to avoid its harm. Returns that cause.
+    fn record(&mut self, world: &World, mut tried: Tried) -> io::Result<Cause> {
+        let cause = self.cause(&world.trial, &tried)?;
+        tried.cause = cause;
+        if tried.harm() >= Harm::Unreachable && tried.cause == Cause::Change {
+            let (part, place) = (&*self.parts[world.part], (world.number, tried.fault.as_str()));
+            let found = remedy::find(
+                &mut self.laboratory,
+                &self.lineups[world.lineup],
+                part,
+                place,
+                self.limits.faults,
+                &self.way,
+            )?;
+            if let Some((remedy, search)) = found {
+                (tried.remedy, tried.remedy_evidence) = (Some(self.answer.avoid(remedy)), search.evidence);
+            }
+        }
+        self.answer.trials.push(tried);
+        Ok(cause)
     }
 
     /// Whether the change does this harm already with a part of the faults of a trial.

@@ -416,6 +416,16 @@ fn a_loss_by_two_crashes_is_laid_to_the_change_only_if_it_needs_the_change() {
     }
 }
 
+#[test]
+fn a_loss_that_the_verdict_leaves_out_hides_no_value_of_an_unknown_directive() {
+    let mut snapshot = cluster(&masters(3), &[1], "hardened");
+    snapshot.settings.values_mut().for_each(|it| it.set("cluster-require-full-coverage", "?"));
+    let world = worlds_with(&snapshot, &[("target", End::Death), ("target's", End::Death)]).remove(0);
+    let trials = studied(&snapshot, |_| vec![world.clone()]).answer.trials;
+    let results = trials.iter().map(|it| (it.cause, it.scenario.contains("require_full_coverage = false")));
+    assert_eq!(Vec::from_iter(results), [(Cause::Cluster, false), (Cause::Cluster, true)]);
+}
+
 /// Keys that have moved to a new master survive its end only if its replica may replace it without slots.
 #[test]
 fn a_new_master_is_replaced_before_it_has_a_slot_if_the_rules_allow_it() {

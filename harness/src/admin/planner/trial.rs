@@ -68,6 +68,14 @@ impl Trial {
         }
     }
 
+    /// Returns this trial with other values for the directives that are not known.
+    pub(super) fn variant(&self, guess: &Guess) -> Self {
+        let fault = format!("{}, while the nodes have {}", self.fault, guess.words.join(" and "));
+        let mut variant = Self { fault, guesses: Vec::new(), ..self.clone() };
+        variant.scenario.directives.extend(guess.tables.clone());
+        variant
+    }
+
     /// Returns the trials of a world with these crashes.
     ///
     /// A world with several crashes is often too large for the time of a plan, and a search that is
