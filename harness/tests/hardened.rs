@@ -140,6 +140,29 @@ fn a_hardened_target_outbids_its_source_and_another_loses_the_keys() -> io::Resu
     Ok(())
 }
 
+/// Runs the world `hardened-reopened` with real nodes. The third node has the greatest epoch.
+#[test]
+#[ignore = "slow"]
+fn a_slot_that_is_opened_again_survives_a_late_claim() -> io::Result<()> {
+    let mut cluster = started(&slotproof(), Some("hardened"))?;
+    let ids = fill(&cluster)?;
+    move_slot(&cluster, &ids, SLOT, (0, 2), 3)?;
+    cluster.wait_settled()?;
+    let gates = gates_before(&mut cluster)?;
+    gates.iter().for_each(|gate| gate.set(Passage::Held));
+    move_slot(&cluster, &ids, SLOT, (2, 1), 2)?;
+    move_slot(&cluster, &ids, SLOT, (1, 2), 2)?;
+    cluster.nodes[2].ask(&format!("CLUSTER SETSLOT {SLOT} MIGRATING {}", ids[1]))?;
+    gates.iter().for_each(|gate| gate.set(Passage::Open));
+    cluster.wait("the third has outbid the epoch 4 of the second", |c| {
+        Ok(c.nodes[2].view()?.iter().any(|n| n.id == ids[2] && n.epoch == 5))
+    })?;
+    cluster.nodes[2].ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
+    at_home(&cluster, [(SLOT, 2), (OTHER, 1)])?;
+    assert_eq!(replayed(cluster)?.violations, Vec::<String>::new());
+    Ok(())
+}
+
 /// A node does not remember an import forever. A target that was paused, while its slot was given
 /// back to the source, loses the slot.
 #[test]

@@ -22,6 +22,7 @@ mod manual;
 mod mixed;
 mod partial_order;
 mod parts;
+mod quick_moves;
 mod retrace;
 mod rules;
 mod schedules;

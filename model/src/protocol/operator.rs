@@ -195,7 +195,9 @@ impl NodeState {
             SetSlot::Migrating(node) => {
                 let target = self.master_named(node, "I don't know about node")?;
                 self.set_migrating(slot, Some(target));
-                self.set_recent_import(slot, None);
+                if !cx.config.rules.reopened_imports_are_defended {
+                    self.set_recent_import(slot, None);
+                }
                 if mutation!(cx.config, DropKeysOnMigrating) && cx.keys.keys_in_slot(slot) > 0 {
                     cx.out.push(Effect::DropKeys(slot));
                 }

@@ -169,9 +169,12 @@ impl NodeState {
     /// happens before the claim is handled, so I keep them. Each import permits it once, and only
     /// while the claim can be older than the import.
     ///
+    /// A slot that I am passing on is defended while I have keys of it: its target takes it only after
+    /// them, so the claim is an old one. Without keys I give way, because the claim may end the move.
+    ///
     /// - **Source**: none, Redis has no such rule
-    /// - **Switches**: `target_outbids_source`
-    /// - **Worlds**: `migration-ring`, `hardened-ring`, `hardened-to-and-fro`,
+    /// - **Switches**: `target_outbids_source`, `reopened_imports_are_defended`
+    /// - **Worlds**: `migration-ring`, `hardened-ring`, `hardened-to-and-fro`, `hardened-reopened`,
     ///   `two-operators-fight`
     fn outbid(
         &mut self,
@@ -186,7 +189,12 @@ impl NodeState {
         }
         let from_it =
             self.recent_imports.iter().filter(|(slot, from)| *from == source && claimed.contains(**slot));
-        let slots: Vec<Slot> = from_it.map(|(&slot, _)| slot).collect();
+        let has_left = |slot: &Slot| {
+            cx.config.rules.reopened_imports_are_defended
+                && self.migrating.contains_key(slot)
+                && cx.keys.keys_in_slot(*slot) == 0
+        };
+        let slots: Vec<Slot> = from_it.map(|(&slot, _)| slot).filter(|slot| !has_left(slot)).collect();
         for &slot in &slots {
             self.set_recent_import(slot, None);
         }

@@ -226,6 +226,9 @@ switches! {
         /// source and of the former owner. If the source then claims the slot at a greater epoch,
         /// the node takes an even greater one, once for each import.
         target_outbids_source: off on, needed world(&[], "hardened-ring", "S10");
+        /// With `target_outbids_source`, a node that passes an imported slot on defends it until its
+        /// last key has left. If it is off, SETSLOT MIGRATING ends the defence.
+        reopened_imports_are_defended: off on, needed world(&[], "hardened-reopened", "S10");
         /// A node that gives a slot away answers TRYAGAIN if only some of the keys in a request
         /// exist there. If it is off, it answers ASK (6656, redis #9526).
         migrating_tryagain: on on, changed [redis_before(7, 0, 3)];

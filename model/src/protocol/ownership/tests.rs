@@ -295,9 +295,8 @@ fn a_repeated_command_keeps_the_source() {
 fn a_slot_that_is_given_away_is_not_kept() {
     let mut target = Target::imported();
     target.command(&format!("SETSLOT 1 MIGRATING {}", source()));
-    assert_eq!(target.kept(), [0; 0]);
     target.source_says(5, &[0, 1]);
-    assert!(!target.has(1));
+    assert_eq!((target.has(1), target.kept(), target.epoch()), (false, vec![], 3), "it has no key");
     let ends: [fn(&mut Target) -> Effects; 4] = [
         |t| t.command(&format!("SETSLOT 1 NODE {}", source())),
         |t| t.command("DELSLOTS 1"),
@@ -309,6 +308,15 @@ fn a_slot_that_is_given_away_is_not_kept() {
         end(&mut target);
         assert_eq!(target.kept(), [0; 0]);
     }
+}
+
+#[test]
+fn a_slot_that_is_opened_and_closed_again_is_kept() {
+    let mut target = Target::imported();
+    target.command(&format!("SETSLOT 1 MIGRATING {}", third()));
+    target.command("SETSLOT 1 STABLE");
+    target.source_says(5, &[0, 1]);
+    assert_eq!((target.has(1), target.epoch()), (true, 6));
 }
 
 /// An operator may have given the slot back to the source in the meantime.
