@@ -366,6 +366,7 @@ ledger! {
         valkey_replica_forgets_slot: ("valkey-replica-forgets-slot", 0, 48_492, 32, "S6m 13"),
         valkey_target_fails: ("valkey-target-fails", 0, 1_366, 17, ""),
         redis8_half_promoted: ("redis8-half-promoted", 0, 70, 9, "S16 3"),
+        valkey_own_ping: ("valkey-own-ping", 1, 1_392, 11, "S16 3"),
         redis8_forget_missed: ("redis8-forget-missed", 1, 151, 11, "L7 4"),
         redis8_forget_spreads: ("redis8-forget-spreads", 1, 72, 8, ""),
         redis8_epoch_goes_back: ("redis8-epoch-goes-back", 0, 167_860, 34, "S10 9, S4 8, S6 17"),

@@ -117,8 +117,7 @@ impl NodeState {
     /// Returns the known node that sent a message. By the rules of Redis 7.0 it is the node that
     /// the connection belongs to, whatever name the header carries. If the connection belongs to
     /// none, it is the node with that name, and the connection belongs to it from then on. It is
-    /// never this node itself: a message with my own name does not change my own entry, unlike in
-    /// Redis.
+    /// never this node itself, unlike in Redis: see the rule `own_heartbeat`.
     ///
     /// - **Source**: `getNodeFromLinkAndMsg` (7.0:2091)
     /// - **Switches**: `link_names_sender`
@@ -261,6 +260,26 @@ impl NodeState {
             self.gossip(Some(id), beat.gossip, beat.arrival.receipt, cx);
             self.learn_hostname(&id, beat.hostname);
             self.read_extensions(&id, &beat.extensions, cx);
+        }
+        if sender.is_none() && beat.header.sender == self.me {
+            self.own_heartbeat(beat.header, cx);
+        }
+    }
+
+    /// Takes the role in a heartbeat of my own, which a wrong address of a peer has led back to me. So
+    /// an old one makes a replaced master a master again, without slots.
+    ///
+    /// - **Source**: `clusterProcessPacket` (7.0:2402)
+    /// - **Switches**: `own_heartbeat_sets_role`, `demotion_ends_replication`
+    /// - **Worlds**: `valkey-own-ping`
+    fn own_heartbeat(&mut self, header: &Header, cx: &mut StepContext<'_>) {
+        if !cx.config.rules.own_heartbeat_sets_role {
+            return;
+        }
+        if header.master.is_none() {
+            self.message_promotes(self.my_index(), cx);
+        } else {
+            self.sender_role(self.my_index(), header, cx);
         }
     }
 

@@ -53,12 +53,17 @@ impl NodeState {
                 self.redirect_open_slots(&old, new);
             }
         }
-        if new == self.me && !self.is_master() && rules.demotion_ends_replication {
-            cx.out.push(Effect::Replicate(None));
-        }
-        self.set_node_as_master(heir);
+        self.message_promotes(heir, cx);
         self.peer_at(heir).config_epoch = header.config_epoch;
         Demotion::Stays
+    }
+
+    /// Records that a node is a master, because a heartbeat says so. That node may be this one.
+    pub(crate) fn message_promotes(&mut self, node: usize, cx: &mut StepContext<'_>) {
+        if node == self.my_index() && !self.is_master() && cx.config.rules.demotion_ends_replication {
+            cx.out.push(Effect::Replicate(None));
+        }
+        self.set_node_as_master(node);
     }
 
     /// Follows my master's master, when I hear that any node follows another master than before.

@@ -43,6 +43,10 @@ switches! {
         /// its header has. So epochs of another node can be recorded for the peer
         /// (`getNodeFromLinkAndMsg`, 2106, since 7.0). If it is off, only the name counts.
         link_names_sender: on off, changed [redis_before(7, 0, 0)], needed world(&[], "hardened-moved", "L2");
+        /// A node that reaches itself at the address of a peer takes the role in its own heartbeat,
+        /// even in an old one. Redis 7.0 does so too, but its set of rules does not, because Slotproof
+        /// nodes run that set.
+        own_heartbeat_sets_role: off off, changed [redis(7, 2, 0), valkey(7, 2, 5)];
         /// A node drops a connection on which a PING has been unanswered for half the node timeout,
         /// but only if it hears nothing else from the peer either (`clusterCron`, 4151). If it is
         /// off, it drops the connection in any case, so PFAIL does not stay forever.

@@ -5,6 +5,8 @@
 //! *own* link from X to Y belongs to the connection that X opened. The *reply* link from X to Y
 //! belongs to the connection that Y opened, and carries the PONGs of X. So the own link from X to Y
 //! and the reply link from Y to X are one connection, and are closed together.
+//!
+//! A node that has its own address for a peer also has a link to itself, for its old PINGs.
 
 use crate::check::explore::StepKind;
 use crate::check::scenario::{MAX_NODES, link_bit};
@@ -115,6 +117,14 @@ impl World {
     pub(crate) fn misplaced_peers(&self, s: &Rest, node: usize) -> u8 {
         let facts = self.contents.facts(s.nodes[node].state);
         facts.wrong_addresses.iter().fold(facts.without_address, |peers, (peer, _)| peers | 1 << peer)
+    }
+
+    /// Returns whether a node sends PINGs to its own address, and reads them.
+    fn pings_itself(&self, s: &Rest, node: usize) -> bool {
+        let is_own = |&(_, there): &(u8, u8)| usize::from(there) == node;
+        self.contents.configs[node].rules.own_heartbeat_sets_role
+            && s.runs(node)
+            && self.contents.facts(s.nodes[node].state).wrong_addresses.iter().any(is_own)
     }
 
     /// Finds the steps of a node that looks for a peer at the address of another node. It pings the
@@ -298,6 +308,13 @@ impl World {
                     if closed && self.may_send(s, l) && there && !lost {
                         next.edit.stale.push(Item { link: l, what: What::Parked(old), twice: false });
                     }
+                }
+                if self.pings_itself(s, from)
+                    && (changed || !self.pings_itself(&next, from))
+                    && matches!(next.nodes[from].life, Life::Up | Life::Paused)
+                {
+                    let link = link(from, from, false);
+                    next.edit.stale.push(Item { link, what: What::Parked(old), twice: false });
                 }
             }
         }

@@ -200,6 +200,9 @@ impl World {
                 "a live replay cannot hold back the streams and files of a world with [streams]".into(),
             );
         }
+        if matches!(step.what, Move::Parked { link, .. } if source(link) == target(link)) {
+            return Some("a live replay cannot hold back a PING of a node to itself".into());
+        }
         let Move::Fault(incident) = step.what else { return None };
         let why = || format!("a live replay cannot bring about the fault `{}`", incident.kind.key());
         deed_of_fault(incident).is_none().then(why)
