@@ -13,7 +13,7 @@ use slotproof_model::Rules;
 use slotproof_model::check::cards::{self, Card};
 use slotproof_model::check::language;
 use slotproof_model::check::questions;
-use slotproof_model::check::scenario::{BUILT_IN, Expect, Scenario};
+use slotproof_model::check::scenario::{BUILT_IN, Deviation, Expect, Scenario};
 use slotproof_model::check::world::Standing;
 use slotproof_model::rules::Need;
 
@@ -158,7 +158,19 @@ pub(super) fn explain(subject: &str) -> Option<String> {
         if texts.is_empty() { rules_in_file(&name) } else { Some(texts.join("\n")) }
     };
     let of_audit = || super::audit::explain(&subject.replace(' ', "-"));
-    numbered(subject).or_else(of_world).or_else(|| rule_set(&name)).or_else(of_code).or_else(of_audit)
+    let of_rules = || rule_set(&name).or_else(|| subject.eq_ignore_ascii_case("deviations").then(deviations));
+    numbered(subject).or_else(of_world).or_else(of_rules).or_else(of_code).or_else(of_audit)
+}
+
+/// Describes what a line `RULES` of a verdict can name.
+fn deviations() -> String {
+    let entry = |Deviation { name, core, servers, needs, .. }: &Deviation| {
+        format!(
+            "\n{name}\n    here: {core}.\n    real servers: {servers}.\n    named in a world with {needs}\n"
+        )
+    };
+    let entries: String = Deviation::ALL.iter().map(entry).collect();
+    format!("deviations: what nodes do under all rules, unlike Redis or Valkey\n{entries}")
 }
 
 /// Returns the entries whose text contains these words, each as a line with its name and its
@@ -432,6 +444,7 @@ fn overview(name: &str) -> Option<String> {
         let names = scenario.expect.iter().filter(|(_, e)| **e == expect);
         text += &group(word, names.map(|(name, _)| (name.as_str(), steps(name))));
     }
+    text.extend(scenario.conditions().iter().map(|(label, condition)| format!("\n{label}: {condition}\n")));
     Some(text)
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Scenario;
+use super::{Deviation, Scenario};
 use crate::Rules;
 
 impl Scenario {
@@ -15,32 +15,11 @@ impl Scenario {
         let names =
             BTreeSet::from_iter(self.nodes.iter().map(|node| node.rules.as_ref().unwrap_or(&self.rules)));
         let has_server = names.iter().any(|name| Rules::release_named(name).is_some());
-        let deviations =
-            self.deviations().filter(|_| has_server).map(|it| format!("unlike real servers, {it}"));
+        let met = Deviation::ALL.iter().filter(|it| has_server && (it.is_met)(self));
+        let met = Vec::from_iter(met.map(|it| it.name)).join(", ");
+        let deviations = (!met.is_empty())
+            .then(|| format!("these nodes are unlike real servers in: {met} (slotproof explain deviations)"));
         names.iter().filter_map(|name| stand_in(name)).chain(deviations).collect()
-    }
-
-    /// Returns what the core does under all rules, if this world asks for a situation in which it matters.
-    fn deviations(&self) -> impl Iterator<Item = &'static str> {
-        let on_disk = self.nodes.iter().filter_map(|node| node.disk.as_ref()?.believes.as_ref());
-        let mut beliefs = self.nodes.iter().map(|node| &node.believes).chain(on_disk).flatten();
-        [
-            (
-                beliefs.any(|it| it.address_of.is_some()),
-                "a node here never applies its own heartbeat to itself",
-            ),
-            (!self.faults.full_disks.is_empty(), "a node here goes on when it cannot save nodes.conf"),
-            (
-                self.streams.is_some(),
-                "a replica here saves its data before a dump that lacks its writes (S19)",
-            ),
-            (
-                self.streams.is_some(),
-                "a replica here announces the offset 0 while a dump of another history arrives",
-            ),
-        ]
-        .into_iter()
-        .filter_map(|(matters, what)| matters.then_some(what))
     }
 }
 

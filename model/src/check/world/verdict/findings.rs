@@ -79,7 +79,7 @@ impl World {
             results,
             untried: if is_whole { differences(scenario, &untried) } else { Vec::new() },
             beyond_bounds: left_out.into_iter().filter(|_| has_claim).chain(advice).collect(),
-            assumes: scenario.option_rows().filter_map(|row| row.assumed).collect(),
+            assumes: scenario.assumes(),
             about_rules: scenario.about_rules(),
             excused_writes,
         };
@@ -155,6 +155,22 @@ fn differences(scenario: &Scenario, found: &BTreeMap<String, String>) -> Vec<Str
         .collect()
 }
 
+fn labelled(assumes: &[String], about_rules: &[String]) -> Vec<(&'static str, String)> {
+    let assumed = (!assumes.is_empty()).then(|| ("ASSUMED", assumes.join("; ")));
+    assumed.into_iter().chain(about_rules.iter().map(|text| ("RULES", text.clone()))).collect()
+}
+
+impl Scenario {
+    /// Returns the [`Findings::conditions`] of each search of this world.
+    pub fn conditions(&self) -> Vec<(&'static str, String)> {
+        labelled(&self.assumes(), &self.about_rules())
+    }
+
+    fn assumes(&self) -> Vec<String> {
+        self.option_rows().filter_map(|row| row.assumed).collect()
+    }
+}
+
 impl Findings {
     /// Returns the result of the property or question with this name.
     pub fn result(&self, name: &str) -> Option<&Judged> {
@@ -172,8 +188,7 @@ impl Findings {
 
     /// Returns what the results rest on, as lines with their labels.
     pub fn conditions(&self) -> Vec<(&'static str, String)> {
-        let assumed = (!self.assumes.is_empty()).then(|| ("ASSUMED", self.assumes.join("; ")));
-        assumed.into_iter().chain(self.about_rules.iter().map(|text| ("RULES", text.clone()))).collect()
+        labelled(&self.assumes, &self.about_rules)
     }
 
     /// Returns the shortest counterexample of a property, if it is violated.

@@ -1,0 +1,250 @@
+//! What the core does under all rules, and real servers do not. `docs/compatibility.md` shows this table.
+//!
+//! The conditions read only the file of a world. So they may name a deviation that no run meets.
+
+use super::{End, Scenario, ScriptStep, Suspicion, address_of};
+use crate::input::Input;
+use crate::protocol::command::{Command, SetSlot};
+
+/// A difference from Redis or Valkey for which there is no switch.
+#[derive(Clone, Copy, Debug)]
+pub struct Deviation {
+    /// What a verdict calls it.
+    pub name: &'static str,
+    /// What the core does.
+    pub core: &'static str,
+    /// What real servers do.
+    pub servers: &'static str,
+    /// What a world needs to meet it, in words.
+    pub needs: &'static str,
+    pub(super) is_met: fn(&Scenario) -> bool,
+}
+
+impl Deviation {
+    /// All deviations that a world can meet.
+    pub const ALL: &[Self] = &[
+        Self {
+            name: "own messages",
+            core: "A node reads nothing from a message with its own name, but its role under \
+                `own_heartbeat_sets_role`",
+            servers: "They read it like that of a peer",
+            needs: "a wrong address, or a node that meets itself",
+            is_met: may_reach_itself,
+        },
+        Self {
+            name: "second nodes",
+            core: "Messages with a known name from another address are dropped while the owner of the \
+                name answers",
+            servers: "They take each new address",
+            needs: "`second_nodes`",
+            is_met: |s| !s.faults.second_nodes.is_empty(),
+        },
+        Self {
+            name: "full disks",
+            core: "A node that cannot write `nodes.conf` goes on. It refuses changes, and takes no \
+                new epoch",
+            servers: "Redis ends the process",
+            needs: "`full_disks`",
+            is_met: |s| !s.faults.full_disks.is_empty(),
+        },
+        Self {
+            name: "the choice of gossip",
+            core: "Gossip names all suspected nodes, and may name a node without slots to which no \
+                connection is open",
+            servers: "They count suspected nodes only every 100 ms, and leave the other node out",
+            needs: "three nodes, and a failure or a node without slots",
+            is_met: |s| s.nodes.len() > 2 && (may_suspect(s) || s.options.gossip && may_lack_slots(s)),
+        },
+        Self {
+            name: "the expiry of reports",
+            core: "A timer removes an old failure report",
+            servers: "They remove it when they count reports",
+            needs: "three nodes, and a failure that needs reports",
+            is_met: |s| s.nodes.len() > 2 && may_suspect(s) && !s.options.known_failures,
+        },
+        Self {
+            name: "saving after a collision",
+            core: "The new epoch is saved at the end of the step",
+            servers: "Redis saves it at once, without the nodes that the packet introduces",
+            needs: "a restart",
+            is_met: restarts,
+        },
+        Self {
+            name: "new epochs",
+            core: "A new config epoch is always greater than the node's old one, and never wraps",
+            servers: "It is the current epoch plus one, even if an UPDATE has raised the config epoch \
+                above that",
+            needs: "a restart, a reset, or a start with other views",
+            is_met: |s| {
+                restarts(s)
+                    || has_other_views(s)
+                    || s.commands().any(|it| matches!(it, Command::Reset { .. }))
+            },
+        },
+        Self {
+            name: "following with slots",
+            core: "A node that owns slots does not begin to follow a master",
+            servers: "They end the process",
+            needs: "a replica",
+            is_met: may_have_replica,
+        },
+        Self {
+            name: "open slots of replicas",
+            core: "A replica closes its open slots when it changes its master, and the import of each \
+                slot that it takes over",
+            servers: "Redis keeps the former, and all keep the latter",
+            needs: "a replica and an open slot",
+            is_met: |s| may_have_replica(s) && opens_slots(s),
+        },
+        Self {
+            name: "promotion by an UPDATE",
+            core: "A replica that an UPDATE calls a master goes on replicating",
+            servers: "So does Redis. Valkey may end the replication, as it does for a heartbeat",
+            needs: "a replica under the rules of Valkey",
+            is_met: |s| may_have_replica(s) && s.rules_of_nodes().any(|it| it.demotion_ends_replication),
+        },
+        Self {
+            name: "FORGET during a failover",
+            core: "A master that forgets the replica for which it has stopped its writes accepts \
+                writes at once",
+            servers: "They wait for the time limit",
+            needs: "FORGET and a manual failover",
+            is_met: |s| {
+                (s.has_manual_failover() || s.nodes.iter().any(|it| it.writes_stopped_for.is_some()))
+                    && s.all_steps().any(|it| it.forgets())
+            },
+        },
+        Self {
+            name: "replica migration",
+            core: "A replica moves to the orphaned master with the smallest name. Its delay begins \
+                when it is the one to move",
+            servers: "They take the first one in a hash table, and count from when it was orphaned",
+            needs: "four nodes, a replica and `allow_replica_migration`",
+            is_met: |s| s.nodes.len() > 3 && s.options.allow_replica_migration && may_have_replica(s),
+        },
+        Self {
+            name: "the rank of failed shards",
+            core: "A failed shard ranks before others for as long as it is FAIL",
+            servers: "Valkey counts it for ten node timeouts",
+            needs: "four nodes, a replica and a failure under `best_replica_asks_at_once`",
+            is_met: |s| {
+                s.nodes.len() > 3
+                    && may_have_replica(s)
+                    && may_suspect(s)
+                    && s.rules_of_nodes().any(|it| it.best_replica_asks_at_once)
+            },
+        },
+        Self {
+            name: "false offsets",
+            core: "A master records no offset for a replica that announces more data than it has \
+                written. A hardened one tells its other replicas",
+            servers: "They record any offset",
+            needs: "`[streams]`",
+            is_met: |s| s.streams.is_some(),
+        },
+        Self {
+            name: "offsets during a dump",
+            core: "A replica announces the offset 0 while a dump of another history arrives",
+            servers: "They may announce the old offset",
+            needs: "`[streams]`",
+            is_met: |s| s.streams.is_some(),
+        },
+        Self {
+            name: "saving before a dump (S19)",
+            core: "A replica saves its data before it takes a dump that lacks its writes",
+            servers: "They overwrite the data",
+            needs: "`[streams]`",
+            is_met: |s| s.streams.is_some(),
+        },
+        Self {
+            name: "the history after a restart",
+            core: "A replaced master that has written nothing since its start continues the history \
+                of its file",
+            servers: "They may need a dump",
+            needs: "`[streams]` and a restart",
+            is_met: |s| s.streams.is_some() && restarts(s),
+        },
+        Self {
+            name: "SETSLOTSRANGE",
+            core: "It changes several slots in one step",
+            servers: "They have no such command",
+            needs: "that command",
+            is_met: |s| {
+                s.all_steps().any(|it| matches!(it, ScriptStep::Command { text, .. } if text.to_uppercase().contains("SETSLOTSRANGE")))
+            },
+        },
+        Self {
+            name: "the streams of jobs",
+            core: "A source forwards each write, and a target refuses the name of a job that is in \
+                use",
+            servers: "They lose some commands, and Valkey accepts such a name",
+            needs: "an atomic migration",
+            is_met: Scenario::has_jobs,
+        },
+        Self {
+            name: "the lag and trim of Redis",
+            core: "A source pauses at the first acknowledgement, and deletes the moved keys in one \
+                step",
+            servers: "Redis waits for a small lag, and can delete key by key",
+            needs: "the atomic migration of Redis",
+            is_met: Scenario::has_redis_jobs,
+        },
+    ];
+}
+
+fn may_reach_itself(s: &Scenario) -> bool {
+    let on_disk = s.nodes.iter().filter_map(|node| node.disk.as_ref()?.believes.as_ref());
+    let mut beliefs = s.nodes.iter().map(|node| &node.believes).chain(on_disk).flatten();
+    let meets_itself = |step| match step {
+        ScriptStep::Command { at, input: Input::Command { command, .. }, .. } => {
+            matches!(command, Command::Meet { ip, .. } if *ip == *address_of(at).0)
+        }
+        _ => false,
+    };
+    beliefs.any(|it| it.address_of.is_some()) || s.all_steps().any(meets_itself)
+}
+
+fn has_other_views(s: &Scenario) -> bool {
+    s.nodes
+        .iter()
+        .any(|node| !node.believes.is_empty() || node.disk.is_some() || node.current_epoch.is_some())
+}
+
+fn restarts(s: &Scenario) -> bool {
+    s.faults.given().any(|kind| matches!(kind.row().end, Some(End::Restarts)))
+        || s.nodes.iter().any(|node| node.disk.is_some())
+}
+
+fn may_suspect(s: &Scenario) -> bool {
+    let mut beliefs = s.nodes.iter().flat_map(|node| &node.believes);
+    s.faults.end_nodes()
+        || s.faults.given().any(|kind| !matches!(kind.row().suspicion, Suspicion::None))
+        || s.nodes.iter().any(|node| node.down)
+        || beliefs.any(|it| it.flag.is_some() || it.address_of.is_some() || !it.reported_by.is_empty())
+}
+
+fn opens_slots(s: &Scenario) -> bool {
+    s.nodes.iter().any(|node| !node.importing.is_empty() || !node.migrating.is_empty() || node.disk.is_some())
+        || s.commands().any(|it| matches!(it, Command::SetSlot { .. }))
+}
+
+/// Whether a master may lose a slot without a failover. It may be its last one.
+fn slots_may_move(s: &Scenario) -> bool {
+    let moves = |command| match command {
+        Command::SetSlot { action, .. } => matches!(action, SetSlot::Node(_)),
+        Command::AddSlots(_) | Command::DelSlots(_) | Command::FlushSlots | Command::Reset { .. } => true,
+        _ => false,
+    };
+    let is_disputed = |slot| s.nodes.iter().filter(|node| node.slots.contains(&slot)).count() > 1;
+    s.has_jobs() || has_other_views(s) || s.commands().any(moves) || (0..s.slots).any(is_disputed)
+}
+
+fn may_lack_slots(s: &Scenario) -> bool {
+    s.nodes.iter().any(|node| node.slots.is_empty()) || slots_may_move(s)
+}
+
+fn may_have_replica(s: &Scenario) -> bool {
+    s.nodes.iter().any(|node| node.replica_of.is_some())
+        || s.all_steps().any(|step| step.replicates())
+        || slots_may_move(s)
+}
