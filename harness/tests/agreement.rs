@@ -1,10 +1,12 @@
-//! The terminal, tables, JSON, HTML and the library say the same about generated worlds.
+//! The terminal, tables, JSON, HTML, the manual and the library say the same about a world, however
+//! it is searched.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use serde_json::Value;
 use slotproof::lab::tools::run;
+use slotproof_model::Rules;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 
@@ -140,5 +142,160 @@ fn a_verdict_says_where_its_rules_are_not_those_of_the_server() -> io::Result<()
         assert!(under(world, "redis_7_0")?.contains("unlike real servers"), "{world}");
         assert!(under(world, "hardened")?.contains(r#""about_rules":[]"#), "{world}");
     }
+    Ok(())
+}
+
+/// Returns the exit status and the output of the tool.
+fn tool_says(words: &[&str]) -> io::Result<(Option<i32>, String)> {
+    let output = run(&tool().to_string_lossy(), words, "", LIMIT)?;
+    Ok((output.status.code(), output.stdout))
+}
+
+/// One question of each kind that has a run, and one that has none.
+const QUESTIONS: &str = "like = 'abort-during-ask'\n\
+    reach = [{ name = 'q1', state = 'B.importing(1) == A' }, { name = 'q2', state = 'B.claims(1)' }]\n\
+    never = [{ name = 'q3', state = 'A.migrating(1) == B' }, { name = 'q4', state = '!A.claims(1)' }]\n";
+
+/// The word of an answer in tables, its word in JSON, and a part of its sentence.
+const ANSWERS: [[&str; 3]; 7] = [
+    ["yes", "yes", "can happen"],
+    ["no", "no", "t happen: "],
+    ["not in the sample", "no", "does not happen in the sample"],
+    ["violated", "violated", "must not happen and does"],
+    ["holds", "holds", "never happens"],
+    ["holds in the sample", "holds", "does not happen in the sample"],
+    ["open", "open", "not all states were explored"],
+];
+
+/// Compares one way to search with the columns of a sweep and with the library, also in the questions.
+fn method_agrees(method: &[&str], limits: &[usize]) -> io::Result<BTreeSet<&'static str>> {
+    let (folder, mut used) = (tempfile::tempdir()?, BTreeSet::new());
+    let (pages, file) = (folder.path().to_string_lossy(), folder.path().join("mine.toml"));
+    for (most, column, is_sample) in limits.iter().flat_map(|&it| [(it, 1, false), (it, 2, true)]) {
+        let (text, limit) = (format!("{QUESTIONS}[options]\none_at_a_time = {is_sample}"), most.to_string());
+        eprintln!("{text}\nwith {method:?}, up to {most} states");
+        std::fs::write(&file, &text)?;
+        let world = [file.to_str().unwrap(), "--max-states", &limit];
+        let cells = of_column(&check(&[&world, &["--sweep", "one_at_a_time=false,true"]])?, column);
+        let json: Value = serde_json::from_str(&check(&[&world, method, &["--json"]])?)?;
+        let terminal = check(&[&world, method])?;
+        check(&[&world, &["--html", &pages]])?;
+        let page = std::fs::read_to_string(folder.path().join("world-abort-during-ask.html"))?;
+        let library = World::new(Scenario::parse(&text).unwrap()).unwrap().check(most);
+
+        let summary = terminal.lines().find(|line| line.contains(" states, depth ")).unwrap();
+        assert_eq!(json["evidence"], serde_json::to_value(library.evidence)?);
+        assert!(summary.contains(&cells["evidence"]) && summary.contains(&library.evidence.to_string()));
+        let mut words = Words::new();
+        for result in library.results.iter().filter(|it| it.is_listed) {
+            let (name, word) = (&result.name, result.word());
+            assert_eq!(cells[name], word, "{name}");
+            if result.asks.is_none() {
+                words.insert(name.clone(), word.into());
+                continue;
+            }
+            let [_, in_json, sentence] = ANSWERS.into_iter().find(|row| row[0] == word).unwrap();
+            let answer = json["questions"].as_array().unwrap().iter().find(|it| it["name"] == **name);
+            assert_eq!(answer.unwrap()["answer"], in_json, "{name}");
+            for output in [&terminal, &page] {
+                let says = |line: &str| line.contains(sentence) && line.contains(&format!(": {name}"));
+                assert!(output.split(['\n', '<']).any(says), "{name} is {word}: {output}");
+            }
+            used.insert(word);
+        }
+        assert_eq!([&of_json(&json), &of_summary(summary)], [&words; 2]);
+    }
+    Ok(used)
+}
+
+#[test]
+#[ignore = "slow"]
+fn they_agree_on_questions_and_sweeps() -> io::Result<()> {
+    assert_eq!(method_agrees(&[], &[8, 20_000])?, ANSWERS.map(|row| row[0]).into());
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn they_agree_with_the_partial_order_and_with_several_processes() -> io::Result<()> {
+    for method in [&["--partial-order"][..], &["--processes", "2"]] {
+        assert_eq!(method_agrees(method, &[20_000])?.len(), ANSWERS.len() - 1, "all but `open`");
+        // Each method has other states at a limit, and none may claim anything then.
+        let cut = check(&[&["migration-ring", "--max-states", "50"], method])?;
+        assert!(cut.contains("cut off (--max-states)") && !cut.contains("holds"), "{cut}");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_table_of_worlds_agrees_with_the_tool() -> io::Result<()> {
+    let (page, mut used) = (include_str!("../manual/worlds.md"), BTreeSet::new());
+    for world in ["abort-during-ask", "hardened-late-claim", "hardened-old-import", "handover-chain"] {
+        let row = page.lines().find(|line| line.starts_with(&format!("| `{world}` "))).unwrap();
+        let row = Vec::from_iter(row.trim_matches('|').split('|').map(str::trim));
+        for (rules, &cell) in Rules::SETS.iter().zip(&row[9..]) {
+            let json: Value = serde_json::from_str(&check(&[&[world, "--rules", rules, "--json"]])?)?;
+            let unwanted = json["questions"].as_array().unwrap().iter().filter(|it| it["expected"] == false);
+            let all = json["properties"].as_array().unwrap().iter().chain(unwanted);
+            let found =
+                all.filter_map(|it| Some(format!("{} {}", it["name"].as_str()?, it["steps"].as_u64()?)));
+            let (found, is_sample) = (Vec::from_iter(found), json["evidence"] == "sampled");
+            if cell == "own" {
+                let linked = row[8].split('[').skip(1).map(|it| it.split(']').next().unwrap());
+                assert_eq!(Vec::from_iter(linked), found, "{world}");
+                assert_eq!(row[5].replace(',', ""), json["states"].to_string(), "{world}");
+                assert_eq!(row[7].starts_with("sampled"), is_sample, "{world}");
+                continue;
+            }
+            let wanted = match (found.is_empty(), json["untried"][0].is_null()) {
+                (true, true) if is_sample => "none found (sampled)".into(),
+                (true, true) => "all hold".into(),
+                (true, false) => "none found (not all tried)".into(),
+                (false, true) => found.join(", "),
+                (false, false) => found.join(", ") + " (not all tried)",
+            };
+            assert_eq!(cell, wanted, "{world} under {rules}");
+            used.insert(cell);
+        }
+    }
+    assert!(used.contains("none found (sampled)") && used.contains("none found (not all tried)"), "{used:?}");
+    Ok(())
+}
+
+#[test]
+fn explain_names_the_conditions_of_the_verdict() -> io::Result<()> {
+    let verdict = check(&[&["valkey-own-ping", "--max-states", "50"]])?;
+    let (_, explained) = tool_says(&["explain", "valkey-own-ping"])?;
+    for label in ["ASSUMED: ", "RULES: "] {
+        let line = verdict.lines().map(str::trim).find(|line| line.starts_with(label)).unwrap();
+        assert!(explained.contains(line), "{explained}");
+    }
+    assert!(tool_says(&["explain", "deviations"])?.1.contains("\nown messages\n"));
+    Ok(())
+}
+
+#[test]
+fn a_search_that_has_all_its_answers_does_not_read_like_a_failure() -> io::Result<()> {
+    let file = tempfile::NamedTempFile::new()?;
+    let world = Scenario::built_in_text("migration-resume").unwrap().split("[expect]").next().unwrap();
+    std::fs::write(&file, format!("{world}[[reach]]\nstate = 'B.importing(1) == A'"))?;
+    let (status, text) = tool_says(&["check", &file.path().to_string_lossy()])?;
+    assert!(status == Some(0) && text.contains("all questions are answered") && !text.contains("cut off"));
+    Ok(())
+}
+
+#[test]
+fn a_saved_counterexample_is_replayed_under_its_rules() -> io::Result<()> {
+    let file = tempfile::NamedTempFile::new()?;
+    let replay = |text: &str| {
+        std::fs::write(&file, text)?;
+        tool_says(&["replay", &file.path().to_string_lossy()])
+    };
+    let (_, saved) = tool_says(&["check", "hardened-import", "--rules", "redis_7_0"])?;
+    let (status, text) = replay(&saved)?;
+    assert!(status == Some(0) && text.contains("The model does the same. L2"), "{text}");
+    let (status, text) = replay(&saved.replace("rules: redis_7_0\n", ""))?;
+    assert!(status == Some(1) && text.contains("name them with --rules"), "{text}");
     Ok(())
 }

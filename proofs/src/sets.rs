@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use slotproof_model::Rules;
-use slotproof_model::check::explore::{Explorer, Outcome};
 use slotproof_model::check::scenario::{Evidence, Scenario};
 use slotproof_model::check::world::World;
 
@@ -30,7 +29,7 @@ pub struct Found {
     pub states: usize,
     /// The violated properties and `[[never]]`s, each with the steps of its shortest counterexample.
     pub violated: String,
-    /// What the search lacks: `cut off`, `not all tried`, both or nothing.
+    /// What the search lacks: `cut off`, `not all tried` or nothing.
     pub remarks: String,
 }
 
@@ -54,19 +53,15 @@ pub fn explore(name: &str, set: &str) -> Found {
     let is_handover = name.starts_with("handover") || set == "hardened" && scenario.has_jobs();
     let most = if is_handover { MOST_STATES_OF_HANDOVERS } else { MOST_STATES };
     let world = World::new(scenario).unwrap_or_else(|e| panic!("{name} under {set}: {e}"));
-    let search = Explorer::new(&world).properties(world.all_properties()).max_states(most);
-    let report = World::explored(search, 1);
-    let properties = world.expectations(&report).into_iter().map(|(name, _)| name);
-    let denied = world.questions().iter().filter(|question| question.expected == Some(false));
-    let violated = properties.chain(denied.map(|question| question.name.as_str())).filter_map(|name| {
-        let Outcome::Violated(found) = report.outcome(name)? else { return None };
-        Some(format!("{name} {}", found.path.steps.len()))
-    });
-    let violated = violated.collect::<Vec<_>>().join(", ");
-    let is_untried = world.untried().keys().any(|what| !world.scenario().untried.contains(what));
-    let remarks = [(!report.complete(), "cut off"), (is_untried, "not all tried")];
-    let remarks: Vec<&str> = remarks.into_iter().filter_map(|(is_so, text)| is_so.then_some(text)).collect();
-    Found { states: report.states, violated, remarks: remarks.join(", ") }
+    let findings = world.check(most);
+    let unwanted = findings.results.iter().filter(|it| it.asks.is_none() || !it.is_expected);
+    let violated = Vec::from_iter(unwanted.filter_map(|it| Some(format!("{} {}", it.name, it.steps?))));
+    let remarks = match findings.evidence {
+        Evidence::CutOff => findings.evidence.to_string(),
+        _ if findings.has_untried_part => "not all tried".into(),
+        _ => String::new(),
+    };
+    Found { states: findings.states, violated: violated.join(", "), remarks }
 }
 
 /// Returns the cell of a search that has ended without a violation.

@@ -225,7 +225,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
                 Err(e) => return Err(ScenarioError(e.to_string())),
             }
         } else {
-            tell(&run, args.quiet);
+            tell(&run, args);
             division.iter().for_each(Divided::tell);
             run.reduction.iter().for_each(tell_reduction);
             told_steps |= !args.quiet && stories(checked).next().is_some();
@@ -439,9 +439,13 @@ fn advise(scenario: &Scenario) {
 }
 
 /// Prints a summary in one line, then the counterexamples.
-fn tell(run: &Run, quiet: bool) {
-    let c = &run.checked;
+fn tell(run: &Run, args: &Check) {
+    let (c, quiet) = (&run.checked, args.quiet);
     out::line(summary(run));
+    if args.rules.is_some() && !quiet && stories(c).next().is_some() {
+        // `slotproof replay` reads this line.
+        out::line(format_args!("rules: {}", run.scenario.rules_in_words()));
+    }
     if matches!(run.stopped_by, Some(Limit::States | Limit::Time | Limit::Memory)) {
         advise(&run.scenario);
     }

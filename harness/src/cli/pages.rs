@@ -219,7 +219,7 @@ fn violated_by(run: &Run) -> String {
         Evidence::Sampled => " in the sample",
         _ => " so far",
     };
-    names + limit + if run.findings.untried.is_empty() { "" } else { " (not all was tried)" }
+    names + limit + if run.findings.has_untried_part { " (not all was tried)" } else { "" }
 }
 
 /// Returns the verdict with its notes, and each property with its meaning.

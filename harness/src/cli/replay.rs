@@ -41,8 +41,8 @@ pub(crate) struct Replay {
     /// The scenario file of the counterexample, if it is not a built-in scenario.
     #[arg(long, value_name = "FILE", conflicts_with = "all")]
     world: Option<PathBuf>,
-    /// The rules of the protocol that were given to `slotproof check --rules`, if any. With `--worlds` and
-    /// `--walks`: the rules of the nodes, unless the server has its own.
+    /// The rules of the protocol that were given to `slotproof check --rules`, if the file does not name
+    /// them. With `--worlds` and `--walks`: the rules of the nodes, unless the server has its own.
     #[arg(long, value_name = "NAME", conflicts_with = "all")]
     rules: Option<String>,
     /// Also start real nodes, and repeat the counterexample with them.

@@ -18,7 +18,7 @@ pub fn world_of_58f4022(text: &str, told: &Told, world: &World) -> Option<World>
     World::new(scenario).ok().filter(fits)
 }
 
-/// Describes where a saved counterexample departs from its world, and what to do if it is an old one.
+/// Describes where a saved counterexample departs from its world, and what the cause may be.
 pub fn departure_with_advice(departure: &Departure, scenario: &Scenario) -> String {
     let cause = match departure {
         Departure::NoProperty => return departure.to_string(),
@@ -27,8 +27,10 @@ pub fn departure_with_advice(departure: &Departure, scenario: &Scenario) -> Stri
         }
         _ => "If an earlier release wrote this file: the model may have changed since then",
     };
+    let rules = &scenario.rules;
     format!(
-        "{departure}\n\n{cause} (docs/upgrading.md).\n\
+        "{departure}\n\nThe replay has used the rules {rules}. If `slotproof check` had others, name them with --rules.\n\
+         {cause} (docs/upgrading.md).\n\
          Replay the file with that release, or run `slotproof check` on its world for a current counterexample."
     )
 }

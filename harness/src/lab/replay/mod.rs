@@ -144,7 +144,7 @@ impl fmt::Display for Verdict {
 /// replaces the rules of its nodes.
 ///
 /// # Errors
-/// If there is no such scenario, or the counterexample was found with other rules.
+/// If there is no such scenario, or the counterexample was found with other switches.
 pub fn scenario(told: &Told, file: Option<&str>, rules: Option<&str>) -> Result<Scenario, ScenarioError> {
     let mut scenario = match (file, &told.world) {
         (Some(text), _) => Scenario::parse(text)?,
@@ -153,7 +153,8 @@ pub fn scenario(told: &Told, file: Option<&str>, rules: Option<&str>) -> Result<
             return Err(ScenarioError("the text does not name its world: give the file with --world".into()));
         }
     };
-    if let Some(rules) = rules {
+    let named = told.rules.as_deref().and_then(|words| words.split(", ").next());
+    if let Some(rules) = rules.or(named) {
         scenario.rules = rules.to_string();
         scenario.rules_of(None)?;
     }

@@ -155,6 +155,8 @@ impl Run {
     /// Returns the evidence with its cause, such as `cut off (--max-time)`.
     pub fn evidence_in_words(&self) -> String {
         match self.stopped_by {
+            // Each result is a run that was found, so the other states could not change it.
+            Some(limit @ Limit::Answered) => limit.to_string(),
             Some(limit) => format!("{} ({limit})", self.findings.evidence),
             None => self.findings.evidence_in_words(),
         }

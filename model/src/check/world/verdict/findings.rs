@@ -38,6 +38,8 @@ pub struct Findings {
     pub results: Vec<Judged>,
     /// The differences between the key `untried` of the scenario and what no run has tried.
     pub untried: Vec<String>,
+    /// Whether the search has ended without trying a part of the scenario that `untried` does not excuse.
+    pub has_untried_part: bool,
     /// What the bounds of the scenario leave out, as far as a result depends on it.
     pub beyond_bounds: Vec<String>,
     /// The conditions that options add to each result without a violation.
@@ -78,6 +80,7 @@ impl World {
             sampled_by: scenario.sampled_by(),
             results,
             untried: if is_whole { differences(scenario, &untried) } else { Vec::new() },
+            has_untried_part: untried.keys().any(|name| !scenario.untried.contains(name)),
             beyond_bounds: left_out.into_iter().filter(|_| has_claim).chain(advice).collect(),
             assumes: scenario.assumes(),
             about_rules: scenario.about_rules(),
