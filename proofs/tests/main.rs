@@ -7,6 +7,7 @@ mod atomic;
 mod bad_input;
 mod bad_input_seeds;
 mod check;
+mod controls;
 mod deviations;
 mod effects;
 mod exchangeable;
