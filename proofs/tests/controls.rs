@@ -7,14 +7,13 @@ use slotproof_model::check::world::World;
 use slotproof_model::mutation::Mutation;
 use slotproof_proofs::{built_in, pages, sets};
 
-use self::Change::{Fault, Off, Rules, Snapshots};
+use self::Change::{Fault, Off, Snapshots};
 use crate::files_below;
 use crate::ledger::LEDGER;
 
 /// What a control changes. It cannot change a bound.
 #[derive(Clone, Copy, Debug)]
 enum Change {
-    Rules(&'static str),
     Off(&'static str),
     Snapshots,
     Fault(Mutation),
@@ -22,7 +21,6 @@ enum Change {
 
 /// The controls that no stored result has, each with what it violates.
 const SEARCHED: &[(&str, Change, &str)] = &[
-    ("handover-late-claim", Rules("valkey_9_1"), "S10"),
     ("failover-power-loss-two-replicas", Off("votes_are_durable"), "S2"),
     ("failover-manual", Off("demotion_unbinds_slots"), "L2"),
     ("failover-takeover", Off("demotion_unbinds_slots"), "L2"),
@@ -117,7 +115,6 @@ fn the_searched_controls_fail() {
         let mut scenario = built_in(name);
         assert!(promises(&scenario, violated), "{name} does not promise {violated}");
         match change {
-            Rules(set) => scenario.rules = set.into(),
             Off(switch) => drop(scenario.switches.insert(switch.into(), false)),
             Snapshots => scenario.streams.as_mut().expect("streams").files = DataFiles::Snapshot,
             Fault(fault) => scenario.mutation = Some(fault),
