@@ -16,6 +16,7 @@
 mod events;
 mod extension;
 mod init;
+mod names;
 mod reduce;
 mod shell;
 mod state;

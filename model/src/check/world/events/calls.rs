@@ -18,29 +18,9 @@ use crate::check::world::shell::{In, Outcome, position_of};
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::store::edit::{Next, Only};
 use crate::check::world::store::successors::Events;
+use crate::check::world::store::traffic::Given;
 use crate::check::world::{Move, World, node_id};
 use crate::migration::{Call, Handover, JobEffect, JobInput};
-
-/// An input for a node: its position, and the number of the input in three bytes, which keep a step small.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Given {
-    pub(crate) node: u8,
-    input: [u8; 3],
-}
-
-impl Given {
-    pub(crate) fn input(self) -> u32 {
-        let [a, b, c] = self.input;
-        u32::from_le_bytes([a, b, c, 0])
-    }
-
-    /// Returns this input under another number.
-    pub(crate) fn with_input(self, number: u32) -> Self {
-        let [a, b, c, rest] = number.to_le_bytes();
-        assert_eq!(rest, 0, "the number of an input has three bytes");
-        Self { input: [a, b, c], ..self }
-    }
-}
 
 /// The inputs that would change a node now.
 #[derive(Default)]
@@ -322,8 +302,6 @@ impl World {
     }
 
     pub(super) fn given(&self, node: usize, input: JobInput) -> Given {
-        let [a, b, c, rest] = self.contents.job_inputs.id(ForJobs::Input(input)).to_le_bytes();
-        assert_eq!(rest, 0, "a world has fewer than 16 million different inputs of jobs");
-        Given { node: node as u8, input: [a, b, c] }
+        Given::new(node, self.contents.job_inputs.id(ForJobs::Input(input)))
     }
 }

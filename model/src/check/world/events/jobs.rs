@@ -7,14 +7,13 @@ use crate::check::environment::connections::{EndState, Item};
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::FaultKind;
-use crate::check::world::events::calls::Given;
 use crate::check::world::events::replication::FeedStep;
 use crate::check::world::shell::In;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::state::Rest;
 use crate::check::world::store::edit::{Next, Only};
 use crate::check::world::store::successors::Events;
-use crate::check::world::store::traffic::Connection;
+use crate::check::world::store::traffic::{Connection, Given};
 use crate::check::world::{Move, World};
 use crate::migration::{Job, JobInput, JobTimer, Message};
 

@@ -4,7 +4,6 @@
 
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
-use crate::check::scenario::StreamSpec;
 use crate::check::world::shell::{In, Outcome};
 use crate::check::world::state::{Label, Rest};
 use crate::check::world::store::data::Entry;
@@ -53,11 +52,6 @@ impl DataStep {
 }
 
 impl World {
-    /// Returns the table `[streams]`.
-    pub(crate) fn stream_spec(&self) -> &StreamSpec {
-        self.scenario.streams.as_ref().expect("only a world with streams has data")
-    }
-
     /// Finds the steps in which a running node moves data.
     pub(crate) fn data_moves(&self, s: &Rest, node: usize, steps: &mut Events<'_>) {
         if !self.shape.streams {

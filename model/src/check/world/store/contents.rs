@@ -10,12 +10,12 @@ use super::messages::Item;
 use super::nodes_conf::NodesConf;
 use crate::check::explore::{Interner, Mix, Table};
 use crate::check::scenario::Scenario;
-use crate::check::world::events::calls::Given;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::{
     HeaderContent, In, Outcome, Pick, Shell, by_ip, placeholder_number, position_of,
 };
 use crate::check::world::state::Actor;
+use crate::check::world::store::traffic::Given;
 use crate::check::world::verdict::tried::Answers;
 use crate::config::Config;
 use crate::input::{Input, Timer};

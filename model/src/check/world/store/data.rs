@@ -7,7 +7,7 @@
 use crate::check::environment::host::Keys;
 use crate::check::environment::replication;
 use crate::check::explore::Interner;
-use crate::check::scenario::MAX_NODES;
+use crate::check::scenario::{MAX_NODES, StreamSpec};
 use crate::check::world::World;
 use crate::check::world::state::{Label, Rest};
 
@@ -108,6 +108,11 @@ impl Entry {
 }
 
 impl World {
+    /// Returns the table `[streams]`.
+    pub(crate) fn stream_spec(&self) -> &StreamSpec {
+        self.scenario.streams.as_ref().expect("only a world with streams has data")
+    }
+
     pub(crate) fn shards(&self, s: &Rest) -> &Shards {
         self.store.shards.get(s.shards)
     }

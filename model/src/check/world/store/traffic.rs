@@ -7,7 +7,6 @@ use crate::check::environment::replication::Feed;
 use crate::check::explore::Interner;
 use crate::check::scenario::MAX_NODES;
 use crate::check::world::World;
-use crate::check::world::events::calls::Given;
 use crate::check::world::state::Rest;
 
 pub(crate) type Connection = connections::Connection<Labels>;
@@ -68,6 +67,31 @@ impl Traffic {
         self.connections.retain(|it| it.ends.iter().any(|end| end.state != EndState::Closed));
         self.connections.sort_by_key(|it| it.job);
         self.calls.sort_by_key(|(from, call)| (*from, call.node));
+    }
+}
+
+/// An input for a node: its position, and the number of the input in three bytes, which keep a step small.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Given {
+    pub(crate) node: u8,
+    input: [u8; 3],
+}
+
+impl Given {
+    pub(crate) fn new(node: usize, input: u32) -> Self {
+        Self { node: node as u8, input: [0; 3] }.with_input(input)
+    }
+
+    pub(crate) fn input(self) -> u32 {
+        let [a, b, c] = self.input;
+        u32::from_le_bytes([a, b, c, 0])
+    }
+
+    /// Returns this input under another number.
+    pub(crate) fn with_input(self, number: u32) -> Self {
+        let [a, b, c, rest] = number.to_le_bytes();
+        assert_eq!(rest, 0, "the number of an input has three bytes");
+        Self { input: [a, b, c], ..self }
     }
 }
 

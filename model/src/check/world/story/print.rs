@@ -4,7 +4,7 @@ use std::fmt::{Display, Write};
 
 use crate::check::scenario::ScriptStep;
 use crate::check::world::shell::Pick;
-use crate::check::world::state::{Disk, Label, Life, Op, OperatorPhase, Rest, WorldState};
+use crate::check::world::state::{Disk, Label, Life, Op, OperatorPhase, WorldState};
 use crate::check::world::store::messages::What;
 use crate::check::world::{Move, World};
 use crate::input::{Input, Timer};
@@ -12,7 +12,7 @@ use crate::message::{Body, Heartbeat};
 use crate::protocol::election::Election;
 use crate::protocol::invitation::is_invitation;
 use crate::protocol::manual_failover::ManualFailover;
-use crate::route::{RequestKind, Route};
+use crate::route::RequestKind;
 use crate::state::{NodeState, Rejoin};
 use crate::types::slot::Slot;
 
@@ -29,22 +29,6 @@ fn verb(op: Op) -> &'static str {
 }
 
 impl World {
-    pub(crate) fn name(&self, node: u8) -> &str {
-        self.scenario.nodes.get(usize::from(node)).map_or("?", |n| &n.name)
-    }
-
-    pub(crate) fn named(&self, id: &crate::NodeId) -> String {
-        match (0..self.shape.nodes).find(|&i| crate::check::world::node_id(i) == *id) {
-            Some(i) => self.scenario.nodes[i].name.clone(),
-            // The real name is not known yet. The node uses a placeholder.
-            None => "a node in handshake".into(),
-        }
-    }
-
-    pub(crate) fn key(&self, key: u8) -> &str {
-        self.scenario.keys.get(usize::from(key)).map_or("no key left", |k| &k.name)
-    }
-
     /// Describes a step. `s` is the state before the step.
     pub(crate) fn tell(&self, s: &WorldState, what: Move) -> String {
         let n = |node: u8| self.name(node);
@@ -243,16 +227,6 @@ impl World {
     fn told_to_ask(&self, s: &WorldState, node: u8, key: u8, request: RequestKind) -> String {
         let route = self.route(s, node.into(), key.into(), request);
         self.error(s, node, route).unwrap_or_else(|| "?".into())
-    }
-
-    /// Returns the error with which a node answers a request that it does not serve. A redirection
-    /// names the node in place of its address.
-    pub(crate) fn error(&self, s: &Rest, node: u8, route: Route) -> Option<String> {
-        match route {
-            Route::Ask(_, to) => Some(format!("ASK {}", self.named(&to))),
-            Route::Moved(_, to) => Some(format!("MOVED {}", self.named(&to))),
-            other => self.contents.facts(s.nodes[usize::from(node)].state).routes.error_text(other, false),
-        }
     }
 
     pub(crate) fn operator(&self, operator: u8) -> String {

@@ -12,5 +12,6 @@ pub(super) mod judge;
 pub(super) mod judged;
 pub(super) mod moment;
 mod refinement;
+mod retries;
 mod served;
 pub(super) mod tried;
