@@ -122,6 +122,30 @@ const INNER_LAYERS: &[Layers] = &[
         // job of Valkey's stream, so what begins or ends such a job asks the records and passes the end on.
         exceptions: &["job -> handover", "vocabulary -> handover", "copy -> handover"],
     },
+    Layers {
+        package: "model",
+        folder: "check/world",
+        // First come states and what a run notes, then the steps, and what is said about them. Some files
+        // of `store` put the steps together, and some of `verdict` take part in them.
+        order: "state store shell extension verdict/ballots verdict/tried < names \
+                < events reduce store/schedule store/successors store/direct store/travel verdict/moment \
+                < verdict story < init",
+        exceptions: &[
+            // An edit reads the numbers of links, which stand beside their steps.
+            "check/world/store/edit.rs -> events",
+            // `World::without` names steps by their text.
+            "check/world/store/successors.rs -> story",
+            // Conditions, notes and properties of other crates read a state as the properties do.
+            "extension -> verdict",
+            "verdict/moment -> verdict",
+            "verdict/tried -> verdict",
+            // A step labels a write, and the properties say whether that write counts.
+            "check/world/events/clients.rs -> verdict",
+            // A promotion excuses the writes that lag explains, and changes their labels.
+            "verdict/ballots -> events",
+            "verdict/ballots -> verdict",
+        ],
+    },
     PLANNER,
     Layers { folder: "admin/planner/handover", order: "job < assumptions < risks < mod", ..PLANNER },
     Layers {
@@ -142,7 +166,7 @@ impl Layers {
     fn module(&self, file: &str) -> Option<String> {
         let (path, folder) = (module_of(file), Vec::from_iter(self.folder.split_terminator('/')));
         let inside = path.strip_prefix(&folder[..])?;
-        let own = if inside.is_empty() { "mod".into() } else { inside.join("/") };
+        let own = if inside.is_empty() { "mod".into() } else { inside[..inside.len().min(2)].join("/") };
         self.layer(&own).map(|_| own).or(inside.first().map(ToString::to_string))
     }
 
