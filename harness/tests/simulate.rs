@@ -49,6 +49,17 @@ fn a_seed_repeats_its_run() {
     assert_ne!(both[0], both[1]);
 }
 
+/// A node that saved its state would hold back its messages for the time of the fsync.
+#[test]
+fn a_cluster_starts_at_rest() {
+    for rules in ["hardened", "redis_7_0", "redis_8", "valkey_9_1"] {
+        let quiet = |fsync: u64| {
+            report(&format!("{SMALL} --experiment quiet --runs 1 --rules {rules} --fsync {fsync}"), 0)
+        };
+        assert_eq!(quiet(0)["studies"], quiet(1_000)["studies"], "{rules}");
+    }
+}
+
 #[test]
 fn a_failover_takes_what_the_timers_of_its_rules_say() {
     for (rules, election) in [("hardened", 10.0..150.0), ("redis_7_0", 500.0..1_250.0)] {

@@ -108,6 +108,10 @@ impl Member {
             state.me = self.id;
             state.myself_mut().flags = state.myself().flags.with(Flags::MYSELF);
             agree_on_shards(&mut state, &self.config);
+            if !state.is_master() {
+                // Only its peers record the epoch of its master for a replica.
+                state.myself_mut().config_epoch = Epoch::ZERO;
+            }
         }
         state
     }
@@ -349,6 +353,12 @@ fn running(saved: &Saved, config: &Config) -> NodeState {
     let mut state = NodeState::from_saved(saved, config);
     state.myself_mut().flags = state.myself().flags.with(Flags::MYSELF);
     agree_on_shards(&mut state, config);
+    // nodes.conf gives a replica no epoch. A node would learn it from the first header, and save it.
+    for at in (0..state.peers.len()).filter(|_| config.rules.replica_header_raises_epoch) {
+        if state.peers[at].id != state.me {
+            state.peer_at(at).config_epoch = state.shown_epoch(&state.peers[at]);
+        }
+    }
     (state.started, state.todo.update_state) = (true, true);
     state.step(config, Input::BeforeSleep, &NoKeys, &mut Effects::new());
     state
