@@ -95,6 +95,30 @@ fn a_rebalance_takes_at_least_the_time_of_its_bytes() {
     }
 }
 
+/// Both sides have the keys during a copy. At this node timeout, 74 seconds without a change count as rest.
+const LONG_COPY: &str = "--nodes 2 --replicas 0 --slots 64 --node-timeout 500 --clients 1 --runs 1";
+
+#[test]
+fn a_long_copy_is_no_violation() {
+    let report = report(&format!("{LONG_COPY} --experiment handover --bandwidth 1 --keys 2500000"), 0);
+    let study = &report["studies"][0];
+    assert!(
+        samples(study, "duration")[0] > 333_000.0 && list(&study["restless_seeds"]).is_empty(),
+        "{study}"
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_key_that_stays_on_both_sides_after_a_long_copy_violates_s7() {
+    for fault in ["handover --mutation takes_slots_after_snapshot", "rebalance --mutation migrate_keeps_key"]
+    {
+        let report = report(&format!("{LONG_COPY} --bandwidth 1 --rules redis_8 --experiment {fault}"), 1);
+        let end = list(&violation(&report, "S7")["story"]["lines"]).last().expect("a line");
+        assert!(end["at_us"].as_u64() > Some(133_000_000), "{fault}: the copy had not ended: {end}");
+    }
+}
+
 #[test]
 fn seeded_faults_are_caught() {
     // With equal delays all masters have voted before the first vote arrives, so S3 would hold.
@@ -181,6 +205,10 @@ fn bad_input_gets_a_clear_error() {
         ("--nodes 6 --switch mine=on", "no switch \"mine\""),
         ("--nodes 6 --replicas 0 --experiment failover", "no master has a replica"),
         ("--nodes 302 --experiment zone", "limited to 300 nodes"),
+        (
+            "--nodes 6 --experiment handover --keys 1000000000 --key-bytes 1000000 --bandwidth 1",
+            "from 0 to 30",
+        ),
         ("--nodes 7 --real 1", "an even number"),
     ] {
         let output = tool(args);

@@ -123,6 +123,7 @@ impl Run<'_> {
                 if *item == Item::Message(Message::SnapshotEof) {
                     let slots = self.nodes[from].core.job(&job).map_or(0, |job| job.slots.len());
                     let time = self.settings.copy_time(self.unfollowed_keys(slots));
+                    self.judge.note_work(self.now, time);
                     transit.arrival = transit.arrival.max(self.now) + time;
                 }
                 transit.arrival =

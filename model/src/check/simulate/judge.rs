@@ -40,7 +40,10 @@ pub(super) struct Judge {
     pub(super) is_restless: bool,
     /// Whether a saved state or a key has changed since the properties of all moments were judged.
     pub(super) has_news: bool,
+    /// It is in the future while keys are being copied.
     last_change: Micros,
+    /// The longest time that one copy or one line of a script has taken.
+    longest_work: Micros,
     /// For how long the cluster had been at rest when it was last judged.
     judged_after: Micros,
     voters: Option<BTreeSet<NodeId>>,
@@ -51,7 +54,14 @@ pub(super) struct Judge {
 
 impl Judge {
     pub(super) fn note_change(&mut self, now: Micros) {
-        (self.last_change, self.judged_after, self.has_news) = (now, 0, true);
+        (self.last_change, self.judged_after, self.has_news) = (self.last_change.max(now), 0, true);
+    }
+
+    /// Notes work that takes this time and saves nothing meanwhile, such as the copy of a job. The
+    /// cluster is not at rest before its end.
+    pub(super) fn note_work(&mut self, now: Micros, time: Micros) {
+        self.longest_work = self.longest_work.max(time);
+        self.note_change(now + time);
     }
 }
 
@@ -227,7 +237,7 @@ impl Run<'_> {
     }
 
     /// Runs each second. The run ends when the properties at rest hold after all faults and scripts. A
-    /// violation counts only when nothing has been saved for longer than any timer runs.
+    /// violation counts only when nothing has been saved or copied for longer than any timer runs.
     pub(super) fn judge_rest(&mut self) {
         self.later(SECOND, Event::Judge);
         let timeout = self.settings.node_timeout();
@@ -243,7 +253,7 @@ impl Run<'_> {
         let (since_cause, at_rest) =
             (self.now.saturating_sub(last_cause), self.now.saturating_sub(self.judge.last_change));
         let has_work = self.operators.iter().any(|it| it.phase == Phase::Works && !it.is_waiting);
-        let is_late = since_cause > 4 * patience;
+        let is_late = since_cause > 4 * (patience + self.judge.longest_work);
         if since_cause == 0
             || has_work
             || !is_late && at_rest < (2 * self.judge.judged_after).clamp(SECOND, patience)

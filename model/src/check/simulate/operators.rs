@@ -306,7 +306,7 @@ impl Run<'_> {
         if is_done {
             wait += progress.random.below(operator.thinks);
             (progress.line, progress.mark, progress.moved_at) = (progress.line + 1, None, now + wait);
-            self.judge.note_change(now);
+            self.judge.note_work(now, time.unwrap_or(0));
         }
         self.later(wait, Event::Operator(number));
     }

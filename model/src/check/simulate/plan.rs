@@ -4,7 +4,9 @@
 use super::faults::{Fault, Kind};
 use super::operators::{Operator, rebalance};
 use super::random::Random;
-use super::settings::{MAX_ZONE_NODES, MILLI, Micros, SECOND, Settings, SimulationError};
+use super::settings::{
+    MAX_COPY_DAYS, MAX_ZONE_NODES, MILLI, Micros, SECOND, Settings, SimulationError, within,
+};
 use super::setup::{OfWorld, Setup};
 use crate::check::properties::{Copy, KeyView};
 use crate::check::scenario::link_bit;
@@ -155,6 +157,9 @@ impl Plan {
             (Experiment::Rebalance | Experiment::HandOver, _) => {
                 let (operator, moved) =
                     rebalance(setup, settings, experiment == Experiment::HandOver, random);
+                let time = settings.copy_time(settings.keys * moved.len() as u64 / u64::from(setup.slots()));
+                let days = time.div_ceil(86_400 * SECOND);
+                within("the number of days in which this bandwidth moves the keys", days, 0, MAX_COPY_DAYS)?;
                 plan.operators.push(operator);
                 for _ in 0..settings.clients {
                     random.pick(&moved).into_iter().for_each(|slot| plan.add_writer(setup, slot));

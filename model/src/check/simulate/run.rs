@@ -112,10 +112,12 @@ impl<'a> Run<'a> {
             let Some(((now, _), event)) = run.queue.pop_first() else { break };
             run.now = now;
             run.handle(*event);
-            if run.connections.flying_bytes > MAX_FLYING_BYTES {
+            // The writes of clients wait behind the copy of a job.
+            let events = (run.queue.len() + run.held.len()) * size_of::<Event>();
+            if run.connections.flying_bytes + events as u64 > MAX_FLYING_BYTES {
                 return Err(SimulationError(format!(
                     "more than {} MB of messages are under way in the run with the seed {}: simulate fewer nodes, \
-                     shorter delays or fewer faults",
+                     clients, keys or faults, or shorter delays",
                     MAX_FLYING_BYTES >> 20,
                     plan.seed
                 )));

@@ -14,6 +14,8 @@ pub const MAX_ZONE_NODES: usize = 300;
 pub const MAX_TABLE_BYTES: u64 = 5 << 30;
 /// The greatest size of all messages that are under way at one moment, in bytes on the wire.
 pub const MAX_FLYING_BYTES: u64 = 2 << 30;
+/// The longest time that the keys of a rebalance may take, in days.
+pub(super) const MAX_COPY_DAYS: u64 = 30;
 
 /// A mistake in the input of a simulation, or a limit that it has reached, as a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]
