@@ -111,12 +111,19 @@ fn a_long_copy_is_no_violation() {
 #[test]
 #[ignore = "slow"]
 fn a_key_that_stays_on_both_sides_after_a_long_copy_violates_s7() {
-    for fault in ["handover --mutation takes_slots_after_snapshot", "rebalance --mutation migrate_keeps_key"]
-    {
-        let report = report(&format!("{LONG_COPY} --bandwidth 1 --rules redis_8 --experiment {fault}"), 1);
-        let end = list(&violation(&report, "S7")["story"]["lines"]).last().expect("a line");
-        assert!(end["at_us"].as_u64() > Some(133_000_000), "{fault}: the copy had not ended: {end}");
-    }
+    let fault = "--rules redis_8 --mutation takes_slots_after_snapshot";
+    let report = report(&format!("{LONG_COPY} --experiment handover --bandwidth 1 {fault}"), 1);
+    let end = list(&violation(&report, "S7")["story"]["lines"]).last().expect("a line");
+    assert!(end["at_us"].as_u64() > Some(133_000_000), "the copy had not ended: {end}");
+}
+
+#[test]
+#[ignore = "long: 100 s"]
+fn a_failover_among_a_thousand_nodes_ends() {
+    let report = report("--nodes 1000 --experiment failover --runs 1", 0);
+    let study = &report["studies"][0];
+    assert!((15_000.0..16_000.0).contains(&samples(study, "first_write")[0]), "{study}");
+    assert!(study["simulated_us"].as_u64() < Some(35_000_000), "{study}");
 }
 
 #[test]

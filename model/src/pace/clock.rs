@@ -36,6 +36,7 @@ impl PeerClock {
     }
 
     /// Executes [`Effect::Stamp`](crate::Effect::Stamp).
+    #[inline]
     pub fn stamp(&mut self, stamp: Stamp, now: Millis) {
         match stamp {
             Stamp::PongReceived => (self.pong_received, self.ping_sent) = (now, 0),
@@ -46,6 +47,7 @@ impl PeerClock {
     }
 
     /// Writes the time stamps into a gossip entry about the peer.
+    #[inline]
     pub fn fill_in(&self, entry: &mut GossipEntry) {
         let seconds = |ms: Millis| u32::try_from(ms / 1000).unwrap_or(u32::MAX);
         (entry.ping_sent, entry.pong_received) = (seconds(self.ping_sent), seconds(self.pong_received));
@@ -54,6 +56,7 @@ impl PeerClock {
     /// Whether a pong that another node reports is news. It is if this node awaits no pong itself,
     /// if the reported one is newer, and if it is at most 500 ms in the future (cluster.c
     /// `clusterProcessGossipSection`).
+    #[inline]
     pub fn pong_is_news(&self, entry: &GossipEntry, now: Millis) -> bool {
         let theirs = u64::from(entry.pong_received) * 1000;
         self.ping_sent == 0 && theirs > self.pong_received && theirs <= now + 500

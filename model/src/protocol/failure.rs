@@ -39,6 +39,7 @@ impl Peer {
     /// - **Switches**: `peers_without_address_fail`
     /// - **Worlds**: `failover-taken-address`, `hardened-taken-address`,
     ///   `hardened-taken-address-lost-fail`
+    #[inline]
     pub fn owes_answers(&self, rules: &Rules) -> bool {
         !self.flags.any(Flags::MYSELF.with(Flags::HANDSHAKE))
             && (!self.no_address() || rules.peers_without_address_fail)
@@ -109,7 +110,7 @@ impl NodeState {
         if self.peers[subject].is_fail() && !cx.config.rules.failed_nodes_get_reports {
             return;
         }
-        let reports = &mut self.peer_at(subject).reports;
+        let reports = self.reports_at(subject);
         let fresh = Report { reporter, before_fail: false };
         match reports.binary_search_by(|r| r.reporter.cmp(&reporter)) {
             Ok(at) => reports[at] = fresh,
@@ -131,7 +132,7 @@ impl NodeState {
         let Some(at) = self.peers[i].reports.iter().position(|r| r.reporter == *reporter) else {
             return false;
         };
-        self.peer_at(i).reports.remove(at);
+        self.reports_at(i).remove(at);
         true
     }
 

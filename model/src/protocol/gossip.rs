@@ -57,7 +57,7 @@ impl NodeState {
 
     /// The entries at the end of every gossip section. They name the nodes that I suspect.
     pub fn gossip_pfail(&self, rules: &Rules) -> impl Iterator<Item = GossipEntry> {
-        self.peers.iter().filter(|p| p.is_pfail() && p.owes_answers(rules)).map(entry)
+        self.scratch.shortcuts.suspects(&self.peers).filter(|p| p.owes_answers(rules)).map(entry)
     }
 
     /// The entry that names this node, if it is in the table.
@@ -88,17 +88,20 @@ impl NodeState {
     /// - **Worlds**: `gossip-forget-late`, `gossip-2-newer`
     fn random_gossip(&self, to: Option<NodeId>, dice: Dice, config: &Config) -> Vec<GossipEntry> {
         let Dice::Roll(bits) = dice else { return Vec::new() };
-        let mut random = (bits as u64) ^ mix64((bits >> 64) as u64);
+        let seed = (bits as u64) ^ mix64((bits >> 64) as u64);
         let nodes = self.peers.len();
         let mut fresh = self.nodes_to_name();
         let wanted = (nodes / 10).max(3).min(fresh);
         let mut taken: Vec<usize> = Vec::with_capacity(wanted);
-        for _ in 0..3 * wanted {
+        let draw = |n: usize| {
+            let random = seed.wrapping_add((n as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+            (mix64(random) % nodes as u64) as usize
+        };
+        self.scratch.shortcuts.preload_drawn(&self.peers, (1..=wanted + wanted / 16).map(draw));
+        for i in (1..=3 * wanted).map(draw) {
             if fresh == 0 || taken.len() == wanted {
                 break;
             }
-            random = random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-            let i = (mix64(random) % nodes as u64) as usize;
             let p = &self.peers[i];
             let skipped = config.rules.gossip_excludes_receiver && to == Some(p.id);
             if p.id == self.me || p.is_pfail() || skipped {
@@ -113,7 +116,10 @@ impl NodeState {
                 fresh -= 1;
             }
         }
-        taken.into_iter().map(|i| entry(&self.peers[i])).collect()
+        // Room for a few further entries saves a copy of the section.
+        let mut entries = Vec::with_capacity(taken.len() + 4);
+        entries.extend(taken.into_iter().map(|i| entry(&self.peers[i])));
+        entries
     }
 
     /// Sends the first message on my new connection to a peer: a MEET if the peer is to learn of
@@ -139,6 +145,7 @@ impl NodeState {
     pub(crate) fn heartbeat_due(&mut self, to: &NodeId, dice: Dice, cx: &mut StepContext<'_>) {
         let exempt = Flags::MYSELF.with(Flags::HANDSHAKE).with(Flags::NOADDR);
         if self.peer(to).is_some_and(|p| !p.flags.any(exempt)) {
+            self.scratch.shortcuts.list_suspects(&self.peers);
             let message = self.heartbeat(Heartbeat::Ping, Some(*to), dice, cx.config);
             cx.out.push(Effect::Send { to: To::Outbound(*to), message });
             self.ask_again_to_stop_writes(to, cx);
@@ -169,6 +176,7 @@ impl NodeState {
         receipt: &Receipt,
         cx: &mut StepContext<'_>,
     ) {
+        self.scratch.shortcuts.preload_named(&self.peers, entries);
         let mut counted = self.reporter(sender, &cx.config.rules);
         for (n, e) in entries.iter().enumerate() {
             let news = receipt.pong_news.get(n).copied().unwrap_or(false);
@@ -222,8 +230,8 @@ impl NodeState {
             cx.out.push(Effect::Stamp { node: e.node, stamp: Stamp::PongAdopted(e.pong_received) });
         }
         let a = &e.address;
-        let moved = p.address.ip != a.ip || p.address.port != a.port || p.address.cport != a.cport;
-        if p.flags.any(down) && !e.flags.any(down.with(Flags::NOADDR)) && moved {
+        let moved = || p.address.ip != a.ip || p.address.port != a.port || p.address.cport != a.cport;
+        if p.flags.any(down) && !e.flags.any(down.with(Flags::NOADDR)) && moved() {
             cx.out.push(Effect::Disconnect(e.node));
             let p = self.peer_at(i);
             p.address = a.clone();

@@ -163,12 +163,13 @@ impl NodeState {
         let rules = &cx.config.rules;
         let believed = (rules.replica_header_raises_epoch || header.master.is_none())
             && (rules.any_message_raises_epoch || brings_slots);
-        let Some(peer) = self.peer_mut(sender) else { return };
-        peer.offset = header.offset;
+        let Some(at) = self.index(sender) else { return };
+        self.set_offset(at, header.offset);
+        let peer = &self.peers[at];
         let newer = header.config_epoch > peer.config_epoch;
         let backwards = header.config_epoch < peer.config_epoch && mutation!(cx.config, EpochGoesBack);
         if believed && (newer || backwards) {
-            peer.config_epoch = header.config_epoch;
+            self.peer_at(at).config_epoch = header.config_epoch;
             self.report_is_older(sender);
             self.yield_to_epoch(header.config_epoch, cx);
             self.save_fsync();
@@ -231,6 +232,7 @@ impl NodeState {
             if sender.is_none() && beat.header.sender != self.me && self.counts_as_meet(beat, cx) {
                 self.meet_from_stranger(beat, cx);
             }
+            self.scratch.shortcuts.list_suspects(&self.peers);
             let message = self.heartbeat(Heartbeat::Pong, sender, beat.arrival.dice, cx.config);
             cx.out.push(Effect::Send { to: To::SameLink, message });
         }
@@ -243,7 +245,10 @@ impl NodeState {
         }
         if let Some(id) = sender {
             let nofailover = beat.header.flags.any(Flags::NOFAILOVER);
-            if let Some(p) = self.peer_mut(&id) {
+            if let Some(at) =
+                self.index(&id).filter(|&at| self.peers[at].flags.any(Flags::NOFAILOVER) != nofailover)
+            {
+                let p = self.peer_at(at);
                 p.flags = p.flags.set(Flags::NOFAILOVER, nofailover);
             }
             if beat.kind == Heartbeat::Ping && self.address_changed(&id, link, beat, cx) {

@@ -37,34 +37,44 @@ impl NodeState {
         }
     }
 
-    /// Returns the master that this replica is to move to, if there is one. Of all replicas of the
-    /// masters that have the most replicas, the one with the smallest name moves. Its master must
-    /// have more than `migration_barrier` replicas that work.
-    fn orphan_for_me(&self, cx: &StepContext<'_>) -> Option<NodeId> {
+    /// Returns the master that this replica is to move to, if there is one. Its own master must have
+    /// more than `migration_barrier` replicas that work.
+    fn orphan_for_me(&mut self, cx: &StepContext<'_>) -> Option<NodeId> {
         let me = self.myself();
         let mine = me.master.filter(|_| me.is_replica() && cx.config.allow_replica_migration)?;
-        let of_mine = self.replicas_of(&mine).filter(|p| !p.is_fail());
-        if of_mine.clone().count() < 2 || !self.state_ok {
+        if !self.state_ok || self.scratch.shortcuts.has_no_orphan() {
             return None;
         }
-        if of_mine.clone().filter(|p| !p.is_pfail()).count() as u64 <= cx.config.migration_barrier {
+        let Some(orphan) = self.orphan_in_table(&mine) else {
+            self.scratch.shortcuts.note_no_orphan();
             return None;
-        }
-        let running = |master: &Peer| self.replicas_of(&master.id).filter(|p| !p.is_fail()).count();
-        let masters = || self.peers.iter().filter(|p| p.is_master() && !p.is_fail());
-        let is_orphan = |p: &&Peer| p.slot_count > 0 && p.flags.any(Flags::MIGRATE_TO) && running(p) == 0;
-        let orphan = masters().find(is_orphan)?;
-        let most = masters().map(running).max()?;
-        if of_mine.count() != most {
-            return None;
-        }
-        let richest = masters().filter(|p| running(p) == most);
-        let first = richest.flat_map(|p| self.replicas_of(&p.id)).map(|p| p.id).min();
+        };
+        let working = self.replicas_of(&mine).filter(|p| !p.is_fail() && !p.is_pfail()).count();
         let to = match mutation!(cx.config, MovesToReplica) {
-            true => self.replicas_of(&mine).find(|p| p.id != self.me)?,
+            true => self.replicas_of(&mine).find(|p| p.id != self.me)?.id,
             false => orphan,
         };
-        (first == Some(self.me) && self.may_follow(to.id)).then_some(to.id)
+        (working as u64 > cx.config.migration_barrier && self.may_follow(to)).then_some(to)
+    }
+
+    /// Returns a master without replicas, if it is my turn to move. Of all replicas of the masters
+    /// that have the most replicas, the one with the smallest name moves. This reads only the table.
+    fn orphan_in_table(&self, mine: &NodeId) -> Option<NodeId> {
+        let of_mine = self.replicas_of(mine).filter(|p| !p.is_fail()).count();
+        if of_mine < 2 {
+            return None;
+        }
+        let master_of = |p: &Peer| self.index(&p.master.filter(|_| p.is_replica())?);
+        let mut running = vec![0; self.peers.len()];
+        self.peers.iter().filter(|p| !p.is_fail()).filter_map(master_of).for_each(|at| running[at] += 1);
+        let works = |at: &usize| self.peers[*at].is_master() && !self.peers[*at].is_fail();
+        let masters = || (0..self.peers.len()).filter(works).map(|at| (&self.peers[at], running[at]));
+        let (orphan, _) = masters()
+            .find(|(p, running)| p.slot_count > 0 && p.flags.any(Flags::MIGRATE_TO) && *running == 0)?;
+        let most = masters().map(|(_, running)| running).max()?;
+        let first =
+            self.peers.iter().find(|p| master_of(p).filter(works).is_some_and(|at| running[at] == most))?;
+        (of_mine == most && first.id == self.me).then_some(orphan.id)
     }
 
     fn replicas_of(&self, master: &NodeId) -> impl Iterator<Item = &Peer> + Clone {

@@ -17,6 +17,7 @@ mod peer;
 #[cfg(feature = "serde")]
 mod raw;
 mod saved;
+mod shortcuts;
 mod slots;
 pub(crate) mod value;
 
@@ -27,6 +28,7 @@ pub use fields::NodeState;
 pub use peer::{Peer, Report};
 pub use saved::{Saved, SavedNode};
 
+use self::shortcuts::Shortcuts;
 use crate::effect::{Effect, Effects};
 use crate::input::{Dice, Timer};
 use crate::types::address::Flags;
@@ -67,6 +69,7 @@ pub struct Todo {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scratch {
     pub(crate) slots_digest: u64,
+    pub(crate) shortcuts: Shortcuts,
     pub(crate) routes_changed: bool,
     pub(crate) promise: Promise,
     pub(crate) jobs: crate::migration::JobScratch,
@@ -234,7 +237,10 @@ impl NodeState {
     }
 
     pub(crate) fn index(&self, id: &NodeId) -> Option<usize> {
-        self.peers.binary_search_by(|p| p.id.cmp(id)).ok()
+        match self.scratch.shortcuts.guess(id) {
+            Some(at) if self.peers.get(at).is_some_and(|p| p.id.cmp(id).is_eq()) => Some(at),
+            _ => self.peers.binary_search_by(|p| p.id.cmp(id)).ok(),
+        }
     }
 
     pub(crate) fn my_index(&self) -> usize {
@@ -244,8 +250,22 @@ impl NodeState {
     /// Returns the entry at `i`, so that it can be changed. Its digest is computed again when it is
     /// needed.
     pub(crate) fn peer_at(&mut self, i: usize) -> &mut Peer {
+        self.scratch.shortcuts.entry_changes();
         self.peers[i].digest.forget();
         &mut self.peers[i]
+    }
+
+    /// Sets the offset of the entry at `i`. No shortcut depends on it.
+    pub(crate) fn set_offset(&mut self, i: usize, offset: u64) {
+        self.peers[i].digest.forget();
+        self.peers[i].offset = offset;
+    }
+
+    /// Returns the failure reports of the entry at `i`, so that they can be changed. No shortcut
+    /// depends on them.
+    pub(crate) fn reports_at(&mut self, i: usize) -> &mut Vec<Report> {
+        self.peers[i].digest.forget();
+        &mut self.peers[i].reports
     }
 
     /// Returns the entry of `id`, so that it can be changed.
@@ -291,6 +311,7 @@ impl NodeState {
             }
         }
         self.peers.insert(at, peer);
+        self.scratch.shortcuts = Shortcuts::of(&self.peers);
         self.routes_changed();
     }
 
@@ -343,6 +364,7 @@ impl NodeState {
             out.push(Effect::Cancel(Timer::ManualFailoverEnds));
         }
         self.peers.remove(at);
+        self.scratch.shortcuts = Shortcuts::of(&self.peers);
         for owner in &mut self.owners {
             if *owner != NO_OWNER && usize::from(*owner) > at {
                 *owner -= 1;

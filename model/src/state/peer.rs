@@ -85,36 +85,43 @@ impl Peer {
     }
 
     /// Whether it is a master.
+    #[inline]
     pub fn is_master(&self) -> bool {
         self.flags.any(Flags::MASTER)
     }
 
     /// Whether it is a replica.
+    #[inline]
     pub fn is_replica(&self) -> bool {
         self.flags.any(Flags::REPLICA)
     }
 
     /// Whether I suspect it, and no majority has agreed yet.
+    #[inline]
     pub fn is_pfail(&self) -> bool {
         self.flags.any(Flags::PFAIL)
     }
 
     /// Whether it counts as failed, because a majority has agreed.
+    #[inline]
     pub fn is_fail(&self) -> bool {
         self.flags.any(Flags::FAIL)
     }
 
     /// Whether it is in handshake, so that its name is a placeholder.
+    #[inline]
     pub fn in_handshake(&self) -> bool {
         self.flags.any(Flags::HANDSHAKE)
     }
 
     /// Whether its address is unknown.
+    #[inline]
     pub fn no_address(&self) -> bool {
         self.flags.any(Flags::NOADDR)
     }
 
     /// Whether it may vote: it is a master with at least one slot.
+    #[inline]
     pub fn is_voting(&self) -> bool {
         self.is_master() && self.slot_count > 0
     }

@@ -53,14 +53,13 @@ impl NodeState {
         self.set_former_owner(slot, None);
         self.owners[slot.index()] = i as u16;
         self.peers[i].slots.insert(slot);
-        self.peers[i].slot_count += 1;
+        self.peer_at(i).slot_count += 1;
         if self.peers[i].slot_count == 1 {
             let any_replica = self.peers.iter().any(|p| p.is_replica() && p.master.is_some());
             let peer = self.peer_at(i);
             peer.flags = if any_replica { peer.flags.with(Flags::MIGRATE_TO) } else { peer.flags };
         }
         self.scratch.slots_digest ^= slot_digest(SlotFact::Owner, slot, Some(&id));
-        self.peers[i].digest.forget();
         self.routes_changed();
     }
 
@@ -73,9 +72,8 @@ impl NodeState {
         self.set_recent_import(slot, None);
         self.owners[slot.index()] = NO_OWNER;
         self.peers[i].slots.remove(slot);
-        self.peers[i].slot_count -= 1;
+        self.peer_at(i).slot_count -= 1;
         self.scratch.slots_digest ^= slot_digest(SlotFact::Owner, slot, Some(&id));
-        self.peers[i].digest.forget();
         self.routes_changed();
         true
     }

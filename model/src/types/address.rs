@@ -87,6 +87,7 @@ impl Flags {
     pub const NOFAILOVER: Self = Self(512);
 
     /// Whether any of `other`'s flags is set.
+    #[inline]
     pub const fn any(self, other: Self) -> bool {
         self.0 & other.0 != 0
     }
@@ -97,6 +98,7 @@ impl Flags {
     }
 
     /// These flags, and `other` too.
+    #[inline]
     pub const fn with(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }

@@ -62,7 +62,15 @@ impl NodeId {
         Self(bytes)
     }
 
+    /// Returns a hash of the first and the last eight characters. Chosen names can collide.
+    #[inline]
+    pub(crate) fn quick_hash(&self) -> u64 {
+        let words = self.0.as_chunks().0;
+        mix64(u64::from_le_bytes(words[0]) ^ u64::from_le_bytes(words[4]).rotate_left(4))
+    }
+
     /// The 40 characters.
+    #[inline]
     pub fn as_bytes(&self) -> &[u8; NODE_ID_LEN] {
         &self.0
     }
@@ -79,6 +87,7 @@ impl NodeId {
 }
 
 /// The finalizer of splitmix64: every input bit reaches every output bit.
+#[inline]
 pub(crate) const fn mix64(mut z: u64) -> u64 {
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

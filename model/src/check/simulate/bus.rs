@@ -170,8 +170,10 @@ impl Run<'_> {
         let Some(connection) = self.connections.get(end.0).filter(|it| it.is_open[end.1]) else { return };
         if let Body::Heartbeat { kind, gossip, .. } = &mut message.body {
             // An entry that carries an extension has no address, and keeps its numbers.
-            for entry in gossip.iter_mut().filter(|entry| !entry.flags.any(crate::Flags::HANDSHAKE)) {
-                node.contact(self.names.number(&entry.node)).clock.fill_in(entry);
+            for (stamps, entry) in node.clocks(&mut self.names, gossip).iter().zip(gossip) {
+                if !entry.flags.any(crate::Flags::HANDSHAKE) {
+                    stamps.fill_in(entry);
+                }
             }
             if let (Heartbeat::Ping, To::Outbound(id)) = (*kind, to) {
                 node.contact_mut(self.names.number(&id)).clock.await_pong(clock);
@@ -244,6 +246,7 @@ impl Run<'_> {
         let [speaking, claiming, followed, named] = [speaker, claimer, its_master, Some(sender)]
             .map(|id| id.map(|id| *node.contact(names.number(&id))).unwrap_or_default());
         let gossip = if let Body::Heartbeat { gossip, .. } = &message.body { &gossip[..] } else { &[] };
+        let clocks = node.clocks(names, gossip);
         let receipt = Receipt {
             from_ip: self.setup.members[from].config.announce.ip.clone(),
             local_ip: node.config.announce.ip.clone(),
@@ -251,10 +254,7 @@ impl Run<'_> {
             import_is_old: claiming.clock.import_is_old(&followed.clock, clock, timeout),
             name_is_in_use: named.clock.answers(clock, timeout)
                 && named.inbound.and(named.outbound).is_some(),
-            pong_news: gossip
-                .iter()
-                .map(|e| node.contact(names.number(&e.node)).clock.pong_is_news(e, clock))
-                .collect(),
+            pong_news: clocks.iter().zip(gossip).map(|(it, entry)| it.pong_is_news(entry, clock)).collect(),
         };
         let speaker = speaker.map(|id| names.number(&id));
         if let Some(name) = speaker {

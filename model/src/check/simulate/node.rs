@@ -1,7 +1,6 @@
 //! What the simulated shell keeps for one node, and the numbers of all names in a run.
 
-use std::collections::{BTreeMap, HashMap};
-use std::hash::{BuildHasherDefault, Hasher};
+use std::collections::BTreeMap;
 
 use super::bus::ConnectionId;
 use super::data::Data;
@@ -10,6 +9,7 @@ use super::settings::Micros;
 use super::setup::Member;
 use crate::config::Config;
 use crate::input::{Delay, Timer};
+use crate::message::GossipEntry;
 use crate::migration::{JobName, JobTimer};
 use crate::pace::{Millis, PeerClock, Timers};
 use crate::route::RouteTable;
@@ -33,8 +33,9 @@ impl Life {
     }
 }
 
-/// What a node keeps about one name.
+/// What a node keeps about one name. It fills one line of the cache.
 #[derive(Clone, Copy, Debug, Default)]
+#[repr(align(64))]
 pub(super) struct Contact {
     pub(super) clock: PeerClock,
     pub(super) outbound: Option<ConnectionId>,
@@ -117,17 +118,26 @@ impl Node {
         self.writes_stopped || self.writes_paused
     }
 
+    #[inline]
     pub(super) fn contact(&self, name: usize) -> &Contact {
         const NONE: &Contact = &Contact { clock: PeerClock::NEVER, outbound: None, inbound: None };
         self.contacts.get(name).unwrap_or(NONE)
     }
 
+    #[inline]
     pub(super) fn contact_mut(&mut self, name: usize) -> &mut Contact {
         if name >= self.contacts.len() {
             self.contacts.resize(name + 1, Contact::default());
             self.idle_until.resize(name + 1, 0);
         }
         &mut self.contacts[name]
+    }
+
+    /// Returns the stamps of the nodes that a gossip section names. They are copied in a loop of its
+    /// own, in which the processor waits for the memory of many of them at once.
+    pub(super) fn clocks(&self, names: &mut Names, gossip: &[GossipEntry]) -> Vec<PeerClock> {
+        let numbers: Vec<usize> = gossip.iter().map(|entry| names.number(&entry.node)).collect();
+        numbers.iter().map(|name| self.contact(*name).clock).collect()
     }
 
     /// Makes the next cron look at a name.
@@ -161,40 +171,37 @@ impl Node {
 
 /// Gives each name of a node a number, also the placeholders of handshakes. The first numbers are the
 /// positions of the nodes.
-#[derive(Default)]
 pub(super) struct Names {
-    numbers: HashMap<NodeId, u32, BuildHasherDefault<WordHasher>>,
+    numbers: BTreeMap<NodeId, usize>,
     ids: Vec<NodeId>,
+    /// The number that was last looked up with each hash. A run looks up each name in each gossip
+    /// section twice.
+    recent: Vec<u16>,
 }
 
 impl Names {
+    const HASHES: usize = 1 << 16;
+
+    pub(super) fn new() -> Self {
+        Self { numbers: BTreeMap::new(), ids: Vec::new(), recent: vec![0; Self::HASHES] }
+    }
+
+    #[inline]
     pub(super) fn number(&mut self, id: &NodeId) -> usize {
-        if let Some(number) = self.numbers.get(id) {
-            return *number as usize;
-        }
-        self.numbers.insert(*id, self.ids.len() as u32);
-        self.ids.push(*id);
-        self.ids.len() - 1
+        let hash = id.quick_hash() as usize % Self::HASHES;
+        let guess = usize::from(self.recent[hash]);
+        if self.ids.get(guess).is_some_and(|it| it.cmp(id).is_eq()) { guess } else { self.search(id, hash) }
+    }
+
+    #[cold]
+    fn search(&mut self, id: &NodeId, hash: usize) -> usize {
+        let number = *self.numbers.entry(*id).or_insert(self.ids.len());
+        self.ids.extend((number == self.ids.len()).then_some(*id));
+        self.recent[hash] = number as u16;
+        number
     }
 
     pub(super) fn id(&self, number: usize) -> NodeId {
         self.ids[number]
-    }
-}
-
-/// Hashes eight bytes at a time. A run looks up each name in each gossip section twice, and has at most
-/// some thousand names, so it needs speed and no protection against collisions.
-#[derive(Default)]
-struct WordHasher(u64);
-
-impl Hasher for WordHasher {
-    fn write(&mut self, bytes: &[u8]) {
-        for word in bytes.as_chunks::<8>().0 {
-            self.0 = (self.0 ^ u64::from_be_bytes(*word)).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(26);
-        }
-    }
-
-    fn finish(&self) -> u64 {
-        self.0
     }
 }

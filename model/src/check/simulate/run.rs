@@ -127,7 +127,7 @@ impl<'a> Run<'a> {
     }
 
     fn new(setup: &'a Setup, settings: &'a Settings, plan: &'a Plan, tells: bool) -> Self {
-        let mut names = Names::default();
+        let mut names = Names::new();
         for member in &setup.members {
             names.number(&member.id);
         }
