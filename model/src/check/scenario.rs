@@ -35,7 +35,7 @@ use crate::rules::Rules;
 pub(crate) use bounds::MESSAGE_MILLIS;
 pub use built_in::BUILT_IN;
 pub use classes::{Class, Evidence};
-pub(crate) use clients::Client;
+pub(crate) use clients::{Client, Conduct};
 pub use clients::{ClientSpec, Does, Follows};
 pub use deviations::Deviation;
 pub use directives::DirectiveSpec;

@@ -1,9 +1,11 @@
 //! What surrounds the cores of a cluster, for worlds and simulations alike. Each part says what an event
 //! does. A world tries all orders of these events, and a simulation gives them times.
 
+pub(crate) mod clients;
 pub(crate) mod connections;
 pub(crate) mod host;
 pub(crate) mod replication;
+pub(crate) mod scripts;
 
 /// The methods that each host has.
 pub(crate) mod methods {

@@ -50,15 +50,20 @@ pub enum Follows {
 /// A client of a world. Sets of keys and nodes are bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Client {
-    pub(crate) writes: bool,
-    pub(crate) deletes: bool,
+    /// A client that may ask any node first follows no MOVED here, because that adds nothing.
+    pub(crate) conduct: Conduct,
     pub(crate) keys: u8,
     pub(crate) at: u8,
-    pub(crate) follows_ask: bool,
     /// The client may send its first request to any node.
     pub(crate) anywhere: bool,
-    /// Whether the client follows MOVED. It is false if the client may ask any node first, because
-    /// MOVED then adds nothing.
+}
+
+/// What a client sends, and which redirections it follows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Conduct {
+    pub(crate) writes: bool,
+    pub(crate) deletes: bool,
+    pub(crate) follows_ask: bool,
     pub(crate) follows_moved: bool,
 }
 
@@ -95,15 +100,13 @@ impl Scenario {
         }
         let does = |what| spec.does.as_ref().is_none_or(|list| list.contains(&what));
         let follows = |what| spec.follows.as_ref().is_none_or(|list| list.contains(&what));
-        Ok(Client {
+        let conduct = Conduct {
             writes: does(Does::Write),
             deletes: does(Does::Delete),
-            keys,
-            at,
             follows_ask: follows(Follows::Ask),
-            anywhere: at == everywhere,
             follows_moved: follows(Follows::Moved) && at != everywhere,
-        })
+        };
+        Ok(Client { conduct, keys, at, anywhere: at == everywhere })
     }
 
     fn key_position(&self, name: &str) -> Result<usize, ScenarioError> {

@@ -78,8 +78,8 @@ impl Run<'_> {
                 return self.later(pause, Event::Client(attempt));
             }
             Route::Serve => return self.serve(attempt),
-            Route::Moved(_, to) if spec.follows_moved => self.position(&to),
-            Route::Ask(_, to) if spec.follows_ask => self.position(&to),
+            Route::Moved(_, to) if spec.conduct.follows_moved => self.position(&to),
+            Route::Ask(_, to) if spec.conduct.follows_ask => self.position(&to),
             _ => None,
         };
         match next.filter(|_| attempt.redirections < MAX_REDIRECTIONS) {
@@ -109,7 +109,7 @@ impl Run<'_> {
         let (spec, slot) = (&self.plan.clients[client], self.plan.keys[key].slot);
         let session = &mut self.sessions[client];
         session.home = if asking { session.home } else { Some(at) };
-        let deletes = spec.deletes && (!spec.writes || session.random.below(3) == 0);
+        let deletes = spec.conduct.deletes && (!spec.conduct.writes || session.random.below(3) == 0);
         let is_foreign = !self.is_legitimate(at, slot, asking);
         let value = (!deletes).then_some(Value { slot, version: self.next_serial(), is_foreign });
         if !is_foreign {

@@ -9,7 +9,7 @@ use super::settings::{
 };
 use super::setup::{OfWorld, Setup};
 use crate::check::properties::{Copy, KeyView};
-use crate::check::scenario::link_bit;
+use crate::check::scenario::{Conduct, link_bit};
 use crate::types::slot::Slot;
 
 /// What happens to the cluster in the runs of a study.
@@ -88,10 +88,7 @@ pub(super) struct Client {
     pub(super) keys: Vec<usize>,
     /// The nodes that it may ask first. It may ask all if there are none.
     pub(super) nodes: Vec<usize>,
-    pub(super) writes: bool,
-    pub(super) deletes: bool,
-    pub(super) follows_ask: bool,
-    pub(super) follows_moved: bool,
+    pub(super) conduct: Conduct,
     pub(super) pause: Micros,
     /// It sends no request after this time.
     pub(super) until: Micros,
@@ -193,10 +190,7 @@ impl Plan {
             number: key as u64,
             keys: vec![key],
             nodes: Vec::new(),
-            writes: true,
-            deletes: false,
-            follows_ask: true,
-            follows_moved: true,
+            conduct: Conduct { writes: true, deletes: false, follows_ask: true, follows_moved: true },
             pause: if self.operators.is_empty() { 100 * MILLI } else { 5 * MILLI },
             until: Micros::MAX,
         });
@@ -262,14 +256,12 @@ impl Plan {
         }
         let members = |bits: u8, count: usize| (0..count).filter(|n| bits >> n & 1 == 1).collect();
         for (number, client) in (0..).zip(scenario.all_clients()?).filter(|(_, it)| it.keys != 0) {
+            let follows_moved = client.conduct.follows_moved || client.anywhere;
             self.clients.push(Client {
                 number,
                 keys: members(client.keys, self.keys.len()),
                 nodes: members(client.at, nodes),
-                writes: client.writes,
-                deletes: client.deletes,
-                follows_ask: client.follows_ask,
-                follows_moved: client.follows_moved || client.anywhere,
+                conduct: Conduct { follows_moved, ..client.conduct },
                 pause: window / random.magnitude(2, 32),
                 until: random.below(2 * window),
             });

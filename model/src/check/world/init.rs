@@ -12,6 +12,7 @@ use super::store::contents::Contents;
 use super::store::nodes_conf::NodesConf;
 use super::verdict::tried::Tried;
 use super::{World, node_id};
+use crate::check::environment::scripts::Scripts;
 use crate::check::scenario::{
     FailoverPart, FaultKind, Initially, MAX_BUDGETS, NodeSpec, Scenario, ScenarioError, ScriptStep,
     address_of,
@@ -35,41 +36,21 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
     }
     let configs = (0..scenario.nodes.len()).map(|i| config(&scenario, i)).collect::<Result<Vec<_>, _>>()?;
     let mut contents = Contents::new(&scenario, configs);
-    let mut scripts = Vec::new();
-    let (mut resumes, mut recoveries) = (Vec::new(), Vec::new());
-    for spec in &scenario.operators {
-        let mut steps: Vec<Option<ScriptStep>> =
-            scenario.script(&spec.script)?.into_iter().map(Some).collect();
-        steps.push(None);
-        let mut entries = Vec::new();
-        for lines in spec.resume.iter().chain(&spec.recover) {
-            entries.push(steps.len() as u8);
-            steps.extend(scenario.script(lines)?.into_iter().map(Some));
-            steps.push(None);
-        }
-        if steps.len() > 255 {
-            return Err(ScenarioError("an operator's scripts have at most 250 steps".into()));
-        }
-        scripts.push(steps);
-        recoveries.push(entries.split_off(spec.resume.len()));
-        resumes.push(entries);
+    let scripts = scenario.operators.iter().map(|spec| Scripts::read(&scenario, spec, node_id));
+    let scripts = scripts.collect::<Result<Vec<_>, _>>()?;
+    if scripts.iter().any(|it| it.lines.len() > 255) {
+        return Err(ScenarioError("an operator's scripts have at most 250 steps".into()));
     }
-    contents.commands = scripts
-        .iter()
-        .flatten()
+    let lines = || scripts.iter().flat_map(|it| &it.lines);
+    contents.commands = lines()
         .map(|step| match step {
             Some(ScriptStep::Command { input, .. }) => input.clone(),
             // A placeholder: only commands are looked up by their number.
             _ => Input::BeforeSleep,
         })
         .collect();
-    for (number, step) in (0..).zip(scripts.iter().flatten()) {
-        if let Some(step @ ScriptStep::Command { text, .. }) = step
-            && step.is_job_command()
-        {
-            contents.job_commands.insert(number, scenario.job_command(text, node_id)?);
-        }
-    }
+    let jobs = scripts.iter().flat_map(|it| (0..it.lines.len()).map(|line| it.jobs.get(&line)));
+    contents.job_commands.extend((0..).zip(jobs).filter_map(|(number, job)| Some((number, job?.clone()))));
     let accounts = scenario.accounts()?;
     let clients = scenario.all_clients()?;
     let has = |kind| accounts.iter().any(|(a, _)| a.kind == kind);
@@ -108,7 +89,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
     let suspectable =
         scenario.options.suspicion_of.as_ref().map_or(Ok(u8::MAX), |names| scenario.nodes_as_bits(names))?;
     let recycled = scenario.nodes.iter().flat_map(|n| &n.believes).any(|b| b.address_of.is_some());
-    let steps = scripts.iter().map(Vec::len).sum();
+    let steps = lines().count();
     let mut world = World {
         tried: Tried::new(steps, |property| scenario.expect.contains_key(property)),
         left_out: Vec::new(),
@@ -119,8 +100,6 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         store: super::store::data::DataStore::new(),
         traffics: super::store::traffic::Traffic::interner(),
         scripts,
-        resumes,
-        recoveries,
         shape,
         suspectable,
         recycled,
@@ -239,7 +218,7 @@ fn initial(world: &World) -> Result<Vec<WorldState>, ScenarioError> {
     }
     for (i, spec) in scenario.operators.iter().enumerate() {
         first.operators[i] = OperatorCell { deaths: spec.deaths, ..OperatorCell::default() };
-        world.goes_to(&mut first, i, 0);
+        world.goes_to(&mut first, i, world.scripts[i].place(0));
     }
     first.tidy(world.shape);
     let mut worlds = vec![first];

@@ -34,7 +34,7 @@ use stateright::{Model, Property};
 use super::explore::{Explorable, Interner, Pair, Parts, StepKind, Successor, Taken, Visit};
 use super::questions::Question;
 use super::scenario::{
-    Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, Scenario, ScenarioError, ScriptStep,
+    Account, Client, FaultKind, Incident, MAX_BUDGETS, MAX_NODES, Scenario, ScenarioError,
 };
 use crate::input::Timer;
 
@@ -65,12 +65,7 @@ pub struct World {
     store: store::data::DataStore,
     /// The connections of jobs and the streams of replicas.
     traffics: Interner<store::traffic::Traffic>,
-    /// The scripts of each operator, one behind the other. `None` ends each script.
-    scripts: Vec<Vec<Option<ScriptStep>>>,
-    /// The positions in `scripts` at which the scripts of `resume` begin.
-    resumes: Vec<Vec<u8>>,
-    /// The positions in `scripts` at which the scripts of `recover` begin. They come last.
-    recoveries: Vec<Vec<u8>>,
+    pub(super) scripts: Vec<super::environment::scripts::Scripts>,
     shape: Shape,
     /// The nodes that may be suspected, as bits.
     suspectable: u8,

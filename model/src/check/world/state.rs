@@ -10,6 +10,7 @@ use super::store::edit::{Edit, Next};
 use super::store::few::Few;
 use super::store::messages::{Bytes, Messages, number};
 use super::verdict::ballots::Ballots;
+pub(crate) use crate::check::environment::scripts::OperatorPhase;
 
 /// A world at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -156,10 +157,6 @@ pub(crate) enum Op {
     Delete,
 }
 
-impl Op {
-    pub(crate) const ALL: [Self; 2] = [Self::Write, Self::Delete];
-}
-
 /// A MIGRATE of one key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TransferCell {
@@ -203,39 +200,6 @@ pub(crate) struct OperatorCell {
     pub(crate) deaths: u8,
     /// The replicas that have executed its next command before their master, as bits.
     pub(crate) repeated: u8,
-}
-
-/// What an operator does next.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[repr(u8)]
-pub(crate) enum OperatorPhase {
-    #[default]
-    Works,
-    /// The operator waits for the answer of a MIGRATE.
-    Waits,
-    /// The operator has died, and will return.
-    Dead,
-    /// The operator has died, and never returns.
-    Gone,
-    /// The operator has stopped, because a command was refused.
-    Stopped,
-    /// The operator has come to the end of a script.
-    Done,
-}
-
-impl OperatorPhase {
-    /// Returns whether the operator may still do something.
-    pub(crate) fn is_busy(self) -> bool {
-        matches!(self, Self::Works | Self::Waits | Self::Dead)
-    }
-}
-
-impl OperatorCell {
-    /// Ends the operator. Its position and its remaining deaths are cleared, because they no longer
-    /// matter.
-    pub(crate) fn ends(&mut self, phase: OperatorPhase) {
-        *self = Self { at: 0, phase, deaths: 0, repeated: 0 };
-    }
 }
 
 /// The sizes and features of a world on which the encoding of its states depends.

@@ -6,11 +6,10 @@
 //! makes all other copies old: in memory, on disk and in MIGRATE requests under way. What another
 //! node writes is called foreign. So the number of writes needs no bound.
 
+use crate::check::environment::clients::{Answer, Request, Servers};
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
-use crate::check::scenario::Client;
-use crate::check::world::events::held_replies::Reply;
-use crate::check::world::state::{Label, Life, Op, PendingRedirect, Rest};
+use crate::check::world::state::{Label, Op, PendingRedirect, Rest};
 use crate::check::world::store::edit::Next;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
@@ -20,9 +19,7 @@ use crate::types::slot::Slot;
 impl World {
     /// Returns how node `at` routes a request for a key.
     pub(crate) fn route(&self, s: &Rest, at: usize, key: usize, kind: RequestKind) -> Route {
-        let facts = self.contents.facts(s.nodes[at].state);
-        let slot = Slot::new(self.scenario.keys[key].slot);
-        facts.routes.route(kind, [key], |_| slot, |&k| s.keys[k].memory[at] != Label::None)
+        self.servers(s).route(at, key, kind)
     }
 
     /// Returns whether a node holds back all writes, because a replica or the target of a job is taking over.
@@ -31,110 +28,68 @@ impl World {
         facts.writes_stopped || facts.writes_paused
     }
 
-    /// Returns the legitimate node for a slot. Of all nodes that claim the slot for themselves, it
-    /// is the one with the greatest config epoch. A paused node counts too.
     pub(crate) fn legitimate(&self, s: &Rest, slot: Slot) -> Option<usize> {
-        let running = (0..self.shape.nodes).filter(|&n| matches!(s.nodes[n].life, Life::Up | Life::Paused));
-        let facts = running.map(|n| (self.contents.facts(s.nodes[n].state), n));
-        let claims = facts.filter(|(facts, _)| facts.own >> slot.index() & 1 == 1);
-        claims.map(|(facts, n)| (facts.epoch, n)).max().map(|(_, n)| n)
+        self.servers(s).legitimate(slot)
     }
 
     /// Finds the steps of all clients. Of equal clients with the same pending redirection, or with
     /// none, only one acts.
     pub(crate) fn client_moves(&self, s: &Rest, steps: &mut Events<'_>) {
-        let redirects = &s.redirects[..self.shape.clients];
-        for (client, redirect) in redirects.iter().enumerate() {
-            if self.shape.equal_clients >> client & 1 == 1 && redirects[client - 1] == *redirect {
+        for (client, who) in self.clients.iter().enumerate() {
+            if self.shape.equal_clients >> client & 1 == 1 && s.redirects[client - 1] == s.redirects[client] {
                 continue;
             }
-            match redirect {
-                Some(redirect) => self.redirected(s, client, *redirect, steps),
-                None => self.fresh(s, client, steps),
+            if let Some(PendingRedirect { to, key, legitimate: is_vouched, moved }) = s.redirects[client] {
+                let request = Request { node: to.into(), key: key.into(), asking: !moved, is_vouched };
+                self.request_moves(s, client, request, steps);
+                continue;
             }
-        }
-    }
-
-    fn fresh(&self, s: &Rest, client: usize, steps: &mut Events<'_>) {
-        let kind = RequestKind { write: true, ..RequestKind::default() };
-        let who = &self.clients[client];
-        for key in (0..self.shape.keys).filter(|k| who.keys >> k & 1 == 1) {
-            let slot = Slot::new(self.scenario.keys[key].slot);
-            for at in (0..self.shape.nodes).filter(|&n| who.at >> n & 1 == 1 && s.runs(n)) {
-                let what = |op| Move::Client { client: client as u8, op, key: key as u8, node: at as u8 };
-                let route = self.route(s, at, key, kind);
-                if route == Route::Serve && (self.holds_writes(s, at) || !self.may_write(s)) {
-                    continue;
-                }
-                if route == Route::Serve {
-                    self.tried.client_acted(client);
-                    let legitimate = self.legitimate(s, slot) == Some(at);
-                    for op in who.does() {
-                        let mut next = self.served(s, at, key, op, legitimate);
-                        steps.add(what(Some(op)), StepKind::Neither, &mut next);
-                    }
-                } else if let Some(redirect) = self.sent_on(s, at, key, route, who) {
-                    let mut next = s.next();
-                    next.redirects[client] = Some(redirect);
-                    steps.add(what(None), StepKind::Neither, &mut next);
+            for key in (0..self.shape.keys).filter(|key| who.keys >> key & 1 == 1) {
+                for node in (0..self.shape.nodes).filter(|node| who.at >> node & 1 == 1) {
+                    self.request_moves(s, client, Request::new(node, key), steps);
                 }
             }
         }
     }
 
-    /// Returns the redirection that node `at` answers with, if the client follows it. An ASK may
-    /// have to wait for a replica.
-    fn sent_on(
-        &self,
-        s: &Rest,
-        at: usize,
-        key: usize,
-        route: Route,
-        who: &Client,
-    ) -> Option<PendingRedirect> {
-        let (to, moved) = match route {
-            Route::Ask(_, to) if who.follows_ask && self.may_reply(s, at, Reply::Ask(key)) => (to, false),
-            Route::Moved(_, to) if who.follows_moved => (to, true),
-            _ => return None,
+    /// Finds the steps in which a request arrives. A redirected client that is not served may give up.
+    fn request_moves(&self, s: &Rest, client: usize, request: Request, steps: &mut Events<'_>) {
+        let (who, is_new) = (&self.clients[client], s.redirects[client].is_none());
+        let mut add = |mut next: Next, op, redirect| {
+            next.redirects[client] = redirect;
+            let (client, key, node) = (client as u8, request.key as u8, request.node as u8);
+            let what = match redirect {
+                _ if is_new => Move::Client { client, op, key, node },
+                Some(_) => Move::RedirectedAgain { client },
+                None => Move::FollowsRedirect { client, op },
+            };
+            steps.add(what, StepKind::Neither, &mut next);
         };
-        let to = (0..self.shape.nodes).find(|&n| crate::check::world::node_id(n) == to)?;
-        let slot = Slot::new(self.scenario.keys[key].slot);
-        let legitimate = !moved && self.legitimate(s, slot) == Some(at);
-        Some(PendingRedirect { to: to as u8, key: key as u8, legitimate, moved })
-    }
-
-    /// Finds the steps of a client that has a pending redirection: it follows it, or gives up.
-    fn redirected(&self, s: &Rest, client: usize, redirect: PendingRedirect, steps: &mut Events<'_>) {
-        let (at, key) = (usize::from(redirect.to), usize::from(redirect.key));
-        let who = &self.clients[client];
-        let what = |op| Move::FollowsRedirect { client: client as u8, op };
-        let kind = RequestKind { write: true, asking: !redirect.moved, ..RequestKind::default() };
-        let route = if s.runs(at) { self.route(s, at, key, kind) } else { Route::Down };
-        if route == Route::Serve && (self.holds_writes(s, at) || !self.may_write(s)) {
-            return;
-        }
-        if route == Route::Serve {
-            self.tried.client_acted(client);
-            let slot = Slot::new(self.scenario.keys[key].slot);
-            let legitimate = redirect.legitimate || self.legitimate(s, slot) == Some(at);
-            for op in who.does() {
-                let mut next = self.served(s, at, key, op, legitimate);
-                next.redirects[client] = None;
-                steps.add(what(Some(op)), StepKind::Neither, &mut next);
+        match request.answer(&self.servers(s), who.conduct) {
+            Answer::Served { counts } if self.may_write(s) => {
+                self.tried.client_acted(client);
+                let ops = [(Op::Write, who.conduct.writes), (Op::Delete, who.conduct.deletes)];
+                for (op, _) in ops.into_iter().filter(|(_, does)| *does) {
+                    add(self.served(s, request.node, request.key, op, counts), Some(op), None);
+                }
             }
-            return;
+            Answer::Served { .. } | Answer::Paused => {}
+            // A client that asks any node first may also reach the next node by a new request.
+            Answer::Redirected(Request { node, key, asking, is_vouched }) if is_new || !who.anywhere => {
+                let (to, key) = (node as u8, key as u8);
+                add(
+                    s.next(),
+                    None,
+                    Some(PendingRedirect { to, key, legitimate: is_vouched, moved: !asking }),
+                );
+            }
+            _ if is_new => {}
+            Answer::Redirected(_) | Answer::Held | Answer::Failed => add(s.next(), None, None),
         }
-        // A client that asks any node first may also reach the next node by a new request.
-        let on = self.sent_on(s, at, key, route, who).filter(|_| !who.anywhere);
-        let mut next = s.next();
-        next.redirects[client] = on;
-        let what = if on.is_some() { Move::RedirectedAgain { client: client as u8 } } else { what(None) };
-        steps.add(what, StepKind::Neither, &mut next);
     }
 
     /// Returns the world after the node has executed and acknowledged the operation.
     fn served(&self, s: &Rest, at: usize, key: usize, op: Op, legitimate: bool) -> Next {
-        let legitimate = legitimate || self.counts_across_shards(s, at, key);
         let mut next = s.next();
         let cell = &mut next.keys[key];
         if legitimate {
@@ -176,13 +131,5 @@ impl World {
         if self.shape.disks {
             s.keys[key].disk[at] = label;
         }
-    }
-}
-
-impl Client {
-    /// Returns the operations that the client may do.
-    fn does(&self) -> impl Iterator<Item = Op> {
-        let (writes, deletes) = (self.writes, self.deletes);
-        Op::ALL.into_iter().filter(move |op| if *op == Op::Write { writes } else { deletes })
     }
 }

@@ -1,131 +1,106 @@
-//! The steps of operators. They run scripts of CLUSTER commands and MIGRATE, and may die between
-//! two steps.
+//! The steps of operators and of their MIGRATEs: each choice that [`Scripts`] leaves open, and each
+//! moment at which an operator can die or an answer can be lost.
+//!
+//! [`Scripts`]: crate::check::environment::scripts::Scripts
 
+use crate::check::environment::scripts::{BUSY_KEY, Migrate, Outcome, Place, Turn};
 use crate::check::explore::StepKind;
 use crate::check::scenario::{FaultKind, Refusal, ScriptStep};
 use crate::check::world::events::held_replies::{Reply, TimeLimit};
 use crate::check::world::shell::In;
-use crate::check::world::state::{Label, Life, OperatorPhase, Rest, Stage, TransferCell};
+use crate::check::world::state::{Label, Life, OperatorCell, OperatorPhase, Rest, Stage, TransferCell};
 use crate::check::world::store::edit::{Bound, Next};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
 use crate::input::Input;
-use crate::migrate::{AfterFailure, AfterReply, Failure, Transfer};
 use crate::protocol::command::Command;
-use crate::route::{RequestKind, Route};
-use crate::shard::confirmation::{Phase, Verdict, may_migrate};
+use crate::shard::confirmation::{Phase, Verdict};
 use crate::types::id::NodeId;
 
 impl World {
     pub(crate) fn operator_moves(&self, s: &Rest, steps: &mut Events<'_>) {
-        for who in 0..self.shape.operators {
-            match s.operators[who].phase {
-                OperatorPhase::Works => {
-                    self.works(s, who, steps);
-                    self.recovers(s, who, steps);
-                    self.dies(s, who, steps);
-                }
-                OperatorPhase::Waits => self.dies(s, who, steps),
-                OperatorPhase::Dead => self.returns(s, who, steps),
-                OperatorPhase::Stopped => self.recovers(s, who, steps),
-                OperatorPhase::Gone | OperatorPhase::Done => {}
+        for (who, scripts) in self.scripts.iter().enumerate() {
+            let (operator, phase, line) = (who as u8, s.operators[who].phase, s.operators[who].at.into());
+            if phase == OperatorPhase::Works {
+                self.works(s, who, line, steps);
+            }
+            for at in scripts.ways_to_recover((phase, line), &self.servers(s)) {
+                self.tried.step_done(self.command_number(who, at).into());
+                self.jumps(s, who, at + 1, Move::OperatorRecovers { operator, at: at as u8 }, steps);
+            }
+            for at in scripts.returns(line).filter(|_| phase == OperatorPhase::Dead) {
+                self.jumps(s, who, at, Move::OperatorReturns { operator, at: at as u8 }, steps);
+            }
+            for returns in [true, false] {
+                let Some(phase) = phase.after_death(returns).filter(|_| s.operators[who].deaths > 0) else {
+                    break;
+                };
+                let mut next = s.next();
+                next.operators[who].deaths -= 1;
+                self.goes_to(&mut next, who, (phase, line));
+                next.transfers.iter_mut().for_each(|t| t.operator = t.operator.filter(|it| *it != operator));
+                steps.add(Move::OperatorDies { operator, returns }, StepKind::Fault, &mut next);
             }
         }
     }
 
-    fn works(&self, s: &Rest, who: usize, steps: &mut Events<'_>) {
-        let at = usize::from(s.operators[who].at);
-        match &self.scripts[who][at] {
-            Some(ScriptStep::Wait(condition)) if self.is_so(s, condition) => {
-                let mut next = s.next();
-                self.tried.step_done(self.command_number(who, at).into());
-                self.goes_to(&mut next, who, at + 1);
-                steps.add(Move::WaitIsOver { operator: who as u8 }, StepKind::Fair, &mut next);
+    fn works(&self, s: &Rest, who: usize, line: usize, steps: &mut Events<'_>) {
+        let (operator, scripts, number) = (who as u8, &self.scripts[who], self.command_number(who, line));
+        let held = |at| s.transfers.iter().filter(|t| t.unconfirmed && usize::from(t.to) == at).count();
+        match scripts.turn(line, &self.servers(s), self.shape.keys, held) {
+            Turn::Waits if matches!(scripts.lines[line], Some(ScriptStep::Wait(_))) => {
+                self.tried.step_waits(number.into())
             }
-            None => {}
-            Some(ScriptStep::Wait(_)) => self.tried.step_waits(self.command_number(who, at).into()),
-            Some(ScriptStep::Command { at: node, refusal, .. }) => {
-                let number = self.command_number(who, at);
-                if !s.runs(*node) {
-                    return;
-                }
-                let held = self.told_before(s, who).map(|(_, announcement)| Reply::SetSlot(announcement));
-                let acks = self.replicas_repeat(s, who, steps);
-                if *refusal != Refusal::Waits && held.is_some_and(|reply| self.may_refuse(s, *node, reply))
-                    || acks.is_some_and(|acks| acks.may_time_out)
-                {
-                    let mut next = s.next();
-                    self.refused(&mut next, who);
-                    let what = Move::TimeLimit(TimeLimit::SetSlot { operator: who as u8 });
-                    steps.add(what, StepKind::Fair, &mut next);
-                }
-                if held.is_some_and(|reply| !self.may_reply(s, *node, reply))
-                    || acks.is_some_and(|acks| !acks.may_execute)
-                {
-                    return;
-                }
-                let outcome = self.contents.step(s.actor(*node), In::Command(number));
-                let mut next = s.next();
-                next.operators[who].repeated = 0;
-                match (&outcome.refused, refusal) {
-                    (Some(_), Refusal::Waits) if !outcome.unsaved && acks.is_none() => return,
-                    (Some(_), Refusal::Waits) => {}
-                    (Some(_), Refusal::Stops) => self.stops(&mut next, who),
-                    (Some(_), Refusal::Tolerated) | (None, _) => self.goes_to(&mut next, who, at + 1),
-                }
-                let doing = (Move::Command { operator: who as u8 }, StepKind::Fair);
-                self.apply(next, *node, outcome, doing, steps);
+            Turn::Waits => {}
+            Turn::WaitIsOver => {
+                self.tried.step_done(number.into());
+                self.jumps(s, who, line + 1, Move::WaitIsOver { operator }, steps);
             }
-            Some(ScriptStep::Move { from, to, slot, replace, .. }) => {
-                let (from, to) = (*from, *to);
-                let held = s.transfers.iter().filter(|t| t.unconfirmed && usize::from(t.to) == from);
-                if !s.runs(from) || self.holds_writes(s, from) || !may_migrate(held.count()) {
-                    return;
-                }
-                let in_slot = |k: &usize| self.scenario.keys[*k].slot == *slot;
-                let keys: Vec<usize> = (0..self.shape.keys)
-                    .filter(in_slot)
-                    .filter(|&k| s.keys[k].memory[from] != Label::None)
-                    .collect();
-                let what = |key| Move::Migrate { operator: who as u8, key };
-                let mut next = s.next();
-                if keys.is_empty() {
-                    self.goes_to(&mut next, who, at + 1);
-                    steps.add(what(None), StepKind::Fair, &mut next);
-                    return;
-                }
-                for key in keys {
-                    let kind = RequestKind { write: true, migrate: true, ..RequestKind::default() };
-                    let mut next = s.next();
-                    let route = self.route(s, from, key, kind);
-                    if route != Route::Serve {
-                        let step = self.command_number(who, at).into();
-                        self.tried.move_refused(step, || self.error(s, from as u8, route));
-                        self.refused(&mut next, who);
-                        steps.add(what(Some(key as u8)), StepKind::Fair, &mut next);
-                    } else if matches!(s.nodes[to].life, Life::Up | Life::Paused)
-                        && self.open_both(s, from, to)
-                    {
-                        let label = s.keys[key].memory[from];
-                        let (operator, stage) = (Some(who as u8), Stage::Sent);
-                        let cell = TransferCell {
-                            from: from as u8,
-                            to: to as u8,
-                            key: key as u8,
-                            label,
-                            replace: *replace,
-                            operator,
-                            retried: false,
-                            unconfirmed: false,
-                            has_replaced: false,
-                            stage,
-                        };
-                        next.transfers.push(cell);
-                        next.operators[who].phase = OperatorPhase::Waits;
-                        self.finish_step(next, &[from], &[], (what(Some(key as u8)), StepKind::Fair), steps);
-                    }
-                }
+            Turn::Command(node) => self.sends_command(s, who, line, node, steps),
+            Turn::Move(all) if all.is_empty() => {
+                self.jumps(s, who, line + 1, Move::Migrate { operator, key: None }, steps)
             }
+            Turn::Move(all) => all.into_iter().for_each(|it| self.sends_migrate(s, who, line, it, steps)),
+        }
+    }
+
+    fn sends_command(&self, s: &Rest, who: usize, line: usize, node: usize, steps: &mut Events<'_>) {
+        let (operator, repeats) = (who as u8, self.scripts[who].refusal(line) == Refusal::Waits);
+        let held = self.told_before(s, who).map(|(_, announcement)| Reply::SetSlot(announcement));
+        let acks = self.replicas_repeat(s, who, steps);
+        if !repeats && held.is_some_and(|reply| self.may_refuse(s, node, reply))
+            || acks.is_some_and(|acks| acks.may_time_out)
+        {
+            let mut next = s.next();
+            self.ends_attempt(&mut next, who, Outcome::Refused);
+            steps.add(Move::TimeLimit(TimeLimit::SetSlot { operator }), StepKind::Fair, &mut next);
+        }
+        if held.is_some_and(|it| !self.may_reply(s, node, it)) || acks.is_some_and(|it| !it.may_execute) {
+            return;
+        }
+        let step = self.contents.step(s.actor(node), In::Command(self.command_number(who, line)));
+        let outcome = if step.refused.is_some() { Outcome::Refused } else { Outcome::Done };
+        if outcome == Outcome::Done || !repeats || step.unsaved || acks.is_some() {
+            let mut next = s.next();
+            self.ends_attempt(&mut next, who, outcome);
+            self.apply(next, node, step, (Move::Command { operator }, StepKind::Fair), steps);
+        }
+    }
+
+    fn sends_migrate(&self, s: &Rest, who: usize, line: usize, migrate: Migrate, steps: &mut Events<'_>) {
+        let Migrate { from, to, key, replace } = migrate;
+        let (what, mut next) = (Move::Migrate { operator: who as u8, key: Some(key as u8) }, s.next());
+        if let Some(route) = migrate.refusal_of_source(&self.servers(s)) {
+            let step = self.command_number(who, line).into();
+            self.tried.move_refused(step, || self.error(s, from as u8, route));
+            self.ends_attempt(&mut next, who, Outcome::Refused);
+            steps.add(what, StepKind::Fair, &mut next);
+        } else if !s.nodes[to].life.has_ended() && self.open_both(s, from, to) {
+            let (label, operator) = (s.keys[key].memory[from], Some(who as u8));
+            let sent = TransferCell { label, replace, operator, ..TransferCell::default() };
+            next.transfers.push(TransferCell { from: from as u8, to: to as u8, key: key as u8, ..sent });
+            next.operators[who].phase = OperatorPhase::Waits;
+            self.finish_step(next, &[from], &[], (what, StepKind::Fair), steps);
         }
     }
 
@@ -133,7 +108,7 @@ impl World {
     /// replicas before it executes the command. `None` if it tells them nothing.
     pub(crate) fn told_before(&self, s: &Rest, who: usize) -> Option<(usize, In)> {
         let operator = &s.operators[who];
-        let step = self.scripts[who][usize::from(operator.at)].as_ref()?;
+        let step = self.scripts[who].lines[usize::from(operator.at)].as_ref()?;
         let ScriptStep::Command { at, input: Input::Command { command, .. }, .. } = step else { return None };
         if operator.phase != OperatorPhase::Works {
             return None;
@@ -141,40 +116,25 @@ impl World {
         Some((*at, self.contents.told_before(*at, s.nodes[*at].state, command)?))
     }
 
-    /// Lets an operator react to a step that was refused.
-    fn refused(&self, s: &mut Rest, who: usize) {
-        s.operators[who].repeated = 0;
-        let at = usize::from(s.operators[who].at);
-        let refusal = match &self.scripts[who][at] {
-            Some(ScriptStep::Move { refusal, .. } | ScriptStep::Command { refusal, .. }) => *refusal,
-            _ => Refusal::Stops,
-        };
-        match refusal {
-            Refusal::Stops => self.stops(s, who),
-            Refusal::Tolerated => self.goes_to(s, who, at + 1),
-            Refusal::Waits => s.operators[who].phase = OperatorPhase::Works,
-        }
+    /// Adds a step that only brings an operator to another line.
+    fn jumps(&self, s: &Rest, who: usize, line: usize, what: Move, steps: &mut Events<'_>) {
+        let mut next = s.next();
+        self.goes_to(&mut next, who, self.scripts[who].place(line));
+        steps.add(what, StepKind::Fair, &mut next);
     }
 
-    /// Stops an operator after a refusal. If it may still recover, it remembers the last script of
-    /// `recover` that it has begun.
-    fn stops(&self, s: &mut Rest, who: usize) {
-        let operator = &mut s.operators[who];
-        if self.recoveries[who].last().is_none_or(|&last| last <= operator.at) {
-            operator.ends(OperatorPhase::Stopped);
-        }
-        operator.phase = OperatorPhase::Stopped;
+    fn ends_attempt(&self, s: &mut Rest, who: usize, outcome: Outcome) {
+        self.goes_to(s, who, self.scripts[who].after(s.operators[who].at.into(), outcome));
     }
 
-    /// Moves an operator to this step of its scripts. At the end of a script the operator is done.
-    pub(crate) fn goes_to(&self, s: &mut Rest, who: usize, at: usize) {
-        let operator = &mut s.operators[who];
-        if self.scripts[who][at].is_none() {
+    /// Stores the place of an operator. If it has ended, its line and its deaths no longer matter.
+    pub(crate) fn goes_to(&self, s: &mut Rest, who: usize, (phase, line): Place) {
+        if phase == OperatorPhase::Done {
             self.tried.operator_finished(who);
-            return operator.ends(OperatorPhase::Done);
         }
-        (operator.at, operator.repeated) = (at as u8, 0);
-        operator.phase = OperatorPhase::Works;
+        let goes_on = phase.is_busy() || self.scripts[who].recoveries((phase, line)).next().is_some();
+        let (at, deaths) = if goes_on { (line as u8, s.operators[who].deaths) } else { (0, 0) };
+        s.operators[who] = OperatorCell { at, phase, deaths, repeated: 0 };
     }
 
     /// Returns whether some operator may still tell a node to forget this one.
@@ -186,7 +146,7 @@ impl World {
             matches!(command, Command::Forget(Ok(node)) if node == id)
         };
         (0..self.shape.operators).any(|who| {
-            let (operator, script) = (s.operators[who], &self.scripts[who]);
+            let (operator, script) = (s.operators[who], &self.scripts[who].lines);
             match operator.phase {
                 OperatorPhase::Works | OperatorPhase::Waits => {
                     script[usize::from(operator.at)..].iter().take_while(|step| step.is_some()).any(forgets)
@@ -197,47 +157,10 @@ impl World {
         })
     }
 
-    fn dies(&self, s: &Rest, who: usize, steps: &mut Events<'_>) {
-        let operator = &s.operators[who];
-        if operator.deaths == 0 {
-            return;
-        }
-        for returns in [true, false] {
-            let mut next = s.next();
-            if returns {
-                next.operators[who].deaths -= 1;
-                next.operators[who].repeated = 0;
-                next.operators[who].phase = OperatorPhase::Dead;
-            } else {
-                next.operators[who].ends(OperatorPhase::Gone);
-            }
-            next.transfers
-                .iter_mut()
-                .filter(|t| t.operator == Some(who as u8))
-                .for_each(|t| t.operator = None);
-            steps.add(Move::OperatorDies { operator: who as u8, returns }, StepKind::Fault, &mut next);
-        }
-    }
-
-    /// Returns the positions of the later scripts of `recover` whose conditions hold.
-    fn ways_to_recover(&self, s: &Rest, who: usize) -> impl Iterator<Item = u8> {
-        let holds = move |at: u8| matches!(&self.scripts[who][usize::from(at)], Some(ScriptStep::Wait(it)) if self.is_so(s, it));
-        self.recoveries[who].iter().copied().filter(move |&at| at > s.operators[who].at && holds(at))
-    }
-
-    fn recovers(&self, s: &Rest, who: usize, steps: &mut Events<'_>) {
-        for at in self.ways_to_recover(s, who) {
-            let mut next = s.next();
-            self.tried.step_done(self.command_number(who, at.into()).into());
-            self.goes_to(&mut next, who, usize::from(at) + 1);
-            steps.add(Move::OperatorRecovers { operator: who as u8, at }, StepKind::Fair, &mut next);
-        }
-    }
-
     /// Returns whether an operator has something to do with the nodes that run. It has not if it waits
     /// for a condition, or repeats a command until that is accepted.
     pub(crate) fn has_work(&self, s: &Rest, who: usize) -> bool {
-        let can_go_on = || match &self.scripts[who][usize::from(s.operators[who].at)] {
+        let can_go_on = || match &self.scripts[who].lines[usize::from(s.operators[who].at)] {
             Some(ScriptStep::Wait(condition)) => self.is_so(s, condition),
             Some(ScriptStep::Command { at, refusal, .. }) => *refusal != Refusal::Waits && s.runs(*at),
             Some(ScriptStep::Move { from, to, refusal, .. }) => {
@@ -245,22 +168,13 @@ impl World {
             }
             None => false,
         };
-        let can_recover = || self.ways_to_recover(s, who).next().is_some();
+        let (place, servers) = ((s.operators[who].phase, s.operators[who].at.into()), self.servers(s));
+        let can_recover = || self.scripts[who].ways_to_recover(place, &servers).next().is_some();
         match s.operators[who].phase {
             OperatorPhase::Works => can_go_on() || can_recover(),
             OperatorPhase::Stopped => can_recover(),
             OperatorPhase::Waits | OperatorPhase::Dead => true,
             OperatorPhase::Gone | OperatorPhase::Done => false,
-        }
-    }
-
-    fn returns(&self, s: &Rest, who: usize, steps: &mut Events<'_>) {
-        let spec = &self.scenario.operators[who];
-        let here = spec.goes_on.then_some(s.operators[who].at);
-        for at in here.into_iter().chain(self.resumes[who].iter().copied()) {
-            let mut next = s.next();
-            self.goes_to(&mut next, who, at.into());
-            steps.add(Move::OperatorReturns { operator: who as u8, at }, StepKind::Fair, &mut next);
         }
     }
 
@@ -271,9 +185,13 @@ impl World {
         let what = n as u8;
         match t.stage {
             Stage::Sent | Stage::Orphaned => {
-                if s.runs(to) && self.open_both(s, from, to) && !self.holds_writes(s, to) {
+                if t.migrate().is_read(&self.servers(s)) && self.open_both(s, from, to) {
                     let mut next = s.next();
-                    let taken = self.restore(&mut next, to, key, t);
+                    let taken = t.migrate().refusal_of_target(&self.servers(s)).is_none();
+                    if taken {
+                        // An older value may replace a newer one. Then no node has the latest value.
+                        self.put(&mut next, to, key, t.label);
+                    }
                     self.note_restore(s, t, taken);
                     if t.stage == Stage::Orphaned {
                         next.transfers.remove(n);
@@ -309,22 +227,22 @@ impl World {
     pub(crate) fn answered(&self, s: &Rest, n: usize, is_ok: bool) -> Next {
         let t = s.transfers[n];
         let (from, key) = (usize::from(t.from), usize::from(t.key));
-        let mut transfer = Transfer::new(1, false, false).with_mutation(self.contents.configs[from].mutation);
-        transfer.requests(false);
+        let (deletes, outcome) = Migrate::answered(&self.contents.configs[from], is_ok);
         let mut next = s.next();
-        if let AfterReply::Delete(_) = transfer.on_reply(if is_ok { Ok(()) } else { Err("refused") }) {
+        if deletes {
             let latest = |node: usize| s.keys[key].memory[node] == Label::Latest;
             let is_replicated = || self.listed_replicas(s, from).any(|n| s.runs(n) && latest(n));
             next.keys[key].confirmed |= self.excuses && latest(from) && is_replicated();
             self.put(&mut next, from, key, Label::None);
         }
-        next.transfers.remove(n);
-        if let Some(who) = t.operator {
-            match transfer.finish() {
-                Ok(()) => next.operators[usize::from(who)].phase = OperatorPhase::Works,
-                Err(_) => self.refused(&mut next, who.into()),
-            }
+        self.ends_transfer(next, n, outcome)
+    }
+
+    fn ends_transfer(&self, mut next: Next, n: usize, outcome: Outcome) -> Next {
+        if let Some(who) = next.transfers[n].operator {
+            self.ends_attempt(&mut next, who.into(), outcome);
         }
+        next.transfers.remove(n);
         next
     }
 
@@ -371,41 +289,12 @@ impl World {
                 ..t
             });
         }
-        let mut transfer = Transfer::new(1, false, false);
-        transfer.requests(false);
-        if t.retried {
-            transfer.on_failure(Failure::Read { timed_out: false });
-            transfer.requests(false);
+        if let Some(outcome) = Migrate::broken_off(t.retried, timed_out) {
+            return self.finish_step(self.ends_transfer(next, n, outcome), &[], &[], (what, kind), steps);
         }
-        match transfer.on_failure(Failure::Read { timed_out }) {
-            AfterFailure::Retry => {
-                next.transfers[n] = TransferCell {
-                    stage: Stage::Sent,
-                    retried: true,
-                    unconfirmed: false,
-                    has_replaced: false,
-                    ..t
-                };
-                steps.add(what, kind, &mut next);
-            }
-            AfterFailure::GiveUp(_) => {
-                if let Some(who) = t.operator {
-                    next.operators[usize::from(who)].phase = OperatorPhase::Works;
-                }
-                next.transfers.remove(n);
-                self.finish_step(next, &[], &[], (what, kind), steps);
-            }
-        }
-    }
-
-    /// Executes RESTORE-ASKING at the target. Returns whether the target has taken the key.
-    fn restore(&self, next: &mut Rest, to: usize, key: usize, t: TransferCell) -> bool {
-        let is_taken = self.restore_route(next, t) == Route::Serve && !is_busy(next, t);
-        if is_taken {
-            // An older value may replace a newer one. Then no node has the latest value any more.
-            self.put(next, to, key, t.label);
-        }
-        is_taken
+        next.transfers[n] =
+            TransferCell { stage: Stage::Sent, retried: true, unconfirmed: false, has_replaced: false, ..t };
+        steps.add(what, kind, &mut next);
     }
 
     /// Notes that the target has taken a key of a script's step, or why it has refused the key.
@@ -419,25 +308,20 @@ impl World {
         }
     }
 
-    /// Returns how the target of a MIGRATE routes RESTORE-ASKING.
-    fn restore_route(&self, s: &Rest, t: TransferCell) -> Route {
-        let kind = RequestKind { write: true, asking: true, ..RequestKind::default() };
-        self.route(s, t.to.into(), t.key.into(), kind)
-    }
-
     /// Returns the error with which the target of a MIGRATE refuses the key, if it does.
     pub(crate) fn restore_error(&self, s: &Rest, t: TransferCell) -> Option<String> {
-        let busy = || is_busy(s, t).then(|| "BUSYKEY Target key name already exists.".to_string());
-        self.error(s, t.to, self.restore_route(s, t)).or_else(busy)
+        let route = t.migrate().refusal_of_target(&self.servers(s))?;
+        self.error(s, t.to, route).or_else(|| Some(BUSY_KEY.into()))
     }
 
     pub(crate) fn command_number(&self, who: usize, at: usize) -> u16 {
-        let before: usize = self.scripts[..who].iter().map(Vec::len).sum();
+        let before: usize = self.scripts[..who].iter().map(|it| it.lines.len()).sum();
         (before + at) as u16
     }
 }
 
-/// Returns whether the target of a MIGRATE has the key already, and must not replace it.
-fn is_busy(s: &Rest, t: TransferCell) -> bool {
-    s.keys[usize::from(t.key)].memory[usize::from(t.to)] != Label::None && !t.replace
+impl TransferCell {
+    fn migrate(self) -> Migrate {
+        Migrate { from: self.from.into(), to: self.to.into(), key: self.key.into(), replace: self.replace }
+    }
 }

@@ -42,7 +42,7 @@ impl World {
     /// which the master replicates.
     pub(crate) fn replicated_setslot(&self, s: &Rest, who: usize) -> Option<(usize, &str)> {
         let operator = s.operators[who];
-        let step = self.scripts[who][usize::from(operator.at)].as_ref()?;
+        let step = self.scripts[who].lines[usize::from(operator.at)].as_ref()?;
         let ScriptStep::Command { at, text, input: Input::Command { command, .. }, .. } = step else {
             return None;
         };

@@ -135,7 +135,7 @@ impl World {
             Move::HasAllData { node } => Deed::HasAllData { node: n(node) },
             Move::Command { operator } => self.command(s, operator),
             Move::Migrate { operator, key } => {
-                let script = &self.scripts[n(operator)];
+                let script = &self.scripts[n(operator)].lines;
                 match (&script[n(s.operators[n(operator)].at)], key) {
                     (Some(ScriptStep::Move { from, to, replace, .. }), Some(key)) => {
                         let kind = RequestKind { write: true, migrate: true, ..RequestKind::default() };
@@ -296,7 +296,8 @@ impl World {
 
     fn command(&self, s: &WorldState, operator: u8) -> Deed {
         let who = usize::from(operator);
-        let Some(ScriptStep::Command { at, text, .. }) = &self.scripts[who][usize::from(s.operators[who].at)]
+        let Some(ScriptStep::Command { at, text, .. }) =
+            &self.scripts[who].lines[usize::from(s.operators[who].at)]
         else {
             return Deed::Nothing;
         };

@@ -135,7 +135,7 @@ impl World {
             Move::Command { operator } => usize::from(operator),
             _ => return None,
         };
-        let line = &self.scripts[operator][usize::from(s.operators[operator].at)];
+        let line = &self.scripts[operator].lines[usize::from(s.operators[operator].at)];
         let (true, Deed::Command { at, text, refused }) =
             (line.as_ref().is_some_and(ScriptStep::is_job_command), self.deed(s, step))
         else {

@@ -157,7 +157,7 @@ impl World {
                 format!("{} comes back and {how}", self.operator(operator))
             }
             Move::OperatorRecovers { operator, at } => {
-                let seen = match &self.scripts[usize::from(operator)][usize::from(at)] {
+                let seen = match &self.scripts[usize::from(operator)].lines[usize::from(at)] {
                     Some(ScriptStep::Wait(condition)) => &condition.text,
                     _ => "?",
                 };
@@ -235,7 +235,7 @@ impl World {
 
     fn script_step(&self, s: &WorldState, operator: u8) -> Option<&ScriptStep> {
         let who = usize::from(operator);
-        self.scripts[who].get(usize::from(s.operators[who].at))?.as_ref()
+        self.scripts[who].lines.get(usize::from(s.operators[who].at))?.as_ref()
     }
 
     fn tell_command(&self, s: &WorldState, operator: u8) -> String {

@@ -80,7 +80,8 @@ impl World {
             };
             matches!(command, Command::Failover(Failover::Force | Failover::Takeover))
         };
-        let is_agreed = old.manual == ManualFailover::Ready && !self.scripts.iter().flatten().any(forces);
+        let is_agreed =
+            old.manual == ManualFailover::Ready && !self.scripts.iter().flat_map(|it| &it.lines).any(forces);
         // The master may have had the only copy of a key whose slot it was importing.
         let last = &self.contents.facts(before.nodes[master].state).state;
         let imported = |slot: u16| last.importing().contains_key(&Slot::new(slot));

@@ -8,15 +8,6 @@ use crate::check::world::{World, node_id};
 use crate::types::slot::Slot;
 
 impl World {
-    /// Returns whether a write at a node counts as acknowledged although the node is not legitimate.
-    /// It does if the legitimate node is of another shard: a migration must not lose a write, whichever
-    /// side has the greater epoch. Only a master that its own replica has replaced may lose writes.
-    pub(crate) fn counts_across_shards(&self, s: &Rest, node: usize, key: usize) -> bool {
-        let legitimate = self.legitimate(s, Slot::new(self.scenario.keys[key].slot));
-        self.shape.jobs
-            && legitimate.is_some_and(|it| self.scenario.shard_of(it) != self.scenario.shard_of(node))
-    }
-
     /// Returns whether lag can explain that a promoted replica differs from its master in a key. It
     /// cannot if the master had given the slot away, or if the promotion itself deletes the key.
     pub(crate) fn may_be_lag(

@@ -398,7 +398,7 @@ impl World {
             Move::Command { operator } => {
                 let who = usize::from(operator);
                 let step = usize::from(s.operators[who].at);
-                match self.scripts[who].get(step)? {
+                match self.scripts[who].lines.get(step)? {
                     Some(ScriptStep::Command { at, .. }) => {
                         (*at, In::Command(self.command_number(who, step)))
                     }

@@ -1,11 +1,15 @@
-//! Gives conditions the facts of a world at one moment.
+//! Gives conditions, clients and scripts the facts of a world at one moment.
 
+use crate::check::environment::clients::Servers;
 use crate::check::questions::{Condition, Fact, Moment, Question, States, found_number, number};
-use crate::check::world::World;
+use crate::check::world::events::held_replies::Reply;
 use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Rest, WorldState};
 use crate::check::world::store::contents::Facts;
-use crate::route::{RequestKind, Route};
+use crate::check::world::{World, node_id};
+use crate::route::RouteTable;
 use crate::state::NodeState;
+use crate::types::id::{Epoch, NodeId};
+use crate::types::slot::Slot;
 
 impl World {
     /// Returns the questions of the scenario.
@@ -20,7 +24,11 @@ impl World {
 
     /// Returns whether a condition holds. Conditions do not read the messages under way.
     pub(crate) fn is_so(&self, s: &Rest, condition: &Condition) -> bool {
-        condition.holds(&At { world: self, s })
+        condition.holds(&self.servers(s))
+    }
+
+    pub(crate) fn servers<'a>(&'a self, s: &'a Rest) -> impl Servers {
+        At { world: self, s }
     }
 }
 
@@ -52,6 +60,45 @@ impl States for At<'_> {
     }
 }
 
+impl Servers for At<'_> {
+    fn answers(&self, node: usize) -> bool {
+        self.s.runs(node)
+    }
+
+    fn holds_writes(&self, node: usize) -> bool {
+        self.world.holds_writes(self.s, node)
+    }
+
+    fn holds_ask(&self, node: usize, key: usize) -> bool {
+        !self.world.may_reply(self.s, node, Reply::Ask(key))
+    }
+
+    fn routes(&self, node: usize) -> &RouteTable {
+        &self.facts(node).routes
+    }
+
+    fn slot(&self, key: usize) -> Slot {
+        Slot::new(self.world.scenario.keys[key].slot)
+    }
+
+    fn has(&self, node: usize, key: usize) -> bool {
+        self.s.keys[key].memory[node] != Label::None
+    }
+
+    fn redirects_to(&self, id: &NodeId) -> Option<usize> {
+        (0..self.count()).find(|&node| node_id(node) == *id)
+    }
+
+    fn claim(&self, node: usize, slot: Slot) -> Option<Epoch> {
+        let facts = self.facts(node);
+        (!self.s.nodes[node].life.has_ended() && facts.own >> slot.index() & 1 == 1).then_some(facts.epoch)
+    }
+
+    fn has_jobs_between(&self, node: usize, other: usize) -> bool {
+        self.world.shape.jobs && self.world.scenario.shard_of(node) != self.world.scenario.shard_of(other)
+    }
+}
+
 impl At<'_> {
     fn facts(&self, node: usize) -> &Facts {
         self.world.contents.facts(self.s.nodes[node].state)
@@ -68,17 +115,12 @@ impl At<'_> {
             Fact::Epoch => number(facts.epoch.0),
             Fact::Claims => (facts.own >> with & 1) as i64,
             Fact::PausesWrites => facts.writes_paused.into(),
-            Fact::Has => (self.s.keys[with].memory[node] != Label::None).into(),
+            Fact::Has => self.has(node, with).into(),
             Fact::Copy => self.s.keys[with].memory[node] as i64,
             Fact::Serves => (life == Life::Up && self.serves(node, with)).into(),
             Fact::Get => self.get(node, with),
             _ => 0,
         }
-    }
-
-    fn serves(&self, node: usize, key: usize) -> bool {
-        let write = RequestKind { write: true, ..RequestKind::default() };
-        !self.world.holds_writes(self.s, node) && self.world.route(self.s, node, key, write) == Route::Serve
     }
 
     fn get(&self, node: usize, key: usize) -> i64 {

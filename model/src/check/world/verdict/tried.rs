@@ -260,7 +260,7 @@ impl World {
     fn untried_steps(&self, all: &mut BTreeMap<String, String>) {
         let answers = self.all_answers();
         let mut waits_in_vain = false;
-        for (number, step) in self.scripts.iter().flatten().enumerate() {
+        for (number, step) in self.scripts.iter().flat_map(|it| &it.lines).enumerate() {
             let Some(step) = step else {
                 waits_in_vain = false;
                 continue;
