@@ -5,8 +5,7 @@ use super::data::{Truth, Value};
 use super::random::Random;
 use super::run::{Event, Run};
 use super::settings::{MILLI, Micros};
-use crate::route::{RequestKind, Route};
-use crate::types::slot::Slot;
+use crate::check::environment::clients::{Answer, Request, Servers};
 
 /// How long a client waits after an error, before it asks a random node.
 const RETRY_PAUSE: Micros = 10 * MILLI;
@@ -25,9 +24,7 @@ pub(super) struct Session {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Attempt {
     client: usize,
-    key: usize,
-    node: usize,
-    asking: bool,
+    request: Request,
     redirections: u8,
     /// When the request first reached a node.
     since: Micros,
@@ -48,7 +45,8 @@ impl Run<'_> {
         let key = spec.keys[session.random.index(spec.keys.len())];
         let wait = spec.pause / 2 + session.random.below(spec.pause) + 2 * self.settings.delay_us;
         let node = session.home.filter(|_| spec.nodes.is_empty()).unwrap_or(any);
-        let attempt = Attempt { client, key, node, asking: false, redirections: 0, since: self.now + wait };
+        let attempt =
+            Attempt { client, request: Request::new(node, key), redirections: 0, since: self.now + wait };
         self.later(wait, Event::Client(attempt));
     }
 
@@ -58,59 +56,31 @@ impl Run<'_> {
     }
 
     pub(super) fn attempt(&mut self, attempt: Attempt) {
-        let Attempt { client, key, node: at, asking, .. } = attempt;
+        let Attempt { client, request, redirections, since } = attempt;
         let spec = &self.plan.clients[client];
         if self.now > spec.until {
             return;
         }
-        let (slot, kind) =
-            (self.plan.keys[key].slot, RequestKind { write: true, asking, ..RequestKind::default() });
-        let route = if self.nodes[at].runs() { self.route(at, key, kind) } else { Route::Down };
-        let is_held = match route {
-            Route::Serve => self.nodes[at].holds_writes() || self.is_migrating_a_key(at),
-            Route::TryAgain => self.nodes[at].routes().holds(slot),
-            Route::Ask(..) => !self.is_confirmed(at, self.nodes[at].data.last_move),
-            _ => false,
+        let held = (((self.now - since) / 50).clamp(HELD_PAUSE, RETRY_PAUSE), request, redirections);
+        let (wait, request, redirections) = match request.answer(self, spec.conduct) {
+            Answer::Served { counts } => return self.serve(attempt, !counts),
+            Answer::Paused | Answer::Held => held,
+            // The request waits in the socket of a node that executes a MIGRATE.
+            Answer::Failed if self.nodes[request.node].runs() && !self.answers(request.node) => held,
+            Answer::Redirected(next) if redirections < MAX_REDIRECTIONS => {
+                (2 * self.settings.delay_us, next, redirections + 1)
+            }
+            _ => (RETRY_PAUSE, Request::new(self.any_node(client), request.key), 0),
         };
-        let next = match route {
-            _ if is_held => {
-                let pause = HELD_PAUSE.max((self.now - attempt.since) / 50).min(RETRY_PAUSE);
-                return self.later(pause, Event::Client(attempt));
-            }
-            Route::Serve => return self.serve(attempt),
-            Route::Moved(_, to) if spec.conduct.follows_moved => self.position(&to),
-            Route::Ask(_, to) if spec.conduct.follows_ask => self.position(&to),
-            _ => None,
-        };
-        match next.filter(|_| attempt.redirections < MAX_REDIRECTIONS) {
-            Some(node) => {
-                let (asking, redirections) = (matches!(route, Route::Ask(..)), attempt.redirections + 1);
-                self.later(
-                    2 * self.settings.delay_us,
-                    Event::Client(Attempt { node, asking, redirections, ..attempt }),
-                );
-            }
-            None => {
-                let node = self.any_node(client);
-                self.later(
-                    RETRY_PAUSE,
-                    Event::Client(Attempt { node, asking: false, redirections: 0, ..attempt }),
-                );
-            }
-        }
+        self.later(wait, Event::Client(Attempt { request, redirections, ..attempt }));
     }
 
-    pub(super) fn route(&mut self, at: usize, key: usize, kind: RequestKind) -> Route {
-        let (slot, exists) = (self.plan.keys[key].slot, self.nodes[at].data.keys.contains_key(&key));
-        self.nodes[at].routes().route(kind, [key], |_| slot, |_| exists)
-    }
-
-    fn serve(&mut self, Attempt { client, key, node: at, asking, since, .. }: Attempt) {
+    fn serve(&mut self, Attempt { client, request, since, .. }: Attempt, is_foreign: bool) {
+        let Request { node: at, key, asking, .. } = request;
         let (spec, slot) = (&self.plan.clients[client], self.plan.keys[key].slot);
         let session = &mut self.sessions[client];
         session.home = if asking { session.home } else { Some(at) };
         let deletes = spec.conduct.deletes && (!spec.conduct.writes || session.random.below(3) == 0);
-        let is_foreign = !self.is_legitimate(at, slot, asking);
         let value = (!deletes).then_some(Value { slot, version: self.next_serial(), is_foreign });
         if !is_foreign {
             self.truths[key] = Truth::of(value.as_ref());
@@ -123,14 +93,5 @@ impl Run<'_> {
             format!("a client {verb} {name} at {}{remark}", run.name(at))
         });
         self.next_request(client);
-    }
-
-    /// Whether a node has the best claim to a slot, or is asked in place of the node that has it.
-    fn is_legitimate(&self, at: usize, slot: Slot, asking: bool) -> bool {
-        let alive = self.nodes.iter().filter(|node| !node.life.has_ended()).map(|node| &node.core);
-        let claimers = alive.filter(|core| core.owner(slot).is_some_and(|owner| owner.id == core.me()));
-        let me = self.nodes[at].core.me();
-        let best = claimers.max_by_key(|core| (core.myself().config_epoch, core.me()));
-        best.is_some_and(|best| best.me() == me || asking && best.migrating().get(&slot) == Some(&me))
     }
 }

@@ -198,7 +198,8 @@ impl Run<'_> {
             core.load_handovers(&records).expect("the node has written them");
         }
         node.written = core::mem::replace(&mut node.core, core);
-        (node.life, node.busy_until, node.routes, node.table_changed) = (Life::Up, 0, None, true);
+        (node.life, node.busy_until, node.routes, node.table_changed) =
+            (Life::Up, 0, Default::default(), true);
         (node.writes_stopped, node.writes_paused, node.timers) = (false, false, Timers::default());
         node.data.started_at = None;
         node.job_timers.clear();

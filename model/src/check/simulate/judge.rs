@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::faults::Kind;
-use super::operators::Phase;
 use super::run::{Event, Run, Step};
 use super::settings::{Micros, SECOND};
 use crate::check::properties::{self as named, Cluster, KeyView, NodeStep, NodeView, Violation};
@@ -202,7 +201,6 @@ impl Run<'_> {
 
     /// Judges S10 after a node has deleted the keys of a slot.
     pub(super) fn judge_deletion(&mut self, at: usize, slot: Slot, keys: Vec<KeyView>) {
-        self.build_routes();
         let (node, effects) = (&self.nodes[at], &Effects(vec![Effect::DropKeys(slot)]));
         let state = &node.core;
         let step = NodeStep {
@@ -223,15 +221,13 @@ impl Run<'_> {
     pub(super) fn judge_moment(&mut self) {
         let Some(world) = &self.setup.world else { return };
         if core::mem::take(&mut self.judge.has_news) {
-            self.build_routes();
             for property in ["S13", "S14"] {
                 let violation = self.is_open(property).then(|| judge_nodes(&self.cluster(), property));
                 self.violate(property, violation.flatten());
             }
         }
         for question in world.never.iter().filter(|question| !question.at_rest) {
-            self.build_routes();
-            let is_met = self.is_open(&question.name) && self.is_so(&question.state);
+            let is_met = self.is_open(&question.name) && question.state.holds(self);
             self.violate(&question.name, is_met.then(|| format!("{} is true", question.state.text)));
         }
     }
@@ -252,15 +248,11 @@ impl Run<'_> {
             ends.chain(clients).chain(self.operators.iter().map(|it| it.moved_at)).max().unwrap_or(0);
         let (since_cause, at_rest) =
             (self.now.saturating_sub(last_cause), self.now.saturating_sub(self.judge.last_change));
-        let has_work = self.operators.iter().any(|it| it.phase == Phase::Works && !it.is_waiting);
         let is_late = since_cause > 4 * (patience + self.judge.longest_work);
-        if since_cause == 0
-            || has_work
-            || !is_late && at_rest < (2 * self.judge.judged_after).clamp(SECOND, patience)
-        {
+        if since_cause == 0 || !is_late && at_rest < (2 * self.judge.judged_after).clamp(SECOND, patience) {
             return;
         }
-        let waits = self.operators.iter().any(|it| matches!(it.phase, Phase::Works | Phase::Dead));
+        let waits = (0..self.operators.len()).any(|who| self.is_busy(who));
         let is_final = at_rest >= patience;
         // A world may start with a failure that no node has noticed, and a last claim may still be on its way.
         let is_early = self.setup.world.is_some() && at_rest < 2 * timeout + 6 * SECOND;
@@ -278,34 +270,27 @@ impl Run<'_> {
     }
 
     fn violations_at_rest(&mut self) -> Vec<(String, String)> {
-        self.build_routes();
         let cluster = self.cluster();
         let names =
             self.setup.properties.keys().filter(|name| World::is_asked_at_rest(name) && self.is_open(name));
         let mut found: Vec<_> =
             names.filter_map(|name| Some((name.clone(), judge_nodes(&cluster, name)?))).collect();
         for question in self.setup.world.iter().flat_map(|world| &world.never) {
-            if question.at_rest && self.is_so(&question.state) {
+            if question.at_rest && question.state.holds(self) {
                 found.push((question.name.clone(), format!("{} is true", question.state.text)));
             }
         }
         found
     }
 
-    pub(super) fn build_routes(&mut self) {
-        for node in &mut self.nodes {
-            node.routes();
-        }
-    }
-
-    /// Returns the cluster as the properties read it. [`Self::build_routes`] has to come first.
+    /// Returns the cluster as the properties read it.
     pub(super) fn cluster(&self) -> Cluster<'_> {
         let nodes = self.nodes.iter().zip(&self.setup.members).map(|(node, member)| NodeView {
             name: &member.name,
             cluster: &member.cluster,
             shard: self.name(node.shard),
             state: &node.core,
-            routes: node.routes.as_ref().expect("the routes were built"),
+            routes: node.routes(),
             live: node.runs(),
         });
         let dead = self.nodes.iter().filter(|node| node.is_dead).map(|node| node.core.me()).collect();

@@ -21,7 +21,7 @@
 //! |---|---|
 //! | `settings`, `setup`, `plan` | the inputs, and what is drawn from the seed before a run |
 //! | `run`, `node`, `bus`, `cron`, `data`, `jobs` | the shell of the nodes, and the network |
-//! | `faults`, `clients`, `operators` | what is done to the cluster |
+//! | `faults`, `clients`, `operators`, `rebalance` | what is done to the cluster |
 //! | `judge`, `moment`, `measure` | properties, conditions and figures |
 //! | `story`, `shrink` | how a violation is told |
 
@@ -39,6 +39,7 @@ mod node;
 mod operators;
 mod plan;
 mod random;
+mod rebalance;
 mod run;
 mod settings;
 mod setup;

@@ -1,5 +1,6 @@
 //! What the simulated shell keeps for one node, and the numbers of all names in a run.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use super::bus::ConnectionId;
@@ -52,7 +53,7 @@ pub(super) struct Node {
     /// The state after the last fsync. It is kept only if the power of the node is going to fail.
     pub(super) durable: Option<NodeState>,
     /// The routing table, unless [`Effect::RoutesChanged`](crate::Effect) has come since it was built.
-    pub(super) routes: Option<RouteTable>,
+    pub(super) routes: OnceCell<RouteTable>,
     pub(super) life: Life,
     pub(super) is_dead: bool,
     /// The position of the first master of its shard.
@@ -84,7 +85,7 @@ impl Node {
             written: core.clone(),
             older: member.older.clone(),
             durable: None,
-            routes: None,
+            routes: OnceCell::new(),
             life: if member.is_down { Life::Ended } else { Life::Up },
             is_dead: member.is_down,
             shard,
@@ -146,8 +147,8 @@ impl Node {
         self.idle_until[name] = 0;
     }
 
-    pub(super) fn routes(&mut self) -> &RouteTable {
-        self.routes.get_or_insert_with(|| self.core.route_table(&self.config))
+    pub(super) fn routes(&self) -> &RouteTable {
+        self.routes.get_or_init(|| self.core.route_table(&self.config))
     }
 
     /// Returns the timers that run in the state of the start, each with its whole delay.
@@ -199,6 +200,10 @@ impl Names {
         self.ids.extend((number == self.ids.len()).then_some(*id));
         self.recent[hash] = number as u16;
         number
+    }
+
+    pub(super) fn known(&self, id: &NodeId) -> Option<usize> {
+        self.numbers.get(id).copied()
     }
 
     pub(super) fn id(&self, number: usize) -> NodeId {

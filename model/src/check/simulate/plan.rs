@@ -2,8 +2,9 @@
 //! the seed before the run, so that the shrinker can take parts out of it.
 
 use super::faults::{Fault, Kind};
-use super::operators::{Operator, rebalance};
+use super::operators::Operator;
 use super::random::Random;
+use super::rebalance::rebalance;
 use super::settings::{
     MAX_COPY_DAYS, MAX_ZONE_NODES, MILLI, Micros, SECOND, Settings, SimulationError, within,
 };
@@ -248,7 +249,9 @@ impl Plan {
             }
         }
         for (number, spec) in scenario.operators.iter().enumerate() {
-            self.operators.push(Operator::of_world(scenario, spec, window)?);
+            let (scripts, thinks) =
+                (world.scripts[number].clone(), 2 * window / (spec.script.len() as u64 + 1));
+            self.operators.push(Operator { scripts, thinks, ..Operator::default() });
             for _ in 0..random.below(u64::from(spec.deaths) + 1) {
                 let kind = Kind::OperatorDies { operator: number, returns: random.below(2) == 0 };
                 self.faults.push(Fault { at: random.below(window), lasts: duration(timeout, random), kind });

@@ -4,7 +4,7 @@ use crate::input::Dice;
 use crate::types::id::mix64;
 
 /// A SplitMix64 generator.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Random(u64);
 
 impl Random {

@@ -237,13 +237,9 @@ impl<'a> Run<'a> {
     }
 
     /// Returns the position of the node that has this name now.
-    pub(super) fn position(&mut self, id: &NodeId) -> Option<usize> {
-        let (number, has_it) = (self.names.number(id), |node: &Node| node.core.me() == *id);
-        self.nodes
-            .get(number)
-            .is_some_and(has_it)
-            .then_some(number)
-            .or_else(|| self.nodes.iter().position(has_it))
+    pub(super) fn position(&self, id: &NodeId) -> Option<usize> {
+        let has_it = |at: &usize| self.nodes.get(*at).is_some_and(|node| node.core.me() == *id);
+        self.names.known(id).into_iter().chain(0..self.nodes.len()).find(has_it)
     }
 
     /// Draws how long it takes until a packet that `from` sends now has arrived.
@@ -321,7 +317,7 @@ impl<'a> Run<'a> {
             Effect::FlushAll => self.delete_keys(at, |_| true, true),
             Effect::Replicate(master) => self.follow(at, master),
             Effect::JoinedShard => drop(host().drive(self, at, crate::shard::Event::JoinedShard)),
-            Effect::RoutesChanged => (node.routes, node.table_changed) = (None, true),
+            Effect::RoutesChanged => (node.routes, node.table_changed) = (Default::default(), true),
             Effect::TellReplicas => {
                 let slots = Box::new(node.core.own_slots());
                 self.propagate(at, Report::Slots(slots));

@@ -7,6 +7,7 @@ use stateright::Model;
 
 use super::judge::{OF_ANY_CLUSTER, is_judged};
 use super::settings::{MAX_NODES, MAX_TABLE_BYTES, SimulationError, within};
+use crate::check::environment::scripts::Scripts;
 use crate::check::properties::KeyView;
 use crate::check::questions::{Asks, Question};
 use crate::check::scenario::{Expect, Scenario};
@@ -121,6 +122,7 @@ impl Member {
 #[derive(Clone, Debug)]
 pub(super) struct OfWorld {
     pub(super) scenario: Scenario,
+    pub(super) scripts: Vec<Scripts>,
     /// The keys in each initial state.
     pub(super) keys: Vec<Vec<KeyView>>,
     pub(super) forgotten: Vec<NodeId>,
@@ -277,7 +279,8 @@ impl Setup {
             let expect = if question.expected == Some(true) { Expect::Violated } else { Expect::Holds };
             properties.insert(question.name.clone(), expect);
         }
-        let world = Some(OfWorld { scenario: scenario.clone(), keys, forgotten, never });
+        let world =
+            Some(OfWorld { scenario: scenario.clone(), scripts: world.scripts, keys, forgotten, never });
         Ok(Self { members, properties, size: None, world })
     }
 
