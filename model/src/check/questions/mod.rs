@@ -20,7 +20,7 @@ pub(crate) use condition::{Moment, NULL, STRANGER};
 pub use explain::{all_names, explain};
 pub(crate) use names::Fact;
 pub use names::{GLOBALS, NAMES, Name, Type};
-pub(crate) use states::{States, found_number, number};
+pub(crate) use states::{States, found_number};
 
 /// Asks whether a state can be reached. The answer is the shortest path to it, or no.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

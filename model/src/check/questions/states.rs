@@ -28,6 +28,8 @@ pub(crate) trait States {
             | Fact::SeenAddress
             | Fact::SeenPfail
             | Fact::SeenFail => self.opinion(fact, node >> 8, node & 0xff),
+            Fact::Epoch => number(state().myself().config_epoch.0),
+            Fact::Claims => state().myself().slots.contains(slot()).into(),
             Fact::CurrentEpoch => number(state().current_epoch().0),
             Fact::LastVoteEpoch => number(state().last_vote_epoch().0),
             Fact::IsMaster => state().myself().is_master().into(),
@@ -87,7 +89,7 @@ fn of_nothing(fact: Fact) -> i64 {
 }
 
 /// Returns an epoch as a value of a condition.
-pub(crate) fn number(n: u64) -> i64 {
+fn number(n: u64) -> i64 {
     i64::try_from(n).unwrap_or(i64::MAX)
 }
 

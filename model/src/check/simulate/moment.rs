@@ -5,7 +5,7 @@ use super::run::Run;
 use crate::check::environment::clients::Servers;
 use crate::check::environment::scripts::OperatorPhase as Phase;
 use crate::check::properties::Found;
-use crate::check::questions::{Fact, Moment, States, found_number, number};
+use crate::check::questions::{Fact, Moment, States, found_number};
 use crate::route::RouteTable;
 use crate::state::NodeState;
 use crate::types::id::{Epoch, NodeId};
@@ -18,8 +18,6 @@ impl Run<'_> {
             Fact::Up => node.runs().into(),
             Fact::Paused => (node.life == Life::Paused).into(),
             Fact::Down => node.life.has_ended().into(),
-            Fact::Epoch => number(node.core.myself().config_epoch.0),
-            Fact::Claims => node.core.myself().slots.contains(Slot::new(with as u16)).into(),
             Fact::PausesWrites => node.writes_paused.into(),
             Fact::Has => copy.is_some().into(),
             Fact::Copy => {

@@ -160,22 +160,15 @@ impl World {
     /// Returns whether an operator has something to do with the nodes that run. It has not if it waits
     /// for a condition, or repeats a command until that is accepted.
     pub(crate) fn has_work(&self, s: &Rest, who: usize) -> bool {
-        let can_go_on = || match &self.scripts[who].lines[usize::from(s.operators[who].at)] {
-            Some(ScriptStep::Wait(condition)) => self.is_so(s, condition),
-            Some(ScriptStep::Command { at, refusal, .. }) => *refusal != Refusal::Waits && s.runs(*at),
-            Some(ScriptStep::Move { from, to, refusal, .. }) => {
-                *refusal != Refusal::Waits && s.runs(*from) && s.runs(*to)
-            }
-            None => false,
+        let (scripts, phase, line) = (&self.scripts[who], s.operators[who].phase, s.operators[who].at.into());
+        let tries = |node: usize| scripts.refusal(line) != Refusal::Waits && s.runs(node);
+        let can_go_on = match (phase, &scripts.lines[line]) {
+            (OperatorPhase::Works, Some(ScriptStep::Wait(condition))) => self.is_so(s, condition),
+            (OperatorPhase::Works, Some(ScriptStep::Command { at, .. })) => tries(*at),
+            (OperatorPhase::Works, Some(ScriptStep::Move { from, to, .. })) => tries(*from) && tries(*to),
+            _ => phase.is_busy(),
         };
-        let (place, servers) = ((s.operators[who].phase, s.operators[who].at.into()), self.servers(s));
-        let can_recover = || self.scripts[who].ways_to_recover(place, &servers).next().is_some();
-        match s.operators[who].phase {
-            OperatorPhase::Works => can_go_on() || can_recover(),
-            OperatorPhase::Stopped => can_recover(),
-            OperatorPhase::Waits | OperatorPhase::Dead => true,
-            OperatorPhase::Gone | OperatorPhase::Done => false,
-        }
+        can_go_on || scripts.ways_to_recover((phase, line), &self.servers(s)).next().is_some()
     }
 
     /// Finds the steps of the MIGRATE with this number.

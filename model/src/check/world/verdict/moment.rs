@@ -1,7 +1,7 @@
 //! Gives conditions, clients and scripts the facts of a world at one moment.
 
 use crate::check::environment::clients::Servers;
-use crate::check::questions::{Condition, Fact, Moment, Question, States, found_number, number};
+use crate::check::questions::{Condition, Fact, Moment, Question, States, found_number};
 use crate::check::world::events::held_replies::Reply;
 use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Rest, WorldState};
 use crate::check::world::store::contents::Facts;
@@ -112,8 +112,6 @@ impl At<'_> {
             Fact::Paused => (life == Life::Paused).into(),
             Fact::Down => life.has_ended().into(),
             Fact::DiskFull => (self.s.nodes[node].disk != Disk::Free).into(),
-            Fact::Epoch => number(facts.epoch.0),
-            Fact::Claims => (facts.own >> with & 1) as i64,
             Fact::PausesWrites => facts.writes_paused.into(),
             Fact::Has => self.has(node, with).into(),
             Fact::Copy => self.s.keys[with].memory[node] as i64,
