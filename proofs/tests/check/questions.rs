@@ -244,6 +244,8 @@ fn an_operator_changes_its_course() {
     let both = format!("{recover}, ['wait A.epoch >= 3', 'A: SETSLOT 1 MIGRATING B', 'wait A.epoch > 9']");
     let went_back = "A.migrating(1) == B && B.importing(1) == A";
     assert!(!reaches("'A: BUMPEPOCH', 'wait A.epoch > 9'", &both, went_back));
+    let stops = both.replace("'wait A.epoch > 9'", "'A: FORGET A'");
+    assert!(!reaches("'A: BUMPEPOCH', 'wait A.epoch > 9'", &stops, went_back), "nor after a refusal");
     let no_wait = "[[operator]]\nscript = ['A: BUMPEPOCH']\nrecover = [['B: BUMPEPOCH']]";
     assert!(over("abort-during-ask", no_wait).is_err_and(|why| why.0.contains("begins with `wait")));
 }

@@ -132,7 +132,8 @@ impl World {
         if phase == OperatorPhase::Done {
             self.tried.operator_finished(who);
         }
-        let goes_on = phase.is_busy() || self.scripts[who].recoveries((phase, line)).next().is_some();
+        // At the line 0, a stopped operator would have all scripts of `recover` ahead of it again.
+        let goes_on = phase.is_busy() || self.scripts[who].recoveries((phase, 0)).next().is_some();
         let (at, deaths) = if goes_on { (line as u8, s.operators[who].deaths) } else { (0, 0) };
         s.operators[who] = OperatorCell { at, phase, deaths, repeated: 0 };
     }
