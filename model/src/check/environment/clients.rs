@@ -1,44 +1,51 @@
 //! What becomes of the request of a client: where it is served, which redirection the client
 //! follows, and whether the properties hold the cluster to its write.
 
-use crate::check::questions::{Moment, States};
+use super::host::{Host, Keys, Process};
+use crate::check::questions::Condition;
 use crate::check::scenario::Conduct;
 use crate::route::{RequestKind, Route, RouteTable};
-use crate::types::id::{Epoch, NodeId};
+use crate::state::NodeState;
+use crate::types::id::NodeId;
 use crate::types::slot::Slot;
 
 pub(crate) const WRITE: RequestKind =
     RequestKind { write: true, migrate: false, shard_pubsub: false, asking: false, readonly: false };
 
-/// The nodes at one moment, as clients and operators meet them. Nodes and keys are positions.
-pub(crate) trait Servers: Moment + States + Sized {
-    /// Whether a node runs, and does not wait in a MIGRATE.
-    fn answers(&self, node: usize) -> bool;
+/// A host as clients and operators meet it.
+pub(crate) trait Serving<K: Keys>: Host<K> {
     /// Whether a node holds back all writes, because a replica or the target of a job is taking over.
-    fn holds_writes(&self, node: usize) -> bool;
+    fn holds_writes(&self, s: &Self::State, node: usize) -> bool;
     /// Whether a node holds back an ASK until a replica knows that the key has left.
-    fn holds_ask(&self, node: usize, key: usize) -> bool;
-    fn routes(&self, node: usize) -> &RouteTable;
-    fn slot(&self, key: usize) -> Slot;
-    fn has(&self, node: usize, key: usize) -> bool;
-    fn redirects_to(&self, id: &NodeId) -> Option<usize>;
-    /// Returns the config epoch with which a running or paused node claims a slot for itself.
-    fn claim(&self, node: usize, slot: Slot) -> Option<Epoch>;
+    fn holds_ask(&self, s: &Self::State, node: usize, key: usize) -> bool;
+    fn routes<'a>(&'a self, s: &'a Self::State, node: usize) -> &'a RouteTable;
     /// Whether slots move by jobs here, and two nodes are of different shards.
-    fn has_jobs_between(&self, node: usize, other: usize) -> bool;
+    fn has_jobs_between(&self, s: &Self::State, node: usize, other: usize) -> bool;
+    /// Whether a node runs, and does not wait in a MIGRATE.
+    fn answers(&self, s: &Self::State, node: usize) -> bool;
+    /// Whether a condition holds. Conditions do not read the messages under way.
+    fn is_so(&self, s: &Self::State, condition: &Condition) -> bool;
 
-    fn route(&self, node: usize, key: usize, kind: RequestKind) -> Route {
-        self.routes(node).route(kind, [key], |_| self.slot(key), |_| self.has(node, key))
+    fn has_key(&self, s: &Self::State, node: usize, key: usize) -> bool {
+        self.value(s, node, key) != K::Value::default()
+    }
+
+    fn route(&self, s: &Self::State, node: usize, key: usize, kind: RequestKind) -> Route {
+        self.routes(s, node).route(kind, [key], |_| self.slot_of(s, key), |_| self.has_key(s, node, key))
     }
 
     /// Whether a running node would execute a write without ASKING.
-    fn serves(&self, node: usize, key: usize) -> bool {
-        !self.holds_writes(node) && self.route(node, key, WRITE) == Route::Serve
+    fn serves(&self, s: &Self::State, node: usize, key: usize) -> bool {
+        !self.holds_writes(s, node) && self.route(s, node, key, WRITE) == Route::Serve
     }
 
-    /// Returns the legitimate node for a slot: the one that claims it with the greatest config epoch.
-    fn legitimate(&self, slot: Slot) -> Option<usize> {
-        (0..self.count()).filter_map(|node| Some((self.claim(node, slot)?, node))).max().map(|it| it.1)
+    /// Returns the legitimate node for a slot. Of the running and paused nodes that claim the slot for
+    /// themselves, it is the one with the greatest config epoch.
+    fn legitimate(&self, s: &Self::State, slot: Slot) -> Option<usize> {
+        let claim = |core: &NodeState| Some(core.owner(slot).filter(|it| it.id == core.me())?.config_epoch);
+        let claims = (0..self.node_count(s)).filter_map(|node| Some((claim(self.core(s, node))?, node)));
+        let lives = |node| matches!(self.process(s, node), Process::Runs | Process::Silent);
+        claims.filter(|(_, node)| lives(*node)).max().map(|(_, node)| node)
     }
 }
 
@@ -71,25 +78,25 @@ impl Request {
         Self { node, key, asking: false, is_vouched: false }
     }
 
-    pub(crate) fn answer(self, servers: &impl Servers, client: Conduct) -> Answer {
+    pub(crate) fn answer<K: Keys, H: Serving<K>>(self, host: &H, s: &H::State, client: Conduct) -> Answer {
         let Self { node, key, asking, is_vouched } = self;
-        if !servers.answers(node) {
+        if !host.answers(s, node) {
             return Answer::Failed;
         }
-        let legitimate = || servers.legitimate(servers.slot(key));
+        let legitimate = || host.legitimate(s, host.slot_of(s, key));
         // A job must not lose a write, whichever side has the greater epoch. Only a master that its
         // own replica has replaced may lose writes.
-        let is_liable = |owner| owner == node || servers.has_jobs_between(owner, node);
+        let is_liable = |owner| owner == node || host.has_jobs_between(s, owner, node);
         let redirect = |to: NodeId, asking: bool| {
             let is_vouched = asking && legitimate() == Some(node);
-            let next = servers.redirects_to(&to).map(|node| Self { node, key, asking, is_vouched });
+            let next = host.node_named(s, &to).map(|node| Self { node, key, asking, is_vouched });
             next.map_or(Answer::Failed, Answer::Redirected)
         };
-        match servers.route(node, key, RequestKind { asking, ..WRITE }) {
-            Route::Serve if servers.holds_writes(node) => Answer::Paused,
+        match host.route(s, node, key, RequestKind { asking, ..WRITE }) {
+            Route::Serve if host.holds_writes(s, node) => Answer::Paused,
             Route::Serve => Answer::Served { counts: is_vouched || legitimate().is_some_and(is_liable) },
-            Route::TryAgain if servers.routes(node).holds(servers.slot(key)) => Answer::Held,
-            Route::Ask(..) if servers.holds_ask(node, key) => Answer::Held,
+            Route::TryAgain if host.routes(s, node).holds(host.slot_of(s, key)) => Answer::Held,
+            Route::Ask(..) if host.holds_ask(s, node, key) => Answer::Held,
             Route::Ask(_, to) if client.follows_ask => redirect(to, true),
             Route::Moved(_, to) if client.follows_moved => redirect(to, false),
             _ => Answer::Failed,

@@ -9,6 +9,7 @@ pub(crate) mod scripts;
 
 /// The methods that each host has.
 pub(crate) mod methods {
+    pub(crate) use super::clients::Serving as _;
     pub(crate) use super::connections::Connecting as _;
     pub(crate) use super::host::Host as _;
     pub(crate) use super::replication::files::Saving as _;
@@ -16,4 +17,5 @@ pub(crate) mod methods {
     pub(crate) use super::replication::stream::Streaming as _;
     pub(crate) use super::replication::sync::Syncing as _;
     pub(crate) use super::replication::waits::Waiting as _;
+    pub(crate) use super::scripts::Operating as _;
 }

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::clients::{Servers, WRITE};
+use super::clients::{Serving, WRITE};
+use super::host::Keys;
 use crate::check::scenario::{OperatorSpec, Refusal, Scenario, ScenarioError, ScriptStep};
 use crate::config::Config;
 use crate::migrate::{AfterFailure, AfterReply, Failure, Transfer};
@@ -104,27 +105,6 @@ impl Scripts {
         (if self.lines[line].is_some() { OperatorPhase::Works } else { OperatorPhase::Done }, line)
     }
 
-    /// `keys` is the number of keys. `held_imports` counts the answers to MIGRATE that a node holds back.
-    pub(crate) fn turn(
-        &self,
-        line: usize,
-        servers: &impl Servers,
-        keys: usize,
-        held_imports: impl Fn(usize) -> usize,
-    ) -> Turn {
-        let can_send = |at| servers.answers(at) && !servers.holds_writes(at) && may_migrate(held_imports(at));
-        match self.lines[line] {
-            Some(ScriptStep::Wait(ref condition)) if condition.holds(servers) => Turn::WaitIsOver,
-            Some(ScriptStep::Command { at, .. }) if servers.answers(at) => Turn::Command(at),
-            Some(ScriptStep::Move { from, to, slot, replace, .. }) if can_send(from) => {
-                let left =
-                    (0..keys).filter(|&key| u16::from(servers.slot(key)) == slot && servers.has(from, key));
-                Turn::Move(left.map(|key| Migrate { from, to, key, replace }).collect())
-            }
-            _ => Turn::Waits,
-        }
-    }
-
     pub(crate) fn refusal(&self, line: usize) -> Refusal {
         match self.lines[line] {
             Some(ScriptStep::Move { refusal, .. } | ScriptStep::Command { refusal, .. }) => refusal,
@@ -150,17 +130,50 @@ impl Scripts {
         let listens = matches!(phase, OperatorPhase::Works | OperatorPhase::Stopped);
         self.recoveries.iter().copied().filter(move |start| listens && *start > line)
     }
+}
 
-    /// Returns those of them whose `wait` is over. The operator may go on behind any of these lines.
-    pub(crate) fn ways_to_recover(
-        &self,
-        place: Place,
-        servers: &impl Servers,
-    ) -> impl Iterator<Item = usize> {
-        let holds = |at: &usize| matches!(&self.lines[*at], Some(ScriptStep::Wait(it)) if it.holds(servers));
-        self.recoveries(place).filter(holds)
+/// What the nodes of a host let an operator do.
+pub(crate) trait Operating<K: Keys>: Serving<K> {
+    /// `held` counts the answers to MIGRATE that a node holds back.
+    fn turn(&self, s: &Self::State, line: &Option<ScriptStep>, held: impl Fn(usize) -> usize) -> Turn {
+        let can_send = |at| self.takes_writes(s, at) && may_migrate(held(at));
+        match *line {
+            Some(ScriptStep::Wait(ref condition)) if self.is_so(s, condition) => Turn::WaitIsOver,
+            Some(ScriptStep::Command { at, .. }) if self.answers(s, at) => Turn::Command(at),
+            Some(ScriptStep::Move { from, to, slot, replace, .. }) if can_send(from) => {
+                let keys = (0..self.key_count(s)).filter(|&key| u16::from(self.slot_of(s, key)) == slot);
+                let left = keys.filter(|&key| self.has_key(s, from, key));
+                Turn::Move(left.map(|key| Migrate { from, to, key, replace }).collect())
+            }
+            _ => Turn::Waits,
+        }
+    }
+
+    /// Returns the recoveries whose `wait` is over. The operator may go on behind any of these lines.
+    fn ways_to_recover(&self, s: &Self::State, scripts: &Scripts, place: Place) -> Vec<usize> {
+        let is_over = |at: &usize| matches!(self.turn(s, &scripts.lines[*at], |_| 0), Turn::WaitIsOver);
+        scripts.recoveries(place).filter(is_over).collect()
+    }
+
+    /// Whether a node reads MIGRATE or RESTORE-ASKING now.
+    fn takes_writes(&self, s: &Self::State, node: usize) -> bool {
+        self.answers(s, node) && !self.holds_writes(s, node)
+    }
+
+    /// Returns the route with which the source refuses a MIGRATE, if it does.
+    fn refusal_of_source(&self, s: &Self::State, Migrate { from, key, .. }: Migrate) -> Option<Route> {
+        let route = self.route(s, from, key, RequestKind { migrate: true, ..WRITE });
+        (route != Route::Serve).then_some(route)
+    }
+
+    /// Returns the route with which the target refuses the key. [`Route::Serve`] stands for [`BUSY_KEY`].
+    fn refusal_of_target(&self, s: &Self::State, Migrate { to, key, replace, .. }: Migrate) -> Option<Route> {
+        let route = self.route(s, to, key, RequestKind { asking: true, ..WRITE });
+        (route != Route::Serve || self.has_key(s, to, key) && !replace).then_some(route)
     }
 }
+
+impl<K: Keys, H: Serving<K>> Operating<K> for H {}
 
 /// The MIGRATE of one key. Its source answers nothing else until it ends.
 #[derive(Clone, Copy)]
@@ -172,24 +185,6 @@ pub(crate) struct Migrate {
 }
 
 impl Migrate {
-    /// Returns the route with which the source refuses the command, if it does.
-    pub(crate) fn refusal_of_source(self, servers: &impl Servers) -> Option<Route> {
-        let route = servers.route(self.from, self.key, RequestKind { migrate: true, ..WRITE });
-        (route != Route::Serve).then_some(route)
-    }
-
-    /// Whether the target reads RESTORE-ASKING now, if the network lets it arrive.
-    pub(crate) fn is_read(self, servers: &impl Servers) -> bool {
-        servers.answers(self.to) && !servers.holds_writes(self.to)
-    }
-
-    /// Returns the route with which the target refuses the key, if it does. With [`Route::Serve`] the
-    /// error is [`BUSY_KEY`].
-    pub(crate) fn refusal_of_target(self, servers: &impl Servers) -> Option<Route> {
-        let route = servers.route(self.to, self.key, RequestKind { asking: true, ..WRITE });
-        (route != Route::Serve || servers.has(self.to, self.key) && !self.replace).then_some(route)
-    }
-
     /// Returns whether the source deletes its key when the answer arrives, and what the operator hears.
     pub(crate) fn answered(source: &Config, is_taken: bool) -> (bool, Outcome) {
         let mut transfer = Transfer::new(1, false, false).with_mutation(source.mutation);

@@ -2,10 +2,12 @@
 //! Cuts of the network are between nodes only, so a client reaches each node that runs.
 
 use super::data::{Truth, Value};
+use super::host::host;
 use super::random::Random;
 use super::run::{Event, Run};
 use super::settings::{MILLI, Micros};
-use crate::check::environment::clients::{Answer, Request, Servers};
+use crate::check::environment::clients::{Answer, Request};
+use crate::check::environment::methods::*;
 
 /// How long a client waits after an error, before it asks a random node.
 const RETRY_PAUSE: Micros = 10 * MILLI;
@@ -62,11 +64,11 @@ impl Run<'_> {
             return;
         }
         let held = (((self.now - since) / 50).clamp(HELD_PAUSE, RETRY_PAUSE), request, redirections);
-        let (wait, request, redirections) = match request.answer(self, spec.conduct) {
+        let (wait, request, redirections) = match request.answer(&host(), self, spec.conduct) {
             Answer::Served { counts } => return self.serve(attempt, !counts),
             Answer::Paused | Answer::Held => held,
             // The request waits in the socket of a node that executes a MIGRATE.
-            Answer::Failed if self.nodes[request.node].runs() && !self.answers(request.node) => held,
+            Answer::Failed if self.nodes[request.node].runs() && !host().answers(self, request.node) => held,
             Answer::Redirected(next) if redirections < MAX_REDIRECTIONS => {
                 (2 * self.settings.delay_us, next, redirections + 1)
             }

@@ -1,15 +1,15 @@
 //! Gives conditions, clients and scripts the facts of a run at one moment.
 
+use super::data::Followed;
+use super::host::{Simulation, host};
 use super::node::Life;
 use super::run::Run;
-use crate::check::environment::clients::Servers;
+use crate::check::environment::clients::Serving;
 use crate::check::environment::scripts::OperatorPhase as Phase;
 use crate::check::properties::Found;
-use crate::check::questions::{Fact, Moment, States, found_number};
+use crate::check::questions::{Condition, Fact, Moment, States, found_number};
 use crate::route::RouteTable;
 use crate::state::NodeState;
-use crate::types::id::{Epoch, NodeId};
-use crate::types::slot::Slot;
 
 impl Run<'_> {
     fn of_node(&self, fact: Fact, at: usize, with: usize) -> i64 {
@@ -23,7 +23,7 @@ impl Run<'_> {
             Fact::Copy => {
                 found_number(copy.map_or(Found::Nil, |value| Found::Value(self.truths[with].label(value))))
             }
-            Fact::Serves => (node.runs() && self.serves(at, with)).into(),
+            Fact::Serves => (node.runs() && host().serves(self, at, with)).into(),
             Fact::Get => {
                 let cluster = self.cluster();
                 found_number(cluster.get(at, &cluster.keys[with]))
@@ -33,44 +33,30 @@ impl Run<'_> {
     }
 }
 
-impl Servers for Run<'_> {
-    fn answers(&self, node: usize) -> bool {
-        let sends = self.operators.iter().any(|it| it.transfer.is_some_and(|(it, _)| it.from == node));
-        self.nodes[node].runs() && !sends
+impl<'r> Serving<Followed> for Simulation<'r> {
+    fn holds_writes(&self, run: &Run<'r>, at: usize) -> bool {
+        run.nodes[at].writes_stopped || run.nodes[at].writes_paused
     }
 
-    fn holds_writes(&self, node: usize) -> bool {
-        self.nodes[node].holds_writes()
+    fn holds_ask(&self, run: &Run<'r>, at: usize, _: usize) -> bool {
+        !run.is_confirmed(at, run.nodes[at].data.last_move)
     }
 
-    fn holds_ask(&self, node: usize, _: usize) -> bool {
-        !self.is_confirmed(node, self.nodes[node].data.last_move)
+    fn routes<'a>(&self, run: &'a Run<'r>, at: usize) -> &'a RouteTable {
+        run.nodes[at].routes()
     }
 
-    fn routes(&self, node: usize) -> &RouteTable {
-        self.nodes[node].routes()
+    fn has_jobs_between(&self, run: &Run<'r>, at: usize, other: usize) -> bool {
+        let has_jobs = run.plan.operators.iter().any(|it| !it.scripts.jobs.is_empty());
+        has_jobs && run.nodes[at].shard != run.nodes[other].shard
     }
 
-    fn slot(&self, key: usize) -> Slot {
-        self.plan.keys[key].slot
+    fn answers(&self, run: &Run<'r>, at: usize) -> bool {
+        run.nodes[at].runs() && run.operators.iter().filter_map(|it| it.transfer).all(|it| it.0.from != at)
     }
 
-    fn has(&self, node: usize, key: usize) -> bool {
-        self.nodes[node].data.keys.contains_key(&key)
-    }
-
-    fn redirects_to(&self, id: &NodeId) -> Option<usize> {
-        self.position(id)
-    }
-
-    fn claim(&self, node: usize, slot: Slot) -> Option<Epoch> {
-        let (life, core) = (self.nodes[node].life, &self.nodes[node].core);
-        core.owner(slot).filter(|it| !life.has_ended() && it.id == core.me()).map(|it| it.config_epoch)
-    }
-
-    fn has_jobs_between(&self, node: usize, other: usize) -> bool {
-        let has_jobs = self.plan.operators.iter().any(|it| !it.scripts.jobs.is_empty());
-        has_jobs && self.nodes[node].shard != self.nodes[other].shard
+    fn is_so(&self, run: &Run<'r>, condition: &Condition) -> bool {
+        condition.holds(run)
     }
 }
 

@@ -115,10 +115,6 @@ impl Node {
         durable.or(self.older.as_ref()).unwrap_or(&self.written)
     }
 
-    pub(super) fn holds_writes(&self) -> bool {
-        self.writes_stopped || self.writes_paused
-    }
-
     #[inline]
     pub(super) fn contact(&self, name: usize) -> &Contact {
         const NONE: &Contact = &Contact { clock: PeerClock::NEVER, outbound: None, inbound: None };
@@ -200,10 +196,6 @@ impl Names {
         self.ids.extend((number == self.ids.len()).then_some(*id));
         self.recent[hash] = number as u16;
         number
-    }
-
-    pub(super) fn known(&self, id: &NodeId) -> Option<usize> {
-        self.numbers.get(id).copied()
     }
 
     pub(super) fn id(&self, number: usize) -> NodeId {

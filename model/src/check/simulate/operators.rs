@@ -2,10 +2,12 @@
 //! says how long each attempt takes. An operator that can do nothing looks again later.
 
 use super::data::Report;
+use super::host::host;
 use super::random::Random;
 use super::rebalance::Gate;
 use super::run::{Event, Run, Step};
 use super::settings::{MILLI, Micros};
+use crate::check::environment::methods::*;
 use crate::check::environment::scripts::{BUSY_KEY, Migrate, OperatorPhase, Outcome, Place, Scripts, Turn};
 use crate::check::scenario::{Refusal, ScriptStep};
 use crate::effect::Reply;
@@ -107,7 +109,7 @@ impl Run<'_> {
     fn look(&mut self, who: usize) -> Option<Micros> {
         let Progress { phase, line, transfer, .. } = self.operators[who];
         let scripts = &self.plan.operators[who].scripts;
-        let ways: Vec<usize> = scripts.ways_to_recover((phase, line), self).collect();
+        let ways = host().ways_to_recover(self, scripts, (phase, line));
         let (outcome, time) = if let Some((migrate, mark)) = transfer {
             self.end_migrate(who, migrate, mark).filter(|_| phase == OperatorPhase::Waits)?
         } else if let Some(gate) = self.gate(who) {
@@ -134,9 +136,9 @@ impl Run<'_> {
     }
 
     fn take_turn(&mut self, who: usize, line: usize) -> Attempt {
-        let scripts @ Scripts { jobs, .. } = &self.plan.operators[who].scripts;
+        let Scripts { lines, jobs, .. } = &self.plan.operators[who].scripts;
         let held = |at| self.operators.iter().filter_map(|it| it.transfer).filter(|it| it.0.to == at).count();
-        match (scripts.turn(line, self, self.plan.keys.len(), held), scripts.lines[line].as_ref()?) {
+        match (host().turn(self, &lines[line], held), lines[line].as_ref()?) {
             (Turn::WaitIsOver, _) => Some((Outcome::Done, self.round_trip())),
             (Turn::Command(at), _) if jobs.contains_key(&line) => {
                 let (command, dice) = (jobs[&line].clone(), self.nodes[at].random.dice());
@@ -179,17 +181,14 @@ impl Run<'_> {
         }
         if let Some(told) = told {
             if self.operators[who].mark.is_none() {
-                if self.nodes[at].holds_writes() {
+                if host().holds_writes(self, at) {
                     return None;
                 }
                 self.propagate(at, told);
             }
             let mark = *self.operators[who].mark.get_or_insert(self.nodes[at].data.offset());
-            if !if rules.setslot_is_replicated {
-                self.all_have(at, mark)
-            } else {
-                self.is_confirmed(at, mark)
-            } {
+            let is_heard = if rules.setslot_is_replicated { Self::all_have } else { Self::is_confirmed };
+            if !is_heard(self, at, mark) {
                 return None;
             }
         }
@@ -225,20 +224,20 @@ impl Run<'_> {
     /// The request arrives at once. The answer takes the time of both ways.
     fn begin_migrate(&mut self, who: usize, migrate: Migrate) -> Attempt {
         let Migrate { from, to, key, .. } = migrate;
-        if let Some(route) = migrate.refusal_of_source(self) {
+        if let Some(route) = host().refusal_of_source(self, migrate) {
             return self.refuses_key(who, from, route);
         }
-        if !migrate.is_read(self) || self.is_cut(from, to) || self.is_cut(to, from) {
+        if !host().takes_writes(self, to) || !host().is_open(self, from, to) {
             return None;
         }
-        if let Some(route) = migrate.refusal_of_target(self) {
+        if let Some(route) = host().refusal_of_target(self, migrate) {
             self.read_answer(migrate, false);
             return self.refuses_key(who, to, route);
         }
         self.tell_cause(|run| {
             format!("{} sends {} to {} by MIGRATE", run.name(from), run.plan.keys[key].name, run.name(to))
         });
-        self.write(to, key, self.nodes[from].data.keys.get(&key).copied());
+        self.write(to, key, host().value(self, from, key));
         self.operators[who].transfer = Some((migrate, self.nodes[to].data.offset()));
         Some((Outcome::Again, self.round_trip()))
     }

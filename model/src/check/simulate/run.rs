@@ -238,8 +238,7 @@ impl<'a> Run<'a> {
 
     /// Returns the position of the node that has this name now.
     pub(super) fn position(&self, id: &NodeId) -> Option<usize> {
-        let has_it = |at: &usize| self.nodes.get(*at).is_some_and(|node| node.core.me() == *id);
-        self.names.known(id).into_iter().chain(0..self.nodes.len()).find(has_it)
+        host().node_named(self, id)
     }
 
     /// Draws how long it takes until a packet that `from` sends now has arrived.

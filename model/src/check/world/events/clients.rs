@@ -6,32 +6,15 @@
 //! makes all other copies old: in memory, on disk and in MIGRATE requests under way. What another
 //! node writes is called foreign. So the number of writes needs no bound.
 
-use crate::check::environment::clients::{Answer, Request, Servers};
+use crate::check::environment::clients::{Answer, Request};
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::world::state::{Label, Op, PendingRedirect, Rest};
 use crate::check::world::store::edit::Next;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
-use crate::route::{RequestKind, Route};
-use crate::types::slot::Slot;
 
 impl World {
-    /// Returns how node `at` routes a request for a key.
-    pub(crate) fn route(&self, s: &Rest, at: usize, key: usize, kind: RequestKind) -> Route {
-        self.servers(s).route(at, key, kind)
-    }
-
-    /// Returns whether a node holds back all writes, because a replica or the target of a job is taking over.
-    pub(crate) fn holds_writes(&self, s: &Rest, node: usize) -> bool {
-        let facts = self.contents.facts(s.nodes[node].state);
-        facts.writes_stopped || facts.writes_paused
-    }
-
-    pub(crate) fn legitimate(&self, s: &Rest, slot: Slot) -> Option<usize> {
-        self.servers(s).legitimate(slot)
-    }
-
     /// Finds the steps of all clients. Of equal clients with the same pending redirection, or with
     /// none, only one acts.
     pub(crate) fn client_moves(&self, s: &Rest, steps: &mut Events<'_>) {
@@ -65,7 +48,7 @@ impl World {
             };
             steps.add(what, StepKind::Neither, &mut next);
         };
-        match request.answer(&self.servers(s), who.conduct) {
+        match request.answer(self, s, who.conduct) {
             Answer::Served { counts } if self.may_write(s) => {
                 self.tried.client_acted(client);
                 let ops = [(Op::Write, who.conduct.writes), (Op::Delete, who.conduct.deletes)];

@@ -3,6 +3,7 @@
 //!
 //! [`Scripts`]: crate::check::environment::scripts::Scripts
 
+use crate::check::environment::methods::*;
 use crate::check::environment::scripts::{BUSY_KEY, Migrate, Outcome, Place, Turn};
 use crate::check::explore::StepKind;
 use crate::check::scenario::{FaultKind, Refusal, ScriptStep};
@@ -24,7 +25,7 @@ impl World {
             if phase == OperatorPhase::Works {
                 self.works(s, who, line, steps);
             }
-            for at in scripts.ways_to_recover((phase, line), &self.servers(s)) {
+            for at in self.ways_to_recover(s, scripts, (phase, line)) {
                 self.tried.step_done(self.command_number(who, at).into());
                 self.jumps(s, who, at + 1, Move::OperatorRecovers { operator, at: at as u8 }, steps);
             }
@@ -47,7 +48,7 @@ impl World {
     fn works(&self, s: &Rest, who: usize, line: usize, steps: &mut Events<'_>) {
         let (operator, scripts, number) = (who as u8, &self.scripts[who], self.command_number(who, line));
         let held = |at| s.transfers.iter().filter(|t| t.unconfirmed && usize::from(t.to) == at).count();
-        match scripts.turn(line, &self.servers(s), self.shape.keys, held) {
+        match self.turn(s, &scripts.lines[line], held) {
             Turn::Waits if matches!(scripts.lines[line], Some(ScriptStep::Wait(_))) => {
                 self.tried.step_waits(number.into())
             }
@@ -90,7 +91,7 @@ impl World {
     fn sends_migrate(&self, s: &Rest, who: usize, line: usize, migrate: Migrate, steps: &mut Events<'_>) {
         let Migrate { from, to, key, replace } = migrate;
         let (what, mut next) = (Move::Migrate { operator: who as u8, key: Some(key as u8) }, s.next());
-        if let Some(route) = migrate.refusal_of_source(&self.servers(s)) {
+        if let Some(route) = self.refusal_of_source(s, migrate) {
             let step = self.command_number(who, line).into();
             self.tried.move_refused(step, || self.error(s, from as u8, route));
             self.ends_attempt(&mut next, who, Outcome::Refused);
@@ -169,7 +170,7 @@ impl World {
             (OperatorPhase::Works, Some(ScriptStep::Move { from, to, .. })) => tries(*from) && tries(*to),
             _ => phase.is_busy(),
         };
-        can_go_on || scripts.ways_to_recover((phase, line), &self.servers(s)).next().is_some()
+        can_go_on || !self.ways_to_recover(s, scripts, (phase, line)).is_empty()
     }
 
     /// Finds the steps of the MIGRATE with this number.
@@ -179,9 +180,9 @@ impl World {
         let what = n as u8;
         match t.stage {
             Stage::Sent | Stage::Orphaned => {
-                if t.migrate().is_read(&self.servers(s)) && self.open_both(s, from, to) {
+                if self.takes_writes(s, to) && self.open_both(s, from, to) {
                     let mut next = s.next();
-                    let taken = t.migrate().refusal_of_target(&self.servers(s)).is_none();
+                    let taken = self.refusal_of_target(s, t.migrate()).is_none();
                     if taken {
                         // An older value may replace a newer one. Then no node has the latest value.
                         self.put(&mut next, to, key, t.label);
@@ -304,7 +305,7 @@ impl World {
 
     /// Returns the error with which the target of a MIGRATE refuses the key, if it does.
     pub(crate) fn restore_error(&self, s: &Rest, t: TransferCell) -> Option<String> {
-        let route = t.migrate().refusal_of_target(&self.servers(s))?;
+        let route = self.refusal_of_target(s, t.migrate())?;
         self.error(s, t.to, route).or_else(|| Some(BUSY_KEY.into()))
     }
 

@@ -1,6 +1,7 @@
 //! Describes a step by what it means for the nodes, with positions and names. This is enough to
 //! make the same happen between real nodes.
 
+use crate::check::environment::methods::*;
 use crate::check::properties::Copy;
 use crate::check::scenario::{FaultKind, Incident, ScriptStep};
 use crate::check::world::events::faults::OVER;

@@ -2,6 +2,7 @@
 
 use std::fmt::{Display, Write};
 
+use crate::check::environment::methods::*;
 use crate::check::scenario::ScriptStep;
 use crate::check::world::shell::Pick;
 use crate::check::world::state::{Disk, Label, Life, Op, OperatorPhase, WorldState};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::data::of_data;
 use super::effects::S16;
 use super::refinement::S20;
+use crate::check::environment::methods::*;
 use crate::check::explore::Property;
 use crate::check::properties::{self as named, Cluster, Copy, KeyView, NodeStep, NodeView, Violation};
 use crate::check::questions::Asks;

@@ -1,15 +1,14 @@
 //! Gives conditions, clients and scripts the facts of a world at one moment.
 
-use crate::check::environment::clients::Servers;
+use crate::check::environment::clients::Serving;
 use crate::check::questions::{Condition, Fact, Moment, Question, States, found_number};
+use crate::check::world::World;
 use crate::check::world::events::held_replies::Reply;
-use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Rest, WorldState};
+use crate::check::world::state::{Disk, Life, OperatorPhase, Rest, WorldState};
 use crate::check::world::store::contents::Facts;
-use crate::check::world::{World, node_id};
+use crate::check::world::store::data::Labels;
 use crate::route::RouteTable;
 use crate::state::NodeState;
-use crate::types::id::{Epoch, NodeId};
-use crate::types::slot::Slot;
 
 impl World {
     /// Returns the questions of the scenario.
@@ -20,15 +19,6 @@ impl World {
     /// Returns whether a condition holds in a state.
     pub fn meets(&self, state: &WorldState, condition: &Condition) -> bool {
         self.is_so(state, condition)
-    }
-
-    /// Returns whether a condition holds. Conditions do not read the messages under way.
-    pub(crate) fn is_so(&self, s: &Rest, condition: &Condition) -> bool {
-        condition.holds(&self.servers(s))
-    }
-
-    pub(crate) fn servers<'a>(&'a self, s: &'a Rest) -> impl Servers {
-        At { world: self, s }
     }
 }
 
@@ -60,42 +50,30 @@ impl States for At<'_> {
     }
 }
 
-impl Servers for At<'_> {
-    fn answers(&self, node: usize) -> bool {
-        self.s.runs(node)
+impl Serving<Labels> for World {
+    fn holds_writes(&self, s: &Rest, node: usize) -> bool {
+        let facts = self.contents.facts(s.nodes[node].state);
+        facts.writes_stopped || facts.writes_paused
     }
 
-    fn holds_writes(&self, node: usize) -> bool {
-        self.world.holds_writes(self.s, node)
+    fn holds_ask(&self, s: &Rest, node: usize, key: usize) -> bool {
+        !self.may_reply(s, node, Reply::Ask(key))
     }
 
-    fn holds_ask(&self, node: usize, key: usize) -> bool {
-        !self.world.may_reply(self.s, node, Reply::Ask(key))
+    fn routes(&self, s: &Rest, node: usize) -> &RouteTable {
+        &self.contents.facts(s.nodes[node].state).routes
     }
 
-    fn routes(&self, node: usize) -> &RouteTable {
-        &self.facts(node).routes
+    fn has_jobs_between(&self, _: &Rest, node: usize, other: usize) -> bool {
+        self.shape.jobs && self.scenario.shard_of(node) != self.scenario.shard_of(other)
     }
 
-    fn slot(&self, key: usize) -> Slot {
-        Slot::new(self.world.scenario.keys[key].slot)
+    fn answers(&self, s: &Rest, node: usize) -> bool {
+        s.runs(node)
     }
 
-    fn has(&self, node: usize, key: usize) -> bool {
-        self.s.keys[key].memory[node] != Label::None
-    }
-
-    fn redirects_to(&self, id: &NodeId) -> Option<usize> {
-        (0..self.count()).find(|&node| node_id(node) == *id)
-    }
-
-    fn claim(&self, node: usize, slot: Slot) -> Option<Epoch> {
-        let facts = self.facts(node);
-        (!self.s.nodes[node].life.has_ended() && facts.own >> slot.index() & 1 == 1).then_some(facts.epoch)
-    }
-
-    fn has_jobs_between(&self, node: usize, other: usize) -> bool {
-        self.world.shape.jobs && self.world.scenario.shard_of(node) != self.world.scenario.shard_of(other)
+    fn is_so(&self, s: &Rest, condition: &Condition) -> bool {
+        condition.holds(&At { world: self, s })
     }
 }
 
@@ -113,9 +91,9 @@ impl At<'_> {
             Fact::Down => life.has_ended().into(),
             Fact::DiskFull => (self.s.nodes[node].disk != Disk::Free).into(),
             Fact::PausesWrites => facts.writes_paused.into(),
-            Fact::Has => self.has(node, with).into(),
+            Fact::Has => self.world.has_key(self.s, node, with).into(),
             Fact::Copy => self.s.keys[with].memory[node] as i64,
-            Fact::Serves => (life == Life::Up && self.serves(node, with)).into(),
+            Fact::Serves => (life == Life::Up && self.world.serves(self.s, node, with)).into(),
             Fact::Get => self.get(node, with),
             _ => 0,
         }

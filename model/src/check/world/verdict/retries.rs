@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use crate::check::environment::methods::*;
 use crate::check::explore::{Counterexample, Property, Report};
 use crate::check::scenario::FaultKind;
 use crate::check::world::{World, WorldState};
