@@ -99,6 +99,7 @@ fn a_rebalance_takes_at_least_the_time_of_its_bytes() {
 const LONG_COPY: &str = "--nodes 2 --replicas 0 --slots 64 --node-timeout 500 --clients 1 --runs 1";
 
 #[test]
+#[ignore = "slow"]
 fn a_long_copy_is_no_violation() {
     let report = report(&format!("{LONG_COPY} --experiment handover --bandwidth 1 --keys 2500000"), 0);
     let study = &report["studies"][0];
