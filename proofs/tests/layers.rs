@@ -139,8 +139,6 @@ const INNER_LAYERS: &[Layers] = &[
             "extension -> verdict",
             "verdict/moment -> verdict",
             "verdict/tried -> verdict",
-            // A step labels a write, and the properties say whether that write counts.
-            "check/world/events/clients.rs -> verdict",
             // A promotion excuses the writes that lag explains, and changes their labels.
             "verdict/ballots -> events",
             "verdict/ballots -> verdict",
