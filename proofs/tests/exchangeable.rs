@@ -87,7 +87,7 @@ fn three_of_five_voters_are_symmetric() {
 }
 
 #[test]
-#[ignore = "long: 500 s"]
+#[ignore = "long: 1300 s"]
 fn three_of_five_voters_are_symmetric_whichever_is_suspected() {
     stand_for_all("fd-5-2-crashes", 0, &[&["C", "D", "E"]]);
 }
