@@ -144,7 +144,15 @@ fn each_call_that_arrives_was_emitted() {
 #[test]
 #[ignore = "slow"]
 fn worlds_with_and_without_streams_violate_the_same_properties() {
-    let kinds = ["pause-expires", "source-crash", "target-crash", "target-stalls", "stray-key", "clients"];
+    let kinds = [
+        "and-back",
+        "pause-expires",
+        "source-crash",
+        "target-crash",
+        "target-stalls",
+        "stray-key",
+        "clients",
+    ];
     let of_servers =
         ["valkey", "redis"].into_iter().flat_map(|server| kinds.map(|it| format!("atomic-{server}-{it}")));
     for name in of_servers.chain(["handover-clients".into()]) {
@@ -168,4 +176,11 @@ fn a_replica_that_confirms_before_its_snapshot_starts_without_the_moved_key() {
         explore(like("atomic-valkey-streams", &format!("{fault}\n{lines}"))).steps("lacks").is_some()
     };
     assert_eq!([lacks("mutation = 'confirms_before_files'"), lacks("")], [true, false]);
+}
+
+#[test]
+fn an_import_of_redis_from_a_source_that_is_down_has_an_end() {
+    let lines =
+        "rules = 'redis_8'\n[faults]\ncrashes = { times = 1, nodes = ['A'] }\n[options]\nschedules = 1";
+    assert!(explore(like("handover-replicas-snapshots", lines)).report.complete());
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::host::{Host, Keys, Process};
 use super::replication::Entry;
 use super::replication::waits::Waiting;
-use crate::migration::{JobEffect, JobInput, JobName, Message, Role};
+use crate::migration::{JobEffect, JobInput, JobName, Message, Role, Wait};
 
 /// A connection that a job has opened.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -166,7 +166,15 @@ pub(crate) trait Connecting<K: Keys>: Waiting<K> {
     /// commands of a connection still reads its socket. So it notices the close before them, and they are lost.
     fn is_gone(&self, s: &Self::State, connection: &Connection<K>, end: usize) -> bool {
         let is_closed = |end: usize| connection.ends[end].state == EndState::Closed;
-        !is_closed(end) && (connection.is_broken || is_closed(1 - end) && !self.reads(s, connection, end))
+        // A node reads its socket again only in the next turn.
+        let is_in_turn = || {
+            self.core(s, connection.ends[end].node)
+                .job(&connection.job)
+                .is_some_and(|job| job.waits_for() == Some(Wait::EndOfTurn))
+        };
+        !is_closed(end)
+            && (connection.is_broken || is_closed(1 - end) && !self.reads(s, connection, end))
+            && !is_in_turn()
     }
 
     /// Takes the next item out of a connection, and stores a key. `effects` are the answer of the core to

@@ -149,7 +149,7 @@ impl Scenario {
             true if self.streams.is_some()
                 && self.options.migration_writes != Options::default().migration_writes =>
             {
-                "no `migration_writes` beside [streams]: that table has the budget `writes`"
+                "`migration_writes = 1` in [options] beside [streams], which has the budget `writes`"
             }
             true if self.faults.given().any(|kind| kind == FaultKind::TakenAddress) => "no `taken_addresses`",
             true if self.nodes.iter().flat_map(|node| &node.believes).any(|it| it.address_of.is_some()) => {

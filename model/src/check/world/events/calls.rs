@@ -86,10 +86,10 @@ impl World {
             let (from, to) = (usize::from(from), usize::from(last.node));
             let is_up =
                 [from, to].iter().all(|&end| s.nodes[end].life == Life::Up) && self.open_both(s, from, to);
-            let paid = self.spend_on_link(s, FaultKind::Reset, from, to).map(|next| (next, StepKind::Fault));
-            for (mut next, kind) in paid.chain((!is_up).then(|| (s.next(), StepKind::Neither))) {
+            if !is_up {
+                let mut next = s.next();
                 self.dequeue(&mut next, last);
-                steps.add(Move::Job(JobStep::IsLost(last)), kind, &mut next);
+                steps.add(Move::Job(JobStep::IsLost(last)), StepKind::Neither, &mut next);
             }
         }
         let is_free = self.traffic(s).late_call.is_none();
@@ -121,13 +121,13 @@ impl World {
         }
     }
 
-    /// Empties the queues to a node whose process ends.
-    pub(crate) fn lose_calls(&self, s: &mut Rest, node: usize) {
-        self.traffic(s)
-            .calls
-            .iter()
-            .filter(|(_, it)| usize::from(it.node) == node)
-            .for_each(|(_, it)| self.dequeue(s, *it));
+    /// Empties the queues to a node: that of one sender, or all.
+    pub(crate) fn lose_calls(&self, s: &mut Rest, from: Option<usize>, to: usize) {
+        for &(sender, call) in &self.traffic(s).calls {
+            if usize::from(call.node) == to && from.is_none_or(|from| from == usize::from(sender)) {
+                self.dequeue(s, call);
+            }
+        }
     }
 
     fn dequeue(&self, s: &mut Rest, call: Given) {

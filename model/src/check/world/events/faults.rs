@@ -167,7 +167,7 @@ impl World {
             _ => Exit::Crash,
         };
         self.lose_connections(&mut base, node);
-        self.lose_calls(&mut base, node);
+        self.lose_calls(&mut base, None, node);
         self.lose_memory(&mut base, node, exit);
         self.forget_unread_files(&mut base);
         base.remove(Removal::Crash(node as u8));
@@ -363,7 +363,10 @@ impl World {
             for to in (0..self.shape.nodes).filter(|&to| to != from) {
                 let both = self.connection(from, to);
                 for mut next in self.spend_on_link(s, FaultKind::Reset, from, to) {
-                    next.only(Only::EitherBusy(both));
+                    self.lose_calls(&mut next, Some(from), to);
+                    if next.traffic == s.traffic {
+                        next.only(Only::EitherBusy(both));
+                    }
                     both.into_iter().for_each(|l| next.remove(Removal::Behind(l, 0)));
                     next.set_ping_lost(from, to, false);
                     let what = Move::Fault(FaultKind::Reset.on(from, to));

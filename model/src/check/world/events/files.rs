@@ -6,7 +6,7 @@ use crate::check::explore::StepKind;
 use crate::check::scenario::{DataFiles, FaultKind};
 use crate::check::world::World;
 use crate::check::world::shell::Shell;
-use crate::check::world::state::{Life, Rest};
+use crate::check::world::state::{Disk, Life, Rest};
 use crate::check::world::store::edit::Next;
 use crate::check::world::store::successors::Events;
 use crate::shard::admission::Admission;
@@ -19,7 +19,8 @@ impl World {
         let data = self.data(s, node);
         let Some(files) = &data.files else { return };
         let must_save = self.must_save(s, node);
-        if must_save || self.stream_spec().files == DataFiles::Snapshot && !data.is_loading() {
+        let has_room = s.nodes[node].disk == Disk::Free;
+        if has_room && (must_save || self.stream_spec().files == DataFiles::Snapshot && !data.is_loading()) {
             let mut next = s.next();
             self.save(&mut next, node, self.core(s, node).job_notices());
             self.watch_files(&mut next, node);
@@ -29,7 +30,7 @@ impl World {
                 &mut next,
             );
         }
-        if files.durable != files.written || files.journal.iter().any(|it| !it.is_durable) {
+        if files.durable != files.written || has_room && files.journal.iter().any(|it| !it.is_durable) {
             let mut next = s.next();
             self.fsync(&mut next, node);
             self.watch_files(&mut next, node);

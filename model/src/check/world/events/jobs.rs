@@ -99,7 +99,14 @@ impl World {
                 }
                 // Each attempt writes to the replicas, so their streams would grow without end.
                 let is_read = || self.traffic(s).feeds.iter().flatten().all(|feed| feed.unread.is_empty());
-                if job.runs(JobTimer::Retry) && is_read() {
+                // So would their offsets, while the source is down.
+                let owners = job
+                    .slots
+                    .iter()
+                    .filter_map(|slot| self.node_named(s, &self.core(s, node).owner(slot)?.id));
+                let is_in_vain =
+                    || self.shape.streams && owners.into_iter().any(|it| s.nodes[it].life.has_ended());
+                if job.runs(JobTimer::Retry) && is_read() && !is_in_vain() {
                     self.take_job_step(
                         s.next(),
                         JobStep::Retries { node: node as u8, job: n },

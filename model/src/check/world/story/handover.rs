@@ -4,7 +4,7 @@ use super::facts::{Fact, Topic};
 use super::jobs::{slots, tell_outcome};
 use crate::check::world::World;
 use crate::check::world::state::Rest;
-use crate::migration::{Call, JobInput, MAX_VOTERS};
+use crate::migration::{Call, Job, JobInput, MAX_VOTERS, Wait};
 
 impl World {
     /// Describes that a node gets an input of a hand-over.
@@ -17,7 +17,18 @@ impl World {
             }
             JobInput::Overdue(job) => format!("at {name}, the outcome of the hand-over {job:?} is overdue"),
             JobInput::Proceed(job) | JobInput::Voters { job, .. } => {
-                format!("the job of {name} goes on{}", self.which_job(s, node, *job))
+                let waiting = self.jobs_at(s, node).iter().find(|it| it.name == *job);
+                let why = match waiting.and_then(Job::waits_for) {
+                    Some(Wait::Connected) => "is connected",
+                    Some(Wait::SnapshotPossible) => "begins its snapshot",
+                    Some(Wait::SnapshotSent) => "has sent its snapshot",
+                    Some(Wait::OutputDrained) => "has sent nearly all writes",
+                    Some(Wait::BufferApplied) => "has executed its buffer",
+                    Some(Wait::Voters) => "chooses its voters",
+                    Some(Wait::CaughtUp | Wait::Durable) => "has waited for the data files",
+                    Some(Wait::EndOfTurn) | None => "goes on",
+                };
+                format!("the job of {name} {why}{}", self.which_job(s, node, *job))
             }
             JobInput::Repeat => format!("{name} repeats its requests"),
             JobInput::TidyUp(job) => format!("{name} finds out whether a node needs its record of {job:?}"),
