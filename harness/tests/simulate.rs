@@ -224,3 +224,11 @@ fn bad_input_gets_a_clear_error() {
         assert!(output.status.code() == Some(2) && told.contains(error), "{args}: {told}");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_source_may_delete_keys_that_the_shard_of_a_crashed_target_has() {
+    for world in ["handover-journal", "handover-streams-death"] {
+        report(&format!("{world} --runs 200"), 0);
+    }
+}

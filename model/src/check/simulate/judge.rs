@@ -7,8 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::faults::Kind;
+use super::host::host;
 use super::run::{Event, Run, Step};
 use super::settings::{Micros, SECOND};
+use crate::check::environment::methods::*;
 use crate::check::properties::{self as named, Cluster, KeyView, NodeStep, NodeView, Violation};
 use crate::check::world::{World, judge_nodes};
 use crate::effect::{Effect, Effects, Stamp};
@@ -200,7 +202,12 @@ impl Run<'_> {
     }
 
     /// Judges S10 after a node has deleted the keys of a slot.
-    pub(super) fn judge_deletion(&mut self, at: usize, slot: Slot, keys: Vec<KeyView>) {
+    pub(super) fn judge_deletion(&mut self, at: usize, slot: Slot, mut keys: Vec<KeyView>) {
+        // A source deletes its keys when it hears of the move. The target may be down by then.
+        for key in keys.iter_mut().filter(|key| key.slot == slot && !self.pipes.all.is_empty()) {
+            let has_it = |node: usize| node != at && key.copies[node] == Some(named::Copy::Latest);
+            key.written &= !host().owner_keeps(self, slot, &|node| !self.nodes[node].is_dead, &has_it);
+        }
         let (node, effects) = (&self.nodes[at], &Effects(vec![Effect::DropKeys(slot)]));
         let state = &node.core;
         let step = NodeStep {

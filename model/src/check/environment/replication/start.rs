@@ -15,6 +15,7 @@ use crate::state::Saved;
 use crate::types::address::Flags;
 use crate::types::files::FileReport;
 use crate::types::id::{NODE_ID_LEN, NodeId};
+use crate::types::slot::Slot;
 
 /// How a process ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -150,6 +151,32 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
             admission = round(&mut inquiry, true);
         }
         (inquiry, admission)
+    }
+
+    /// Returns whether a value is at a node that claims its slot, or at one from which clients will get it: the
+    /// target of an ASK, or a replica that replaces the owner or that the owner copies at its start.
+    fn owner_keeps(
+        &self,
+        s: &Self::State,
+        slot: Slot,
+        lives: &dyn Fn(usize) -> bool,
+        has_it: &dyn Fn(usize) -> bool,
+    ) -> bool {
+        let nodes = || 0..self.node_count(s);
+        nodes().filter(|&owner| self.core(s, owner).myself().slots.contains(slot)).any(|owner| {
+            let (core, has_ended) =
+                (self.core(s, owner), matches!(self.process(s, owner), Process::Starts | Process::Ended));
+            let copies = has_ended && self.has_histories(s) && self.config(s, owner).rules.start_asks_peers;
+            nodes().filter(|&node| lives(node) && has_it(node)).map(|node| self.core(s, node).myself()).any(
+                |holder| {
+                    holder.id == core.me()
+                        || lives(owner) && core.migrating().get(&slot) == Some(&holder.id)
+                        || (copies || !lives(owner))
+                            && holder.is_replica()
+                            && holder.master == Some(core.me())
+                },
+            )
+        })
     }
 
     fn own(&self, s: &Self::State, node: usize, is_late: bool) -> Own {

@@ -1,10 +1,11 @@
 //! What the properties mean in a world with jobs. There, a slot changes its owner without an election,
 //! and nodes keep copies of keys that they do not serve.
 
+use crate::check::environment::methods::*;
 use crate::check::properties::Violation;
+use crate::check::world::World;
 use crate::check::world::state::{Label, Life, Rest};
 use crate::check::world::store::data::Entry;
-use crate::check::world::{World, node_id};
 use crate::types::slot::Slot;
 
 impl World {
@@ -88,12 +89,6 @@ impl World {
     pub(crate) fn deletes_needed_key(&self, from: &Rest, to: &Rest, node: usize) -> Violation {
         let facts = |s: &Rest, n: usize| self.contents.facts(s.nodes[n].state);
         let lives = |n: usize| to.nodes[n].life != Life::Dead;
-        // A master that starts from old files copies its replica.
-        let starts = |n: usize| {
-            self.shape.streams
-                && to.nodes[n].life.has_ended()
-                && self.contents.configs[n].rules.start_asks_peers
-        };
         let nodes = || 0..self.shape.nodes;
         if facts(from, node).replica_of.is_some() && facts(to, node).replica_of.is_some() {
             return None;
@@ -109,20 +104,9 @@ impl World {
                 return None;
             }
             let claims = |s: &Rest, n: usize| facts(s, n).own >> spec.slot & 1 == 1;
-            let asks = |owner: usize, n: usize| {
-                facts(to, owner).state.migrating().get(&Slot::new(spec.slot)) == Some(&node_id(n))
-            };
-            let stands_for = |n: usize, owner: usize| match lives(owner) {
-                true => {
-                    n == owner
-                        || asks(owner, n)
-                        || starts(owner) && facts(to, n).replica_of == Some(owner as u8)
-                }
-                false => facts(to, n).replica_of == Some(owner as u8),
-            };
             let mut owners = nodes().filter(|&n| claims(to, n));
-            let has_it = |n: usize| lives(n) && self.kept(to, n, k) == Label::Latest;
-            let is_kept = owners.clone().any(|owner| nodes().any(|n| has_it(n) && stands_for(n, owner)));
+            let is_kept =
+                self.owner_keeps(to, Slot::new(spec.slot), &lives, &|n| self.kept(to, n, k) == Label::Latest);
             let is_other_shard = |owner: usize| facts(from, node).replica_of != Some(owner as u8);
             let is_cleanup = !claims(from, node)
                 && owners.clone().next().is_some()
