@@ -173,6 +173,8 @@ pub enum Mutation {
     ForgetsSuccessor,
     /// The target proposes a move although its data files lack the keys (S6; Slotproof b8132e00 with snapshots).
     ProposesBeforeFiles,
+    /// A replica drops its data for a dump while a forced failover waits for votes (S18; Slotproof b8132e00).
+    LoadsDuringFailover,
 }
 
 impl Mutation {

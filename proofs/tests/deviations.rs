@@ -25,6 +25,7 @@ const MET: &[(&str, &str, &[&str])] = &[
     ("false offsets", "shard-restart-redis", &[]),
     ("offsets during a dump", "shard-restart-redis", &[]),
     ("saving before a dump (S19)", "shard-restart-redis", &[]),
+    ("dumps during a failover", "shard-forced-during-sync", &[]),
     ("the history after a restart", "shard-restart-redis", &[]),
     ("SETSLOTSRANGE", "abort-during-ask", &["A: SETSLOTSRANGE 1 1 STABLE"]),
     ("the streams of jobs", "atomic-valkey", &[]),

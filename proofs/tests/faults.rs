@@ -124,6 +124,7 @@ seeded_faults! {
         s18_when_a_replica_hides_its_newer_data: "hides-newer-data", "S18";
         s18_when_files_promise_nothing: "promises-no-write", "S18";
         s18_when_an_empty_replica_is_elected: "elected-while-empty", "S18";
+        s18_when_a_replica_loads_during_a_forced_failover: "loads-during-failover", "S18";
         s19_when_lost_writes_are_overwritten: "overwrites-lost-writes", "S19";
         // The source gives the slot away, and the target does not know it. So no node claims it.
         l1_when_set_slot_node_does_not_ask_for_keys: "set-slot-node-ignores-keys", "L1";

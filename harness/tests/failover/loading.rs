@@ -1,16 +1,17 @@
-//! A master dies while its replica loads a dump, for which it has dropped its old data.
+//! A failover meets a replica that loads a dump, for which it drops its old data.
 
 use std::io;
 
 use super::{created, logged, role};
 use crate::support::{key_of, slotproof};
 use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::Cluster;
 
 const KEYS: i64 = 3_000;
 
-#[test]
-fn a_replica_is_elected_only_after_it_has_loaded_its_dump() -> io::Result<()> {
-    let mut cluster = created([&slotproof(), &slotproof()])?;
+/// Returns a cluster whose node 3 has the keys of node 0, and would load a dump for five minutes.
+fn with_slow_replica() -> io::Result<Cluster> {
+    let cluster = created([&slotproof(), &slotproof()])?;
     let (master, replica, tag) = (0, 3, key_of(0, 0));
     let pairs: String = (0..KEYS).map(|n| format!(" {{{tag}}}{n} value")).collect();
     let request: Vec<&str> = ["MSET"].into_iter().chain(pairs.split_whitespace()).collect();
@@ -19,8 +20,13 @@ fn a_replica_is_elected_only_after_it_has_loaded_its_dump() -> io::Result<()> {
         Ok(client.ask(&request)?.text().as_deref() == Some("OK")
             && client.ask(&["WAIT", "1", "1000"])? == Value::Int(1))
     })?;
-    // The replica needs a dump, and would load it for five minutes.
     cluster.nodes[replica].ask("CONFIG SET key-load-delay 100000")?;
+    Ok(cluster)
+}
+
+#[test]
+fn a_replica_is_elected_only_after_it_has_loaded_its_dump() -> io::Result<()> {
+    let (mut cluster, master, replica) = (with_slow_replica()?, 0, 3);
     cluster.nodes[master].ask("DEBUG CHANGE-REPL-ID")?;
     cluster.nodes[master].ask("CLIENT KILL TYPE replica")?;
     cluster.wait("the replica loads", |c| Ok(logged(&c.nodes[replica], "Loading DB in memory")? > 1))?;
@@ -34,4 +40,27 @@ fn a_replica_is_elected_only_after_it_has_loaded_its_dump() -> io::Result<()> {
     cluster.wait("the replica is elected", |_| is_master(node))?;
     assert_eq!(node.ask("DBSIZE")?, Value::Int(KEYS));
     Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_replica_keeps_its_data_while_a_forced_failover_waits_for_votes() -> io::Result<()> {
+    let cluster = with_slow_replica()?;
+    let (master, voters, replica) = (&cluster.nodes[0], &cluster.nodes[1..3], &cluster.nodes[3]);
+    voters.iter().try_for_each(|voter| voter.pause())?;
+    replica.ask("CLUSTER FAILOVER FORCE")?;
+    master.ask("DEBUG CHANGE-REPL-ID")?;
+    master.ask("CLIENT KILL TYPE replica")?;
+    cluster.wait("the replica has the dump", |_| {
+        Ok(logged(replica, "Keeping the old data")? > 0 || logged(replica, "Loading DB in memory")? > 1)
+    })?;
+    voters.iter().try_for_each(|voter| voter.resume())?;
+    cluster.wait("the failover has ended", |_| {
+        Ok(role(replica)?.as_deref() == Some("master")
+            || logged(replica, "that an operator wanted is over")? > 0)
+    })?;
+    replica.ask("CONFIG SET key-load-delay 0")?;
+    cluster.wait("the replica has all keys", |_| {
+        Ok(replica.ask("DBSIZE").is_ok_and(|keys| keys == Value::Int(KEYS)))
+    })
 }

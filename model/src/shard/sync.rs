@@ -6,6 +6,7 @@
 use super::history::Mismatch;
 use super::lineage::{Lineage, Link, Stream};
 use super::origin::{Origin, ReplicaData, Start};
+use crate::config::Config;
 use crate::protocol::election::Validity;
 use crate::protocol::manual_failover::ManualFailover;
 use crate::protocol::step::mutation;
@@ -190,6 +191,16 @@ impl Lineage {
 }
 
 impl NodeState {
+    /// Whether this replica may begin to load a dump. It may not while a manual failover waits for votes,
+    /// because these would promote it after it has dropped its data. While it loads, it refuses CLUSTER FAILOVER.
+    ///
+    /// - **Source**: none, Redis holds no election while it loads data
+    /// - **Worlds**: `shard-forced-during-sync`
+    /// - **Seeded faults**: `LoadsDuringFailover` (S18)
+    pub fn may_load_dump(&self, config: &Config) -> bool {
+        self.manual_failover() != ManualFailover::Ready || mutation!(config, LoadsDuringFailover)
+    }
+
     /// Whether this replica is in a manual failover that waits for a connection to its master
     /// ([`Lineage::waits_for_link`]).
     pub(crate) fn failover_needs_link(&self, rules: &Rules) -> bool {

@@ -219,6 +219,11 @@ impl ClusterHook for Hook {
         cluster.core.may_feed(&cluster.config, asker, is_full)
     }
 
+    fn may_load_dump(&self) -> bool {
+        let cluster = self.node.borrow();
+        cluster.core.may_load_dump(&cluster.config)
+    }
+
     fn slots_for_replicas(&self) -> Option<String> {
         let Cluster { core, config, .. } = &*self.node.borrow();
         let reports = config.rules.replicas_know_open_slots && core.myself().is_master();

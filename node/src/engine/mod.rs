@@ -326,6 +326,11 @@ pub trait ClusterHook {
         true
     }
 
+    /// Whether this replica may begin to load the dump of its master.
+    fn may_load_dump(&self) -> bool {
+        true
+    }
+
     /// Returns what a replica of this master gives to [`Self::handle_master_slots`] with a full copy.
     fn slots_for_replicas(&self) -> Option<String> {
         None

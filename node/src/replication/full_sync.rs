@@ -236,7 +236,10 @@ pub(super) async fn receive_dump(
     // Redis loads a small dump before it serves any client. Here clients are served from the old
     // data for that time, and no command gets the error LOADING.
     let is_quick = !beside && collected.is_some() && source.read <= SMALL_DUMP && !is_delayed;
-    outlast_shutdown(shared).await;
+    if is_being_elected(&shared.borrow().control) {
+        log.notice("MASTER <-> REPLICA sync: Keeping the old data until the manual failover has ended");
+    }
+    outlast(shared, |control| control.is_ending() || is_being_elected(control)).await;
     shared.borrow_mut().control.replication.loads = match &collected {
         Some(file) => Loads::From(file.0.clone()),
         None if beside => Loads::Beside,
@@ -287,8 +290,16 @@ pub(super) async fn receive_dump(
 /// Returns when the server is not about to end. A step that replaces the data or begins a save would
 /// cancel the last save.
 async fn outlast_shutdown(shared: &Shared) {
+    outlast(shared, Control::is_ending).await;
+}
+
+fn is_being_elected(control: &Control) -> bool {
+    control.cluster.as_ref().is_some_and(|cluster| !cluster.may_load_dump())
+}
+
+async fn outlast(shared: &Shared, lasts: fn(&Control) -> bool) {
     const LOOK: Duration = Duration::from_millis(20);
-    while shared.borrow().control.is_ending() {
+    while lasts(&shared.borrow().control) {
         sleep(LOOK).await;
     }
 }

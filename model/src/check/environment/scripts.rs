@@ -136,10 +136,14 @@ impl Scripts {
 pub(crate) trait Operating<K: Keys>: Serving<K> {
     /// `held` counts the answers to MIGRATE that a node holds back.
     fn turn(&self, s: &Self::State, line: &Option<ScriptStep>, held: impl Fn(usize) -> usize) -> Turn {
+        // An operator repeats a command that is answered with LOADING.
+        let is_loading = |at| self.has_histories(s) && self.data(s, at).is_loading();
         let can_send = |at| self.takes_writes(s, at) && may_migrate(held(at));
         match *line {
             Some(ScriptStep::Wait(ref condition)) if self.is_so(s, condition) => Turn::WaitIsOver,
-            Some(ScriptStep::Command { at, .. }) if self.answers(s, at) => Turn::Command(at),
+            Some(ScriptStep::Command { at, .. }) if self.answers(s, at) && !is_loading(at) => {
+                Turn::Command(at)
+            }
             Some(ScriptStep::Move { from, to, slot, replace, .. }) if can_send(from) => {
                 let keys = (0..self.key_count(s)).filter(|&key| u16::from(self.slot_of(s, key)) == slot);
                 let left = keys.filter(|&key| self.has_key(s, from, key));

@@ -157,6 +157,13 @@ impl Deviation {
             is_met: |s| s.streams.is_some(),
         },
         Self {
+            name: "dumps during a failover",
+            core: "A replica loads no dump while its manual failover waits for votes",
+            servers: "They load it first",
+            needs: "`[streams]` and a manual failover",
+            is_met: |s| s.streams.is_some() && s.has_manual_failover(),
+        },
+        Self {
             name: "the history after a restart",
             core: "A replaced master that has written nothing since its start continues the history \
                 of its file",

@@ -54,6 +54,7 @@ impl World {
             }
             // What a node has sent still arrives while it is paused, or waits for a MIGRATE.
             (_, Some(feed)) if !self.open_both(s, node, feed.source) => {}
+            (Some(_), Some(_)) if !self.core(s, node).may_load_dump(self.config(s, node)) => {}
             (Some(_), Some(_)) => {
                 let mut next = s.next();
                 self.drop_data(&mut next, node);
