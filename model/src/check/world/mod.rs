@@ -18,6 +18,7 @@ mod extension;
 mod init;
 mod names;
 mod reduce;
+mod sample;
 mod shell;
 mod state;
 mod store;

@@ -46,7 +46,7 @@ pub struct Rest {
     /// The number of the connections of jobs and the streams ([`super::store::traffic`]). It is 0 in a world
     /// with neither.
     pub(crate) traffic: u32,
-    /// The schedule of this run ([`super::store::schedule`]). It is 0 in a world without the option `schedules`.
+    /// The schedule of this run ([`super::sample::schedule`]). It is 0 in a world without the option `schedules`.
     pub(crate) schedule: u8,
 }
 

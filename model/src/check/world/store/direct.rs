@@ -4,9 +4,9 @@
 use std::cell::Cell;
 
 use super::edit::{Bound, Next};
-use super::schedule::Rank;
 use super::successors::{Events, HeartbeatLink, Hop, Sink};
 use crate::check::explore::{StepKind, Taken};
+use crate::check::world::sample::schedule::Rank;
 use crate::check::world::state::WorldState;
 use crate::check::world::{LEFT_OUT, Move, World};
 
@@ -14,7 +14,7 @@ use crate::check::world::{LEFT_OUT, Move, World};
 pub(crate) struct Direct<'a> {
     from: &'a WorldState,
     /// The best rank among the steps that were found so far, under a schedule.
-    pub(super) first: &'a Cell<Option<Rank>>,
+    pub(crate) first: &'a Cell<Option<Rank>>,
     visit: &'a mut dyn FnMut(Hop<&WorldState>),
 }
 
@@ -32,7 +32,7 @@ impl World {
     }
 
     /// Like [`Self::hops_directly`], without regard to a schedule.
-    pub(super) fn all_hops(
+    pub(crate) fn all_hops(
         &self,
         from: &WorldState,
         first: &Cell<Option<Rank>>,

@@ -10,7 +10,6 @@ pub(super) mod few;
 pub(super) mod memo;
 pub(super) mod messages;
 pub(super) mod nodes_conf;
-pub(super) mod schedule;
 pub(super) mod successors;
 pub(super) mod tables;
 pub(super) mod traffic;

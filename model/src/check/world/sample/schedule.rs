@@ -11,7 +11,6 @@
 
 use std::cell::Cell;
 
-use super::successors::{Events, Hop, Sink};
 use crate::check::explore::{StepKind, Taken};
 use crate::check::scenario::Incident;
 use crate::check::world::events::jobs::JobStep;
@@ -21,6 +20,7 @@ use crate::check::world::events::streams::DataStep;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::shell::position_of;
 use crate::check::world::state::{Rest, WorldState};
+use crate::check::world::store::successors::{Events, Hop, Sink};
 use crate::check::world::{Doing, Move, World};
 use crate::migration::JobInput;
 use crate::types::id::mix64;
@@ -45,14 +45,14 @@ enum Class {
 
 /// The steps of one class that one node takes because of another, or by itself.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Lane {
+pub(crate) struct Lane {
     class: Class,
     node: u8,
     peer: u8,
 }
 
 /// The place of a lane in a schedule. The least one moves.
-pub(super) type Rank = (u64, u64, Lane);
+pub(crate) type Rank = (u64, u64, Lane);
 
 /// The rank behind all others.
 const LAST: Rank = (u64::MAX, u64::MAX, Lane::new(Class::Heartbeat, 0, 0));
