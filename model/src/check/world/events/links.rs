@@ -262,12 +262,15 @@ impl World {
         steps.add(Move::SendHeader { link: l }, StepKind::Fair, &mut next);
     }
 
-    /// Finds the steps in which messages of a link with `count` messages are lost. While a node is
-    /// paused or cut off, any number of the last messages may be lost.
+    /// Returns whether messages between two nodes may be lost, because one is paused or cut off.
+    #[inline]
+    pub(crate) fn may_lose(&self, s: &Rest, from: usize, to: usize) -> bool {
+        [from, to].iter().any(|&n| s.nodes[n].life == Life::Paused) || !self.open_both(s, from, to)
+    }
+
+    /// Finds the steps in which any number of the last messages of a link with `count` messages are lost.
     pub(crate) fn losses(&self, s: &Rest, link: u8, count: u8, steps: &mut Events<'_>) {
-        let (from, to) = (source(link), target(link));
-        let asleep = [from, to].iter().any(|&n| s.nodes[n].life == Life::Paused);
-        if !asleep && self.open_both(s, from, to) {
+        if !self.may_lose(s, source(link), target(link)) {
             return;
         }
         for keep in 0..count {

@@ -9,14 +9,35 @@ use crate::check::world::store::messages::{Item, What};
 use crate::message::Body;
 use crate::protocol::election::Stage;
 
+/// All that [`World::tells_nothing`] reads of a state, for the messages to one node.
+pub(crate) type Listener = (u32, u64, u64);
+
+impl Rest {
+    pub(crate) fn listener(&self, node: usize) -> Listener {
+        let (cell, runs) = (self.nodes[node], self.runs(node).into());
+        let small = [
+            node as u8,
+            runs,
+            self.key_mask(node),
+            cell.suspectable_after_pause,
+            cell.marks,
+            self.cut_in,
+            self.cut_out,
+            0,
+        ];
+        (cell.state, u64::from_le_bytes(small), self.cut_links)
+    }
+}
+
 impl World {
     /// Returns whether a message of this kind may be removed from its link before it arrives.
+    #[inline]
     pub(crate) fn may_be_left_out(&self, item: Item) -> bool {
         item.is_pong() || !self.scenario.options.outdated_messages && matches!(item.what, What::Message(_))
     }
 
     /// Returns whether the next message of a link tells its receiver nothing, so that it can be
-    /// removed.
+    /// removed. The answer is remembered by [`Rest::listener`], so it may depend on nothing else.
     pub(crate) fn tells_nothing(&self, s: &Rest, item: Item) -> bool {
         match item.what {
             What::Pong(_) => self.is_known_pong(s, item),

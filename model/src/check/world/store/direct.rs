@@ -71,20 +71,20 @@ impl Direct<'_> {
             let (rest, messages) = (std::mem::take(&mut next.rest), self.from.messages.clone());
             return self.arrive(world, event, spent, WorldState { rest, messages });
         }
-        for after in next.edit.apply(&self.from.messages, world.room()) {
-            match after {
-                Ok(messages) => {
-                    let to = WorldState { rest: next.rest.clone(), messages };
-                    self.arrive(world, event, spent, to);
-                }
-                Err(bound) => self.hand_over(world, event, spent, Err(bound)),
+        next.edit.apply(&self.from.messages, world.room(), &mut |after| match after {
+            Ok(messages) => {
+                let to = WorldState { rest: next.rest.clone(), messages };
+                self.arrive(world, event, spent, to);
             }
-        }
+            Err(bound) => self.hand_over(world, event, spent, Err(bound)),
+        });
     }
 
     /// Reports a step that a bound of the world forbids, if the messages allow the step at all.
     pub(crate) fn cut(&mut self, world: &World, event: Event, bound: Bound, next: &Next) {
-        if !next.edit.apply(&self.from.messages, world.room()).is_empty() {
+        let mut is_possible = false;
+        next.edit.apply(&self.from.messages, world.room(), &mut |_| is_possible = true);
+        if is_possible {
             self.hand_over(world, event, next.spent, Err(bound));
         }
     }

@@ -114,20 +114,6 @@ pub(crate) enum Removal {
     Crash(u8),
 }
 
-impl Removal {
-    fn apply(self, all: &mut Vec<Messages>) {
-        match self {
-            Self::First(link) => all.iter_mut().for_each(|m| m.pop(link)),
-            Self::StaysOnce(link) => all.iter_mut().for_each(|m| m.stay_once(link)),
-            Self::Behind(link, keep) => all.iter_mut().for_each(|m| m.truncate(link, keep.into())),
-            Self::Fail(to, subject) => {
-                all.iter_mut().for_each(|m| m.fails[usize::from(to)] &= !(1 << subject));
-            }
-            Self::Crash(node) => *all = all.iter().flat_map(|m| after_crash(m, node.into())).collect(),
-        }
-    }
-}
-
 fn after_crash(messages: &Messages, node: usize) -> Vec<Messages> {
     let mut left = messages.clone();
     left.fails[node] = 0;
@@ -204,37 +190,52 @@ impl Edit {
         *self == Self::default()
     }
 
-    /// Returns all results that the edit of these messages may have. The list is empty if the step
-    /// is not possible.
-    pub(crate) fn apply(&self, messages: &Messages, room: Room) -> Vec<After> {
-        if !self.only.iter().all(|condition| condition.holds(messages)) {
-            return Vec::new();
+    /// Passes on all results that the edit of these messages may have. There is none if the step is not
+    /// possible.
+    pub(crate) fn apply(&self, messages: &Messages, room: Room, visit: &mut dyn FnMut(After)) {
+        if self.only.iter().all(|condition| condition.holds(messages)) {
+            self.remove(&self.removals, messages.clone(), room, visit);
         }
-        let mut left = vec![messages.clone()];
-        self.removals.iter().for_each(|removal| removal.apply(&mut left));
-        for messages in &mut left {
-            messages.fails.iter_mut().zip(self.fails).for_each(|(fails, sent)| *fails |= sent);
+    }
+
+    fn remove(
+        &self,
+        mut removals: &[Removal],
+        mut messages: Messages,
+        room: Room,
+        visit: &mut dyn FnMut(After),
+    ) {
+        while let Some(&removal) = removals.split_off_first() {
+            match removal {
+                Removal::First(link) => messages.pop(link),
+                Removal::StaysOnce(link) => messages.stay_once(link),
+                Removal::Behind(link, keep) => messages.truncate(link, keep.into()),
+                Removal::Fail(to, subject) => messages.fails[usize::from(to)] &= !(1 << subject),
+                Removal::Crash(node) => {
+                    let all = after_crash(&messages, node.into());
+                    return all.into_iter().for_each(|left| self.remove(removals, left, room, visit));
+                }
+            }
         }
-        left.iter().flat_map(|messages| self.leave_behind(messages, room)).collect()
+        messages.fails.iter_mut().zip(self.fails).for_each(|(fails, sent)| *fails |= sent);
+        self.leave_behind(&messages, room, visit);
     }
 
     /// Queues the messages that were sent. Ahead of them, stale headers may be left behind on any
     /// set of links.
-    fn leave_behind(&self, messages: &Messages, room: Room) -> Vec<After> {
+    fn leave_behind(&self, messages: &Messages, room: Room, visit: &mut dyn FnMut(After)) {
         if !self.has_room(messages, room) {
-            return vec![Err(Bound::Link)];
+            return visit(Err(Bound::Link));
         }
         let again = |item: &Item| messages.on_link(item.link).last().is_some_and(|m| m.what == item.what);
         let space = room.parked.saturating_sub(messages.parked());
         let stale: Vec<Item> = self.stale.iter().filter(|item| space > 0 && !again(item)).copied().collect();
-        let sets = (0u32..1 << stale.len()).filter(|set| set.count_ones() as usize <= space);
-        let after = sets.map(|set| {
+        for set in (0u32..1 << stale.len()).filter(|set| set.count_ones() as usize <= space) {
             let mut to = messages.clone();
             (0..).zip(&stale).filter(|(n, _)| set >> n & 1 == 1).for_each(|(_, item)| to.push(*item));
             self.sent.iter().for_each(|(item, melts)| to.coalesce(*item, *melts));
-            Ok(to)
-        });
-        after.collect()
+            visit(Ok(to));
+        }
     }
 
     fn has_room(&self, messages: &Messages, room: Room) -> bool {

@@ -24,8 +24,12 @@ impl<T: Copy + Default, const N: usize> Few<T, N> {
         few
     }
 
+    #[inline]
     pub(crate) fn push(&mut self, item: T) {
-        self.insert(self.len(), item);
+        match self.here.get_mut(usize::from(self.len)) {
+            Some(free) if self.longer.is_none() => (*free, self.len) = (item, self.len + 1),
+            _ => self.insert(self.len(), item),
+        }
     }
 
     pub(crate) fn insert(&mut self, at: usize, item: T) {
@@ -77,6 +81,7 @@ impl<T: Copy + Default, const N: usize> Default for Few<T, N> {
 impl<T, const N: usize> Deref for Few<T, N> {
     type Target = [T];
 
+    #[inline]
     fn deref(&self) -> &[T] {
         self.longer.as_deref().unwrap_or(&self.here[..usize::from(self.len)])
     }

@@ -50,7 +50,8 @@ impl Item {
         matches!(self.what, What::Pong(_))
     }
 
-    /// Returns the message as one word.
+    /// Returns the message as one word. Its bits 20 to 31 are 0.
+    #[inline]
     pub(crate) fn packed(self) -> u64 {
         let (kind, id, of) = match self.what {
             What::Parked(id) => (0, id, 0),
@@ -94,9 +95,12 @@ impl Messages {
                 What::Answer(id, of) => (3, id, Some(of)),
                 What::Pong(id) => (4, id, None),
             };
-            out.extend([item.link, kind | u8::from(item.twice) << 3]);
+            out.push(item.link);
+            out.push(kind | u8::from(item.twice) << 3);
             number(id, out);
-            out.extend(of);
+            if let Some(of) = of {
+                out.push(of);
+            }
         }
     }
 
@@ -197,6 +201,7 @@ impl Messages {
 }
 
 /// Appends a number, with seven bits in each byte. The high bit is set in all bytes but the last.
+#[inline]
 pub(crate) fn number(mut n: u32, out: &mut Vec<u8>) {
     while n >= 128 {
         out.push(n as u8 | 128);
@@ -209,6 +214,7 @@ pub(crate) fn number(mut n: u32, out: &mut Vec<u8>) {
 pub(crate) struct Bytes<'a>(pub(crate) &'a [u8]);
 
 impl Bytes<'_> {
+    #[inline]
     pub(crate) fn byte(&mut self) -> u8 {
         let (first, rest) = self.0.split_first().expect("a whole state");
         self.0 = rest;
@@ -220,6 +226,7 @@ impl Bytes<'_> {
     }
 
     /// Reads what [`number`] has written.
+    #[inline]
     pub(crate) fn number(&mut self) -> u32 {
         let mut n = 0;
         for shift in (0..).step_by(7) {

@@ -15,8 +15,11 @@ use super::edit::{Bound, Edit, Next, Only, Room};
 use super::memo::{Answers, Column};
 use super::messages::{Item, Messages};
 use crate::check::explore::{Mix, Pair, Parts, StepKind, Taken};
+use crate::check::scenario::MAX_NODES;
+use crate::check::world::events::links::target;
+use crate::check::world::reduce::outdated::Listener;
 use crate::check::world::reduce::symmetry::Symmetry;
-use crate::check::world::state::{Label, Rest, TransferCell, WorldState};
+use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::{LEFT_OUT, Move, World};
 
 /// The parts of a state, as [`Parts`] numbers them.
@@ -35,8 +38,8 @@ pub(crate) struct Event {
     spent: Option<u8>,
     /// The rest after the step, or the bound that forbids the step.
     to: Result<u32, Bound>,
-    /// The number of a rest with the same [`World::audience`] as the rest after the step. The
-    /// audience decides which broadcast PONGs arrive in the same step.
+    /// The number of the rest after the step, with the reports that no later step reads. It
+    /// decides which broadcast PONGs arrive in the same step.
     hearing: u32,
     /// The change of the messages: a number of [`super::contents::Contents::edits`].
     edit: u32,
@@ -100,12 +103,10 @@ impl Events<'_> {
         let nodes = next.nodes;
         world.leave_out_unread(next);
         let to = world.number_of_rest(parts, next, &mut self.bytes);
-        let hearing = if next.nodes == nodes {
+        let hearing = if next.nodes.iter().zip(&nodes).all(|(now, before)| now.state == before.state) {
             to
         } else {
-            // The audience may depend on the reports that were left out.
-            let heard = world.audience(&Rest { nodes, ..next.rest.clone() });
-            world.number_of_rest(parts, &heard, &mut self.bytes)
+            world.number_of_rest(parts, &Rest { nodes, ..next.rest.clone() }, &mut self.bytes)
         };
         self.push(what, kind, Ok(to), hearing, next);
     }
@@ -147,44 +148,46 @@ pub(crate) enum Sink<'a> {
 /// Stands for the edit that changes nothing.
 const NOTHING: u32 = u32::MAX;
 
-/// What a thread remembers of earlier states. It forgets everything when it is full, so its size
-/// has a bound.
+/// Stands for the results of an edit that is not possible.
+const IMPOSSIBLE: u32 = u32::MAX;
+/// These bits tell the keys of losses and of FAILs from [`Item::packed`].
+const LOSS: u64 = 1 << 30;
+const FAIL: u64 = 1 << 31;
+
+/// The number of each node's [`Listener`].
+type Audience = [u32; MAX_NODES];
+
+/// What a thread remembers of earlier states. All of it can be computed again.
 #[derive(Default)]
 pub struct Memory {
     events: Vec<Event>,
-    /// The events of each rest, by the number of the rest.
-    of_rest: Column<(u32, u32)>,
-    /// The number of each rest's [`World::audience`], by the number of the rest. It is found only
-    /// when a message is next that may tell its receiver nothing.
-    audiences: Column<u32>,
-    /// The events of a rest with an arriving message, and those of a rest with losses on a link.
+    /// The events of each rest, and whether messages may be lost in it.
+    of_rest: Column<(u32, u32, bool)>,
+    /// The events of a rest with an arriving message, with losses on a link, or with a FAIL that is kept
+    /// as a bit.
     of_message: Answers<u64, (u32, u32)>,
-    of_loss: HashMap<(u32, u64), Range<u32>, Quick>,
-    /// The events of a rest with a FAIL that is kept as a bit, by its receiver and its subject.
-    of_fail: HashMap<(u32, (u8, u8)), Range<u32>, Quick>,
     firsts: Vec<First>,
     /// The first message of each link, by the number of the messages under way.
     of_messages: Column<(u32, u32)>,
     after: Vec<After>,
-    /// The results of applying an edit to messages, by both numbers.
-    edited: Answers<u32, (u32, u32)>,
-    /// The messages that are left when each PONG has arrived that tells its receiver nothing, by
-    /// the numbers of the audience and of the messages.
-    heard: Answers<u32, u32>,
+    /// The first result of applying an edit to messages, by both numbers.
+    edited: Answers<u32, u32>,
+    listeners: HashMap<Listener, u32, BuildHasherDefault<Mix>>,
+    /// The audience of each rest. It is found only when a message is next that may tell its receiver
+    /// nothing.
+    audiences: Column<Audience>,
+    /// Whether a message tells its receiver nothing new, by the listener and the message.
+    known_messages: Answers<u64, bool>,
     /// The messages without the first one of a link.
-    popped: HashMap<(u32, u32), u32, Quick>,
+    popped: Answers<u32, u32>,
     /// Each rest with exchangeable nodes in order, and the ways that lead to this order.
     ordered: Column<(u32, u32)>,
     /// The messages after these ways, by the numbers of the messages and of the ways.
     renamed: Answers<u32, u32>,
-    /// Whether a message tells its receiver nothing new, by the audience and the message.
-    known_messages: HashMap<(u32, u64), bool, Quick>,
     /// The numbers of states whose rest was remembered (`shared`) and was new (`alone`).
-    shared: u32,
-    alone: u32,
+    shared: u64,
+    alone: u64,
 }
-
-type Quick = BuildHasherDefault<Mix>;
 
 /// The message that is next on its link.
 #[derive(Clone, Copy)]
@@ -197,30 +200,46 @@ struct First {
 /// The messages after a step.
 #[derive(Clone, Copy)]
 struct After {
-    /// The number of the messages, or the bound that forbids the step.
-    messages: Result<u32, Bound>,
+    /// The number of the messages, unless a bound forbids the step. A `Result` would be larger.
+    messages: u32,
+    bound: Option<Bound>,
+    /// Whether the edit has no further result.
+    is_last: bool,
     /// The next message of some link may tell its receiver nothing.
     may_shrink: bool,
 }
 
 impl Memory {
-    /// The greatest number of entries in a table.
-    const MOST: usize = 1 << 23;
+    /// The greatest size, however large the budget of a search is.
+    const MAX_BYTES: usize = 512 << 20;
 
     /// When this number of rests was new, more states must have had a remembered one. Otherwise
     /// remembering takes longer than it saves.
-    const ENOUGH: u32 = 1 << 16;
+    const ENOUGH: u64 = 1 << 16;
 
     fn is_no_help(&self) -> bool {
         self.alone > Self::ENOUGH && self.alone > self.shared
     }
 
-    fn make_room(&mut self) {
-        let lists = self.events.len().max(self.after.len()).max(self.firsts.len());
-        let answers = self.heard.len().max(self.renamed.len());
-        if lists.max(self.known_messages.len()).max(answers) > Self::MOST {
-            *self = Self { shared: self.shared, alone: self.alone, ..Self::default() };
-        }
+    pub(crate) fn bytes(&self) -> usize {
+        let lists = size_of_val(&*self.events) + size_of_val(&*self.firsts) + size_of_val(&*self.after);
+        let of_rests =
+            self.of_rest.bytes() + self.of_message.bytes() + self.audiences.bytes() + self.ordered.bytes();
+        let of_messages =
+            self.of_messages.bytes() + self.edited.bytes() + self.popped.bytes() + self.renamed.bytes();
+        let of_listeners =
+            self.listeners.capacity() * size_of::<(Listener, u32)>() + self.known_messages.bytes();
+        lists + of_rests + of_messages + of_listeners
+    }
+
+    /// Forgets all but whether remembering helps. The lists keep their room, because lists that grow again
+    /// leave gaps in the heap.
+    pub(crate) fn forget(&mut self) {
+        let Self { mut events, mut firsts, mut after, shared, alone, .. } = std::mem::take(self);
+        events.clear();
+        firsts.clear();
+        after.clear();
+        *self = Self { events, firsts, after, shared, alone, ..Self::default() };
     }
 }
 
@@ -267,33 +286,6 @@ impl World {
         Room { parked: self.scenario.stale_headers.into(), link: self.scenario.options.link_capacity.into() }
     }
 
-    /// Returns the parts of a rest that [`World::tells_nothing`] reads. Many rests have an equal
-    /// audience.
-    fn audience(&self, rest: &Rest) -> Rest {
-        let mut heard = Rest {
-            nodes: rest.nodes,
-            cut_out: rest.cut_out,
-            cut_in: rest.cut_in,
-            cut_links: rest.cut_links,
-            ..Rest::default()
-        };
-        for node in &mut heard.nodes {
-            (node.saved, node.synced) = (0, 0);
-        }
-        // A node that waits for the answer of a MIGRATE reads nothing.
-        let waits = |node: usize| rest.blocked(node);
-        for from in (0..self.shape.nodes).filter(|&node| waits(node)) {
-            heard.transfers.push(TransferCell { from: from as u8, ..TransferCell::default() });
-        }
-        // It matters only whether a node has a key.
-        for (heard, key) in heard.keys.iter_mut().zip(&rest.keys) {
-            for (here, label) in heard.memory.iter_mut().zip(&key.memory) {
-                *here = if *label == Label::None { Label::None } else { Label::Latest };
-            }
-        }
-        heard
-    }
-
     /// Returns whether a step is one of those that are left out ([`World::without`]).
     pub(crate) fn is_left_out(&self, from: &WorldState, what: Move) -> bool {
         !self.left_out.is_empty() && {
@@ -337,28 +329,34 @@ impl World {
                 }));
             });
         }
-        memory.make_room();
+        if memory.bytes() > Memory::MAX_BYTES {
+            memory.forget();
+        }
         let [rest, messages] = from.halves();
-        let mut way = Way { world: self, parts, memory, from, may_shrink: false, visit };
+        let mut way = Way { world: self, parts, memory, from, may_shrink: false, messages: None, visit };
         let firsts = way.firsts(messages);
         way.may_shrink =
             way.memory.firsts[places(&firsts)].iter().any(|first| self.may_be_left_out(first.item));
-        let own = way.events_of_rest(rest);
+        let (own, may_lose) = way.events_of_rest(rest);
         let mut at = own.start;
         for first in firsts.clone() {
             let item = way.memory.firsts[first as usize].item;
             at = way.follow_heartbeats(at..own.end, HeartbeatLink::new(item.link));
-            let arrival = way.events_of_message(rest, item);
+            let arrival = way.events_with(rest, item.packed(), |s, events| self.arrives(s, item, events));
             way.follow_all(arrival);
         }
         at = way.follow_heartbeats(at..own.end, HeartbeatLink::NONE);
-        for first in firsts.filter(|_| self.shape.faults) {
-            let losses = way.events_of_loss(rest, way.memory.firsts[first as usize]);
+        for first in firsts.filter(|_| may_lose) {
+            let First { item: Item { link, .. }, count } = way.memory.firsts[first as usize];
+            let key = LOSS | u64::from(link) << 8 | u64::from(count);
+            let losses = way.events_with(rest, key, |s, events| self.losses(s, link, count, events));
             way.follow_all(losses);
         }
         if self.shape.fails {
-            for fail in messages_of(parts, messages).fail_bits() {
-                let arrival = way.events_of_fail(rest, fail);
+            for (to, subject) in messages_of(parts, messages).fail_bits() {
+                let key = FAIL | u64::from(to) << 8 | u64::from(subject);
+                let arrival =
+                    way.events_with(rest, key, |s, events| self.fail_arrives(s, to, subject, events));
                 way.follow_all(arrival);
             }
         }
@@ -414,6 +412,8 @@ struct Way<'a, V> {
     from: Pair,
     /// The next message of some link may tell its receiver nothing.
     may_shrink: bool,
+    /// The messages of the state, once they are decoded.
+    messages: Option<Messages>,
     visit: &'a mut V,
 }
 
@@ -444,15 +444,20 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
     fn follow(&mut self, event: Event) {
         let [_, messages] = self.from.halves();
         if event.edit == NOTHING {
-            return self.take(event, After { messages: Ok(messages), may_shrink: self.may_shrink });
+            return self
+                .take(event, After { messages, bound: None, is_last: true, may_shrink: self.may_shrink });
         }
-        for at in self.edited(messages, event.edit) {
-            self.take(event, self.memory.after[at as usize]);
+        let known = self.memory.edited.get((messages, event.edit));
+        let mut at = known.unwrap_or_else(|| self.edit(event.edit));
+        while at != IMPOSSIBLE {
+            let after = self.memory.after[at as usize];
+            self.take(event, after);
+            at = if after.is_last { IMPOSSIBLE } else { at + 1 };
         }
     }
 
     fn take(&mut self, event: Event, after: After) {
-        let to = match (event.to, after.messages) {
+        let to = match (event.to, after.bound.map_or(Ok(after.messages), Err)) {
             (Ok(rest), Ok(messages)) => {
                 let messages = if after.may_shrink { self.hear(event, messages) } else { messages };
                 Ok(Pair::new(rest, messages))
@@ -502,84 +507,72 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
         is_asked && self.world.is_left_out(&self.world.state_of(self.parts, self.from), what)
     }
 
-    fn events_of_rest(&mut self, number: u32) -> Range<u32> {
-        if let Some((start, end)) = self.memory.of_rest.get(number) {
+    /// Returns the events that need no message, and whether messages may be lost.
+    fn events_of_rest(&mut self, number: u32) -> (Range<u32>, bool) {
+        if let Some((start, end, may_lose)) = self.memory.of_rest.get(number) {
             self.memory.shared += 1;
-            return start..end;
+            return (start..end, may_lose);
         }
         self.memory.alone += 1;
-        let found = self.find(number, |world, rest, events| {
+        let (world, nodes, mut may_lose) = (self.world, 0..self.world.shape.nodes, false);
+        let found = self.find(number, |rest, events| {
             world.links_in_use(rest).for_each(|link| world.heartbeats(rest, link, events));
             world.own_moves(rest, events);
+            may_lose = world.shape.faults
+                && nodes.clone().any(|from| nodes.clone().any(|to| world.may_lose(rest, from, to)));
         });
-        self.memory.of_rest.set(number, (found.start, found.end));
-        found
+        self.memory.of_rest.set(number, (found.start, found.end, may_lose));
+        (found, may_lose)
     }
 
-    fn events_of_message(&mut self, number: u32, item: Item) -> Range<u32> {
-        let key = (number, item.packed());
-        if let Some((start, end)) = self.memory.of_message.get(key) {
+    /// Returns the events of a rest that depend on the messages only through this key.
+    #[inline]
+    fn events_with(
+        &mut self,
+        number: u32,
+        key: u64,
+        moves: impl FnOnce(&Rest, &mut Events<'_>),
+    ) -> Range<u32> {
+        if let Some((start, end)) = self.memory.of_message.get((number, key)) {
             return start..end;
         }
-        let found = self.find(number, |world, rest, events| world.arrives(rest, item, events));
-        self.memory.of_message.insert(key, (found.start, found.end));
+        let found = self.find(number, moves);
+        self.memory.of_message.insert((number, key), (found.start, found.end));
         found
     }
 
-    fn events_of_loss(&mut self, number: u32, first: First) -> Range<u32> {
-        let First { item: Item { link, .. }, count } = first;
-        let key = (number, u64::from(link) << 8 | u64::from(count));
-        if let Some(known) = self.memory.of_loss.get(&key) {
-            return known.clone();
-        }
-        let found = self.find(number, |world, rest, events| world.losses(rest, link, count, events));
-        self.memory.of_loss.insert(key, found.clone());
-        found
-    }
-
-    fn events_of_fail(&mut self, number: u32, fail: (u8, u8)) -> Range<u32> {
-        if let Some(known) = self.memory.of_fail.get(&(number, fail)) {
-            return known.clone();
-        }
-        let found = self.find(number, |world, rest, events| world.fail_arrives(rest, fail.0, fail.1, events));
-        self.memory.of_fail.insert((number, fail), found.clone());
-        found
-    }
-
-    fn find(&mut self, number: u32, moves: impl FnOnce(&World, &Rest, &mut Events<'_>)) -> Range<u32> {
+    fn find(&mut self, number: u32, moves: impl FnOnce(&Rest, &mut Events<'_>)) -> Range<u32> {
         let (world, parts) = (self.world, self.parts);
         let start = self.memory.events.len() as u32;
         let rest = world.rest(parts, number);
         let sink = Sink::List(parts, &mut self.memory.events);
         let (link, bytes) = (HeartbeatLink::NONE, Vec::with_capacity(64));
-        moves(
-            world,
-            &rest,
-            &mut Events { world, from: &rest, sink, wrong: 0, needs_silence: false, link, bytes },
-        );
+        moves(&rest, &mut Events { world, from: &rest, sink, wrong: 0, needs_silence: false, link, bytes });
         if world.left_out.is_empty() && !world.own.judges_steps() {
             merge_equal(&mut self.memory.events, start as usize);
         }
         start..self.memory.events.len() as u32
     }
 
-    /// Returns the results of applying an edit to messages.
-    fn edited(&mut self, messages: u32, edit: u32) -> Range<u32> {
-        if let Some((start, end)) = self.memory.edited.get((messages, edit)) {
-            return start..end;
-        }
-        let room = self.world.room();
-        let start = self.memory.after.len() as u32;
-        for after in self.world.contents.edits.get(edit).apply(&messages_of(self.parts, messages), room) {
-            let messages = after.map(|messages| number_of_messages(self.parts, &messages));
-            let firsts = messages.map_or(0..0, |number| self.firsts(number));
-            let world = self.world;
+    /// Applies an edit to the messages of the state, and returns where its results begin.
+    #[inline(never)]
+    fn edit(&mut self, edit: u32) -> u32 {
+        let (world, parts, [_, number]) = (self.world, self.parts, self.from.halves());
+        let (start, all) = (self.memory.after.len(), &mut self.memory.after);
+        let before = self.messages.get_or_insert_with(|| messages_of(parts, number));
+        world.contents.edits.get(edit).apply(before, world.room(), &mut |after| {
             let may_shrink =
-                self.memory.firsts[places(&firsts)].iter().any(|first| world.may_be_left_out(first.item));
-            self.memory.after.push(After { messages, may_shrink });
-        }
-        let found = start..self.memory.after.len() as u32;
-        self.memory.edited.insert((messages, edit), (found.start, found.end));
+                after.as_ref().is_ok_and(|it| it.firsts().any(|item| world.may_be_left_out(*item)));
+            let messages = after
+                .as_ref()
+                .map_or(0, |it| if it == before { number } else { number_of_messages(parts, it) });
+            all.push(After { messages, bound: after.err(), is_last: false, may_shrink });
+        });
+        let found = all[start..].last_mut().map_or(IMPOSSIBLE, |last| {
+            last.is_last = true;
+            start as u32
+        });
+        self.memory.edited.insert((number, edit), found);
         found
     }
 
@@ -604,40 +597,19 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
     /// So such a PONG can no longer arrive later, when it might tell something again. No behaviour
     /// is lost: a heartbeat with this header can still arrive while the sender's header stays the
     /// same. After that a stale header can, up to the bound `stale_headers`.
-    fn hear(&mut self, event: Event, messages: u32) -> u32 {
+    fn hear(&mut self, event: Event, mut messages: u32) -> u32 {
         let audience = self.audience_of(event.hearing);
         let [own, _] = self.from.halves();
         // If the messages and the audience stay the same, no further PONG has to be delivered.
         if event.edit == NOTHING && audience == self.audience_of(own) {
             return messages;
         }
-        if let Some(known) = self.memory.heard.get((audience, messages)) {
-            return known;
-        }
-        let left = self.without_known(audience, messages);
-        self.memory.heard.insert((audience, messages), left);
-        left
-    }
-
-    /// Returns the number of a rest's [`World::audience`].
-    #[inline]
-    fn audience_of(&mut self, rest: u32) -> u32 {
-        self.memory.audiences.get(rest).unwrap_or_else(|| self.find_audience(rest))
-    }
-
-    #[cold]
-    fn find_audience(&mut self, rest: u32) -> u32 {
-        let audience = self.world.audience(&self.world.rest(self.parts, rest));
-        let number = self.world.number_of_rest(self.parts, &audience, &mut Vec::with_capacity(64));
-        self.memory.audiences.set(rest, number);
-        number
-    }
-
-    fn without_known(&mut self, rest: u32, mut messages: u32) -> u32 {
         'again: loop {
             for at in self.firsts(messages) {
                 let item = self.memory.firsts[at as usize].item;
-                if self.world.may_be_left_out(item) && self.knows(rest, item) {
+                if self.world.may_be_left_out(item)
+                    && self.knows(event.hearing, audience[target(item.link)], item)
+                {
                     messages = self.without_first(messages, item.link);
                     continue 'again;
                 }
@@ -646,19 +618,38 @@ impl<V: FnMut(Hop<Pair>)> Way<'_, V> {
         }
     }
 
+    #[inline]
+    fn audience_of(&mut self, rest: u32) -> Audience {
+        self.memory.audiences.get(rest).unwrap_or_else(|| self.find_audience(rest))
+    }
+
+    #[inline(never)]
+    fn find_audience(&mut self, number: u32) -> Audience {
+        let (rest, mut audience) = (self.world.rest(self.parts, number), Audience::default());
+        for (node, listener) in audience.iter_mut().enumerate().take(self.world.shape.nodes) {
+            let next = self.memory.listeners.len() as u32;
+            *listener = *self.memory.listeners.entry(rest.listener(node)).or_insert(next);
+        }
+        self.memory.audiences.set(number, audience);
+        audience
+    }
+
     fn without_first(&mut self, messages: u32, link: u8) -> u32 {
-        *self.memory.popped.entry((messages, link.into())).or_insert_with(|| {
+        self.memory.popped.get((messages, link.into())).unwrap_or_else(|| {
             let mut left = messages_of(self.parts, messages);
             left.pop(link);
-            number_of_messages(self.parts, &left)
+            let left = number_of_messages(self.parts, &left);
+            self.memory.popped.insert((messages, link.into()), left);
+            left
         })
     }
 
-    fn knows(&mut self, rest: u32, item: Item) -> bool {
-        *self
-            .memory
-            .known_messages
-            .entry((rest, item.packed()))
-            .or_insert_with(|| self.world.tells_nothing(&self.world.rest(self.parts, rest), item))
+    #[inline]
+    fn knows(&mut self, rest: u32, listener: u32, item: Item) -> bool {
+        self.memory.known_messages.get((listener, item.packed())).unwrap_or_else(|| {
+            let knows = self.world.tells_nothing(&self.world.rest(self.parts, rest), item);
+            self.memory.known_messages.insert((listener, item.packed()), knows);
+            knows
+        })
     }
 }

@@ -12,8 +12,8 @@ use crate::check::world::store::memo::{Answers, Column};
 use crate::check::world::store::messages::{Item, Messages};
 use crate::check::world::store::successors::number_of_messages;
 
-/// The greatest number of answers that a thread remembers.
-const MAX_ANSWERS: usize = 1 << 23;
+/// The greatest size of the answers that a thread remembers.
+const MAX_BYTES: usize = 128 << 20;
 
 /// All that a pass reads of a state besides its messages.
 #[derive(PartialEq, Eq, Hash)]
@@ -131,7 +131,7 @@ impl Diversion<World> for Pass<'_> {
         }
         let [rest, messages] = to.halves();
         let left = memory.left.get((after, messages)).unwrap_or_else(|| {
-            if memory.left.len().max(memory.noted.len()) > MAX_ANSWERS {
+            if memory.left.bytes() + memory.noted.bytes() > MAX_BYTES {
                 *memory = Memory::default();
             }
             let mut state = self.world.state_of(parts, to);
