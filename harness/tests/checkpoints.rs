@@ -56,8 +56,9 @@ fn a_search_goes_on_after_a_signal_with_the_same_output() -> io::Result<()> {
         signal(child.0.id(), name)?;
         child.0.wait()?;
         // A process may be killed in the middle of a record.
-        let journal = folder.join(name).join("journal");
-        fs::write(&journal, [fs::read(&journal)?, vec![7; 99]].concat())?;
+        let levels = (1..).map(|level| folder.join(format!("{name}/level-{level}")));
+        let last = levels.take_while(|file| file.exists()).last().expect("a level");
+        fs::write(&last, [fs::read(&last)?, vec![7; 99]].concat())?;
         let resumed = check(&format!("{words} --resume"), folder)?.success()?;
         assert_eq!(results(&resumed), results(&whole), "{name}");
         assert!(resumed.stderr.contains(&line), "{}", resumed.text());
@@ -79,12 +80,13 @@ fn a_checkpoint_of_another_search_is_refused_by_name() -> io::Result<()> {
         ("DIR/w.toml --resume", "with other keys or bounds"),
         ("gossip-2 --resume --without MEET", "has other options: it has all steps"),
         ("gossip-2 --resume --max-states 9", "this search has at most 9 states"),
+        ("gossip-2 --resume --partial-order", "this search has the partial-order reduction"),
         ("gossip-2 gossip-2-reset", "--checkpoint is for one scenario"),
     ] {
         assert_refused(&check(&format!("{words} --checkpoint DIR"), folder)?, why);
     }
     let resume = "gossip-2 --checkpoint DIR --resume";
-    let journal = fs::File::open(folder.join("journal"))?;
+    let journal = fs::File::open(folder)?;
     journal.lock()?;
     assert_refused(&check(resume, folder)?, "is in use by another search");
     journal.unlock()?;
@@ -103,7 +105,7 @@ fn a_damaged_checkpoint_is_refused_and_left_as_it_is() -> io::Result<()> {
     let folder = folder.path();
     let resume = "gossip-2 --checkpoint DIR --resume";
     check("gossip-2 --checkpoint DIR", folder)?.success()?;
-    for name in ["journal", "manifest"] {
+    for name in ["level-3", "manifest"] {
         let file = folder.join(name);
         let whole = fs::read(&file)?;
         let flipped = [0, 25, whole.len() / 2, whole.len() - 1].map(|at| {
@@ -119,11 +121,23 @@ fn a_damaged_checkpoint_is_refused_and_left_as_it_is() -> io::Result<()> {
         fs::write(&file, whole)?;
     }
     check(resume, folder)?.success()?;
-    fs::remove_file(folder.join("journal"))?;
-    assert_refused(&check(resume, folder)?, "`journal` is missing");
+    fs::remove_file(folder.join("level-3"))?;
+    assert_refused(&check(resume, folder)?, "`level-3` is missing");
     fs::remove_file(folder.join("manifest"))?;
-    fs::write(folder.join("journal"), "my notes")?;
-    assert_refused(&check("gossip-2 --checkpoint DIR", folder)?, "`journal` is another file");
+    assert_refused(&check(resume, folder)?, "`manifest` is missing");
+    assert_refused(&check("gossip-2 --checkpoint DIR", folder)?, "`level-1` is another file");
+    Ok(())
+}
+
+#[test]
+fn a_checkpoint_goes_on_under_a_greater_limit_of_states() -> io::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let folder = folder.path();
+    for (limit, resume, status) in [(100, "", 3), (300, " --resume", 3), (1_000, " --resume", 0)] {
+        let words = format!("migration-bystander --max-states {limit}");
+        let saved = check(&format!("{words} --checkpoint DIR{resume}"), folder)?;
+        assert_eq!((saved.status.code(), results(&saved)), (Some(status), results(&check(&words, folder)?)));
+    }
     Ok(())
 }
 
@@ -133,7 +147,7 @@ fn a_checkpoint_that_cannot_grow_is_an_error_and_can_be_resumed() -> io::Result<
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
     let words = "power-loss-after-takeover --checkpoint DIR";
-    let limited = r#"trap '' XFSZ; ulimit -f 100; exec "$0" "$@""#;
+    let limited = r#"trap '' XFSZ; ulimit -f 10; exec "$0" "$@""#;
     let script = ["-c".into(), limited.into(), tool().to_string_lossy().into_owned()];
     let output = run("sh", &[script.to_vec(), arguments(words, folder)].concat(), "", LIMIT)?;
     assert_refused(&output, "cannot be written: File too large");

@@ -27,6 +27,7 @@ fn a_counterexample_of_a_reduced_search_can_be_replayed() -> io::Result<()> {
 fn what_the_reduction_cannot_do_is_said() -> io::Result<()> {
     let out = check(&["handover-replicas-same-slot", "--max-states", "50"])?;
     assert!(out.stdout.contains("reduction is not applied: `schedules`"), "{}", out.text());
-    assert_eq!(check(&["liar-old-slots", "--processes", "2"])?.status.code(), Some(2));
+    let out = check(&["abort-during-ask", "--without", "ASK", "--max-states", "50"])?;
+    assert!(out.stdout.contains("reduction is not applied: steps are left out"), "{}", out.text());
     Ok(())
 }

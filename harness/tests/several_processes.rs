@@ -1,5 +1,6 @@
 //! Tests of `slotproof check` with `--processes` and `--hosts`.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -89,6 +90,7 @@ fn several_processes_have_the_results_of_one() {
         (ENDLESS, "--processes 1"),
         (ENDLESS, "--processes 5"),
         ("gossip-rejoin", "--processes 3 --threads 2"),
+        ("liar-old-slots --partial-order", "--processes 3"),
         ("fd-5-crash", "--processes 3"),
         ("fd-2-lost-ping", "--processes 2"),
         ("atomic-valkey-target-crash", "--processes 3"),
@@ -145,9 +147,10 @@ fn one_of_three_processes_is_killed_and_the_search_is_resumed() -> io::Result<()
     let world = "atomic-valkey-new-epoch";
     let words = format!("{world} --checkpoint DIR");
     let begun = on_hosts(folder, &[format!("{words} --max-states 3000").as_str(); 3]);
-    let level = json(&begun[0])["complete_depth"].as_u64().expect("a depth") + 1;
+    assert_eq!(begun[0].status.code(), Some(3), "{}", begun[0].text());
+    let level = (1..).take_while(|level| folder.join(format!("process-2/level-{level}")).exists()).count();
     // Process 2 hangs when it saves the next level, which the others save. So the kill is in time.
-    let draft = folder.join("process-2/unfinished");
+    let draft = folder.join(format!("process-2/level-{}", level + 1));
     run("mkfifo", &[&draft], "", LIMIT)?.success()?;
     let words = format!("{words} --resume");
     let mut command = std::process::Command::new(tool());
@@ -196,9 +199,9 @@ fn a_checkpoint_that_does_not_fit_is_refused_by_name() -> io::Result<()> {
     let check = |words: &str| check_in(folder.path(), words);
     let words = "abort-during-ask --processes 2 --checkpoint DIR/a";
     let resume = format!("{words} --resume");
-    assert_refused(&check(&resume), "process 0 has no checkpoint");
+    assert_refused(&check(&resume), "there is no checkpoint in");
     check(words).success()?;
-    assert_refused(&check(words), "has a checkpoint already");
+    assert_refused(&check(words), "exists already");
     assert_refused(&check(&format!("{resume} --rules hardened")), "is of another world");
     assert_refused(&check(&resume.replace('2', "3")), "is of another number of processes");
     let file = folder.path().join("a/process-1/level-3");
@@ -207,12 +210,89 @@ fn a_checkpoint_that_does_not_fit_is_refused_by_name() -> io::Result<()> {
     flipped[bytes.len() - 3] ^= 1;
     for damaged in [&flipped[..], &bytes[..bytes.len() - 1], &[]] {
         fs::write(&file, damaged)?;
-        assert_refused(&check(&resume), "process-1/level-3: the checkpoint is damaged");
+        assert_refused(&check(&resume), "process-1 is damaged: `level-3`");
     }
     check(&words.replace("DIR/a", "DIR/b")).success()?;
-    fs::copy(folder.path().join("b/process-1/level-3"), file)?;
+    fs::remove_dir_all(folder.path().join("a/process-1"))?;
+    fs::rename(folder.path().join("b/process-1"), folder.path().join("a/process-1"))?;
     assert_refused(&check(&resume), "the checkpoint of another search");
     Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_checkpoint_that_lacks_something_loses_no_file() -> io::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let folder = folder.path();
+    let check = |more: &str| check_in(folder, &format!("{ENDLESS} --processes 2 --checkpoint DIR {more}"));
+    let files = || -> io::Result<BTreeMap<_, _>> {
+        let all = fs::read_dir(folder.join("process-0"))?.chain(fs::read_dir(folder.join("process-1"))?);
+        all.map(|entry| entry.and_then(|it| Ok((it.path(), fs::read(it.path())?)))).collect()
+    };
+    check("--max-states 20");
+    let old = fs::read(folder.join("process-1/manifest"))?;
+    check("--resume").success()?;
+    let whole = files()?;
+    let last = format!("level-{}", whole.len() / 2 - 1);
+    for (name, replaced) in [("level-2", None), (&last, None), ("manifest", None), ("manifest", Some(&old))] {
+        let file = folder.join("process-1").join(name);
+        replaced.map_or_else(|| fs::remove_file(&file), |old| fs::write(&file, old))?;
+        let (before, why) =
+            (files()?, replaced.map_or(format!("`{name}` is missing"), |_| "an older copy".into()));
+        assert_refused(&check("--resume"), &why);
+        assert!(files()? == before, "{why}: a file is changed");
+        fs::write(&file, &whole[&file])?;
+    }
+    check("--resume").success().map(drop)
+}
+
+#[test]
+#[ignore = "slow"]
+fn processes_run_several_searches_and_share_a_lack_of_memory() -> io::Result<()> {
+    let counts = |words: &str| -> Vec<String> {
+        let after = |text: &str| text.chars().take_while(char::is_ascii_digit).collect();
+        check(words).stdout.split("\"states\":").skip(1).map(after).collect()
+    };
+    for words in ["gossip-2 abort-during-ask", "gossip-2 --sweep stale_headers=0,1 --partial-order"] {
+        let several = counts(&format!("{words} --processes 2"));
+        assert_eq!((several.len(), several), (2, counts(words)), "{words}");
+    }
+    let folder = tempfile::tempdir()?;
+    let _ports = hosts(folder.path(), 2)?;
+    let outputs = on_hosts(folder.path(), &["gossip-2 abort-during-ask", "gossip-2 --max-memory 1K"]);
+    outputs.iter().for_each(|output| assert_eq!(json(output)["stopped_by"], "--max-memory"));
+    assert!(outputs[0].stderr.contains("process 1 runs no further search"), "{}", outputs[0].text());
+    Ok(())
+}
+
+fn four_processes_halve_the_memory(world: &str) {
+    let (alone, four) = (check(world), check(&format!("{world} --processes 4")));
+    assert_eq!(results(&four), results(&alone));
+    let (alone, four) = (json(&alone)["rss_bytes"].as_u64(), json(&four));
+    let largest =
+        four["division"]["rss_bytes"].as_array().and_then(|all| all.iter().filter_map(Value::as_u64).max());
+    assert!(
+        largest.zip(alone).is_some_and(|(largest, alone)| 2 * largest <= alone),
+        "{largest:?} of {alone:?}"
+    );
+}
+
+#[test]
+#[ignore = "long: 100 s"]
+fn four_processes_halve_the_memory_of_gossip() {
+    four_processes_halve_the_memory("gossip-contend");
+}
+
+#[test]
+#[ignore = "long: 250 s"]
+fn four_processes_halve_the_memory_of_failover() {
+    four_processes_halve_the_memory("hardened-there-and-back-deaths");
+}
+
+#[test]
+#[ignore = "long: 200 s"]
+fn four_processes_halve_the_memory_of_the_handover() {
+    four_processes_halve_the_memory("handover-any-two-short-faults");
 }
 
 #[test]
@@ -237,7 +317,6 @@ fn a_peer_with_another_world_or_build_gives_no_verdict() -> io::Result<()> {
     });
     assert_refused(&first[0], "process 1 is another build");
     assert_refused(&second?, "process 0 is another build");
-    assert_refused(&check("abort-during-ask gossip-rejoin --processes 2"), "name exactly one");
     Ok(())
 }
 

@@ -11,14 +11,13 @@ use slotproof::report::check::limits::{self, Limit, Limits};
 use slotproof::report::check::{Checked, Method, News, Run, Status};
 use slotproof::report::picture::picture;
 use slotproof_model::Rules;
-use slotproof_model::check::explore::Spread;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
 use slotproof_model::check::scenario::{BUILT_IN, Evidence, Expect, PROPERTIES, Scenario, ScenarioError};
 use slotproof_model::check::world::{LEGEND, Reduction, Story};
 use slotproof_model::check::{language, retrace};
 
 use super::pages::Shown;
-use super::spread::{Divided, Json, Processes};
+use super::spread::{Divided, Json, Processes, is_child};
 use super::storage::DiskOptions;
 use super::table::{self, Sweep};
 use super::{explain, interrupt, out, pages};
@@ -76,8 +75,8 @@ pub(crate) struct Check {
     #[command(flatten)]
     processes: Processes,
     /// Deliver the messages that can no longer change a node in one order only. The verdicts stay the
-    /// same, and a counterexample may not be the shortest. No states go to the disk.
-    #[arg(long, conflicts_with_all = ["list", "compare", "sweep", "without", "checkpoint", "processes", "hosts", "html"])]
+    /// same, and a counterexample may not be the shortest.
+    #[arg(long, conflicts_with_all = ["list", "html"])]
     partial_order: bool,
     /// Stop exploring a scenario at its first violation.
     #[arg(long)]
@@ -112,7 +111,12 @@ pub(crate) struct Check {
 }
 
 pub(crate) fn run(args: &Check) -> ExitCode {
-    match args.explain.as_deref().map_or_else(|| all(args), explain_key) {
+    if is_child() {
+        out::mute();
+    }
+    let result = args.explain.as_deref().map_or_else(|| all(args), explain_key);
+    args.processes.close();
+    match result {
         Ok(status) => status,
         Err(e) => {
             out::mistake(e);
@@ -142,9 +146,6 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         args.scenarios.clone()
     };
     let wanted = names.len();
-    if args.processes.is_wanted() && args.scenarios.len() != 1 {
-        return Err(ScenarioError("several processes explore one scenario: name exactly one".into()));
-    }
     args.disk.fit(wanted)?;
     let (names, mut scenarios): (Vec<String>, Vec<Scenario>) = names.into_iter().filter_map(read).unzip();
     let mut mistaken = scenarios.len() < wanted;
@@ -205,13 +206,15 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
             out::aside(format_args!("{} and what comes after it are left out", scenario.name));
             break;
         }
-        let explored = explore(args, scenario, &limits);
-        out::passed();
+        let explored = explore(args, scenario, &limits, &mut |news| tell_news(args, scenario, news));
         let (run, division) = match explored {
             Ok(explored) => explored,
             Err(e) => {
                 out::mistake(format_args!("{}: {e}", scenario.name));
                 mistaken = true;
+                if args.processes.have_parted() {
+                    break;
+                }
                 continue;
             }
         };
@@ -230,7 +233,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
             run.reduction.iter().for_each(tell_reduction);
             told_steps |= !args.quiet && stories(checked).next().is_some();
         }
-        if let Some(file) = &args.svg {
+        if let Some(file) = args.svg.as_ref().filter(|_| !is_child()) {
             draw(file, scenarios.len() > 1, checked)?;
         }
         let violated = checked.properties.iter().find(|p| p.steps.is_some());
@@ -240,7 +243,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
             reported.extend([run].into_iter().chain(others).map(|run| Shown { run, swept: None }));
         }
     }
-    if let Some(directory) = &args.html {
+    if let Some(directory) = args.html.as_ref().filter(|_| !is_child()) {
         pages::report(directory, &reported)?;
     }
     if told_steps {
@@ -267,18 +270,15 @@ fn explore(
     args: &Check,
     scenario: &Scenario,
     limits: &Limits,
+    tell: &mut dyn FnMut(News<'_>),
 ) -> Result<(Run, Option<Divided>), ScenarioError> {
-    let mut tell = |news: News<'_>| tell_news(args, scenario, news);
-    let (threads, disk) = (args.threads.max(1), args.disk.on_disk());
-    if !args.processes.is_wanted() {
-        let method =
-            if args.partial_order { Method::Reduced(threads) } else { Method::Alone(threads, &disk) };
-        return Ok((Run::new(scenario, &args.without, method, limits, tell)?, None));
-    }
-    let mut settings = Spread::default();
-    (settings.threads, settings.checkpoint, settings.resume) = (threads, disk.checkpoint, disk.resume);
-    let (run, division) = args.processes.check(scenario, &args.without, &settings, limits, &mut tell)?;
-    Ok((run, Some(division)))
+    let explored = args.processes.check(scenario, limits, |mesh| {
+        let mut method = Method::threads(args.threads);
+        (method.disk, method.mesh, method.is_reduced) = (args.disk.on_disk(), mesh, args.partial_order);
+        Run::new(scenario, &args.without, method, limits, tell)
+    });
+    out::passed();
+    explored
 }
 
 fn tell_reduction(reduction: &Reduction) {
@@ -310,17 +310,13 @@ fn under_other_sets(
     Rules::SETS.iter().filter(|set| **set != scenario.rules).map(under).collect()
 }
 
-/// Explores one scenario in this process, and shows only the progress.
+/// Explores one scenario, and shows only the progress.
 pub(super) fn explore_quietly(
     args: &Check,
     scenario: &Scenario,
     limits: &Limits,
 ) -> Result<Run, ScenarioError> {
-    let disk = args.disk.on_disk();
-    let method = Method::Alone(args.threads.max(1), &disk);
-    let run = Run::new(scenario, &args.without, method, limits, |news| progress(scenario, &news));
-    out::passed();
-    run
+    Ok(explore(args, scenario, limits, &mut |news| progress(scenario, &news))?.0)
 }
 
 /// Shows progress in a line that the next one overwrites. Ignores violations.

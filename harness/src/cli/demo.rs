@@ -8,7 +8,7 @@ use clap::Args;
 use slotproof::admin::planner::Strategy;
 use slotproof::lab::demo::{DemoReport, Plan, run_with};
 use slotproof::report::check::limits::Limits;
-use slotproof::report::check::{Method, News, OnDisk, Run, Status};
+use slotproof::report::check::{Method, News, Run, Status};
 use slotproof_model::check::scenario::Scenario;
 
 use super::{check::summary, out};
@@ -66,12 +66,11 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
     out::line("1. Explore the protocol to the end. Expected violations are known hazards of Redis 7.0.");
     for name in WORLDS {
         let scenario = Scenario::built_in(name)?;
-        let run =
-            Run::new(&scenario, &[], Method::Alone(2, &OnDisk::default()), &Limits::default(), |news| {
-                if let News::Progress { at, .. } = news {
-                    out::passing(format_args!("{name}: {} states, depth {}", at.states, at.depth));
-                }
-            })?;
+        let run = Run::new(&scenario, &[], Method::threads(2), &Limits::default(), |news| {
+            if let News::Progress { at, .. } = news {
+                out::passing(format_args!("{name}: {} states, depth {}", at.states, at.depth));
+            }
+        })?;
         out::passed();
         out::line(format_args!("   {}", summary(&run)));
         good &= run.status == Status::AsExpected;

@@ -3,8 +3,22 @@
 #![allow(clippy::print_stdout)]
 
 use std::io::{IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use slotproof::text::printable;
+
+static IS_MUTED: AtomicBool = AtomicBool::new(false);
+
+/// Leaves standard error to another process, which has the same things to say.
+pub(crate) fn mute() {
+    IS_MUTED.store(true, Ordering::Relaxed);
+}
+
+fn to_stderr(text: std::fmt::Arguments<'_>) {
+    if !IS_MUTED.load(Ordering::Relaxed) {
+        let _ = std::io::stderr().write_fmt(text);
+    }
+}
 
 fn shown(text: impl std::fmt::Display) -> String {
     printable(&text.to_string()).into_owned()
@@ -18,23 +32,21 @@ pub(crate) fn line(text: impl std::fmt::Display) {
 
 /// Prints an error message on standard error.
 pub(crate) fn mistake(text: impl std::fmt::Display) {
-    let _ = writeln!(std::io::stderr(), "slotproof: {}", shown(text));
+    to_stderr(format_args!("slotproof: {}\n", shown(text)));
 }
 
 /// Writes a line on standard error that the next one overwrites. Without a terminal it writes
 /// nothing.
 pub(crate) fn passing(text: impl std::fmt::Display) {
-    let mut err = std::io::stderr();
-    if err.is_terminal() {
-        let _ = write!(err, "\r\x1b[2K{}", shown(text).replace('\n', " "));
-        let _ = err.flush();
+    if std::io::stderr().is_terminal() {
+        to_stderr(format_args!("\r\x1b[2K{}", shown(text).replace('\n', " ")));
     }
 }
 
 /// Prints a line on standard error that stays, and removes the line of [`passing`].
 pub(crate) fn aside(text: impl std::fmt::Display) {
     passed();
-    let _ = writeln!(std::io::stderr(), "{}", shown(text));
+    to_stderr(format_args!("{}\n", shown(text)));
 }
 
 /// Removes the line of [`passing`].

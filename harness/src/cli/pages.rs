@@ -298,14 +298,14 @@ fn violated(run: &Run, p: &Property) -> String {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use slotproof::report::check::Method;
     use slotproof::report::check::limits::Limits;
-    use slotproof::report::check::{Method, OnDisk};
     use slotproof_model::check::scenario::Scenario;
 
     use super::*;
 
     pub(crate) fn shown(scenario: &Scenario) -> Shown {
-        let run = Run::new(scenario, &[], Method::Alone(1, &OnDisk::default()), &Limits::default(), |_| ());
+        let run = Run::new(scenario, &[], Method::threads(1), &Limits::default(), |_| ());
         Shown { run: run.expect("it runs"), swept: None }
     }
 

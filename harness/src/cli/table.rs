@@ -87,7 +87,7 @@ pub(crate) fn run(args: &Check, names: &[String], limits: &Limits) -> Result<Exi
         let shown = columns.into_iter().map(|column| Shown { run: column.run, swept: values.next() });
         reported.extend(shown.filter(|_| args.html.is_some()));
     }
-    if let Some(directory) = &args.html {
+    if let Some(directory) = args.html.as_ref().filter(|_| !super::spread::is_child()) {
         pages::report(directory, &reported)?;
     }
     Ok(match (is_bounded, is_finished) {

@@ -170,7 +170,8 @@ pub fn check_with(
     disk: &OnDisk,
     tell: impl FnMut(News<'_>),
 ) -> Result<Checked, ScenarioError> {
-    Ok(Run::new(scenario, without, Method::Alone(threads, disk), limits, tell)?.checked)
+    let method = Method { disk: disk.clone(), ..Method::threads(threads) };
+    Ok(Run::new(scenario, without, method, limits, tell)?.checked)
 }
 
 /// Is like [`check`], for one of several processes that share the search. Each gets the result.
@@ -185,7 +186,9 @@ pub fn check_together(
     limits: &Limits,
     tell: impl FnMut(News<'_>),
 ) -> Result<(Checked, Division), ScenarioError> {
-    let run = Run::new(scenario, without, Method::Together(mesh, settings), limits, tell)?;
+    let disk = OnDisk { states: false, checkpoint: settings.checkpoint.clone(), resume: settings.resume };
+    let method = Method { disk, mesh: Some(mesh), ..Method::threads(settings.threads) };
+    let run = Run::new(scenario, without, method, limits, tell)?;
     Ok((run.checked, run.division.expect("a search that has ended well was divided")))
 }
 
@@ -199,7 +202,7 @@ pub fn check_reduced(
     limits: &Limits,
     tell: impl FnMut(News<'_>),
 ) -> Result<(Checked, Reduction), ScenarioError> {
-    let run = Run::new(scenario, &[], Method::Reduced(threads), limits, tell)?;
+    let run = Run::new(scenario, &[], Method { is_reduced: true, ..Method::threads(threads) }, limits, tell)?;
     Ok((run.checked, run.reduction.unwrap_or_default()))
 }
 

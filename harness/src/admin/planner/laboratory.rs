@@ -10,7 +10,7 @@ use slotproof_model::check::scenario::{Evidence, Scenario};
 use super::trial::Trial;
 use super::tried::{Harm, Tried};
 use crate::report::check::limits::{Limit, Limits};
-use crate::report::check::{Method, OnDisk, Run};
+use crate::report::check::{Method, Run};
 
 /// The greatest number of states of one world. They take about a gigabyte.
 const MAX_STATES: usize = 8_000_000;
@@ -109,7 +109,6 @@ impl Laboratory {
         };
         scenario.validate().map_err(wrong)?;
         let limits = Limits { time: Some(time), states: Some(self.max_states), ..Limits::default() };
-        Run::new(scenario, &[], Method::Alone(self.threads, &OnDisk::default()), &limits, |_| ())
-            .map_err(wrong)
+        Run::new(scenario, &[], Method::threads(self.threads), &limits, |_| ()).map_err(wrong)
     }
 }

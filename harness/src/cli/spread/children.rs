@@ -16,6 +16,7 @@ use super::connect::Hosts;
 const PLACE: &str = "SLOTPROOF_PLACE_IN_SEARCH";
 
 /// The processes from number 1 on. A drop ends them.
+#[derive(Default)]
 pub(super) struct Children(Vec<Child>);
 
 impl Children {
@@ -66,6 +67,11 @@ impl Drop for Children {
         }
         self.wait();
     }
+}
+
+/// Returns whether `--processes` has started this process. Its parent prints and writes all results then.
+pub(in crate::cli) fn is_child() -> bool {
+    env::var_os(PLACE).is_some()
 }
 
 /// Returns the place and the socket of this process, if it is a child.

@@ -2,26 +2,32 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::io;
 use std::time::Duration;
 
 use serde::Serialize;
-use slotproof_model::check::explore::{Division, Explorer, Mesh, Report, Shortage, Spread};
+use slotproof_model::check::explore::{
+    Division, Explorer, Mesh, Report, Resources, Searched, Shortage, Storage,
+};
 use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
-use slotproof_model::check::world::{Findings, Judged, PartialOrder, Reduction, Standing, World};
+use slotproof_model::check::world::{Findings, Judged, Reduction, Standing, World};
 
 use super::limits::{Limit, Limits};
 use super::watch::Watch;
 use super::{Answer, Checked, News, OnDisk, Property, memory};
 
-/// How a world is searched.
+/// How a world is searched. All fields combine.
+#[derive(Default)]
 #[non_exhaustive]
-pub enum Method<'a> {
-    /// In this process, with this number of threads.
-    Alone(usize, &'a OnDisk),
-    /// As one of several processes. Each gets the result.
-    Together(&'a mut dyn Mesh, &'a Spread),
-    /// With the partial-order reduction, and this number of threads.
-    Reduced(usize),
+pub struct Method<'a> {
+    /// The number of threads in this process. 0 counts as 1.
+    pub threads: usize,
+    /// What this process keeps on the disk.
+    pub disk: OnDisk,
+    /// The connections to the other processes that share the search. Each gets the result.
+    pub mesh: Option<&'a mut dyn Mesh>,
+    /// Whether the partial-order reduction is applied.
+    pub is_reduced: bool,
 }
 
 /// How a result compares with what its scenario expects.
@@ -52,14 +58,13 @@ pub struct Run {
     pub stopped_by: Option<Limit>,
     /// The same in the words of the JSON, with the figures of the search.
     pub checked: Checked,
-    /// How the states were divided, after [`Method::Together`].
+    /// How the states were divided, with [`Method::mesh`].
     pub division: Option<Division>,
-    /// The passes of [`Method::Reduced`].
+    /// The passes of [`Method::is_reduced`].
     pub reduction: Option<Reduction>,
 }
 
 /// What a method returns beside its report.
-#[derive(Default)]
 struct Aside {
     shortage: Option<Shortage>,
     division: Option<Division>,
@@ -67,29 +72,20 @@ struct Aside {
 }
 
 impl Method<'_> {
-    fn search(
-        self,
-        explorer: Explorer<'_, World>,
-        limits: &Limits,
-    ) -> Result<(Report<World>, Aside), String> {
-        match self {
-            Self::Alone(threads, disk) => {
-                let result = World::explored_with(explorer, threads, &disk.divide(limits).0);
-                let (report, shortage) = result.map_err(|e| e.to_string())?;
-                Ok((report, Aside { shortage, ..Aside::default() }))
-            }
-            Self::Together(mesh, settings) => {
-                let result = World::explored_together(explorer, mesh, settings);
-                let (report, division) = result.map_err(|e| e.to_string())?;
-                Ok((report, Aside { division: Some(division), ..Aside::default() }))
-            }
-            Self::Reduced(threads) => {
-                let mut settings = PartialOrder::default();
-                settings.threads = threads;
-                let (report, reduction) = World::explored_reduced(explorer, &settings);
-                Ok((report, Aside { reduction: Some(reduction), ..Aside::default() }))
-            }
-        }
+    /// Returns the method of one process that keeps everything in memory.
+    pub fn threads(threads: usize) -> Self {
+        Self { threads, ..Self::default() }
+    }
+
+    fn search(self, explorer: Explorer<'_, World>, storage: Storage) -> io::Result<(Report<World>, Aside)> {
+        let (mut resources, is_divided) = (Resources::default(), self.mesh.is_some());
+        (resources.threads, resources.storage, resources.mesh) = (self.threads, storage, self.mesh);
+        let (Searched { report, shortage, division, .. }, reduction) = if self.is_reduced {
+            World::searched_reduced(explorer, resources).map(|(searched, how)| (searched, Some(how)))?
+        } else {
+            (World::searched(explorer, resources)?, None)
+        };
+        Ok((report, Aside { shortage, division: is_divided.then_some(division), reduction }))
     }
 }
 
@@ -110,8 +106,7 @@ impl Run {
         can_watch(limits)?;
         forget_peak_memory();
         let world = World::new(scenario.clone())?.without(without.to_vec());
-        let watched =
-            if let Method::Alone(_, disk) = &method { disk.divide(limits).1 } else { limits.clone() };
+        let (storage, watched) = method.disk.divide(limits);
         // States that were asked for are all found at some moment. What must hold is known at the end.
         let only_reach =
             scenario.expect.is_empty() && scenario.never.is_empty() && !scenario.reach.is_empty();
@@ -133,7 +128,7 @@ impl Run {
         if limits.first_violation {
             explorer = explorer.stop_at_violation();
         }
-        let (report, aside) = method.search(explorer, limits).map_err(ScenarioError)?;
+        let (report, aside) = method.search(explorer, storage).map_err(|e| ScenarioError(e.to_string()))?;
         let took = watch.took();
         let stopped_by = (!report.finished()).then(|| {
             let is_violated = limits.first_violation && !report.bounds.contains("states");

@@ -71,6 +71,9 @@ pub(super) fn expand_in_threads<M: Explorable + Sync>(
     first: &mut dyn FnMut(),
 ) -> Vec<Expanded> {
     let threads = memories.len().min(tasks.len()).max(1);
+    if threads == 1 {
+        return expand_here(context, tasks, memories, first);
+    }
     let start = |thread: usize| tasks.len() * thread / threads;
     let queues: Vec<_> = (0..threads).map(|thread| Mutex::new(start(thread)..start(thread + 1))).collect();
     let queue = |thread: usize| queues[thread % threads].lock().unwrap_or_else(PoisonError::into_inner);

@@ -9,25 +9,13 @@
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
 
+use super::bits::Bits;
 use super::table::Mix;
 
 /// This number of stored steps is followed before a search for a cycle begins.
 const FEW_STEPS: usize = 16;
 /// Another sweep follows if the last one has finished more than one of this number of states.
 const WORTH_A_SWEEP: usize = 256;
-
-/// The states that belong to a bottom that was found, or reach one. Each state has one bit.
-struct Finished(Vec<u64>);
-
-impl Finished {
-    fn contains(&self, state: u32) -> bool {
-        self.0[state as usize / 64] >> (state % 64) & 1 == 1
-    }
-
-    fn insert(&mut self, state: u32) {
-        self.0[state as usize / 64] |= 1 << (state % 64);
-    }
-}
 
 /// Calls `visit` with the states of each bottom, in no special order. `onward` returns the target
 /// of one fair step of a state to another state, or `None` if there is none. `targets` returns the
@@ -38,7 +26,8 @@ pub(super) fn for_each_bottom(
     mut targets: impl FnMut(u32) -> Vec<u32>,
     mut visit: impl FnMut(&[u32]),
 ) {
-    let mut finished = Finished(vec![0; states.div_ceil(64)]);
+    // The states that belong to a bottom that was found, or reach one.
+    let mut finished = Bits::default();
     // Most steps lead to states that were found later, so the states are visited backwards.
     for state in (0..states as u32).rev() {
         match onward(state) {
@@ -95,11 +84,11 @@ enum Follows {
 }
 
 /// Runs Tarjan's algorithm without recursion, from a state with a fair step. It ends at the first
-/// complete component, which is a bottom, or at the first state that is [`Finished`]. Every visited
+/// complete component, which is a bottom, or at the first state that is finished. Every visited
 /// state can reach that place.
 fn visit_from(
     root: u32,
-    finished: &mut Finished,
+    finished: &mut Bits,
     onward: impl Fn(u32) -> Option<u32>,
     mut targets: impl FnMut(u32) -> Vec<u32>,
     mut visit: impl FnMut(&[u32]),

@@ -1,238 +1,220 @@
-//! Writes what a search has found since its last checkpoint, and reads all of it again. States, parts
-//! and contents keep their numbers, so a resumed search is the same search.
+//! Writes what a search has found since its last checkpoint, and reads all of it again. States keep their
+//! numbers, so a resumed search is the same search. Several processes save at the same moments, and go on
+//! from the last one that all have.
 
-use std::iter::successors;
+use std::hash::{BuildHasher, RandomState};
+use std::io;
 use std::ops::Range;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::Explorable;
-use super::expand::Failure;
-use super::journal::{Identity, Journal, damaged, refused};
-use super::parts::Pair;
-use super::search::{STOPPED, Search};
-use super::storage::{Budget, StorageError};
-
-/// What a model keeps outside of its states: numbered contents to which the states refer, and notes
-/// of what has happened.
-pub(in crate::check) trait Tables {
-    fn identity(&self) -> Identity;
-
-    /// Returns the length of each table, in the order in which they have to be filled.
-    fn lens(&self) -> Vec<usize>;
-
-    fn entry(&self, table: usize, number: u32) -> postcard::Result<Vec<u8>>;
-
-    /// Adds an entry if it is new, and returns its number.
-    fn add_entry(&self, table: usize, bytes: &[u8]) -> Option<u32>;
-
-    fn notes(&self) -> postcard::Result<Vec<u8>>;
-
-    fn add_notes(&self, bytes: &[u8]) -> Option<()>;
-}
+use super::codec::{Reader, Writer};
+use super::found::Found;
+use super::journal::{Identity, Journal, Start, build, refused};
+use super::search::Search;
+use super::spread::Origin;
+use super::storage::Budget;
+use super::{Pair, Travels};
 
 /// The greatest number of values in a record.
 const RECORD: usize = 1 << 13;
-/// A long level has a checkpoint each time that this number of states is expanded.
-const STATES_BETWEEN: u32 = 1 << 23;
+/// A long level has a checkpoint each time that this number of states is expanded for each process.
+const STATES_BETWEEN: usize = 1 << 23;
 
 #[derive(Serialize, Deserialize)]
 enum Record {
-    /// Entries of a table of the model, from a number on.
-    Contents(usize, u32, Vec<Vec<u8>>),
-    /// Encodings of the first or the second part, from a number on.
-    Parts(usize, u32, Vec<Vec<u8>>),
-    States(Vec<[u32; 2]>),
-    Onward(Vec<u32>),
+    /// A new [`Writer`] has written what follows.
+    Restart,
+    Tables(Vec<u8>),
+    States(Vec<u8>),
+    Onward(Vec<[u32; 2]>),
     Open(Vec<u32>),
     /// The next bits of the parents.
     Parents(Vec<bool>),
-    Position(Position),
-}
-
-/// All of a search that does not grow with its states.
-#[derive(Serialize, Deserialize)]
-struct Position {
-    expanded: u32,
-    depth: usize,
-    level_end: u32,
-    level_is_whole: bool,
-    complete_depth: usize,
-    generated: u64,
-    bounds: Vec<String>,
-    failures: Vec<Option<(u32, Option<usize>)>>,
-    quiescent_not_bottom: Option<(u32, usize)>,
-    notes: Vec<u8>,
-}
-
-/// The lengths of all that grows.
-#[derive(Default, PartialEq)]
-struct Lens {
-    contents: Vec<usize>,
-    parts: [usize; 2],
-    states: usize,
-    onward: usize,
-    open: usize,
-    parents: usize,
+    Origins(Vec<Origin>),
+    /// All of a search that does not grow with its states.
+    Position {
+        level_ends: Vec<u32>,
+        complete_depth: usize,
+        found: Found,
+        notes: Vec<u8>,
+    },
 }
 
 /// The checkpoint of a running search.
-pub(super) struct Checkpoint<'a> {
+pub(super) struct Checkpoint<M: Travels> {
     journal: Journal,
-    tables: &'a dyn Tables,
-    written: Lens,
+    run: u64,
+    writer: Option<Writer<M>>,
+    /// [`Search::lens`] at the last commit, and the number of states that all processes had expanded.
+    written: [usize; 5],
+    expanded: Option<usize>,
 }
 
-impl<M: Explorable> Search<'_, M> {
-    fn identity(&self, tables: &dyn Tables) -> Identity {
-        let mut identity = tables.identity();
-        let names: Vec<&str> = self.properties.iter().map(|property| property.name()).collect();
-        identity.options.push(format!("the properties {names:?}"));
-        identity.options.push(format!("at most {} states", self.explorer.max_states));
-        identity
-    }
-
-    fn lens(&self, tables: &dyn Tables) -> Lens {
-        Lens {
-            contents: tables.lens(),
-            parts: self.parts.lens(),
-            states: self.store.len(),
-            onward: self.onward.len(),
-            open: self.open.len(),
-            parents: self.parents.bits(),
-        }
-    }
-
-    pub(super) fn begin_checkpoint<'t>(
-        &self,
-        folder: &Path,
-        tables: &'t dyn Tables,
-    ) -> Result<Checkpoint<'t>, StorageError> {
-        let journal = Journal::create(folder, self.identity(tables))?;
-        Ok(Checkpoint { journal, tables, written: Lens::default() })
-    }
-
+impl<M: Travels> Checkpoint<M> {
     /// Returns whether a level has ended, or has been long.
-    pub(super) fn is_due(&self, checkpoint: &Checkpoint<'_>) -> bool {
-        self.expanded == self.level_end || self.expanded - checkpoint.written.onward as u32 >= STATES_BETWEEN
+    pub(super) fn is_due(&self, Search { total, processes, .. }: &Search<'_, M>) -> bool {
+        total.left_in_level == 0
+            || (total.states - total.frontier - self.expanded.unwrap_or(0)) / processes >= STATES_BETWEEN
     }
 
-    /// Writes a checkpoint. No thread may expand states meanwhile.
-    pub(super) fn save(&self, checkpoint: &mut Checkpoint<'_>) -> Result<(), StorageError> {
-        let Checkpoint { journal, tables, written } = checkpoint;
-        let now = self.lens(*tables);
-        if now == *written {
+    /// Writes a checkpoint. No thread may expand states meanwhile. Beyond its limit of states a search drops
+    /// successors, so the last checkpoint within that limit stays the last one.
+    pub(super) fn save(&mut self, search: &Search<'_, M>) -> io::Result<()> {
+        let (model, total, now) = (search.explorer.model, &search.total, search.lens());
+        let expanded = Some(total.states - total.frontier);
+        if expanded == self.expanded || total.is_full || total.states > search.explorer.max_states {
             return Ok(());
         }
-        let unwritable = |e| StorageError(format!("a checkpoint cannot be written: {e}"));
-        for (table, &len) in now.contents.iter().enumerate() {
-            for numbers in records(written.contents.get(table).copied().unwrap_or(0)..len) {
-                let entries: Result<_, _> = numbers.clone().map(|n| tables.entry(table, n as u32)).collect();
-                journal.append(&Record::Contents(
-                    table,
-                    numbers.start as u32,
-                    entries.map_err(unwritable)?,
-                ))?;
-            }
+        let mut draft = self.journal.draft(self.run, search.level_ends.len() + 1)?;
+        if self.writer.is_none() {
+            draft.append(&Record::Restart)?;
         }
-        for part in 0..2 {
-            for numbers in records(written.parts[part]..now.parts[part]) {
-                let encodings = numbers.clone().map(|n| self.parts.get(part, n as u32).to_vec()).collect();
-                journal.append(&Record::Parts(part, numbers.start as u32, encodings))?;
-            }
+        let (writer, mut tables) = (self.writer.get_or_insert_with(Writer::new), Vec::new());
+        model.write_tables(&mut writer.contents, true, &mut tables);
+        draft.append(&Record::Tables(tables))?;
+        let [states, onward, open, parents, origins] =
+            std::array::from_fn(|n| records(self.written[n]..now[n]));
+        let states = states.map(|numbers| {
+            let mut bytes = Vec::new();
+            numbers.for_each(|n| writer.write(model, &search.parts, search.store.get(n as u32), &mut bytes));
+            Record::States(bytes)
+        });
+        let onward =
+            onward.map(|all| Record::Onward(all.map(|n| search.onward.get(n as u32).halves()).collect()));
+        let open = open.map(|all| Record::Open(search.open[all].to_vec()));
+        let parents = parents.map(|all| Record::Parents(all.map(|at| search.parents.bit(at)).collect()));
+        let origins = origins.map(|all| Record::Origins(search.origins[all].to_vec()));
+        for record in states.chain(onward).chain(open).chain(parents).chain(origins) {
+            draft.append(&record)?;
         }
-        for numbers in records(written.states..now.states) {
-            journal.append(&Record::States(numbers.map(|n| self.store.get(n as u32).halves()).collect()))?;
-        }
-        for numbers in records(written.onward..now.onward) {
-            journal
-                .append(&Record::Onward(numbers.map(|n| self.onward.get(n as u32).halves()[0]).collect()))?;
-        }
-        for places in records(written.open..now.open) {
-            journal.append(&Record::Open(self.open[places].to_vec()))?;
-        }
-        for places in records(written.parents..now.parents) {
-            journal.append(&Record::Parents(places.map(|at| self.parents.bit(at)).collect()))?;
-        }
-        journal.append(&Record::Position(Position {
-            expanded: self.expanded,
-            depth: self.depth,
-            level_end: self.level_end,
-            level_is_whole: self.level_is_whole,
-            complete_depth: self.complete_depth,
-            generated: self.generated,
-            bounds: self.bounds.iter().filter(|name| **name != STOPPED).map(ToString::to_string).collect(),
-            failures: self.failures.iter().map(|found| found.map(|it| (it.state, it.action))).collect(),
-            quiescent_not_bottom: self.quiescent_not_bottom,
-            notes: tables.notes().map_err(unwritable)?,
-        }))?;
-        *written = now;
-        journal.commit()
-    }
-
-    /// Reads a checkpoint into a search that has no states yet, and tells its violations again.
-    pub(super) fn resume<'t>(
-        &mut self,
-        folder: &Path,
-        tables: &'t dyn Tables,
-        budget: &mut Budget,
-    ) -> Result<Checkpoint<'t>, StorageError> {
-        let misfit = || damaged(folder, "its records do not fit together");
-        let mut last = None;
-        let journal = Journal::resume(folder, self.identity(tables), &mut |record| {
-            self.add_record(record, tables, &mut last).ok_or_else(misfit)?;
-            self.make_room(budget, &mut [])
-                .map_err(|why| refused(folder, format_args!("cannot be loaded: {why}")))
+        draft.append(&Record::Position {
+            level_ends: search.level_ends.clone(),
+            complete_depth: search.complete_depth,
+            found: search.found.clone(),
+            notes: model.write_notes(),
         })?;
-        last.and_then(|position| self.go_to(position, tables)).ok_or_else(misfit)?;
-        for failure in self.failures.iter().flatten() {
-            let states = successors(Some(failure.state), |state| self.parents.get(*state)).count();
-            let steps = states - 1 + usize::from(failure.action.is_some());
-            (self.explorer.on_violation)(self.properties[failure.property].name(), steps);
-        }
-        Ok(Checkpoint { journal, tables, written: self.lens(tables) })
+        (self.written, self.expanded) = (now, expanded);
+        draft.commit()
+    }
+}
+
+impl<M: Travels> Search<'_, M> {
+    /// Returns the lengths of all that grows.
+    fn lens(&self) -> [usize; 5] {
+        [self.store.len(), self.onward.len(), self.open.len(), self.parents.bits(), self.origins.len()]
     }
 
-    fn add_record(&mut self, record: Record, tables: &dyn Tables, last: &mut Option<Position>) -> Option<()> {
-        match record {
-            Record::Contents(table, first, entries) => {
-                let keeps = |(number, bytes): (u32, &Vec<u8>)| tables.add_entry(table, bytes) == Some(number);
-                (first..).zip(&entries).all(keeps).then_some(())?;
+    /// Opens the checkpoint, if there is to be one, and reads it into a search that has no states yet. No
+    /// file changes before all processes have read theirs.
+    pub(super) fn start(
+        &mut self,
+        start: Start,
+        folder: Option<&Path>,
+        mut identity: Identity,
+        budget: &mut Budget,
+    ) -> io::Result<Option<Checkpoint<M>>> {
+        let names: Vec<&str> = self.properties.iter().map(|property| property.name()).collect();
+        identity.options.push(format!("the properties {names:?}"));
+        if self.peers.is_some() {
+            self.agree(&identity, (folder.is_some(), start))?;
+        }
+        let folder = match folder {
+            None if start == Start::Resume => {
+                return Err(io::Error::other("no checkpoint is named that could be resumed"));
             }
-            Record::Parts(part, first, encodings) => {
-                let keeps = |(number, bytes): (u32, &Vec<u8>)| self.parts.number(part, bytes) == number;
-                (part < 2 && (first..).zip(&encodings).all(keeps)).then_some(())?;
-            }
-            Record::States(states) => {
-                states.into_iter().for_each(|[first, second]| self.store.add_new(Pair::new(first, second)));
-            }
-            Record::Onward(targets) => targets.into_iter().for_each(|to| self.onward.push(Pair::new(to, 0))),
-            Record::Open(states) => self.open.extend(states),
-            Record::Parents(bits) => {
-                for is_state in bits {
-                    if is_state { self.parents.add_state() } else { self.parents.end_parent() }
+            None => return Ok(None),
+            Some(folder) => folder,
+        };
+        let mut journal = Journal::open(folder, identity, (self.process, self.processes), start)?;
+        let runs = self.gather(Vec::from_iter(journal.commits().iter().map(|it| it.run)))?;
+        let commits = common_commits(&runs)?;
+        journal.commits().truncate(commits);
+        self.load(&journal, budget)
+            .map_err(|why| refused(folder, format_args!("cannot be loaded: {why}")))?;
+        let all = self.gather((RandomState::new().hash_one(()), self.store.len(), self.onward.len()))?;
+        let (states, most) = (all.iter().map(|it| it.1).sum::<usize>(), self.explorer.max_states);
+        if states > most {
+            return Err(refused(
+                folder,
+                format_args!("has {states} states, and this search has at most {most} states"),
+            ));
+        }
+        journal.write_manifest()?;
+        let expanded = (commits > 0).then(|| all.iter().map(|it| it.2).sum());
+        Ok(Some(Checkpoint { journal, run: all[0].0, writer: None, written: self.lens(), expanded }))
+    }
+
+    /// Checks that all processes explore the same world in the same way. The least limit of states counts.
+    fn agree(&mut self, identity: &Identity, saves: (bool, Start)) -> io::Result<()> {
+        let all = self.gather((build()?, identity.clone(), saves, self.explorer.max_states))?;
+        for (process, (their_build, theirs, their_saves, most)) in all.into_iter().enumerate() {
+            self.explorer.max_states = self.explorer.max_states.min(most);
+            let what = match identity.difference(&theirs) {
+                _ if their_build != build()? => "another build of the program".into(),
+                Some(how) => format!("another world, or other rules: its search {how}"),
+                None if their_saves != saves => "other options --checkpoint and --resume".into(),
+                None => continue,
+            };
+            return Err(io::Error::other(format!("process {process} has {what}")));
+        }
+        Ok(())
+    }
+
+    fn load(&mut self, journal: &Journal, budget: &mut Budget) -> io::Result<()> {
+        let (model, mut reader, mut cache) = (self.explorer.model, Reader::<M>::new(), M::Cache::default());
+        journal.read(&mut |record| {
+            match record {
+                Record::Restart => reader = Reader::new(),
+                Record::Tables(bytes) => model.read_tables(&mut reader.contents, true, &mut &bytes[..])?,
+                Record::States(bytes) => {
+                    let mut input = bytes.as_slice();
+                    while !input.is_empty() {
+                        let mut state = reader.read(model, &self.parts, &mut input)?;
+                        if !M::KEEPS_REPRESENTATIVES {
+                            state = model.representative(&mut cache, &self.parts, state);
+                        }
+                        self.store.add_new(state);
+                    }
+                }
+                Record::Onward(all) => {
+                    all.into_iter().for_each(|[to, at]| self.onward.push(Pair::new(to, at)))
+                }
+                Record::Open(states) => self.open.extend(states),
+                Record::Parents(bits) => {
+                    for is_state in bits {
+                        if is_state { self.parents.add_state() } else { self.parents.end_parent() }
+                    }
+                }
+                Record::Origins(origins) => self.origins.extend(origins),
+                Record::Position { level_ends, complete_depth, found, notes } => {
+                    if self.parents.bits() != self.store.len() + self.onward.len() + 1 {
+                        return Err(io::Error::other("its records do not fit together"));
+                    }
+                    (self.level_ends, self.complete_depth, self.found) = (level_ends, complete_depth, found);
+                    self.expanded = self.onward.len() as u32;
+                    model.read_notes(&notes)?;
                 }
             }
-            Record::Position(position) => *last = Some(position),
-        }
-        Some(())
+            self.make_room(budget).map_err(|why| io::Error::other(why.to_string()))
+        })
     }
+}
 
-    fn go_to(&mut self, position: Position, tables: &dyn Tables) -> Option<()> {
-        let expanded = position.expanded as usize;
-        (self.onward.len() == expanded && self.parents.bits() == self.store.len() + expanded + 1)
-            .then_some(())?;
-        (self.expanded, self.depth, self.level_end) = (position.expanded, position.depth, position.level_end);
-        (self.level_is_whole, self.complete_depth) = (position.level_is_whole, position.complete_depth);
-        (self.generated, self.quiescent_not_bottom) = (position.generated, position.quiescent_not_bottom);
-        // A report has the names of bounds as constants. They are a few short words.
-        self.bounds = position.bounds.into_iter().map(|name| &*name.leak()).collect();
-        for (property, (failure, found)) in self.failures.iter_mut().zip(position.failures).enumerate() {
-            *failure = found.map(|(state, action)| Failure { property, state, action });
-        }
-        tables.add_notes(&position.notes)
+/// Returns the number of commits that all processes have, from the run of each commit. A process that was
+/// killed may lack the last one. If it lacks more, the others would lose their work.
+fn common_commits(runs: &[Vec<u64>]) -> io::Result<usize> {
+    let (behind, common) = runs.iter().map(Vec::len).enumerate().min_by_key(|it| it.1).unwrap_or_default();
+    if let Some(other) = runs.iter().position(|other| other[..common] != runs[0][..common]) {
+        return Err(io::Error::other(format!("process {other} has the checkpoint of another search")));
     }
+    if runs.iter().any(|other| other.len() > common + 1) {
+        return Err(io::Error::other(format!(
+            "process {behind} has an older copy of its checkpoint than the others"
+        )));
+    }
+    Ok(common)
 }
 
 /// Divides values into records.

@@ -1,20 +1,24 @@
 //! Searches one model several times, each time with other targets for its steps.
 
 use std::cell::Cell;
+use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use stateright::Model;
 
+use super::journal::{Identity, Start};
 use super::report::{Bottoms, Counterexample, Finding, Outcome, Path, PathStep, Report};
 use super::search::{STATES, STOPPED};
-use super::{BOUNDARY, Explorable, Explorer, Pair, Parts, Property, Successor, Taken};
+use super::{
+    BOUNDARY, Explorable, Explorer, Pair, Parts, Property, Resources, Searched, Successor, Taken, Travels,
+};
 
 /// After a limit has ended a search, its counterexamples are looked for among this number of states.
 const STATES_AFTER_LIMIT: usize = 1 << 20;
 
 /// Says where a step leads in place of its own target. `None` cuts the step off.
-pub(in crate::check) trait Diversion<M: Model>: Sync {
+pub(in crate::check) trait Diversion<M: Travels>: Sync {
     /// What a thread keeps from one step to the next.
     type Memory: Default + Send;
 
@@ -22,6 +26,19 @@ pub(in crate::check) trait Diversion<M: Model>: Sync {
 
     /// Does what [`Self::state`] does, for stored states. A search calls it for each of its steps.
     fn pair(&self, parts: &Parts, memory: &mut Self::Memory, from: Pair, to: Pair) -> Option<Pair>;
+
+    /// Describes it, for the [`Identity`] of a search.
+    fn name(&self) -> String;
+
+    /// Returns the size of a thread's memory.
+    fn memory_bytes(memory: &Self::Memory) -> usize;
+
+    /// Appends what it has noted for a later search. The numbers say how much of each list the reader has.
+    fn write_lists(&self, _: &mut M::Written, _: &mut Vec<usize>, _: &mut Vec<u8>) {}
+
+    fn read_lists(&self, _: &mut M::Read, _: &mut &[u8]) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 struct Diverted<'a, M, D> {
@@ -36,7 +53,7 @@ fn divert<S>(Taken { to, kind, cut_off }: Taken<S>, target: impl FnOnce(S) -> Op
     }
 }
 
-impl<M: Explorable, D: Diversion<M>> Model for Diverted<'_, M, D> {
+impl<M: Travels, D: Diversion<M>> Model for Diverted<'_, M, D> {
     type State = M::State;
     type Action = M::Action;
 
@@ -53,10 +70,19 @@ impl<M: Explorable, D: Diversion<M>> Model for Diverted<'_, M, D> {
     }
 }
 
-impl<M: Explorable, D: Diversion<M>> Explorable for Diverted<'_, M, D> {
+impl<M: Travels, D: Diversion<M>> Explorable for Diverted<'_, M, D> {
     type Memory = (M::Memory, D::Memory);
 
     const RESTS_WITHOUT_STEPS: bool = M::RESTS_WITHOUT_STEPS;
+
+    fn memory_bytes((of_model, own): &Self::Memory) -> usize {
+        M::memory_bytes(of_model) + D::memory_bytes(own)
+    }
+
+    fn forget((of_model, own): &mut Self::Memory) {
+        M::forget(of_model);
+        *own = D::Memory::default();
+    }
 
     fn take(&self, from: &M::State, action: &M::Action) -> Taken<M::State> {
         divert(self.model.take(from, action), |to| self.diversion.state(to))
@@ -88,53 +114,147 @@ impl<M: Explorable, D: Diversion<M>> Explorable for Diverted<'_, M, D> {
     }
 }
 
+impl<M: Travels, D: Diversion<M>> Travels for Diverted<'_, M, D> {
+    type Written = (M::Written, Vec<usize>);
+    type Read = M::Read;
+    type Cache = M::Cache;
+
+    fn world_digest(&self) -> io::Result<u64> {
+        self.model.world_digest()
+    }
+
+    fn digest(&self, cache: &mut M::Cache, first: &[u8]) -> u64 {
+        self.model.digest(cache, first)
+    }
+
+    fn route(&self, cache: &mut M::Cache, part: usize, bytes: &[u8], processes: usize) -> Option<u64> {
+        self.model.route(cache, part, bytes, processes)
+    }
+
+    fn forget_parts(cache: &mut M::Cache) {
+        M::forget_parts(cache);
+    }
+
+    fn write_tables(&self, (written, lens): &mut Self::Written, is_checkpoint: bool, out: &mut Vec<u8>) {
+        self.model.write_tables(written, is_checkpoint, out);
+        self.diversion.write_lists(written, lens, out);
+    }
+
+    fn read_tables(&self, read: &mut M::Read, is_checkpoint: bool, input: &mut &[u8]) -> io::Result<()> {
+        self.model.read_tables(read, is_checkpoint, input)?;
+        self.diversion.read_lists(read, input)
+    }
+
+    fn write_part(&self, (written, _): &mut Self::Written, part: usize, bytes: &[u8], out: &mut Vec<u8>) {
+        self.model.write_part(written, part, bytes, out);
+    }
+
+    fn read_part(&self, read: &mut M::Read, part: usize, input: &mut &[u8]) -> io::Result<Vec<u8>> {
+        self.model.read_part(read, part, input)
+    }
+
+    fn representative(&self, cache: &mut M::Cache, parts: &Parts, state: Pair) -> Pair {
+        self.model.representative(cache, parts, state)
+    }
+
+    fn write_notes(&self) -> Vec<u8> {
+        self.model.write_notes()
+    }
+
+    fn read_notes(&self, notes: &[u8]) -> io::Result<()> {
+        self.model.read_notes(notes)
+    }
+}
+
 impl<M, D> std::borrow::Borrow<M> for Diverted<'_, M, D> {
     fn borrow(&self) -> &M {
         self.model
     }
 }
 
-/// The settings of a run, for several runs.
-pub(in crate::check) struct Repeated<'a, M: Explorable> {
-    explorer: Explorer<'a, M>,
-    properties: Vec<Arc<Property<M>>>,
-    threads: usize,
+/// The resources of several runs. The first one has its checkpoint in their folder, and each later one in a
+/// folder below it.
+struct Runs<'r> {
+    resources: Resources<'r>,
+    identity: Identity,
+    saved: usize,
 }
 
-impl<'a, M: Explorable + Sync + 'static> Repeated<'a, M> {
-    pub(in crate::check) fn new(mut explorer: Explorer<'a, M>, threads: usize) -> Self {
-        Self { properties: explorer.properties.drain(..).map(Arc::new).collect(), explorer, threads }
+impl Runs<'_> {
+    fn run<N: Travels>(
+        &mut self,
+        search: Explorer<'_, N>,
+        name: Option<String>,
+        saves: bool,
+    ) -> io::Result<Searched<N>> {
+        let (mut identity, before) = (self.identity.clone(), self.resources.storage.clone());
+        identity.options.splice(..0, name);
+        self.saved += usize::from(saves);
+        let storage = &mut self.resources.storage;
+        let is_first = saves && self.saved == 1;
+        if !is_first {
+            let folder = storage.checkpoint.take();
+            storage.checkpoint =
+                folder.as_ref().filter(|_| saves).map(|it| it.join(format!("pass-{}", self.saved)));
+            storage.folder = storage.folder.take().or(folder);
+        }
+        let resume = if is_first { Start::Resume } else { Start::Either };
+        let start = if storage.resume { resume } else { Start::Begin };
+        let searched = search.run_from(start, &mut self.resources, Ok(identity));
+        self.resources.storage = before;
+        searched
+    }
+}
+
+/// The settings of a run, for several runs.
+pub(in crate::check) struct Repeated<'a, 'r, M: Explorable> {
+    explorer: Explorer<'a, M>,
+    properties: Vec<Arc<Property<M>>>,
+    runs: Runs<'r>,
+}
+
+impl<'a, 'r, M: Travels + 'static> Repeated<'a, 'r, M> {
+    pub(in crate::check) fn new(
+        mut explorer: Explorer<'a, M>,
+        resources: Resources<'r>,
+        identity: Identity,
+    ) -> Self {
+        let runs = Runs { resources, identity, saved: 0 };
+        Self { properties: explorer.properties.drain(..).map(Arc::new).collect(), explorer, runs }
     }
 
     /// Explores the model as it is.
-    pub(in crate::check) fn undiverted(self) -> Report<M> {
-        self.explorer.properties(self.properties.iter().map(Property::shared)).run_threads(self.threads)
+    pub(in crate::check) fn undiverted(mut self) -> io::Result<Searched<M>> {
+        self.runs.run(self.explorer.properties(self.properties.iter().map(Property::shared)), None, true)
     }
 
     /// Explores the model under a diversion. The counterexamples may be no runs of the model, so they are not
     /// announced. No depth of an unfinished search is complete.
-    pub(in crate::check) fn diverted(&mut self, diversion: &impl Diversion<M>) -> Report<M> {
+    pub(in crate::check) fn diverted(&mut self, diversion: &impl Diversion<M>) -> io::Result<Searched<M>> {
         let model = Diverted { model: self.explorer.model, diversion };
         let mut search = Explorer::new(&model)
             .properties(self.properties.iter().map(Property::shared))
             .max_states(self.explorer.max_states)
             .on_progress(&mut self.explorer.on_progress);
         search.stop_at_violation = self.explorer.stop_at_violation;
-        of_model(search.larger_bottoms(0).run_threads(self.threads))
+        let Searched { report, shortage, division } =
+            self.runs.run(search.larger_bottoms(0), Some(diversion.name()), true)?;
+        Ok(Searched { report: of_model(report), shortage, division })
     }
 
     /// Replaces the counterexamples of a report by the shortest ones in a part of the model, and announces
     /// these. The diversion may only cut steps off. Returns `None` if that part lacks one of them.
     pub(in crate::check) fn confirmed(
         &mut self,
-        mut report: Report<M>,
+        mut searched: Searched<M>,
         part: &impl Diversion<M>,
-    ) -> Option<Report<M>> {
+    ) -> io::Result<Option<Searched<M>>> {
+        let report = &mut searched.report;
         let is_violated = |finding: &Finding<M>| matches!(finding.outcome, Outcome::Violated(_));
         let wanted: Vec<usize> =
             (0..report.findings.len()).filter(|&n| is_violated(&report.findings[n])).collect();
         if wanted.is_empty() {
-            return Some(report);
+            return Ok(Some(searched));
         }
         let (model, missing) =
             (Diverted { model: self.explorer.model, diversion: part }, Cell::new(wanted.len()));
@@ -148,11 +268,18 @@ impl<'a, M: Explorable + Sync + 'static> Repeated<'a, M> {
                 _ if has_limits_left => (self.explorer.on_progress)(at),
                 _ => ControlFlow::Continue(()),
             });
-        let found = of_model(search.larger_bottoms(0).run_threads(self.threads));
+        // A limit of memory that has ended the search would end this one at once.
+        self.runs.resources.storage.memory.take_if(|_| searched.shortage.is_some());
+        let again = self.runs.run(search.larger_bottoms(0), Some(part.name()), false)?;
+        let found = of_model(again.report);
         if !found.findings.iter().all(is_violated) {
-            if found.finished() && (has_limits_left || self.explorer.stop_at_violation) {
-                return None;
+            if found.finished()
+                && (has_limits_left || self.explorer.stop_at_violation && searched.shortage.is_none())
+            {
+                return Ok(None);
             }
+            searched.shortage = searched.shortage.or(again.shortage);
+            searched.division.stopped_by = searched.division.stopped_by.or(again.division.stopped_by);
             report.bounds.extend([STATES, STOPPED].into_iter().filter(|limit| found.bounds.contains(limit)));
             report.complete_depth = 0;
         }
@@ -165,11 +292,11 @@ impl<'a, M: Explorable + Sync + 'static> Repeated<'a, M> {
                 Outcome::Holds | Outcome::NotJudged => Outcome::NotJudged,
             };
         }
-        Some(report)
+        Ok(Some(searched))
     }
 }
 
-fn of_model<M: Explorable, D: Diversion<M>>(report: Report<Diverted<'_, M, D>>) -> Report<M> {
+fn of_model<M: Travels, D: Diversion<M>>(report: Report<Diverted<'_, M, D>>) -> Report<M> {
     let path = |Path { start, steps }: Path<Diverted<'_, M, D>>| {
         let steps =
             steps.into_iter().map(|it| PathStep { action: it.action, kind: it.kind, state: it.state });

@@ -1,230 +1,190 @@
-//! Turns a finished search into a report. It judges the bottom components, and finds the shortest
-//! paths.
+//! Turns a search into a report. It judges the bottom components.
 
-use std::collections::{HashMap, VecDeque};
-use std::iter::successors;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::io;
+
+use serde::{Deserialize, Serialize};
 
 use super::bottom::for_each_bottom;
+use super::found::{Place, keep_nearest};
 use super::property::Test;
-use super::report::{Bottoms, Counterexample, Finding, LargerBottom, Outcome, Path, PathStep, Report};
-use super::search::{Search, is_finished};
-use super::{Explorable, StepKind};
+use super::report::{Bottoms, Counterexample, Finding, LargerBottom, Outcome, Report};
+use super::search::{STATES, STOPPED, Search, Stop, is_finished};
+use super::{Explorable, Pair, StepKind};
 
-/// The results for the bottom components, with states as numbers.
-#[derive(Default)]
-struct Numbers {
+/// The results for the bottom components, of one process or of all.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Ends {
     quiescent: usize,
     stuck: usize,
-    nearest_stuck: Option<u32>,
+    nearest_stuck: Option<Place>,
     /// The nearest state and the size of each component that has several states.
-    larger: Vec<(u32, usize)>,
-    unjudged: usize,
-    /// For each property, the nearest state of a bottom component that violates it, and the size of
-    /// the component.
-    bad: Vec<Option<(u32, usize)>>,
+    larger: Vec<(Place, usize)>,
+    pub(super) unjudged: usize,
+    /// For each property, the nearest state of a larger component that violates it.
+    bad: Vec<Option<Place>>,
+}
+
+impl Ends {
+    fn add(mut self, other: Self) -> Self {
+        self.quiescent += other.quiescent;
+        self.stuck += other.stuck;
+        keep_nearest(&mut self.nearest_stuck, other.nearest_stuck);
+        self.larger.extend(other.larger);
+        self.unjudged += other.unjudged;
+        self.bad.iter_mut().zip(other.bad).for_each(|(own, other)| keep_nearest(own, other));
+        self
+    }
 }
 
 impl<M: Explorable> Search<'_, M> {
-    pub(super) fn report(self) -> Report<M> {
-        let bottoms = self.judge_bottoms();
-        let findings = (0..self.properties.len())
-            .map(|property| Finding {
-                name: self.properties[property].name.clone(),
-                outcome: self.outcome(property, bottoms.bad[property]),
-            })
-            .collect();
-        let examples = bottoms.larger.len().min(self.explorer.larger_bottoms);
-        Report {
-            states: self.store.len(),
-            generated: self.generated,
-            depth: self.depth,
-            complete_depth: self.complete_depth,
-            findings,
-            quiescent_not_bottom: self
-                .quiescent_not_bottom
-                .map(|(state, action)| self.path_through(state, action)),
-            bottoms: Bottoms {
-                quiescent: bottoms.quiescent,
-                stuck: bottoms.stuck,
-                nearest_stuck: bottoms.nearest_stuck.map(|number| self.path_to(number)),
-                larger: bottoms.larger[..examples]
-                    .iter()
-                    .map(|&(number, size)| LargerBottom { size, path: self.path_to(number) })
-                    .collect(),
-                larger_left_out: bottoms.larger.len() - examples,
-                unjudged: bottoms.unjudged,
-            },
-            bounds: self.bounds,
+    pub(super) fn report(&mut self) -> io::Result<Report<M>> {
+        let (ends, bounds) = (self.judge_bottoms()?, self.bounds());
+        let (mut findings, mut larger) = (Vec::new(), Vec::new());
+        for (index, &in_larger) in ends.bad.iter().enumerate() {
+            let outcome = self.outcome(index, in_larger, is_finished(&bounds))?;
+            findings.push(Finding { name: self.properties[index].name.clone(), outcome });
         }
+        for &(place, size) in ends.larger.iter().take(self.explorer.larger_bottoms) {
+            larger.push(LargerBottom { size, path: self.path_to(place)? });
+        }
+        let not_bottom = self.total.found.quiescent_not_bottom;
+        Ok(Report {
+            states: self.total.states,
+            generated: self.total.found.generated,
+            depth: self.level_ends.len(),
+            complete_depth: self.complete_depth,
+            bounds,
+            findings,
+            quiescent_not_bottom: not_bottom.map(|place| self.path_through(place, None)).transpose()?,
+            bottoms: Bottoms {
+                quiescent: ends.quiescent,
+                stuck: ends.stuck,
+                nearest_stuck: ends.nearest_stuck.map(|place| self.path_to(place)).transpose()?,
+                larger_left_out: ends.larger.len() - larger.len(),
+                larger,
+                unjudged: ends.unjudged,
+            },
+        })
+    }
+
+    fn bounds(&self) -> BTreeSet<&'static str> {
+        let of_model = self.total.found.bounds.iter().map(|name| match name {
+            Cow::Borrowed(name) => *name,
+            // A report has static names. These few bytes are never freed.
+            Cow::Owned(name) => name.clone().leak(),
+        });
+        let stopped =
+            self.stopped.as_ref().map(|(_, why)| if *why == Stop::States { STATES } else { STOPPED });
+        of_model.chain(stopped).chain(self.total.is_full.then_some(STATES)).collect()
+    }
+
+    fn outcome(
+        &mut self,
+        index: usize,
+        in_larger: Option<Place>,
+        is_finished: bool,
+    ) -> io::Result<Outcome<M>> {
+        let failure = self.total.found.failures[index].map(|(place, _)| place);
+        let nearest = failure.into_iter().chain(in_larger).min();
+        let path = match (nearest, &self.properties[index].test) {
+            (None, Test::EventuallyAlways(_)) if !is_finished => return Ok(Outcome::NotJudged),
+            (None, _) => return Ok(Outcome::Holds),
+            (Some(place), Test::EachStep(_)) => self.path_through(place, Some(index))?,
+            (Some(place), _) => self.path_to(place)?,
+        };
+        let lasso = (nearest == in_larger).then(|| self.cycle_through(path.end())).transpose()?;
+        Ok(Outcome::Violated(Counterexample { path, lasso }))
     }
 
     pub(super) fn state(&self, number: u32) -> M::State {
         self.explorer.model.load(&self.parts, self.store.get(number))
     }
 
-    /// Returns a state to which a fair step leads from this one.
-    fn onward(&self, number: u32) -> Option<u32> {
-        let expanded = number < self.expanded;
-        expanded.then(|| self.onward.get(number).halves()[0])?.checked_sub(1)
+    /// Returns the process and the number of another state to which a fair step leads from this one.
+    #[inline]
+    pub(super) fn onward(&self, number: u32) -> Option<(usize, u32)> {
+        let [to, process] = (number < self.expanded).then(|| self.onward.get(number).halves())?;
+        Some((process as usize, to.checked_sub(1)?))
     }
 
-    /// Returns the other states to which fair steps lead from this one, in ascending order. They
-    /// are not stored, so the steps are computed again.
-    fn fair_targets(&self, number: u32, memory: &mut M::Memory) -> Vec<u32> {
-        let mut targets = Vec::new();
-        if self.onward(number).is_some() {
-            let from = self.store.get(number);
-            self.explorer.model.successors(&self.parts, memory, from, &mut |successor| {
-                let fair = successor.taken.to.filter(|_| successor.taken.kind == StepKind::Fair);
-                targets.extend(fair.and_then(|to| self.store.find(to)).filter(|&target| target != number));
+    /// Sets `targets` to the other states to which fair steps lead from this one. They are not stored, so
+    /// the steps are computed again. Returns whether a fair step has reached a capacity.
+    pub(super) fn fair_targets(&self, from: Pair, memory: &mut M::Memory, targets: &mut Vec<Pair>) -> bool {
+        if M::memory_bytes(memory) > self.cache_budget() {
+            M::forget(memory);
+        }
+        let mut is_open = false;
+        targets.clear();
+        self.explorer.model.successors(&self.parts, memory, from, &mut |step| {
+            if step.taken.kind == StepKind::Fair {
+                is_open |= step.taken.cut_off.is_some();
+                targets.extend(step.taken.to.filter(|&to| to != from));
+            }
+        });
+        is_open
+    }
+
+    fn judge_bottoms(&mut self) -> io::Result<Ends> {
+        let mut ends = Ends { bad: vec![None; self.properties.len()], ..Ends::default() };
+        self.memories.truncate(1);
+        if self.peers.is_some() {
+            let single = (0..self.store.len() as u32).filter(|&number| self.onward(number).is_none());
+            single.for_each(|number| self.judge_bottom(&[number], &mut ends));
+            if is_finished(&self.bounds()) {
+                self.judge_shared_bottoms(&mut ends)?;
+            }
+        } else {
+            let (mut memory, mut states) = (std::mem::take(&mut self.memories[0]), Vec::new());
+            let targets = |number| {
+                self.fair_targets(self.store.get(number), &mut memory, &mut states);
+                let mut targets: Vec<u32> = states.iter().filter_map(|&to| self.store.find(to)).collect();
+                targets.sort_unstable();
+                targets.dedup();
+                targets
+            };
+            let onward = |number| self.onward(number).map(|(_, to)| to);
+            for_each_bottom(self.store.len(), onward, targets, |members| {
+                self.judge_bottom(members, &mut ends)
             });
         }
-        targets.sort_unstable();
-        targets.dedup();
-        targets
+        let mut ends = self.gather(ends)?.into_iter().reduce(Ends::add).unwrap_or_default();
+        ends.larger.sort_unstable();
+        Ok(ends)
     }
 
-    fn judge_bottoms(&self) -> Numbers {
-        // The search has judged the components that are one state.
-        let of_end = |property: usize| self.failures[property].filter(|_| self.is_of_ends(property));
-        let bad = (0..self.failures.len()).map(|property| of_end(property).map(|failure| (failure.state, 1)));
-        let mut found = Numbers { bad: bad.collect(), ..Numbers::default() };
-        let mut memory = M::Memory::default();
-        let onward = |number| self.onward(number);
-        let targets = |number| self.fair_targets(number, &mut memory);
-        for_each_bottom(self.store.len(), onward, targets, |members| {
-            if members.iter().any(|&member| self.is_open(member)) {
-                found.unjudged += 1;
-                return;
+    /// Judges a component of this process's states. The properties of a single state were judged when it
+    /// was expanded.
+    fn judge_bottom(&self, members: &[u32], ends: &mut Ends) {
+        let is_open = |number: &u32| *number >= self.expanded || self.open.binary_search(number).is_ok();
+        match *members {
+            _ if members.iter().any(is_open) => ends.unjudged += 1,
+            [member] if self.explorer.model.is_quiescent(&self.state(member), false) => ends.quiescent += 1,
+            [member] => {
+                ends.stuck += 1;
+                keep_nearest(&mut ends.nearest_stuck, Some(self.place(member)));
             }
-            if let [member] = *members {
-                if self.explorer.model.is_quiescent(&self.state(member), false) {
-                    found.quiescent += 1;
-                } else {
-                    found.stuck += 1;
-                    found.nearest_stuck = Some(found.nearest_stuck.map_or(member, |old| old.min(member)));
+            _ => self.judge_larger(members.iter().map(|&it| (self.store.get(it), self.place(it))), ends),
+        }
+    }
+
+    /// Judges a component that has several states.
+    pub(super) fn judge_larger(&self, members: impl Iterator<Item = (Pair, Place)>, ends: &mut Ends) {
+        let (model, mut nearest, mut size) = (self.explorer.model, None, 0);
+        for (member, place) in members {
+            keep_nearest(&mut nearest, Some(place));
+            size += 1;
+            let state = model.load(&self.parts, member);
+            for (property, bad) in self.properties.iter().zip(&mut ends.bad) {
+                if let Test::EventuallyAlways(test) = &property.test
+                    && bad.is_none_or(|nearest| place < nearest)
+                    && !test(model, &state)
+                {
+                    *bad = Some(place);
                 }
-                return;
-            }
-            for &member in members {
-                self.judge_in_larger(member, members.len(), &mut found.bad);
-            }
-            let nearest = members.iter().fold(u32::MAX, |nearest, &member| nearest.min(member));
-            found.larger.push((nearest, members.len()));
-        });
-        found.larger.sort_unstable();
-        found
-    }
-
-    /// Judges a state of a component that has several.
-    fn judge_in_larger(&self, number: u32, size: usize, bad: &mut [Option<(u32, usize)>]) {
-        let state = self.state(number);
-        for (property, bad) in self.properties.iter().zip(bad) {
-            if let Test::EventuallyAlways(test) = &property.test
-                && bad.is_none_or(|(nearest, _)| number < nearest)
-                && !test(self.explorer.model, &state)
-            {
-                *bad = Some((number, size));
             }
         }
-    }
-
-    /// Returns whether a property is judged only in bottom components.
-    fn is_of_ends(&self, property: usize) -> bool {
-        matches!(self.properties[property].test, Test::EventuallyAlways(_))
-    }
-
-    /// Returns whether some fair steps of the state may be unknown.
-    fn is_open(&self, number: u32) -> bool {
-        number >= self.expanded || self.open.binary_search(&number).is_ok()
-    }
-
-    fn outcome(&self, property: usize, bad_in_the_end: Option<(u32, usize)>) -> Outcome<M> {
-        let at_the_end = self.is_of_ends(property);
-        if let Some(failure) = self.failures[property].filter(|_| !at_the_end) {
-            let path = match failure.action {
-                None => self.path_to(failure.state),
-                Some(action) => self.path_through(failure.state, action),
-            };
-            return Outcome::Violated(Counterexample { path, lasso: None });
-        }
-        match bad_in_the_end {
-            None if at_the_end && !is_finished(&self.bounds) => Outcome::NotJudged,
-            None => Outcome::Holds,
-            Some((number, size)) => Outcome::Violated(Counterexample {
-                path: self.path_to(number),
-                lasso: (size > 1).then(|| self.cycle_through(number)),
-            }),
-        }
-    }
-
-    /// Returns a shortest path to a state.
-    fn path_to(&self, number: u32) -> Path<M> {
-        let parent = |number: &u32| self.parents.get(*number);
-        let mut numbers: Vec<u32> = successors(Some(number), parent).collect();
-        numbers.reverse();
-        self.path_along(&numbers, false)
-    }
-
-    /// Returns a shortest path to a state, followed by the step whose action has this index.
-    fn path_through(&self, number: u32, action: usize) -> Path<M> {
-        let mut path = self.path_to(number);
-        let mut actions = Vec::new();
-        self.explorer.model.actions(path.end(), &mut actions);
-        let action = actions.swap_remove(action);
-        let taken = self.explorer.model.take(path.end(), &action);
-        if let Some(state) = taken.to {
-            path.steps.push(PathStep { action, kind: taken.kind, state });
-        }
-        path
-    }
-
-    /// Returns the path along these states. With `fair_only` it has only fair steps.
-    fn path_along(&self, numbers: &[u32], fair_only: bool) -> Path<M> {
-        let steps = numbers.windows(2).map(|pair| self.step_between(pair[0], pair[1], fair_only)).collect();
-        Path { start: self.state(numbers[0]), steps }
-    }
-
-    /// Returns the first step that leads from one state to the other. The search has found such a
-    /// step before. A model that does not offer it again breaks the contract of [`Explorable`].
-    fn step_between(&self, from: u32, to: u32, fair_only: bool) -> PathStep<M> {
-        let (from, to) = (self.state(from), self.state(to));
-        let mut actions = Vec::new();
-        self.explorer.model.actions(&from, &mut actions);
-        for action in actions {
-            let taken = self.explorer.model.take(&from, &action);
-            if taken.to.as_ref() == Some(&to) && (taken.kind == StepKind::Fair || !fair_only) {
-                return PathStep { action, kind: taken.kind, state: to };
-            }
-        }
-        panic!("the model does not repeat its step from {from:?} to {to:?}");
-    }
-
-    /// Returns a shortest cycle of fair steps through a state of a bottom component that has
-    /// several states.
-    fn cycle_through(&self, number: u32) -> Path<M> {
-        let mut memory = M::Memory::default();
-        let mut reached_from = HashMap::new();
-        let mut queue = VecDeque::from([number]);
-        let mut last = number;
-        'search: while let Some(from) = queue.pop_front() {
-            for to in self.fair_targets(from, &mut memory) {
-                if to == number {
-                    last = from;
-                    break 'search;
-                }
-                reached_from.entry(to).or_insert_with(|| {
-                    queue.push_back(to);
-                    from
-                });
-            }
-        }
-        let mut numbers = vec![number, last];
-        while last != number {
-            last = reached_from[&last];
-            numbers.push(last);
-        }
-        numbers.reverse();
-        self.path_along(&numbers, true)
+        ends.larger.extend(nearest.map(|place| (place, size)));
     }
 }

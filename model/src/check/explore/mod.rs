@@ -62,16 +62,21 @@
 //! ```
 
 mod batch;
+mod bits;
 mod bottom;
 mod bridge;
 mod checkpoint;
+mod codec;
 mod column;
 mod diverted;
 mod expand;
+mod explorer;
+mod found;
 mod journal;
 mod judge;
 mod parents;
 mod parts;
+mod paths;
 mod property;
 mod report;
 mod runs;
@@ -87,16 +92,16 @@ use std::fmt::Debug;
 use stateright::Model;
 
 pub use bridge::{Counts, spawn_bfs_counts};
-pub(super) use checkpoint::Tables;
+pub use codec::Travels;
+pub(super) use codec::{read_number, write_number};
 pub(super) use diverted::{Diversion, Repeated};
+pub use explorer::{Explorer, Progress, Resources, Searched};
 pub(super) use journal::Identity;
 pub use parts::{Pair, Parts};
 pub use property::Property;
 pub(super) use property::Test;
 pub use report::{Bottoms, Counterexample, Finding, LargerBottom, Outcome, Path, PathStep, Report, Verdict};
-pub use search::{Explorer, Progress};
-pub use spread::{Division, Mesh, Spread, Travels, Work};
-pub(super) use spread::{read_number, write_number};
+pub use spread::{Division, Mesh, Spread, Work};
 pub use storage::{Shortage, Storage, StorageError};
 
 /// The former name of [`Property`].
@@ -148,6 +153,17 @@ pub trait Explorable: Model<State: Clone + Eq + Debug, Action: Clone + Debug> {
     /// [`Explorable::successors`] of many states together. Other models have `()`. Nearly all
     /// states with the same first part are expanded by the same thread.
     type Memory: Default + Send;
+
+    /// Returns the size of a thread's memory in bytes. A search keeps the sum within a budget.
+    fn memory_bytes(memory: &Self::Memory) -> usize {
+        size_of_val(memory)
+    }
+
+    /// Empties a thread's memory. No number of a part may stay in it, because a search may give the
+    /// numbers to other parts afterwards.
+    fn forget(memory: &mut Self::Memory) {
+        *memory = Self::Memory::default();
+    }
 
     /// Takes every step of a state, in the order of `actions`, and returns the numbers of the
     /// states that they lead to. Steps of the same kind to the same state may be merged into the

@@ -73,9 +73,14 @@ impl Parts {
         self.0[part].id_of(bytes)
     }
 
-    /// Returns the numbers of first and of second parts.
-    pub(super) fn lens(&self) -> [usize; 2] {
-        [self.0[0].len(), self.0[1].len()]
+    /// Returns the number of all parts.
+    pub(super) fn count(&self) -> usize {
+        self.0[0].len() + self.0[1].len()
+    }
+
+    /// Removes the first or second parts whose numbers `keep` refuses. Later parts get these numbers.
+    pub(super) fn retain(&mut self, part: usize, keep: impl Fn(u32) -> bool) {
+        self.0[part].retain(keep);
     }
 
     /// Returns the encoding with this number.

@@ -1,7 +1,7 @@
 //! Tables that store each content once, and remember computed steps. With them the unchanged
 //! protocol core is explored at the speed of table look-ups.
 //!
-//! A table only grows, and nothing in it moves. So readers need no lock and count no references.
+//! A shared table only grows, and nothing in it moves. So readers need no lock and count no references.
 //! Threads that only look up entries do not write to shared memory.
 
 use std::borrow::Borrow;
@@ -41,6 +41,13 @@ impl<T> Segments<T> {
         self.0[segment].get()?[at].get()
     }
 
+    fn remove(&mut self, number: u32) {
+        let (segment, at) = Self::place(number);
+        if let Some(values) = self.0[segment].get_mut() {
+            values[at].take();
+        }
+    }
+
     fn put(&self, number: u32, value: T) {
         let (segment, at) = Self::place(number);
         let values = self.0[segment].get_or_init(|| {
@@ -64,8 +71,9 @@ pub(in crate::check) struct Table<K, V, H = std::hash::DefaultHasher> {
     /// index of each size. A search in a smaller one may miss entries that were added later.
     indexes: [OnceLock<Box<[AtomicU64]>>; SIZES],
     size: AtomicUsize,
-    /// The number of entries. Only the thread that holds the lock may add one.
-    len: Apart<Mutex<u32>>,
+    /// The number of entries, and the numbers that removed entries have left. Only the thread that holds
+    /// the lock may add an entry.
+    len: Apart<Mutex<(u32, Vec<u32>)>>,
     hasher: BuildHasherDefault<H>,
 }
 
@@ -75,7 +83,7 @@ impl<K: Eq + Hash, V, H: Hasher + Default> Table<K, V, H> {
             entries: Segments::new(),
             indexes: [const { OnceLock::new() }; SIZES],
             size: AtomicUsize::new(0),
-            len: Apart(Mutex::new(0)),
+            len: Apart(Mutex::default()),
             hasher: BuildHasherDefault::new(),
         };
         table.indexes[0].get_or_init(|| free(1 << FIRST));
@@ -84,7 +92,7 @@ impl<K: Eq + Hash, V, H: Hasher + Default> Table<K, V, H> {
 
     /// Returns the number of entries.
     pub(in crate::check) fn len(&self) -> usize {
-        *self.len.0.lock().expect("no panic while held") as usize
+        self.len.0.lock().expect("no panic while held").0 as usize
     }
 
     /// Returns the entry with this number.
@@ -110,11 +118,32 @@ impl<K: Eq + Hash, V, H: Hasher + Default> Table<K, V, H> {
         if let Some(number) = self.search::<K>(&key, hash) {
             return number;
         }
-        let number = *len;
+        let number = len.1.pop().unwrap_or(len.0);
         self.entries.put(number, (key, value));
         self.index(number, hash);
-        *len += 1;
+        len.0 += 1;
         number
+    }
+
+    /// Removes the entries whose numbers `keep` refuses. Later entries get these numbers, and until then
+    /// [`Self::entries`] must not be called.
+    pub(super) fn retain(&mut self, keep: impl Fn(u32) -> bool) {
+        let (len, unused) = self.len.0.get_mut().expect("no panic while held");
+        let index = self.indexes[*self.size.get_mut()].get_mut().expect("made with the table");
+        // Behind a free place, each entry can only move back to a place that is done already.
+        let start = vacancy(index, 0);
+        for at in (start..index.len()).chain(0..start) {
+            match std::mem::replace(index[at].get_mut(), FREE) {
+                FREE => {}
+                place if keep(place as u32) => index[vacancy(index, place)].store(place, Ordering::Relaxed),
+                place => {
+                    self.entries.remove(place as u32);
+                    unused.push(place as u32);
+                    *len -= 1;
+                }
+            }
+        }
+        unused.sort_unstable_by(|a, b| b.cmp(a));
     }
 
     #[inline]
@@ -211,6 +240,7 @@ fn vacancy(index: &[AtomicU64], hash: u64) -> usize {
 pub(in crate::check) struct Mix(u64);
 
 impl Hasher for Mix {
+    #[inline]
     fn finish(&self) -> u64 {
         fold(self.0)
     }
@@ -267,6 +297,21 @@ mod tests {
             assert_eq!(find(&table, n * 3 + 1), None);
         }
         assert_eq!(table.len(), 5_000);
+    }
+
+    #[test]
+    fn removed_entries_leave_their_numbers_to_later_ones() {
+        let (mut table, mut kept) = (Table::<u64, u64, Mix>::new(), Vec::new());
+        for round in 0..40 {
+            let new =
+                Vec::from_iter((round * 90..round * 90 + 90).map(|key| (key, table.number(key, |k| !k))));
+            assert!(new.iter().all(|(_, number)| (*number as usize) < table.len()));
+            kept.extend(new.iter().copied().step_by(3));
+            table.retain(|number| kept.iter().any(|it| it.1 == number));
+            assert_eq!(table.len(), kept.len());
+            assert!(kept.iter().all(|&(key, number)| find(&table, key) == Some(number)));
+            assert!(new.iter().all(|&(key, _)| find(&table, key).is_some() == (key % 3 == 0)));
+        }
     }
 
     #[test]

@@ -642,6 +642,14 @@ impl Explorable for World {
     /// A world at rest has no fair step: see `is_quiescent`.
     const RESTS_WITHOUT_STEPS: bool = true;
 
+    fn memory_bytes(memory: &Memory) -> usize {
+        memory.bytes()
+    }
+
+    fn forget(memory: &mut Memory) {
+        memory.forget();
+    }
+
     fn take(&self, from: &WorldState, step: &Step) -> Taken<WorldState> {
         self.expand(from)[usize::from(step.index)].1.clone()
     }

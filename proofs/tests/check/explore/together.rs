@@ -1,9 +1,14 @@
 //! Searches that several processes share. Here a thread stands for a process.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use slotproof_model::check::explore::{Explorer, Mesh, Pair, Parts, Property, Spread, Travels};
+use slotproof_model::check::explore::{
+    Explorer, Mesh, Pair, Parts, Property, Resources, Spread, Storage, Travels,
+};
+use slotproof_model::check::scenario::Scenario;
+use slotproof_model::check::world::World;
 
 use super::{Drawn, drawn, fair};
 
@@ -117,5 +122,63 @@ fn a_process_that_is_lost_in_any_round_leaves_no_report() {
     };
     for rounds in 0..run(u64::MAX).remove(0).expect("a report") {
         assert!(run(rounds).iter().all(Result::is_err), "after {rounds} rounds");
+    }
+}
+
+/// Searches a world until its progress was reported this number of times. Returns all results that do not
+/// depend on the resources, if the search has come to its end.
+fn results(name: &str, is_reduced: bool, resources: Resources<'_>, mut reports: usize) -> Option<String> {
+    let world = World::new(Scenario::built_in(name).expect("it ships")).expect("a world");
+    let search = Explorer::new(&world).properties(world.all_properties()).on_progress(|_| {
+        reports = reports.saturating_sub(1);
+        if reports == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    let searched = match is_reduced {
+        true => World::searched_reduced(search, resources).map(|(searched, how)| (searched, how.passes)),
+        false => World::searched(search, resources).map(|searched| (searched, Vec::new())),
+    };
+    let (report, passes) =
+        searched.map(|(it, passes)| (it.report, passes)).unwrap_or_else(|e| panic!("{name}: {e}"));
+    // A reduced search does not promise the shortest counterexample.
+    let steps = |name| report.counterexample(name).map(|it| (!is_reduced).then_some(it.path.steps.len()));
+    let found = Vec::from_iter(report.findings.iter().map(|it| steps(&it.name)));
+    let ends = &report.bottoms;
+    let ends = (ends.quiescent, ends.stuck, ends.unjudged, ends.larger.len() + ends.larger_left_out);
+    let all = (report.states, report.generated, report.depth, passes, found, ends, world.untried());
+    report.finished().then(|| format!("{all:?}"))
+}
+
+/// The caches have no room, so parts are dropped and their numbers are given again after each batch. States
+/// go to the disk, and the search is stopped and resumed until it ends.
+#[test]
+#[ignore = "slow"]
+fn processes_checkpoints_the_disk_and_the_reduction_combine() {
+    let worlds = [
+        ("migration-bystander", false),
+        ("fd-5-crash", false),
+        ("handover-same-slot", false),
+        ("shard-restart-power", false),
+        ("migration-bystander", true),
+        // Only a later pass finds its violation of S10.
+        ("atomic-valkey-and-back", true),
+    ];
+    for (name, is_reduced) in worlds {
+        let whole = results(name, is_reduced, Resources::default(), usize::MAX).expect("no limit");
+        for processes in [1, 3] {
+            let (folder, mut storage) = (tempfile::tempdir().expect("a folder"), Storage::default());
+            storage.checkpoint = Some(folder.path().into());
+            (storage.cache_bytes, storage.states_in_memory) = (Some(0), Some(100));
+            let found = (0..8).find_map(|run| {
+                storage.resume = run > 0;
+                let all = together(processes, |mesh| {
+                    let mut resources = Resources::default();
+                    resources.storage = storage.clone();
+                    resources.mesh = Some(mesh);
+                    results(name, is_reduced, resources, 5 << run)
+                });
+                all.into_iter().collect::<Option<Vec<_>>>()
+            });
+            assert_eq!((found, storage.resume), (Some(vec![whole.clone(); processes]), true), "{name}");
+        }
     }
 }

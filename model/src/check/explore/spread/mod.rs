@@ -1,20 +1,17 @@
-//! A search that several processes share. Each stores and expands the states that it owns.
+//! What a search adds if several processes share it. Each stores and expands the states that it owns.
 //!
 //! All processes run the same code in rounds, and each round ends with [`Mesh::exchange`]. They go
 //! through the levels together, so depths and the lengths of paths are those of one process. In the
 //! end each process has the whole report.
 //!
-//! The numbers of a state differ between processes. So its owner follows from a digest of the
-//! content of its first part, and `codec` translates the numbers. The digest decides only where a
+//! The numbers of a state differ between processes. So its owner follows from a digest of its
+//! content, and `codec` translates the numbers. The digest decides only where a
 //! state is stored: the owner compares states exactly.
 
 mod bottoms;
-mod codec;
-mod journal;
-mod levels;
-mod paths;
+mod exchange;
+mod peers;
 mod post;
-mod share;
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
@@ -22,10 +19,10 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Explorable, Explorer, Pair, Parts, Report};
-pub(in crate::check) use codec::{read_number, write_number};
-use post::Post;
-use share::Share;
+use super::search::{Search, Stop};
+use super::{Explorable, Resources, Storage};
+pub(super) use exchange::Origin;
+pub(super) use peers::{CHUNK, Peers};
 
 /// The connections between the processes of a search.
 pub trait Mesh {
@@ -56,13 +53,19 @@ pub struct Spread {
 }
 
 impl Spread {
+    pub(in crate::check) fn with<'a>(&self, mesh: &'a mut dyn Mesh) -> Resources<'a> {
+        let storage =
+            Storage { checkpoint: self.checkpoint.clone(), resume: self.resume, ..Storage::default() };
+        Resources { threads: self.threads, storage, mesh: Some(mesh) }
+    }
+
     /// Returns a digest of the program that runs. All processes and their checkpoints must have the
     /// same one.
     ///
     /// # Errors
     /// If the program cannot be read.
     pub fn build() -> io::Result<u64> {
-        let build = super::journal::build().map_err(|e| io::Error::other(e.to_string()))?;
+        let build = super::journal::build()?;
         Ok(BuildHasherDefault::<DefaultHasher>::new().hash_one(build))
     }
 }
@@ -75,7 +78,7 @@ pub struct Division {
     pub processes: Vec<Work>,
     /// The level from which the search was resumed.
     pub resumed_at: Option<usize>,
-    /// The first process whose callback for progress has ended the search.
+    /// The first process whose callback for progress or lack of memory has ended the search.
     pub stopped_by: Option<usize>,
     /// The number of times that the processes have waited for each other.
     pub rounds: u64,
@@ -111,72 +114,20 @@ impl Division {
     }
 }
 
-/// A model whose states can go to another process, although their parts contain numbers that only
-/// this process knows. [`Explorer::run_together`] needs it.
-pub trait Travels: Explorable + Sync {
-    /// What was written for one reader so far.
-    type Written: Default;
-    /// What was read from one writer so far.
-    type Read: Default;
-    /// Answers that [`Travels::digest`] and [`Travels::representative`] remember.
-    type Cache: Default;
-
-    /// Returns a digest of everything that decides which states and steps the model has.
-    fn world_digest(&self) -> io::Result<u64>;
-
-    /// Returns a digest of a first part. It is the same in every process, and for all states that
-    /// have one representative.
-    fn digest(&self, cache: &mut Self::Cache, first: &[u8]) -> u64;
-
-    /// Appends the encoding of a part, with all contents that the reader lacks.
-    fn write_part(&self, written: &mut Self::Written, part: usize, bytes: &[u8], out: &mut Vec<u8>);
-
-    /// Reads what [`Travels::write_part`] has written, and returns this process's encoding of the part.
-    fn read_part(&self, read: &mut Self::Read, part: usize, input: &mut &[u8]) -> io::Result<Vec<u8>>;
-
-    /// Returns the state that this process explores in the place of one that another process has found.
-    fn representative(&self, cache: &mut Self::Cache, parts: &Parts, state: Pair) -> Pair;
-
-    /// Returns what the model has noted during the search, apart from states.
-    fn write_notes(&self) -> Vec<u8>;
-
-    /// Adds the notes of another process, or of an earlier run.
-    fn read_notes(&self, notes: &[u8]) -> io::Result<()>;
-}
-
-impl<M: Explorable> Explorer<'_, M> {
-    /// Explores the model together with the other processes. An error in one process is an error
-    /// in all of them. Each gets the report, whose counts, results and lengths of paths are those of
-    /// [`Explorer::run`].
-    ///
-    /// The limit of states, a violation or the callback for progress end the search only after a
-    /// round. Bottom components with several states are not judged in a search that has ended early.
-    ///
-    /// # Errors
-    /// If a process is lost, has another model or build, or cannot use its checkpoint.
-    pub fn run_together(self, mesh: &mut dyn Mesh, settings: &Spread) -> io::Result<(Report<M>, Division)>
-    where
-        M: Travels,
-    {
-        let mut share = Share::new(self, Post::new(mesh), settings.threads);
-        let result = share.run(settings);
-        result.map_err(|e| share.post.fail(e))
-    }
-}
-
-impl<M: Travels> Share<'_, M> {
-    fn run(&mut self, settings: &Spread) -> io::Result<(Report<M>, Division)> {
-        let ending = self.explore(settings)?;
-        let larger = if ending.bound.is_none() { self.larger_bottoms()? } else { bottoms::Larger::default() };
-        let report = self.report(&ending, &larger)?;
-        for notes in self.post.gather(&self.model.write_notes())? {
-            self.model.read_notes(&notes)?;
-        }
-        let levels = (1..=self.level_ends.len()).map(|level| self.level(level).len()).collect();
+impl<M: Explorable> Search<'_, M> {
+    /// Ends a search: each process gets the notes of the others, and learns what they have done.
+    pub(super) fn division(&mut self, resumed_at: Option<usize>) -> io::Result<Division> {
+        self.peers.as_mut().map_or(Ok(()), Peers::exchange_notes)?;
+        let ends = [&[0], &self.level_ends[..], &[self.store.len() as u32]].concat();
+        let levels = ends.windows(2).map(|ends| (ends[1] - ends[0]) as usize).collect();
+        let (bytes_sent, remainder) =
+            self.peers.as_ref().map_or((0, 0), |it| (it.post.bytes_sent, it.remainder));
         // Nothing can fail after this last round, so all processes have a report, or none has.
-        let processes = self.post.gather(&Work { levels, bytes_sent: self.post.bytes_sent })?;
-        let levels::Ending { resumed_at, stopped_by, .. } = ending;
-        let (rounds, remainder) = (self.post.rounds, larger.remainder);
-        Ok((report, Division { processes, resumed_at, stopped_by, rounds, remainder }))
+        let (processes, remainders): (_, Vec<_>) =
+            self.gather((Work { levels, bytes_sent }, remainder))?.into_iter().unzip();
+        let stopped = self.stopped.as_ref().filter(|(_, why)| !matches!(why, Stop::States | Stop::Violation));
+        let (stopped_by, rounds) =
+            (stopped.map(|it| it.0), self.peers.as_ref().map_or(0, |it| it.post.rounds));
+        Ok(Division { processes, resumed_at, stopped_by, rounds, remainder: remainders[0] })
     }
 }

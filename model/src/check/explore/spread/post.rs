@@ -12,10 +12,10 @@ use super::Mesh;
 const DATA: u8 = 0;
 const ERROR: u8 = 1;
 
-pub(super) struct Post<'a> {
+pub(in crate::check::explore) struct Post<'a> {
     mesh: &'a mut dyn Mesh,
-    pub(super) process: usize,
-    pub(super) processes: usize,
+    pub(in crate::check::explore) process: usize,
+    pub(in crate::check::explore) processes: usize,
     pub(super) bytes_sent: u64,
     pub(super) rounds: u64,
     /// Whether a round has failed. The other processes then take part in no further one.
@@ -55,26 +55,34 @@ impl<'a> Post<'a> {
     }
 
     /// Sends a value to all processes, and returns the value of each.
-    pub(super) fn gather<T: Serialize + DeserializeOwned>(&mut self, own: &T) -> io::Result<Vec<T>> {
+    pub(in crate::check::explore) fn gather<T: Serialize + DeserializeOwned>(
+        &mut self,
+        own: &T,
+    ) -> io::Result<Vec<T>> {
         let arrived = self.exchange(vec![to_bytes(own)?; self.processes])?;
         arrived.iter().map(|parcel| from_bytes(parcel)).collect()
     }
 
+    /// Sends one value to each process, and returns one from each.
+    pub(super) fn scatter<T: Serialize + DeserializeOwned>(&mut self, values: &[T]) -> io::Result<Vec<T>> {
+        let arrived = self.exchange(values.iter().map(to_bytes).collect::<io::Result<_>>()?)?;
+        arrived.iter().map(|parcel| from_bytes(parcel)).collect()
+    }
+
     /// Sends an error to the other processes, unless it has come from them.
-    pub(super) fn fail(&mut self, error: io::Error) -> io::Error {
+    pub(in crate::check::explore) fn fail(&mut self, error: &io::Error) {
         if !self.has_failed {
             let parcel = [error.to_string().as_bytes(), &[ERROR]].concat();
             // A process that is lost meanwhile does not replace the first error.
             let _ = self.mesh.exchange(vec![parcel; self.processes]);
         }
-        error
     }
 }
 
-pub(super) fn to_bytes(value: &impl Serialize) -> io::Result<Vec<u8>> {
+fn to_bytes(value: &impl Serialize) -> io::Result<Vec<u8>> {
     postcard::to_stdvec(value).map_err(io::Error::other)
 }
 
-pub(super) fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     postcard::from_bytes(bytes).map_err(io::Error::other)
 }

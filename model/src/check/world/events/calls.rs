@@ -233,7 +233,8 @@ impl World {
                 JobEffect::Call { to, call } => Some((self.call_to(from, to, call)?, call.clone())),
                 _ => None,
             });
-            calls.collect()
+            // Each process of a search keeps most of these lists, so they get no spare room.
+            calls.collect::<Box<[_]>>().into_vec()
         });
         sent.iter().filter(move |(call, _)| self.reaches(s, from, call.node.into()))
     }

@@ -13,7 +13,9 @@ pub(crate) struct Messages {
 }
 
 /// A message on a link.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub(crate) struct Item {
     pub(crate) link: u8,
     pub(crate) what: What,
@@ -22,7 +24,7 @@ pub(crate) struct Item {
 }
 
 /// The kind and the content of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum What {
     /// A header that has become stale.
     Parked(u32),

@@ -1,7 +1,6 @@
 //! Storage and speed: interned nodes and messages, and memoised steps. Nothing here changes which
 //! states a world has.
 
-mod checkpoint;
 pub(super) mod contents;
 pub(super) mod data;
 pub(super) mod direct;
@@ -10,7 +9,8 @@ pub(super) mod few;
 pub(super) mod memo;
 pub(super) mod messages;
 pub(super) mod nodes_conf;
+mod search;
 pub(super) mod successors;
 pub(super) mod tables;
 pub(super) mod traffic;
-mod travel;
+pub(super) mod travel;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::data::{Data, Entry, Shards};
-use super::messages::{Messages, What};
+use super::messages::{Item, What};
 use super::nodes_conf::NodesConf;
 use super::traffic::Traffic;
 use crate::check::world::World;
@@ -195,17 +195,16 @@ impl World {
             rest.traffic = new(Kind::Traffic, rest.traffic);
         }
     }
+}
 
-    /// Replaces each number of a content in the messages under way. Their order stays.
-    pub(crate) fn renumber_messages(messages: &mut Messages, new: Renumber<'_>) {
-        messages.retain(|item| {
-            match &mut item.what {
-                What::Parked(number) | What::Pong(number) => *number = new(Kind::Header, *number),
-                What::Message(number) | What::HandshakeRequest(number, _) | What::Answer(number, _) => {
-                    *number = new(Kind::Message, *number);
-                }
+impl Item {
+    /// Replaces the number of its content.
+    pub(crate) fn renumber(&mut self, new: Renumber<'_>) {
+        match &mut self.what {
+            What::Parked(number) | What::Pong(number) => *number = new(Kind::Header, *number),
+            What::Message(number) | What::HandshakeRequest(number, _) | What::Answer(number, _) => {
+                *number = new(Kind::Message, *number);
             }
-            true
-        });
+        }
     }
 }

@@ -7,16 +7,14 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::io;
 
-use super::messages::Messages;
+use super::messages::{Messages, What};
 use super::successors::{MESSAGES, REST};
 use super::tables::{Content, Kind, Renumber};
-use crate::check::explore::{
-    Division, Explorer, Identity, Mesh, Mix, Pair, Parts, Report, Spread, Tables, Travels, read_number,
-    write_number,
-};
+use crate::check::explore::{Identity, Mix, Pair, Parts, Travels, read_number, write_number};
 use crate::check::world::World;
 use crate::check::world::reduce::symmetry::Symmetry;
 use crate::check::world::state::Rest;
+use crate::types::id::mix64;
 
 type Map<K, V> = HashMap<K, V, BuildHasherDefault<Mix>>;
 
@@ -27,6 +25,19 @@ pub struct Written([Map<u32, u32>; Kind::ALL.len()]);
 /// For each table: this process's number of a content by the writer's number.
 #[derive(Default)]
 pub struct Read([Vec<u32>; Kind::ALL.len()]);
+
+impl Read {
+    /// Runs work that replaces the writer's numbers. It is an error if one of them is unknown.
+    fn translating<T>(&self, work: impl FnOnce(Renumber<'_>) -> T) -> io::Result<T> {
+        let mut is_unknown = false;
+        let value = work(&mut |kind, number| {
+            let own = self.0[kind as usize].get(number as usize).copied();
+            is_unknown |= own.is_none();
+            own.unwrap_or(0)
+        });
+        if is_unknown { Err(io::Error::other("a state has an unknown content")) } else { Ok(value) }
+    }
+}
 
 /// What a process remembers of the states that it has sent or received.
 #[derive(Default)]
@@ -40,17 +51,33 @@ pub struct Cache {
 }
 
 impl World {
-    /// Runs this process's share of a search, like [`Explorer::run_together`]. It is not generic for
-    /// the same reason as [`World::explored`].
-    ///
-    /// # Errors
-    /// Also if the world has a rule or properties of another crate, or exchangeable nodes and schedules.
-    pub fn explored_together(
-        search: Explorer<'_, Self>,
-        mesh: &mut dyn Mesh,
-        settings: &Spread,
-    ) -> io::Result<(Report<Self>, Division)> {
-        search.run_together(mesh, settings)
+    /// Appends the bytes that `encode` makes with the reader's numbers, behind the contents that it lacks.
+    pub(crate) fn write_value(
+        &self,
+        written: &mut Written,
+        out: &mut Vec<u8>,
+        encode: impl FnOnce(Renumber<'_>) -> Vec<u8>,
+    ) {
+        let bytes = encode(&mut |kind, n| self.write_content(written, kind, n, out));
+        write_piece(&bytes, false, out);
+    }
+
+    /// Reads what [`Self::write_value`] has written.
+    pub(crate) fn read_value<T>(
+        &self,
+        read: &mut Read,
+        input: &mut &[u8],
+        decode: impl FnOnce(&[u8], Renumber<'_>) -> T,
+    ) -> io::Result<T> {
+        loop {
+            let (bytes, is_content) = read_piece(input)?;
+            if !is_content {
+                return read.translating(|own| decode(bytes, own));
+            }
+            let mut content: Content = postcard::from_bytes(bytes).map_err(io::Error::other)?;
+            read.translating(|own| self.renumber_content(&mut content, own))?;
+            read.0[content.kind() as usize].push(self.add_content(content));
+        }
     }
 
     /// Returns the encoding of a part with other numbers for its contents.
@@ -62,7 +89,10 @@ impl World {
             rest.encode(self.shape, &mut out);
         } else {
             let mut messages = Messages::decode(bytes);
-            Self::renumber_messages(&mut messages, new);
+            messages.retain(|item| {
+                item.renumber(new);
+                true
+            });
             messages.encode(&mut out);
         }
         out
@@ -98,6 +128,24 @@ impl World {
         *cache.digests[kind as usize].entry(number).or_insert(digest_of(bytes) as u32 >> 8)
     }
 
+    /// Returns a digest of the stale headers under way, if there are any.
+    fn parked_digest(&self, cache: &mut Cache, messages: &Messages) -> Option<u64> {
+        messages.iter().fold(None, |digest, item| {
+            let What::Parked(header) = item.what else { return digest };
+            let own = self.content_digest(cache, Kind::Header, header) << 8 | u32::from(item.link);
+            Some(mix64(digest.unwrap_or(0) ^ u64::from(own)))
+        })
+    }
+
+    /// Returns a digest of the first nodes that run at the start, and of what changes rarely.
+    fn nodes_digest(&self, cache: &mut Cache, rest: &Rest, nodes: usize) -> u64 {
+        let rare = (rest.nodes.map(|cell| cell.life as u8), rest.operators.map(|it| it.at), rest.schedule);
+        let cells = rest.nodes.iter().zip(&self.scenario.nodes).filter(|(_, spec)| !spec.down).take(nodes);
+        cells.fold(digest_of(rare), |digest, (cell, _)| {
+            mix64(digest ^ u64::from(self.content_digest(cache, Kind::Node, cell.state)))
+        })
+    }
+
     /// Returns a digest of a rest that stays the same when exchangeable nodes change places.
     fn symmetric_digest(&self, cache: &mut Cache, symmetry: &Symmetry, rest: &Rest) -> u64 {
         let of_node = |node: usize| {
@@ -116,6 +164,8 @@ impl Travels for World {
     type Read = Read;
     type Cache = Cache;
 
+    const KEEPS_REPRESENTATIVES: bool = true;
+
     fn world_digest(&self) -> io::Result<u64> {
         if !self.own.is_empty() {
             return Err(io::Error::other("a world with an extension can be explored only by one process"));
@@ -124,7 +174,7 @@ impl Travels for World {
         if self.shape.schedules && self.symmetry.is_some() {
             return Err(io::Error::other("only one process can explore `symmetric` with `schedules`"));
         }
-        let Identity { model, options, .. } = Tables::identity(self);
+        let Identity { model, options, .. } = self.identity();
         Ok(digest_of((model, options)))
     }
 
@@ -137,32 +187,47 @@ impl Travels for World {
         }
     }
 
+    /// A step changes one node and few messages. So the owner depends on only as much as it takes to divide
+    /// the states evenly, and on the part that has the most values: then each process has its own ones.
+    fn route(&self, cache: &mut Cache, part: usize, bytes: &[u8], processes: usize) -> Option<u64> {
+        let nodes = processes.next_power_of_two().ilog2().max(2) as usize;
+        match part {
+            MESSAGES if self.symmetry.is_some() || self.scenario.stale_headers < 2 => None,
+            MESSAGES => self.parked_digest(cache, &Messages::decode(bytes)),
+            _ if self.symmetry.is_some() || nodes > self.shape.nodes => Some(self.digest(cache, bytes)),
+            _ => Some(self.nodes_digest(cache, &Rest::decode(bytes, self.shape), nodes)),
+        }
+    }
+
+    fn forget_parts(cache: &mut Cache) {
+        *cache = Cache { digests: std::mem::take(&mut cache.digests), ..Cache::default() };
+    }
+
+    /// A checkpoint has all contents in their order, so that a new world gives them the same numbers.
+    fn write_tables(&self, written: &mut Written, is_checkpoint: bool, out: &mut Vec<u8>) {
+        for kind in Kind::ALL.into_iter().filter(|_| is_checkpoint) {
+            for number in written.0[kind as usize].len()..self.table_len(kind) {
+                self.write_content(written, kind, number as u32, out);
+            }
+        }
+        write_piece(&[], false, out);
+    }
+
+    fn read_tables(&self, read: &mut Read, is_checkpoint: bool, input: &mut &[u8]) -> io::Result<()> {
+        self.read_value(read, input, |_, _| ())?;
+        let is_kept = |numbers: &Vec<u32>| numbers.iter().copied().eq(0..numbers.len() as u32);
+        if is_checkpoint && self.symmetry.is_some() && !read.0.iter().all(is_kept) {
+            return Err(io::Error::other("a world with exchangeable nodes was explored before"));
+        }
+        Ok(())
+    }
+
     fn write_part(&self, written: &mut Written, part: usize, bytes: &[u8], out: &mut Vec<u8>) {
-        let bytes = self.renumbered(part, bytes, &mut |kind, n| self.write_content(written, kind, n, out));
-        write_piece(&bytes, false, out);
+        self.write_value(written, out, |new| self.renumbered(part, bytes, new));
     }
 
     fn read_part(&self, read: &mut Read, part: usize, input: &mut &[u8]) -> io::Result<Vec<u8>> {
-        loop {
-            let (bytes, is_content) = read_piece(input)?;
-            let mut is_unknown = false;
-            let own = &mut |kind: Kind, number: u32| {
-                let own = read.0[kind as usize].get(number as usize).copied();
-                is_unknown |= own.is_none();
-                own.unwrap_or(0)
-            };
-            let unknown = || io::Error::other("a state has an unknown content");
-            if !is_content {
-                let bytes = self.renumbered(part, bytes, own);
-                return if is_unknown { Err(unknown()) } else { Ok(bytes) };
-            }
-            let mut content: Content = postcard::from_bytes(bytes).map_err(io::Error::other)?;
-            self.renumber_content(&mut content, own);
-            if is_unknown {
-                return Err(unknown());
-            }
-            read.0[content.kind() as usize].push(self.add_content(content));
-        }
+        self.read_value(read, input, |bytes, new| self.renumbered(part, bytes, new))
     }
 
     /// The order of exchangeable nodes depends on the numbers of contents, so each process has its own.

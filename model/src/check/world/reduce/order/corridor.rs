@@ -41,6 +41,14 @@ impl Diversion<World> for Corridor<'_> {
     /// Whether each rest is in the corridor.
     type Memory = Column<bool>;
 
+    fn name(&self) -> String {
+        format!("a corridor of {} states", self.rests.len())
+    }
+
+    fn memory_bytes(memory: &Column<bool>) -> usize {
+        memory.bytes()
+    }
+
     fn state(&self, to: WorldState) -> Option<WorldState> {
         self.rests.contains(&to.without_messages()).then_some(to)
     }

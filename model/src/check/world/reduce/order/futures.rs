@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::check::world::state::{Actor, Rest};
 
 /// All that the effect of a message depends on at its receiver.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub(super) struct Local {
     node: u8,
     pub(super) state: u32,
@@ -43,6 +43,10 @@ pub(super) struct Futures(BTreeMap<Local, BTreeSet<Local>>);
 impl Futures {
     pub(super) fn add(&mut self, from: Local, to: Local) {
         self.0.entry(from).or_default().insert(to);
+    }
+
+    pub(super) fn changes(&self) -> usize {
+        self.0.values().map(BTreeSet::len).sum()
     }
 
     /// Returns what a node is and can become, the nearest first.

@@ -12,7 +12,7 @@ use crate::check::world::shell::{In, Outcome};
 use crate::check::world::store::messages::{Item, What};
 
 /// A message under way, with the nodes at the ends of its link.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(super) struct Delivery {
     pub(super) item: Item,
     pub(super) sender: Local,
@@ -31,7 +31,7 @@ pub(super) struct Judge<'w> {
     world: &'w World,
     pub(super) futures: Futures,
     /// The PONGs that nodes have broadcast, each with the state of its sender before that step.
-    broadcasts: Vec<(Item, u32)>,
+    pub(super) broadcasts: Vec<(Item, u32)>,
     reached: Table<(Local, Span), Vec<Local>, Mix>,
     answers: Table<(Item, Local, Span), Answers, Mix>,
     held_up: Table<(Local, Local, Span, bool), bool, Mix>,

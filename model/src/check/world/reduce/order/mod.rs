@@ -11,10 +11,12 @@ mod futures;
 mod inert;
 mod pass;
 
+use std::io;
+
 use self::corridor::Corridor;
 use self::futures::Futures;
 use self::pass::Pass;
-use crate::check::explore::{Explorer, Outcome, Repeated, Report};
+use crate::check::explore::{Explorer, Outcome, Repeated, Report, Resources, Searched};
 use crate::check::world::World;
 
 /// The settings of [`World::explored_reduced`].
@@ -50,32 +52,54 @@ impl World {
         search: Explorer<'_, Self>,
         settings: &PartialOrder,
     ) -> (Report<Self>, Reduction) {
+        let resources = Resources { threads: settings.threads, ..Resources::default() };
+        let (searched, reduction) = Self::reduced(search, resources, settings.ignores_the_future)
+            .expect("no disk and no other process can fail");
+        (searched.report, reduction)
+    }
+
+    /// Is like [`World::searched`], with the reduction of [`World::explored_reduced`].
+    ///
+    /// # Errors
+    /// Like [`World::searched`].
+    pub fn searched_reduced(
+        search: Explorer<'_, Self>,
+        resources: Resources<'_>,
+    ) -> io::Result<(Searched<Self>, Reduction)> {
+        Self::reduced(search, resources, false)
+    }
+
+    fn reduced(
+        search: Explorer<'_, Self>,
+        resources: Resources<'_>,
+        ignores_the_future: bool,
+    ) -> io::Result<(Searched<Self>, Reduction)> {
         let world = search.model();
         let mut reduction = Reduction { passes: Vec::new(), not_applied: world.obstacle_to_reduction() };
-        let mut search = Repeated::new(search, settings.threads);
-        if reduction.not_applied.is_some() {
-            return (search.undiverted(), reduction);
-        }
+        let (None, Ok(identity)) = (reduction.not_applied, world.identity_with(&resources)) else {
+            return Ok((Self::searched(search, resources)?, reduction));
+        };
+        let mut search = Repeated::new(search, resources, identity);
         let mut pass = Pass::new(world, Futures::default());
-        let report = loop {
-            let report = search.diverted(&pass);
-            reduction.passes.push(report.states);
-            let is_checked = report.finished() && !settings.ignores_the_future;
+        let searched = loop {
+            let searched = search.diverted(&pass)?;
+            reduction.passes.push(searched.report.states);
+            let is_checked = searched.report.finished() && !ignores_the_future;
             match is_checked.then(|| pass.correction()).flatten() {
                 Some(next) => pass = next,
-                None => break report,
+                None => break searched,
             }
         };
         let mut corridor = Corridor::new(world);
-        for finding in &report.findings {
+        for finding in &searched.report.findings {
             if let Outcome::Violated(found) = &finding.outcome {
                 corridor.add(found, &pass);
             }
         }
         drop(pass);
-        match search.confirmed(report, &corridor) {
-            Some(report) => (report, reduction),
-            None => (search.undiverted(), Reduction { not_applied: Some(UNCONFIRMED), ..reduction }),
+        match search.confirmed(searched, &corridor)? {
+            Some(searched) => Ok((searched, reduction)),
+            None => Ok((search.undiverted()?, Reduction { not_applied: Some(UNCONFIRMED), ..reduction })),
         }
     }
 

@@ -1,6 +1,8 @@
 //! One pass of a reduced search. It delivers inert messages in the step that makes them inert, and notes
 //! what the nodes become.
 
+use std::io;
+
 use super::futures::{Futures, Local};
 use super::inert::{Delivery, Judge};
 use crate::check::explore::{Diversion, Interner, Mix, Pair, Parts};
@@ -11,9 +13,33 @@ use crate::check::world::state::{Rest, WorldState};
 use crate::check::world::store::memo::{Answers, Column};
 use crate::check::world::store::messages::{Item, Messages};
 use crate::check::world::store::successors::number_of_messages;
+use crate::check::world::store::tables::{Kind, Renumber};
+use crate::check::world::store::travel::{Read, Written};
 
-/// The greatest size of the answers that a thread remembers.
-const MAX_BYTES: usize = 128 << 20;
+/// What a pass has noted for its correction. Other processes and a resumed search need all of it.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Lists {
+    changes: Vec<(Local, Local)>,
+    assumptions: Vec<Delivery>,
+    broadcasts: Vec<(Item, u32)>,
+}
+
+impl Lists {
+    fn renumbered(mut self, new: Renumber<'_>) -> Self {
+        for (from, to) in &mut self.changes {
+            (from.state, to.state) = (new(Kind::Node, from.state), new(Kind::Node, to.state));
+        }
+        for Delivery { item, sender, receiver, .. } in &mut self.assumptions {
+            item.renumber(new);
+            (sender.state, receiver.state) = (new(Kind::Node, sender.state), new(Kind::Node, receiver.state));
+        }
+        for (pong, sender) in &mut self.broadcasts {
+            pong.renumber(new);
+            *sender = new(Kind::Node, *sender);
+        }
+        self
+    }
+}
 
 /// All that a pass reads of a state besides its messages.
 #[derive(PartialEq, Eq, Hash)]
@@ -115,6 +141,45 @@ impl<'w> Pass<'w> {
 impl Diversion<World> for Pass<'_> {
     type Memory = Memory;
 
+    fn name(&self) -> String {
+        let (changes, broadcasts) = (self.judge.futures.changes(), self.judge.broadcasts.len());
+        format!("the partial-order reduction with {changes} known changes and {broadcasts} broadcasts")
+    }
+
+    fn memory_bytes(memory: &Memory) -> usize {
+        memory.views.bytes() + memory.noted.bytes() + memory.left.bytes()
+    }
+
+    fn write_lists(&self, written: &mut Written, lens: &mut Vec<usize>, out: &mut Vec<u8>) {
+        lens.resize(3, 0);
+        let lists = Lists {
+            changes: self.changes.entries().skip(lens[0]).map(|it| it.0).collect(),
+            assumptions: self.judge.assumptions().skip(lens[1]).collect(),
+            broadcasts: self.world.contents.broadcasts.entries().skip(lens[2]).map(|it| it.0).collect(),
+        };
+        let more = [lists.changes.len(), lists.assumptions.len(), lists.broadcasts.len()];
+        lens.iter_mut().zip(more).for_each(|(len, more)| *len += more);
+        self.world.write_value(written, out, |new| {
+            postcard::to_stdvec(&lists.renumbered(new)).expect("numbers can be written")
+        });
+    }
+
+    fn read_lists(&self, read: &mut Read, input: &mut &[u8]) -> io::Result<()> {
+        let lists = self.world.read_value(read, input, |bytes, new| {
+            postcard::from_bytes(bytes).map(|it: Lists| it.renumbered(new))
+        });
+        let Lists { changes, assumptions, broadcasts } = lists?.map_err(io::Error::other)?;
+        for change in changes {
+            self.changes.id(change);
+        }
+        for broadcast in broadcasts {
+            self.world.contents.broadcasts.id(broadcast);
+        }
+        // The judge notes each delivery that it is asked about.
+        let agrees = assumptions.into_iter().all(|delivery| self.judge.is_inert(delivery));
+        agrees.then_some(()).ok_or_else(|| io::Error::other("two runs of a pass disagree on a message"))
+    }
+
     fn state(&self, mut to: WorldState) -> Option<WorldState> {
         self.deliver(&self.view(&to), &mut to);
         Some(to)
@@ -131,9 +196,6 @@ impl Diversion<World> for Pass<'_> {
         }
         let [rest, messages] = to.halves();
         let left = memory.left.get((after, messages)).unwrap_or_else(|| {
-            if memory.left.bytes() + memory.noted.bytes() > MAX_BYTES {
-                *memory = Memory::default();
-            }
             let mut state = self.world.state_of(parts, to);
             self.deliver(self.views.get(after), &mut state);
             let left = number_of_messages(parts, &state.messages);
