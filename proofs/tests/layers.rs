@@ -128,7 +128,7 @@ const INNER_LAYERS: &[Layers] = &[
         // First come states and what a run notes, then the steps, and what is said about them. Some files
         // of `store` put the steps together, and some of `verdict` take part in them.
         order: "state store shell extension verdict/ballots verdict/tried < names \
-                < events reduce store/schedule store/successors store/direct store/travel verdict/moment \
+                < events reduce sample store/successors store/direct store/travel store/search verdict/moment \
                 < verdict story < init",
         exceptions: &[
             // An edit reads the numbers of links, which stand beside their steps.
