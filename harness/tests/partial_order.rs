@@ -29,5 +29,9 @@ fn what_the_reduction_cannot_do_is_said() -> io::Result<()> {
     assert!(out.stdout.contains("reduction is not applied: `schedules`"), "{}", out.text());
     let out = check(&["abort-during-ask", "--without", "ASK", "--max-states", "50"])?;
     assert!(out.stdout.contains("reduction is not applied: steps are left out"), "{}", out.text());
+    let out = check(&["gossip-2", "--sweep", "schedules=0,1"])?;
+    for note in ["(schedules=0): the states are reduced", "(schedules=1): the reduction is not applied"] {
+        assert!(out.stdout.contains(note), "{}", out.text());
+    }
     Ok(())
 }

@@ -180,7 +180,11 @@ fn cell(result: &Judged) -> String {
 fn notes(columns: &[Column]) -> String {
     let mut all: Vec<((&str, String), Vec<&str>)> = Vec::new();
     for Column { name, run } in columns {
-        for note in run.notes() {
+        let reduced = run.reduction.as_ref().map(|it| match it.not_applied {
+            Some(why) => ("PARTIAL ORDER", format!("the reduction is not applied: {why}")),
+            None => ("PARTIAL ORDER", "the states are reduced, and a way may not be the shortest".to_owned()),
+        });
+        for note in reduced.into_iter().chain(run.notes()) {
             match all.iter_mut().find(|(known, _)| *known == note) {
                 Some((_, names)) => names.push(name),
                 None => all.push((note, vec![name])),
