@@ -204,6 +204,9 @@ fn a_checkpoint_that_does_not_fit_is_refused_by_name() -> io::Result<()> {
     assert_refused(&check(words), "exists already");
     assert_refused(&check(&format!("{resume} --rules hardened")), "is of another world");
     assert_refused(&check(&resume.replace('2', "3")), "is of another number of processes");
+    assert_refused(&check(&resume.replace(" --processes 2", "")), "is of several processes");
+    check("abort-during-ask --checkpoint DIR/c").success()?;
+    assert_refused(&check(&resume.replace("DIR/a", "DIR/c")), "is of one process");
     let file = folder.path().join("a/process-1/level-3");
     let bytes = fs::read(&file)?;
     let mut flipped = bytes.clone();

@@ -127,6 +127,12 @@ impl Journal {
             (_, _, Some(_)) => {
                 Err(refused(folder, format_args!("is damaged, or of another build: `{MANIFEST}` is missing")))
             }
+            (Start::Resume, ..) if folder.join("process-0").exists() => {
+                Err(refused(folder, "is of several processes: resume it with as many"))
+            }
+            (Start::Resume, ..) if place.1 > 1 && folder.with_file_name(MANIFEST).exists() => {
+                Err(refused(&folder.with_file_name(""), "is of one process: resume it with one"))
+            }
             (Start::Resume, ..) => {
                 Err(io::Error::other(format!("there is no checkpoint in {}", folder.display())))
             }
