@@ -192,7 +192,8 @@ impl Lineage {
 
 impl NodeState {
     /// Whether this replica may begin to load a dump. It may not while a manual failover waits for votes,
-    /// because these would promote it after it has dropped its data. While it loads, it refuses CLUSTER FAILOVER.
+    /// because these would promote it after it has dropped its data. While it loads without data, it refuses
+    /// CLUSTER FAILOVER.
     ///
     /// - **Source**: none, Redis holds no election while it loads data
     /// - **Worlds**: `shard-forced-during-sync`

@@ -18,7 +18,7 @@ impl Scenario {
         let met = Deviation::ALL.iter().filter(|it| has_server && (it.is_met)(self));
         let met = Vec::from_iter(met.map(|it| it.name)).join(", ");
         let deviations = (!met.is_empty())
-            .then(|| format!("these nodes are unlike real servers in: {met} (slotproof explain deviations)"));
+            .then(|| format!("the model is unlike real servers in: {met} (slotproof explain deviations)"));
         names.iter().filter_map(|name| stand_in(name)).chain(deviations).collect()
     }
 }
