@@ -7,6 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use slotproof_model::check::retrace::version_line;
+use slotproof_model::check::world::{Findings, Story};
 
 use crate::pages::{is_writing, table};
 use crate::{Explored, Row, built_in};
@@ -21,9 +22,12 @@ fn docs() -> PathBuf {
 
 /// The text of a counterexample's file.
 pub fn text(e: &Explored, property: &str) -> String {
-    let found = e.report.counterexample(property).expect("the property is violated");
-    let story = e.world.story(property, found);
-    let scenario = e.world.scenario();
+    let findings = e.world.findings(&e.report);
+    story_as_file(e, findings.violation(property).expect("the property is violated"))
+}
+
+fn story_as_file(e: &Explored, story: &Story) -> String {
+    let (scenario, property) = (e.world.scenario(), &story.property);
     format!(
         "{}: {}\nrules: {}\n{}\n\n{property} is violated: {}\n\n{}",
         scenario.name,
@@ -39,10 +43,14 @@ pub fn text(e: &Explored, property: &str) -> String {
 ///
 /// # Panics
 /// If one differs. With `SLOTPROOF_WRITE_TABLES` in the environment it is written instead.
-pub fn compare(e: &Explored) {
+pub fn compare(e: &Explored, findings: &Findings) {
     let name = &e.world.scenario().name;
-    for property in e.violated() {
-        compare_file(&format!("counterexamples/{name}/{property}.txt"), &text(e, property), COMMAND);
+    for story in findings.results.iter().filter(|it| it.asks.is_none()).filter_map(|it| it.story.as_ref()) {
+        compare_file(
+            &format!("counterexamples/{name}/{}.txt", story.property),
+            &story_as_file(e, story),
+            COMMAND,
+        );
     }
 }
 

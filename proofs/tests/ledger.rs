@@ -7,8 +7,8 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use slotproof_model::check::explore::{Explorable, Explorer, Parts, spawn_bfs_counts};
-use slotproof_model::check::scenario::{BUILT_IN, Expect};
-use slotproof_model::check::world::{LEGEND, World};
+use slotproof_model::check::scenario::{BUILT_IN, Expect, Scenario};
+use slotproof_model::check::world::{Findings, LEGEND, World};
 use slotproof_proofs::{
     Explored, Row, built_in, counterexamples, explore, explore_with, pages, rules, seeded, worlds,
 };
@@ -438,7 +438,7 @@ ledger! {
         handover_streams_death: ("handover-streams-death", 0, 22_165, 100, "") => "slow",
         atomic_valkey_streams: ("atomic-valkey-streams", 0, 16_952, 37, ""),
         atomic_redis_streams: ("atomic-redis-streams", 0, 11_037, 35, ""),
-        atomic_redis_late_grant: ("atomic-redis-late-grant", 0, 111_559, 38, "L5 26, S10 20, S6m 23, S7 26") => "slow",
+        atomic_redis_late_grant: ("atomic-redis-late-grant", 0, 111_559, 38, "L5 26, S10 20, S6m 27, S7 26") => "slow",
         atomic_redis_taken_back: ("atomic-redis-taken-back", 0, 126_456, 43, "L5 32, S6m 39, S7 32") => "slow",
         atomic_valkey_target_dies: ("atomic-valkey-target-dies", 0, 56_234, 34, "L2 24, S10 12, S6m 23") => "slow",
         atomic_redis_source_failover: ("atomic-redis-source-failover", 0, 72_350, 40, "L5 26, S7 26") => "slow",
@@ -535,10 +535,18 @@ fn large_worlds_have_their_counts_at_a_smaller_bound() {
 /// Worlds that never come to rest in some runs: two nodes send each other messages without end.
 const ENDLESS: [&str; 1] = ["migration-bystander"];
 
+/// Explores a world with the properties from which `slotproof check` chooses its counterexamples.
+fn check(scenario: Scenario) -> Explored {
+    let world = Arc::new(World::new(scenario).expect("a world"));
+    let search = Explorer::new(&*world).properties(world.all_properties());
+    let report = World::explored(search.properties(world.properties_with_elections_left()), 1);
+    Explored { world, report }
+}
+
 /// Returns the violated properties, each with the number of steps.
-fn violated(e: &Explored) -> String {
-    let found = e.violated();
-    found.iter().map(|p| format!("{p} {}", e.steps(p).unwrap_or_default())).collect::<Vec<_>>().join(", ")
+fn violated(findings: &Findings) -> String {
+    let properties = findings.results.iter().filter(|it| it.asks.is_none());
+    Vec::from_iter(properties.filter_map(|it| Some(format!("{} {}", it.name, it.steps?)))).join(", ")
 }
 
 /// Returns the row of each world at the bound that its file names.
@@ -549,10 +557,9 @@ fn at_own_bounds() -> Vec<Row> {
 fn compare((name, stale, states, depth, violated): Row) {
     let mut scenario = built_in(name);
     scenario.stale_headers = stale;
-    let e = explore(scenario);
+    let e = check(scenario);
     assert!(e.report.complete(), "{name}: explored to the end, {:?}", e.report.bounds);
     assert_eq!((e.report.states, e.report.depth), (states, depth), "{name}: states and depth");
-    assert_eq!(self::violated(&e), violated, "{name}: violated, in so many steps");
     assert!(e.report.quiescent_not_bottom.is_none(), "{name}: every quiescent state is a bottom");
     let endless = usize::from(ENDLESS.contains(&name));
     assert_eq!(e.report.bottoms.larger.len(), endless, "{name}: bottoms of more than one state");
@@ -566,6 +573,8 @@ fn compare((name, stale, states, depth, violated): Row) {
     let untried: Vec<String> = e.world.untried().into_keys().collect();
     let wanted: Vec<String> = e.world.scenario().untried.iter().cloned().collect();
     assert_eq!(untried, wanted, "{name}: everything that it asks for is tried");
+    let findings = e.world.findings(&e.report);
+    assert_eq!(self::violated(&findings), violated, "{name}: violated, in so many steps");
     for (property, expect) in &e.world.scenario().expect {
         assert_eq!(
             e.steps(property).is_some(),
@@ -578,7 +587,7 @@ fn compare((name, stale, states, depth, violated): Row) {
         assert!(question.expected.is_none_or(|expected| expected == found), "{name}: {}", question.name);
     }
     if stale == built_in(name).stale_headers {
-        counterexamples::compare(&e);
+        counterexamples::compare(&e, &findings);
     }
 }
 
@@ -775,9 +784,9 @@ fn under_hardened_rules(part: Part, states: Range<usize>) {
     for row in part.of_rows(rows) {
         let mut scenario = built_in(row.0);
         (scenario.stale_headers, scenario.rules) = (row.1, "hardened".into());
-        let e = explore(scenario);
+        let e = check(scenario);
         wrong.extend(added_by_hardened_rules(&e).into_iter().map(|added| (row.0, added)));
-        let found = violated(&e);
+        let found = violated(&e.world.findings(&e.report));
         let known = LEFT.iter().find(|(name, _)| *name == row.0).map_or("", |(_, violated)| *violated);
         wrong.extend((found != known).then_some((row.0, found)));
     }
