@@ -13,6 +13,7 @@ pub(crate) mod methods {
     pub(crate) use super::connections::Connecting as _;
     pub(crate) use super::host::Host as _;
     pub(crate) use super::replication::files::Saving as _;
+    pub(crate) use super::replication::held::Holding as _;
     pub(crate) use super::replication::start::Starting as _;
     pub(crate) use super::replication::stream::Streaming as _;
     pub(crate) use super::replication::sync::Syncing as _;

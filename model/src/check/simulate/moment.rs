@@ -9,6 +9,7 @@ use crate::check::environment::scripts::OperatorPhase as Phase;
 use crate::check::properties::Found;
 use crate::check::questions::{Condition, Fact, Moment, States, found_number};
 use crate::route::RouteTable;
+use crate::shard::confirmation::Subject;
 use crate::state::NodeState;
 
 impl Run<'_> {
@@ -39,7 +40,7 @@ impl<'r> Serving<Followed> for Simulation<'r> {
     }
 
     fn holds_ask(&self, run: &Run<'r>, at: usize, _: usize) -> bool {
-        !run.is_confirmed(at, run.nodes[at].data.last_move)
+        !run.is_confirmed(at, Subject::Ask, run.nodes[at].data.last_move)
     }
 
     fn routes<'a>(&self, run: &'a Run<'r>, at: usize) -> &'a RouteTable {

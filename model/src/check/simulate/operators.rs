@@ -8,6 +8,7 @@ use super::rebalance::Gate;
 use super::run::{Event, Run, Step};
 use super::settings::{MILLI, Micros};
 use crate::check::environment::methods::*;
+use crate::check::environment::replication::held::{Acknowledgements, Follower};
 use crate::check::environment::scripts::{BUSY_KEY, Migrate, OperatorPhase, Outcome, Place, Scripts, Turn};
 use crate::check::scenario::{Refusal, ScriptStep};
 use crate::effect::Reply;
@@ -15,6 +16,7 @@ use crate::input::Input;
 use crate::migration::JobInput;
 use crate::protocol::command::{Command, Failover};
 use crate::route::Route;
+use crate::shard::confirmation::Subject;
 
 /// How many keys one MIGRATE of a rebalance sends.
 const BATCH_KEYS: u64 = 1_000;
@@ -151,8 +153,10 @@ impl Run<'_> {
                 }
                 // The time for the keys that the run does not follow passes at the end. Each batch takes
                 // GETKEYSINSLOT, MIGRATE, RESTORE, and the wait for a replica if there is one.
-                let (keys, trips) =
-                    (self.unfollowed_keys(1), 3 + u64::from(!self.is_confirmed(to, u64::MAX)));
+                let (keys, trips) = (
+                    self.unfollowed_keys(1),
+                    3 + u64::from(!self.is_confirmed(to, Subject::Import, u64::MAX)),
+                );
                 let trips = (keys.div_ceil(BATCH_KEYS) * trips).max(1);
                 Some((Outcome::Done, self.settings.copy_time(keys) + trips * self.round_trip()))
             }
@@ -162,37 +166,46 @@ impl Run<'_> {
 
     /// Sends a CLUSTER command. The replicas of the node hear of some commands first.
     fn command(&mut self, who: usize, at: usize, mut input: Input) -> Attempt {
-        let (is_linked, node) = (self.is_linked(at), &mut self.nodes[at]);
-        let (mut told, rules) = (None, node.config.rules);
         if let Input::Command { command, dice } = &mut input {
-            *dice = node.random.dice();
+            *dice = self.nodes[at].random.dice();
             if let Command::Failover(Failover::Agreed { connected }) = command {
-                *connected = is_linked;
+                *connected = self.is_linked(at);
             }
-            told = node.core.own_slots_before(command, &rules).map(|slots| Report::Slots(slots.into()));
         }
-        if rules.setslot_is_replicated
-            && matches!(input, Input::Command { command: Command::SetSlot { .. }, .. })
-        {
-            let mut out = crate::Effects::new();
-            node.core.clone().step(&node.config, input.clone(), &node.data, &mut out);
-            told = (out.reply() == Some(&Reply::Ok) && node.core.is_master())
-                .then(|| Report::Command(input.clone()));
-        }
-        if let Some(told) = told {
-            if self.operators[who].mark.is_none() {
-                if host().holds_writes(self, at) {
-                    return None;
-                }
-                self.propagate(at, told);
-            }
-            let mark = *self.operators[who].mark.get_or_insert(self.nodes[at].data.offset());
-            let is_heard = if rules.setslot_is_replicated { Self::all_have } else { Self::is_confirmed };
-            if !is_heard(self, at, mark) {
-                return None;
-            }
+        if let Some(now) = self.repetitions(who, at, &input) {
+            self.tell_replicas(who, at, now.may_send, Report::Command(input.clone()))?;
+            self.repetitions(who, at, &input).filter(|now| now.may_execute && !now.needs_timeout)?;
+        } else if let Some(slots) = host().announcement(self, at, &input) {
+            let mark =
+                self.tell_replicas(who, at, !host().holds_writes(self, at), Report::Slots(slots.into()))?;
+            self.is_confirmed(at, Subject::SetSlot, mark).then_some(())?;
         }
         self.order(who, at, Step::Bus(input))
+    }
+
+    /// Puts a report into the stream of a master, once for a line. Returns its offset when it is there.
+    fn tell_replicas(&mut self, who: usize, at: usize, may_send: bool, report: Report) -> Option<u64> {
+        if self.operators[who].mark.is_none() && may_send {
+            self.propagate(at, report);
+            self.operators[who].mark = Some(self.nodes[at].data.offset());
+        }
+        self.operators[who].mark
+    }
+
+    /// Returns how a command stands that the replicas of a node repeat.
+    fn repetitions(&self, who: usize, at: usize, input: &Input) -> Option<Acknowledgements> {
+        let (node, mark) = (&self.nodes[at], self.operators[who].mark);
+        let is_refused = || {
+            let mut out = crate::Effects::new();
+            node.core.clone().step(&node.config, input.clone(), &node.data, &mut out);
+            out.reply() != Some(&Reply::Ok)
+        };
+        let follower = |replica| Follower {
+            is_online: self.has_stream(replica, at, 0),
+            has_repeated: mark.is_some_and(|mark| self.has_stream(replica, at, mark)),
+        };
+        host().is_repeated(self, at, input).then_some(())?;
+        host().acknowledgements(self, at, mark.is_some(), is_refused, follower)
     }
 
     fn order(&mut self, who: usize, at: usize, step: Step) -> Attempt {
@@ -251,7 +264,7 @@ impl Run<'_> {
         let Migrate { from, to, .. } = migrate;
         let is_broken =
             [from, to].iter().any(|at| self.nodes[*at].life.has_ended() || !self.nodes[*at].core.is_master());
-        if !(is_broken || self.nodes[from].runs() && self.is_confirmed(to, mark)) {
+        if !(is_broken || self.nodes[from].runs() && self.is_confirmed(to, Subject::Import, mark)) {
             return None;
         }
         self.operators[who].transfer = None;

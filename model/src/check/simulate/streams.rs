@@ -17,7 +17,7 @@ use crate::protocol::manual_failover::ManualFailover;
 use crate::protocol::own_slots::OwnSlots;
 use crate::shard::Limit;
 use crate::shard::admission::Admission;
-use crate::shard::confirmation::may_confirm;
+use crate::shard::confirmation::{Phase, Subject, Verdict};
 use crate::types::id::NodeId;
 
 /// The default of `repl-ping-replica-period`.
@@ -208,27 +208,22 @@ impl Run<'_> {
         host().online(self, at).is_some()
     }
 
-    /// Returns for each connected replica of a master whether it has the stream up to `offset`. A later
-    /// history may have lower offsets, so all of a stream is enough. `u64::MAX` stands for a future entry.
-    fn acknowledgements(&self, at: usize, offset: u64) -> impl Iterator<Item = bool> {
-        let offset = if offset == u64::MAX { offset } else { offset.min(self.nodes[at].data.offset()) };
-        let replicas = (0..self.nodes.len()).filter(move |&it| host().source(self, it) == Some(at));
-        replicas.map(move |it| self.is_linked(it) && self.nodes[it].data.offset() >= offset)
+    /// Whether a replica is connected to a master, and has its stream up to `offset`. A later history may
+    /// have lower offsets, so all of a stream is enough. `u64::MAX` stands for a future entry.
+    pub(super) fn has_stream(&self, replica: usize, master: usize, offset: u64) -> bool {
+        let offset = if offset == u64::MAX { offset } else { offset.min(self.nodes[master].data.offset()) };
+        host().online(self, replica).is_some_and(|feed| feed.source == master)
+            && self.nodes[replica].data.offset() >= offset
     }
 
     /// Whether a master may send a reply that relies on its stream up to `offset`.
-    pub(super) fn is_confirmed(&self, at: usize, offset: u64) -> bool {
-        let core = &self.nodes[at].core;
-        let awaited = core.peers().iter().filter(|p| p.master == Some(core.me()) && !p.is_fail()).count();
-        may_confirm(
-            &self.nodes[at].config.rules,
-            awaited,
-            self.acknowledgements(at, offset).filter(|it| *it).count(),
-        )
+    pub(super) fn is_confirmed(&self, at: usize, subject: Subject, offset: u64) -> bool {
+        let describe = |(replica, is_fail)| (is_fail, self.has_stream(replica, at, offset));
+        host().held_reply(self, at, (subject, Phase::Due), describe) == Verdict::Send
     }
 
     /// Whether all replicas that are connected to a master have its stream up to `offset`.
     pub(super) fn all_have(&self, at: usize, offset: u64) -> bool {
-        self.acknowledgements(at, offset).all(|has_it| has_it)
+        (0..self.nodes.len()).all(|it| host().source(self, it) != Some(at) || self.has_stream(it, at, offset))
     }
 }

@@ -20,7 +20,6 @@ use crate::effect::{Effect, Effects, Reply, Stamp, To};
 use crate::input::{Dice, Input, Link, Receipt, Timer};
 use crate::message::{Body, GossipEntry, Header, Heartbeat, Message};
 use crate::migration::{JobEffect, JobInput, Notice};
-use crate::protocol::command::Command;
 use crate::protocol::extensions::Extensions;
 use crate::protocol::invitation::is_invitation;
 use crate::protocol::publish::LIGHT_HEADER;
@@ -657,13 +656,6 @@ impl Contents {
             In::HasAllData => Input::Replicated { offset: ALL_DATA, outdated: false },
             In::Replicated { offset, outdated } => Input::Replicated { offset: offset.into(), outdated },
         }
-    }
-
-    /// Returns what the master at this position tells its replicas before it executes a command, or
-    /// `None` if they need not know of the command first.
-    pub(crate) fn told_before(&self, at: usize, state: u32, command: &Command) -> Option<In> {
-        let told = self.facts(state).state.own_slots_before(command, &self.configs[at].rules)?;
-        Some(In::MasterSlots(self.own_slots.id(told)))
     }
 
     /// Returns what a heartbeat of this node with this header can carry.

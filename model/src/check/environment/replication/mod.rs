@@ -5,6 +5,7 @@
 //! acknowledges an entry in the moment in which it repeats it.
 
 pub(crate) mod files;
+pub(crate) mod held;
 pub(crate) mod start;
 pub(crate) mod stream;
 pub(crate) mod sync;

@@ -9,12 +9,12 @@
 use crate::check::environment::methods::*;
 use crate::check::explore::StepKind;
 use crate::check::scenario::FaultKind;
-use crate::check::world::shell::{In, node_id};
+use crate::check::world::shell::In;
 use crate::check::world::state::{Label, Life, OperatorPhase, Rest};
 use crate::check::world::store::data::Entry;
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
-use crate::shard::confirmation::{self, Acknowledged, Listing, Phase, Replica, Subject, Verdict, Wait};
+use crate::shard::confirmation::{self, Phase, Subject, Verdict};
 
 /// A reply of a master, with the step that it relies on.
 #[derive(Clone, Copy)]
@@ -40,28 +40,19 @@ pub(crate) enum TimeLimit {
 impl World {
     /// Returns what a master does with a reply.
     pub(crate) fn verdict(&self, s: &Rest, master: usize, reply: Reply, phase: Phase) -> Verdict {
-        let state = &self.contents.facts(s.nodes[master].state).state;
-        let describe = |replica: usize| {
-            let is_fail = match self.can_be_slow(replica) {
-                true => state.peer(&node_id(replica)).is_some_and(|peer| peer.is_fail()),
-                false => !s.runs(replica),
-            };
+        let describe = |(replica, is_marked): (usize, bool)| {
+            let is_fail = if self.can_be_slow(replica) { is_marked } else { !s.runs(replica) };
             // A replica may have been paused after its acknowledgement, or before it.
             let has_answered = self.is_slow(s, replica) && phase != Phase::Overdue;
             let is_heard = s.runs(replica) || has_answered && s.nodes[replica].life == Life::Paused;
-            let is_informed = is_heard && self.has_step(s, master, replica, reply);
-            let acknowledged = if is_informed { Acknowledged::Yes } else { Acknowledged::NotYet };
-            Replica::new(if is_fail { Listing::Failed } else { Listing::Listed }, acknowledged)
+            (is_fail, is_heard && self.has_step(s, master, replica, reply))
         };
         let subject = match reply {
             Reply::Import(_) => Subject::Import,
             Reply::Ask(_) => Subject::Ask,
             Reply::SetSlot(_) => Subject::SetSlot,
         };
-        let mut wait = Wait::new(subject, phase, self.listed_replicas(s, master).map(describe).collect());
-        wait.is_replica = self.contents.facts(s.nodes[master].state).replica_of.is_some();
-        wait.may_write = !self.holds_writes(s, master);
-        confirmation::decide(&self.contents.configs[master], &wait)
+        self.held_reply(s, master, (subject, phase), describe)
     }
 
     /// Returns whether a replica has the step that a reply of its master relies on.
@@ -107,14 +98,6 @@ impl World {
             && self.entries_ahead(s, replica).is_some_and(|unread| !unread.iter().any(counts))
     }
 
-    /// Returns the replicas of a node, as the node itself knows them.
-    pub(crate) fn listed_replicas(&self, s: &Rest, master: usize) -> impl Iterator<Item = usize> {
-        let state = &self.contents.facts(s.nodes[master].state).state;
-        let follows =
-            move |node| state.peer(&node_id(node)).is_some_and(|peer| peer.master == Some(state.me()));
-        (0..self.shape.nodes).filter(move |&node| follows(node))
-    }
-
     /// Returns whether a replica has a budget of pauses, or a stream.
     pub(crate) fn can_be_slow(&self, replica: usize) -> bool {
         self.shape.streams
@@ -129,7 +112,7 @@ impl World {
 
     /// Returns what the time limit does to a reply, if it can end now.
     fn at_time_limit(&self, s: &Rest, master: usize, reply: Reply) -> Option<Verdict> {
-        let can_end = s.runs(master) && self.listed_replicas(s, master).any(|it| self.is_slow(s, it));
+        let can_end = s.runs(master) && self.listed_replicas(s, master).any(|(it, _)| self.is_slow(s, it));
         can_end.then(|| self.verdict(s, master, reply, Phase::Overdue))
     }
 

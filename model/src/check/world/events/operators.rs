@@ -110,11 +110,11 @@ impl World {
     pub(crate) fn told_before(&self, s: &Rest, who: usize) -> Option<(usize, In)> {
         let operator = &s.operators[who];
         let step = self.scripts[who].lines[usize::from(operator.at)].as_ref()?;
-        let ScriptStep::Command { at, input: Input::Command { command, .. }, .. } = step else { return None };
+        let ScriptStep::Command { at, input, .. } = step else { return None };
         if operator.phase != OperatorPhase::Works {
             return None;
         }
-        Some((*at, self.contents.told_before(*at, s.nodes[*at].state, command)?))
+        Some((*at, In::MasterSlots(self.contents.own_slots.id(self.announcement(s, *at, input)?))))
     }
 
     /// Adds a step that only brings an operator to another line.
@@ -197,7 +197,7 @@ impl World {
                         let stage = if taken { Stage::Taken } else { Stage::Refused };
                         let has_replaced = unconfirmed
                             && s.keys[key].memory[to] != Label::None
-                            && self.listed_replicas(s, to).any(|replica| self.can_be_slow(replica));
+                            && self.listed_replicas(s, to).any(|(replica, _)| self.can_be_slow(replica));
                         next.transfers[n] = TransferCell { stage, unconfirmed, has_replaced, ..t };
                         steps.add(Move::Restore { transfer: what }, StepKind::Fair, &mut next);
                     }
@@ -226,7 +226,7 @@ impl World {
         let mut next = s.next();
         if deletes {
             let latest = |node: usize| s.keys[key].memory[node] == Label::Latest;
-            let is_replicated = || self.listed_replicas(s, from).any(|n| s.runs(n) && latest(n));
+            let is_replicated = || self.listed_replicas(s, from).any(|(n, _)| s.runs(n) && latest(n));
             next.keys[key].confirmed |= self.excuses && latest(from) && is_replicated();
             self.put(&mut next, from, key, Label::None);
         }

@@ -9,22 +9,14 @@
 //! does not bring the commands that the replica has missed either.
 
 use crate::check::environment::methods::*;
+use crate::check::environment::replication::held::{Acknowledgements, Follower};
 use crate::check::explore::StepKind;
 use crate::check::scenario::ScriptStep;
 use crate::check::world::shell::{In, Shell};
 use crate::check::world::state::{KeyCell, Label, OperatorPhase, Rest, WorldState};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, Step, World};
-use crate::input::Input;
-use crate::protocol::command::Command;
 use crate::state::NodeState;
-
-/// What a master can do now with a command that its replicas have to acknowledge.
-#[derive(Clone, Copy)]
-pub(crate) struct Acknowledgements {
-    pub(crate) may_execute: bool,
-    pub(crate) may_time_out: bool,
-}
 
 impl World {
     /// Returns whether the master of a replica waits for it before it executes a SETSLOT.
@@ -43,13 +35,8 @@ impl World {
     pub(crate) fn replicated_setslot(&self, s: &Rest, who: usize) -> Option<(usize, &str)> {
         let operator = s.operators[who];
         let step = self.scripts[who].lines[usize::from(operator.at)].as_ref()?;
-        let ScriptStep::Command { at, text, input: Input::Command { command, .. }, .. } = step else {
-            return None;
-        };
-        let is_replicated = matches!(command, Command::SetSlot { .. })
-            && self.contents.configs[*at].rules.setslot_is_replicated
-            && operator.phase == OperatorPhase::Works;
-        is_replicated.then_some((*at, text))
+        let ScriptStep::Command { at, text, input, .. } = step else { return None };
+        (operator.phase == OperatorPhase::Works && self.is_repeated(s, *at, input)).then_some((*at, text))
     }
 
     /// Returns the input with which a replica repeats the next command of an operator.
@@ -66,33 +53,18 @@ impl World {
         steps: &mut Events<'_>,
     ) -> Option<Acknowledgements> {
         let (master, _) = self.replicated_setslot(s, who)?;
-        let (operator, nodes) = (s.operators[who], 0..self.shape.nodes);
-        let has_repeated = |node: usize| operator.repeated >> node & 1 == 1;
-        // A command that is in the stream already reaches the other replicas during a pause too.
-        let is_paused = self.holds_writes(s, master);
-        if is_paused && operator.repeated == 0 {
-            return Some(Acknowledgements { may_execute: false, may_time_out: false });
-        }
+        let operator = s.operators[who];
+        let follower = |node: usize| Follower {
+            is_online: self.online_master(s, node) == Some(master),
+            has_repeated: operator.repeated >> node & 1 == 1,
+        };
         let command = In::Command(self.command_number(who, operator.at.into()));
-        let is_refused = self.contents.step(s.actor(master), command).refused.is_some();
-        if operator.repeated == 0 && (is_refused || self.listed_replicas(s, master).next().is_none()) {
-            return None;
-        }
-        let mut now = Acknowledgements { may_execute: true, may_time_out: false };
-        for node in nodes {
-            let is_online = self.online_master(s, node) == Some(master);
-            let is_reached = self.open_both(s, node, master);
-            if has_repeated(node) && !is_online {
-                // A replica that turns to another master closes its connection without an answer.
-                now.may_execute &= s.nodes[node].life.has_ended();
-                now.may_time_out = true;
-            } else if is_online {
-                // The master drops a connection that is cut for longer than `repl-timeout`.
-                now.may_execute &= has_repeated(node) || !is_reached;
-                now.may_time_out |= !is_reached || !s.runs(node);
-            }
+        let is_refused = || self.contents.step(s.actor(master), command).refused.is_some();
+        let now = self.acknowledgements(s, master, operator.repeated != 0, is_refused, follower)?;
+        for node in (0..self.shape.nodes).filter(|_| now.may_send) {
+            let Follower { is_online, has_repeated } = follower(node);
             let is_next = self.entries_ahead(s, node).is_none_or(<[_]>::is_empty);
-            if is_online && !has_repeated(node) && is_reached && s.runs(node) && is_next {
+            if is_online && !has_repeated && self.open_both(s, node, master) && s.runs(node) && is_next {
                 let mut next = s.next();
                 next.operators[who].repeated |= 1 << node;
                 if !self.shape.has_traffic() {
@@ -104,7 +76,7 @@ impl World {
                 self.apply(next, node, outcome, (what, StepKind::Fair), steps);
             }
         }
-        Some(if is_paused { Acknowledgements { may_execute: false, may_time_out: false } } else { now })
+        Some(now)
     }
 
     /// Lets a replica that takes a full copy acknowledge the commands that wait at its master. Its stream
