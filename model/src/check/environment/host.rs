@@ -84,6 +84,15 @@ pub(crate) trait Host<K: Keys> {
     /// Shows [`Data::keys`] to the core and to the properties.
     fn show_keys(&self, s: &mut Self::State, node: usize);
 
+    /// Without histories: how many keys that the disk of a node lacks are in the memory of a peer.
+    fn keys_ahead(&self, _: &Self::State, _node: usize, _peer: usize) -> usize {
+        0
+    }
+    /// Without histories: how many keys the disk of a node lacks, if it has got an old backup.
+    fn lost_by_backup(&self, _: &Self::State, _node: usize) -> Option<usize> {
+        None
+    }
+
     /// Only a host with histories has this part.
     fn data<'a>(&'a self, s: &'a Self::State, node: usize) -> &'a Data<K>;
     fn change_data<T>(&self, s: &mut Self::State, node: usize, change: impl FnOnce(&mut Data<K>) -> T) -> T;

@@ -9,11 +9,12 @@ use crate::check::environment::host::{Host, Keys, Process};
 use crate::check::scenario::DataFiles;
 use crate::shard::admission::{Admission, Objection};
 use crate::shard::{
-    Answer, Contact, Event, Inquiry, InquiryEvent, Lineage, Outcome, Own, Request, Seed, Service,
+    Answer, Contact, Event, Inquiry, InquiryEvent, Lineage, Origin, Outcome, Own, ReplicaData, Request, Seed,
+    Service,
 };
 use crate::state::Saved;
 use crate::types::address::Flags;
-use crate::types::files::FileReport;
+use crate::types::files::{FileReport, Progress};
 use crate::types::id::{NODE_ID_LEN, NodeId};
 use crate::types::slot::Slot;
 
@@ -131,8 +132,8 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
     /// Lets a node that starts ask its peers, and returns their answers with its decision.
     fn inquire(&self, s: &Self::State, node: usize) -> (Inquiry, Admission) {
         let rules = &self.config(s, node).rules;
-        let own = self.own(s, node, self.data(s, node).is_late);
-        let mut inquiry = Inquiry::new(with_signers(self.table(s, node)));
+        let own = self.own(s, node, self.has_histories(s) && self.data(s, node).is_late);
+        let mut inquiry = Inquiry::new(self.signed_table(s, node));
         let round = |inquiry: &mut Inquiry, is_alone: bool| {
             let mut addresses = inquiry.step(rules, InquiryEvent::Round);
             while !addresses.is_empty() {
@@ -147,7 +148,10 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
         };
         let mut admission = round(&mut inquiry, false);
         if admission == Admission::Wait(Objection::NoWitness) {
-            inquiry.step(rules, InquiryEvent::WaitedAlone { is_called: false });
+            // Masters that start answer each other, so they never all wait. Without histories they do not
+            // answer, and only one with a backup waits.
+            let is_called = !self.has_histories(s) && self.lost_by_backup(s, node).is_none();
+            inquiry.step(rules, InquiryEvent::WaitedAlone { is_called });
             admission = round(&mut inquiry, true);
         }
         (inquiry, admission)
@@ -180,6 +184,10 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
     }
 
     fn own(&self, s: &Self::State, node: usize, is_late: bool) -> Own {
+        if !self.has_histories(s) {
+            let origin = Origin::At { id: String::new(), offset: ahead(0).offset };
+            return Own::new(origin, Some(ahead(0)), 0, is_late);
+        }
         let (data, has_keys) = (self.data(s, node), self.has_keys(s, node));
         let log_has_writes =
             self.kind_of_files(s) == DataFiles::AppendOnly && data.keys != K::Image::default();
@@ -190,25 +198,64 @@ pub(crate) trait Starting<K: Keys>: Syncing<K> {
     /// Returns how the questions of a node to a peer end. If the node waits alone, so do the other masters
     /// that start, and they answer from their `nodes.conf`.
     fn contact(&self, s: &Self::State, node: usize, peer: usize, is_alone: bool) -> Contact {
-        let (data, process) = (self.data(s, peer), self.process(s, peer));
+        let (process, has_histories) = (self.process(s, peer), self.has_histories(s));
         match process {
-            _ if !self.is_open(s, node, peer) => return Contact::OutOfReach,
+            // Without histories, the time to wait for a peer behind a cut is over at once.
+            _ if !self.is_open(s, node, peer) => {
+                return if has_histories { Contact::OutOfReach } else { Contact::Down };
+            }
             Process::Runs => {}
-            Process::Starts if is_alone && peer != node && data.master.is_none() => {}
+            Process::Starts
+                if has_histories && is_alone && peer != node && self.data(s, peer).master.is_none() => {}
             Process::Starts | Process::Ended => return Contact::Down,
             Process::Silent => return Contact::Silent,
         }
-        let reports = self.data(s, node).files.as_ref().map(|files| &files.reports);
+        let told = self.answer_about_data(s, node, peer);
         Contact::Answered(Box::new(Answer {
-            view: (!data.is_loading()).then(|| with_signers(self.table(s, peer))),
-            data: data.lineage.replica_data(data.stream.offset, self.has_keys(s, peer)).map(Into::into),
-            stream: (data.lineage.history().id().to_owned(), data.stream.offset),
-            report: reports.map_or(FileReport::default(), |reports| reports[peer]),
+            view: (!told.is_loading).then(|| self.signed_table(s, peer)),
             is_taking_over: process == Process::Runs && self.core(s, peer).is_taking_over(),
-            is_loading: data.is_loading(),
-            ..Answer::default()
+            ..told
         }))
     }
+
+    fn answer_about_data(&self, s: &Self::State, node: usize, peer: usize) -> Answer {
+        if !self.has_histories(s) {
+            let offset = ahead(self.keys_ahead(s, node, peer)).offset;
+            let durable = ahead(self.lost_by_backup(s, node).unwrap_or(0));
+            let report = Some(FileReport { written: durable, durable, boot: 0 });
+            return Answer {
+                data: Some(ReplicaData { id: "", offset, second: None, has_keys: true }.into()),
+                report: report.filter(|_| self.config(s, peer).rules.start_asks_peers).unwrap_or_default(),
+                ..Answer::default()
+            };
+        }
+        let (data, files) = (self.data(s, peer), self.data(s, node).files.as_ref());
+        Answer {
+            data: data.lineage.replica_data(data.stream.offset, self.has_keys(s, peer)).map(Into::into),
+            stream: (data.lineage.history().id().to_owned(), data.stream.offset),
+            report: files.map_or(FileReport::default(), |files| files.reports[peer]),
+            is_loading: data.is_loading(),
+            ..Answer::default()
+        }
+    }
+
+    /// Returns the table of a node. With histories it has the names of [`signer`], which have the same order.
+    fn signed_table(&self, s: &Self::State, node: usize) -> Saved {
+        let mut saved = self.table(s, node);
+        if self.has_histories(s) {
+            saved.me = signer(saved.me);
+            for node in &mut saved.nodes {
+                (node.id, node.master) = (signer(node.id), node.master.map(signer));
+            }
+        }
+        saved
+    }
+}
+
+/// Without histories, data goes as far as it has keys that the disk of the starting node lacks. The offset 0
+/// would stand for a node without files.
+fn ahead(keys: usize) -> Progress {
+    Progress { history: 0, offset: 1 + keys as u64 }
 }
 
 /// Returns the name with which a node signs its histories. A signature has the first digits of a name, and
@@ -218,13 +265,4 @@ fn signer(id: NodeId) -> NodeId {
         Ok(digit @ 0..10u8) => NodeId::parse(&[b'0' + digit; NODE_ID_LEN]).expect("forty digits"),
         _ => id,
     }
-}
-
-/// Returns a table of nodes with the names of [`signer`], which have the same order.
-fn with_signers(mut saved: Saved) -> Saved {
-    saved.me = signer(saved.me);
-    for node in &mut saved.nodes {
-        (node.id, node.master) = (signer(node.id), node.master.map(signer));
-    }
-    saved
 }

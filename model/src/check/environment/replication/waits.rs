@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 use super::stream::Streaming;
 use crate::check::environment::host::{Host, Keys};
 use crate::check::scenario::DataFiles;
+use crate::config::Config;
 use crate::migration::{Handover, Job, JobInput, JobName, Role, Stage, Wait};
+use crate::types::id::NodeId;
 
 /// Stands for the data of the moment at which a job has entered a stage, or without one, at which its
 /// record was closed.
@@ -81,11 +83,8 @@ pub(crate) trait Waiting<K: Keys>: Streaming<K> {
     /// Returns the input that ends the wait of a job, if it can end now.
     fn end_of_wait(&self, s: &Self::State, node: usize, job: &Job) -> Option<JobInput> {
         if job.waits_for()? == Wait::Voters {
-            let able = (0..self.node_count(s)).filter(|&peer| self.config(s, peer).rules.hands_over);
-            return Some(JobInput::Voters {
-                job: job.name,
-                able: able.map(|it| self.core(s, it).me()).collect(),
-            });
+            let all = (0..self.node_count(s)).map(|it| (self.core(s, it).me(), self.config(s, it)));
+            return Some(voters(job, all));
         }
         let is_over = !waits_for_files(job) || self.is_in_files(s, node, job.name, Some(job.stage));
         is_over.then_some(JobInput::Proceed(job.name))
@@ -130,6 +129,12 @@ pub(crate) trait Waiting<K: Keys>: Streaming<K> {
             }
         }
     }
+}
+
+/// Returns the input that tells a job which of these nodes can vote in a hand-over.
+pub(crate) fn voters<'a>(job: &Job, nodes: impl Iterator<Item = (NodeId, &'a Config)>) -> JobInput {
+    let able = nodes.filter(|(_, config)| config.rules.hands_over);
+    JobInput::Voters { job: job.name, able: able.map(|(id, _)| id).collect() }
 }
 
 fn waits_for_files(job: &Job) -> bool {

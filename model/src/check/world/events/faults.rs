@@ -6,12 +6,11 @@ use crate::check::environment::replication::start::Exit;
 use crate::check::explore::StepKind;
 use crate::check::scenario::{Account, FaultKind, Incident, link_bit};
 use crate::check::world::shell::In;
-use crate::check::world::state::{Disk, Label, Life, OperatorPhase, Rest, Stage};
+use crate::check::world::state::{Disk, Life, OperatorPhase, Rest, Stage};
 use crate::check::world::store::edit::{Bound, Next, Only, Removal};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Doing, Move, World};
-use crate::shard::admission::{Admission, Busy, Return, Witness};
-use crate::types::files::{FileReport, Progress};
+use crate::shard::admission::Admission;
 
 /// The step in which a fault that lasts for a while is over: the second one in its row.
 pub(crate) const OVER: u8 = 1;
@@ -258,44 +257,10 @@ impl World {
         s.nodes[node].life == Life::Down && matches!(self.admission(s, node), Admission::Wait(_))
     }
 
-    /// Returns what a node that is down would do at a start, because of what its peers tell it. It
-    /// asks all nodes that it can reach, and its patience outlasts any pause.
+    /// Returns what a node that is down would do at a start.
     fn admission(&self, s: &Rest, node: usize) -> Admission {
-        let rules = &self.contents.configs[node].rules;
-        if self.shape.streams {
-            return self.inquire(s, node).1;
-        }
-        if !rules.start_asks_peers {
-            return Admission::Join;
-        }
-        // All other writes are on disk before a replica has them.
-        let name = &self.scenario.nodes[node].name;
-        let unsaved =
-            || s.keys.iter().zip(&self.scenario.keys).filter(|(_, it)| it.unsaved_at.contains(name));
-        let missing = || unsaved().map(|(key, _)| key).filter(|key| key.disk[node] != Label::Latest);
-        // Data goes as far as it has keys that the disk of the node lacks.
-        let progress = |keys: usize| Progress { history: 1, offset: keys as u64 };
-        let lacking = |peer: usize| missing().filter(|key| key.memory[peer] == Label::Latest).count();
-        let is_backup = self.scenario.nodes[node].old_backup;
-        let durable = progress(if is_backup { missing().count() } else { 0 });
-        let report = FileReport { written: durable, durable, boot: 0 };
-        let keeps_reports = |peer: usize| self.contents.configs[peer].rules.start_asks_peers;
-        let facts = |peer: usize| self.contents.facts(s.nodes[peer].state);
-        let witness = |peer: usize| Witness {
-            view: self.contents.saved.get(self.contents.saved_of(facts(peer))),
-            is_taking_over: facts(peer).state.is_taking_over(),
-            newer_data: Some(lacking(peer)).filter(|keys| *keys > 0).map(progress),
-            report: if keeps_reports(peer) { report } else { FileReport::default() },
-        };
-        let reached = || (0..self.shape.nodes).filter(|&peer| self.open_both(s, node, peer));
-        let heard: Vec<Witness<'_>> = reached().filter(|&peer| s.runs(peer)).map(witness).collect();
-        let paused = reached().filter(|&peer| s.nodes[peer].life == Life::Paused);
-        let busy: Vec<Busy> =
-            paused.map(|peer| Busy::Silent(facts(peer).state.myself().address.clone())).collect();
-        // Real masters that start answer each other, so they never all wait for a first witness. Here a
-        // node that is down does not answer, and only one with a backup waits.
-        let start = Return { loaded: Some(progress(0)), has_company: !is_backup, ..Return::default() };
-        self.contents.saved.get(s.nodes[node].saved).admission(rules, start, &heard, &busy)
+        // An inquiry copies tables, which a node without questions does not need.
+        if self.config(s, node).rules.start_asks_peers { self.inquire(s, node).1 } else { Admission::Join }
     }
 
     /// Gives a full disk room again. A running node that has failed to save its state saves it now.

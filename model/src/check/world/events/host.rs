@@ -6,7 +6,7 @@ use crate::check::environment::replication::{Detail, Feed};
 use crate::check::scenario::FaultKind;
 use crate::check::world::World;
 use crate::check::world::shell::{by_ip, position_of};
-use crate::check::world::state::{Label, Life, Rest};
+use crate::check::world::state::{KeyCell, Label, Life, Rest};
 use crate::check::world::store::data::{Change, Data, Labels, Write, Writes};
 use crate::check::world::store::traffic::Connection;
 use crate::config::Config;
@@ -124,6 +124,14 @@ impl Host<Labels> for World {
         (0..self.shape.keys).for_each(|key| s.keys[key].memory[node] = all.value(writes, key));
     }
 
+    fn keys_ahead(&self, s: &Rest, node: usize, peer: usize) -> usize {
+        self.unsaved_keys(s, node).filter(|key| key.memory[peer] == Label::Latest).count()
+    }
+
+    fn lost_by_backup(&self, s: &Rest, node: usize) -> Option<usize> {
+        self.scenario.nodes[node].old_backup.then(|| self.unsaved_keys(s, node).count())
+    }
+
     fn data(&self, s: &Rest, node: usize) -> &Data {
         self.data(s, node)
     }
@@ -161,5 +169,16 @@ impl Host<Labels> for World {
             self.watch_files(s, node);
             self.tell_core_quietly(s, node);
         }
+    }
+}
+
+impl World {
+    /// Returns the keys of `unsaved_at` that the disk of a node still lacks. All other writes are on disk
+    /// before a replica has them.
+    fn unsaved_keys<'a>(&'a self, s: &'a Rest, node: usize) -> impl Iterator<Item = &'a KeyCell> {
+        let name = &self.scenario.nodes[node].name;
+        let unsaved =
+            s.keys.iter().zip(&self.scenario.keys).filter(move |(_, it)| it.unsaved_at.contains(name));
+        unsaved.map(|(key, _)| key).filter(move |key| key.disk[node] != Label::Latest)
     }
 }

@@ -2,6 +2,7 @@
 //! itself: a snapshot, a drained buffer and the end of a turn are part of the step that causes them.
 
 use crate::check::environment::replication::imports_of;
+use crate::check::environment::replication::waits::voters;
 use crate::check::spec::{Cause, RealStep, check_step};
 use crate::check::world::node_id;
 use crate::config::{Config, Keyspace};
@@ -63,8 +64,7 @@ impl Stepping<'_> {
     /// Lets all jobs go on that wait for the node itself.
     pub(super) fn finish(&mut self) {
         if let Some(job) = self.node.jobs().iter().find(|job| job.waits_for() == Some(Wait::Voters)) {
-            let able = (0..self.configs.len()).filter(|&node| self.configs[node].rules.hands_over);
-            self.give(JobInput::Voters { job: job.name, able: able.map(node_id).collect() });
+            self.give(voters(job, (0..).map(node_id).zip(self.configs)));
         }
         if self.is_disk_full {
             while let Some(job) = self.node.waiting_job() {
