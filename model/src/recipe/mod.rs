@@ -8,6 +8,7 @@
 //! |---|---|
 //! | the move of a slot, and what follows when a master is replaced | [`SlotMove`] |
 //! | the move of slots by the atomic migration of a server | [`Atomic`] |
+//! | the guards for Redis and Valkey | [`Method::Guarded`], [`Dissent`], [`Fate`] |
 //! | the wait for epochs | [`Epochs`] |
 //! | the repair of a slot | [`Trouble`] |
 //! | decisions for which a world lacks the facts | [`Settlement`], [`Course`], [`Exclusion`] |
@@ -22,16 +23,20 @@
 //! assert_eq!(lines[..3], ["B: SETSLOT 0 IMPORTING A", "A: SETSLOT 0 MIGRATING B", "A -> B: MOVE 0"]);
 //! ```
 
+mod agreement;
 mod atomic;
 mod choices;
 mod epochs;
+mod journal;
 mod repair;
 mod script;
 mod slot_move;
 
+pub use agreement::Dissent;
 pub use atomic::Atomic;
 pub use choices::{Course, Exclusion, Keep, Readmission, Settlement};
 pub use epochs::Epochs;
+pub use journal::{Fate, is_replicated};
 pub use repair::{Diagnosis, Masters, Need, Trouble, share_out, split_at_recovery};
 pub use script::{Attempt, Script};
 pub use slot_move::{Method, Reaction, SlotMove, Stage};
@@ -68,6 +73,14 @@ pub enum Step {
     },
     /// Waits for a condition.
     Wait(Wait),
+    /// Like [`Step::MoveKeys`]. The operator keeps each batch in a journal until it [is
+    /// replicated](is_replicated) at `to`, and gives it to a successor of `to` that [has missed it](Fate).
+    MoveKeysWithJournal {
+        /// The master that has the keys.
+        from: NodeId,
+        /// The master that imports the slot.
+        to: NodeId,
+    },
 }
 
 /// A CLUSTER command about a slot.
@@ -125,6 +138,17 @@ pub enum Wait {
     },
     /// The cluster is ok for this master. Until then it refuses MIGRATE and RESTORE.
     Up(NodeId),
+    /// There is no [`Dissent`] among the nodes that run, and each older message between them has arrived.
+    Agreement,
+    /// All that this master has written so far [is replicated](is_replicated).
+    AllReplicas(NodeId),
+    /// A replica knows that its master owns the slot, and at which epoch, or it has failed.
+    KnowsOwner {
+        /// The replica.
+        by: NodeId,
+        /// Its master.
+        owner: NodeId,
+    },
 }
 
 impl Step {
@@ -136,7 +160,9 @@ impl Step {
     /// Returns the sender and the receiver, if the step moves keys.
     pub fn keys(&self) -> Option<(NodeId, NodeId)> {
         match *self {
-            Self::MoveKeys { from, to } | Self::GatherKeys { from, to } => Some((from, to)),
+            Self::MoveKeys { from, to }
+            | Self::MoveKeysWithJournal { from, to }
+            | Self::GatherKeys { from, to } => Some((from, to)),
             Self::Send { .. } | Self::Wait(_) => None,
         }
     }

@@ -1,5 +1,6 @@
 //! Writes steps as lines of the script of an operator in a world.
 
+use super::agreement::AGREED;
 use super::{Atomic, Epochs, Refusal, SlotMove, Step, Wait};
 use crate::types::id::NodeId;
 
@@ -38,7 +39,7 @@ impl<'a> Script<'a> {
         steps.iter().filter_map(|step| self.line(step)).collect()
     }
 
-    /// Returns the line of a step. [`Wait::Replica`] has none: the operator of a world goes on at once,
+    /// Returns the line of a step. A wait for replication has none: the operator of a world goes on at once,
     /// so the world has all orders of events that the wait allows, and more.
     pub fn line(&self, step: &Step) -> Option<String> {
         let (slot, name) = (self.slot, self.name);
@@ -52,10 +53,14 @@ impl<'a> Script<'a> {
                 let mark = if may_refuse { "?" } else { "" };
                 format!("{}{mark}: {}", name(at), command.text(&slot.to_string(), name))
             }
-            Step::MoveKeys { from, to } | Step::GatherKeys { from, to } => {
+            Step::MoveKeys { from, to }
+            | Step::MoveKeysWithJournal { from, to }
+            | Step::GatherKeys { from, to } => {
                 let option = if self.attempt == Attempt::AfterReplacement { " REPLACE" } else { "" };
-                format!("{} -> {}: MOVE {slot}{option}", name(from), name(to))
+                let journal = if matches!(step, Step::MoveKeysWithJournal { .. }) { " JOURNAL" } else { "" };
+                format!("{} -> {}: MOVE {slot}{option}{journal}", name(from), name(to))
             }
+            Step::Wait(Wait::Agreement) => format!("settle {AGREED}"),
             Step::Wait(wait) => format!("wait {}", self.condition(wait)?),
         })
     }
@@ -77,7 +82,14 @@ impl<'a> Script<'a> {
                 let (from, to) = (name(from), name(to));
                 format!("{from}.up && {to}.up && {}", Epochs::condition(&from, &to))
             }
-            Wait::Replica(_) => return None,
+            Wait::Replica(_) | Wait::AllReplicas(_) => return None,
+            Wait::Agreement => AGREED.into(),
+            Wait::KnowsOwner { by, owner } => {
+                let (by, owner, slot) = (name(by), name(owner), self.slot);
+                let errs =
+                    format!("{by}.owner({slot}) != {owner} || {by}.sees({owner}).epoch < {owner}.epoch");
+                format!("{owner}.up && !({by}.up && ({errs}))")
+            }
             Wait::KnowsMaster { by, master } => {
                 format!("{0}.is_master && {1}.sees({0}).is_master", name(master), name(by))
             }

@@ -18,6 +18,10 @@ pub enum Method {
     KeyByKey,
     /// Key by key, without any wait, as `redis-cli --cluster` and `valkey-cli --cluster` do it.
     RedisCli,
+    /// Key by key, for servers that hold no reply for a replica. It begins and ends in a cluster that
+    /// agrees, and keeps a journal. It changes no setting and pauses no client, so an operator that is
+    /// killed leaves only an open slot.
+    Guarded,
 }
 
 /// A part of a move. An operator reports it when its steps are done, and can stop then.
@@ -68,18 +72,37 @@ pub struct SlotMove {
     pub others: Vec<NodeId>,
     /// How the slot moves.
     pub method: Method,
+    /// The replicas of the target. Only [`Method::Guarded`] needs them.
+    pub replicas: Vec<NodeId>,
 }
 
 impl SlotMove {
     /// Returns the move of `slotproof cluster`, without other masters.
     pub fn new(from: NodeId, to: NodeId) -> Self {
-        Self { from, to, others: Vec::new(), method: Method::default() }
+        Self { from, to, others: Vec::new(), method: Method::default(), replicas: Vec::new() }
     }
 
     /// Returns this move with other masters, which are told the new owner.
     #[must_use]
     pub fn with_others(self, others: impl IntoIterator<Item = NodeId>) -> Self {
         Self { others: others.into_iter().collect(), ..self }
+    }
+
+    /// Returns this move with [`Method::Guarded`], for a target with these replicas.
+    #[must_use]
+    pub fn guarded(self, replicas: impl IntoIterator<Item = NodeId>) -> Self {
+        Self { method: Method::Guarded, replicas: replicas.into_iter().collect(), ..self }
+    }
+
+    /// Returns the wait before the first slot that moves between these masters, and after the last one.
+    pub fn barrier(&self) -> Option<Wait> {
+        (self.method == Method::Guarded).then_some(Wait::Agreement)
+    }
+
+    /// Returns the waits before a slot is opened. A slot that is open already is finished without them.
+    pub fn preparation(&self) -> Vec<Wait> {
+        let all = [self.from, self.to].map(Wait::AllReplicas);
+        all.into_iter().filter(|_| self.method == Method::Guarded).collect()
     }
 
     /// Returns the stages in their order, each with its steps.
@@ -104,10 +127,28 @@ impl SlotMove {
             (Stage::NodeAtSource, vec![Step::Wait(Wait::Replica(to)), self.closing()]),
             (Stage::NodeAtOthers, self.others.iter().map(|other| tell_owner(*other, to)).collect()),
         ];
-        if self.method == Method::RedisCli {
-            stages.iter_mut().for_each(|(_, steps)| steps.retain(|step| !matches!(step, Step::Wait(_))));
+        for (_, steps) in &mut stages {
+            *steps = steps.iter().flat_map(|step| self.by_method(*step)).collect();
         }
         stages
+    }
+
+    /// Returns what the method has in place of a step of [`Method::KeyByKey`].
+    fn by_method(&self, step: Step) -> Vec<Step> {
+        match (self.method, step) {
+            (Method::RedisCli, Step::Wait(_)) => Vec::new(),
+            (Method::Guarded, Step::MoveKeys { from, to }) if !self.replicas.is_empty() => {
+                vec![Step::MoveKeysWithJournal { from, to }]
+            }
+            // Such a source answers ASK before its replica knows that a key has left (H48). The longer the
+            // slot stays open, the more writes depend on that replica.
+            (Method::Guarded, Step::Wait(Wait::Replica(master))) if master == self.from => Vec::new(),
+            // The new owner reaches such a replica on the bus, and not in the stream.
+            (Method::Guarded, Step::Wait(Wait::Replica(owner))) => {
+                self.replicas.iter().map(|&by| Step::Wait(Wait::KnowsOwner { by, owner })).collect()
+            }
+            _ => vec![step],
+        }
     }
 
     /// Returns all steps in their order.

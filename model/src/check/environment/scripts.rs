@@ -1,7 +1,7 @@
 //! What the scripts of an operator mean: when a line can be executed, and where the operator goes
 //! after it, after a refusal and after its death. A MOVE sends one [`Migrate`] for each key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::clients::{Serving, WRITE};
 use super::host::Keys;
@@ -72,6 +72,8 @@ pub(crate) struct Scripts {
     pub(crate) lines: Vec<Option<ScriptStep>>,
     /// The commands of the lines that start or cancel a job.
     pub(crate) jobs: BTreeMap<usize, JobCommand>,
+    /// The waits with `settle`, and the moves with JOURNAL.
+    pub(crate) guarded: BTreeSet<usize>,
     goes_on: bool,
     /// Where the scripts of `resume` begin.
     resumes: Vec<usize>,
@@ -86,9 +88,11 @@ impl Scripts {
         id: fn(usize) -> NodeId,
     ) -> Result<Self, ScenarioError> {
         let (mut lines, mut starts, mut jobs) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let mut guarded = BTreeSet::new();
         for script in [&spec.script].into_iter().chain(&spec.resume).chain(&spec.recover) {
             starts.push(lines.len());
-            for step in scenario.script(script)? {
+            for (step, text) in scenario.script(script)?.into_iter().zip(script) {
+                guarded.extend(step.is_guarded(text).then_some(lines.len()));
                 if let (ScriptStep::Command { text, .. }, true) = (&step, step.is_job_command()) {
                     jobs.insert(lines.len(), scenario.job_command(text, id)?);
                 }
@@ -97,7 +101,7 @@ impl Scripts {
             lines.push(None);
         }
         let recoveries = starts.split_off(1 + spec.resume.len());
-        Ok(Self { lines, jobs, goes_on: spec.goes_on, resumes: starts.split_off(1), recoveries })
+        Ok(Self { lines, jobs, guarded, goes_on: spec.goes_on, resumes: starts.split_off(1), recoveries })
     }
 
     /// Returns the place of an operator that comes to a line. At the end of a script it is done.

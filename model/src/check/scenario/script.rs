@@ -16,8 +16,10 @@ use crate::types::id::NodeId;
 /// - `A: PUBLISH` makes a client publish a message, which goes to all nodes.
 /// - `wait C.sees(A).epoch >= 4` waits until the condition holds. It is written like a condition of
 ///   `[[reach]]`.
+/// - `settle CONDITION` is a `wait` that also waits until no message is under way.
 /// - `A -> B: MOVE 0` and `A -> B: MOVE 0 REPLACE` repeat GETKEYSINSLOT and MIGRATE until A has no
 ///   key in the slot. With `A -> B~: MOVE 0` the operator tries again after a refusal.
+/// - `A -> B: MOVE 0 JOURNAL` keeps each key until the replicas of B have it, and restores it at a successor.
 /// - `A: MIGRATESLOTS SLOTSRANGE 0 1 NODE B` and `A: CANCELSLOTMIGRATIONS` start and cancel Valkey's
 ///   atomic migration. `B: MIGRATION IMPORT 0 1` and `B: MIGRATION CANCEL ALL` do so for Redis's. The
 ///   operator does not wait for the end of the job.
@@ -54,6 +56,15 @@ pub enum ScriptStep {
 }
 
 impl ScriptStep {
+    /// Whether this step was read from a `line` with `settle` or JOURNAL. The released type cannot hold that.
+    pub(crate) fn is_guarded(&self, line: &str) -> bool {
+        match self {
+            Self::Wait(_) => line.trim().starts_with(SETTLE),
+            Self::Move { .. } => line.split_whitespace().next_back().is_some_and(is_journal),
+            Self::Command { .. } => false,
+        }
+    }
+
     /// Whether the step is CLUSTER FORGET.
     pub(super) fn forgets(&self) -> bool {
         matches!(self, Self::Command { input: Input::Command { command: Command::Forget(_), .. }, .. })
@@ -110,6 +121,12 @@ const MOVE: &str = "`A -> B: MOVE 0` or `A -> B: MOVE 0 REPLACE`";
 
 const ATOMIC: &str = "`A -> B: MOVE 0 ATOMIC` or `A -> B: CANCEL`";
 
+const SETTLE: &str = "settle ";
+
+fn is_journal(word: &str) -> bool {
+    word.eq_ignore_ascii_case("JOURNAL")
+}
+
 impl Scenario {
     /// Reads the lines of a script.
     pub fn script(&self, lines: &[String]) -> Result<Vec<ScriptStep>, ScenarioError> {
@@ -120,7 +137,8 @@ impl Scenario {
 
     fn script_step(&self, line: &str) -> Result<ScriptStep, ScenarioError> {
         let wrong = |why: String| Err(ScenarioError(why));
-        if let Some(condition) = line.trim().strip_prefix("wait ") {
+        let settled = line.trim().strip_prefix(SETTLE).filter(|_| self.position(SETTLE.trim()).is_err());
+        if let Some(condition) = line.trim().strip_prefix("wait ").or(settled) {
             let condition = Condition::read(self, condition.trim())?;
             condition.is_sound_in(self)?;
             return Ok(ScriptStep::Wait(condition));
@@ -203,6 +221,13 @@ impl Scenario {
         if let Some(step) = self.portable_job_step((from, to), words, refusal) {
             return step;
         }
+        let words = match words.split_last() {
+            Some((last, _)) if is_journal(last) && self.streams.is_some() => {
+                return Err(ScenarioError("JOURNAL is for worlds without [streams]".into()));
+            }
+            Some((last, words)) if is_journal(last) => words,
+            _ => words,
+        };
         let (slot, replace) = match words {
             [word, slot] if word.eq_ignore_ascii_case("MOVE") => (slot, false),
             [word, slot, last]

@@ -180,6 +180,11 @@ pub(crate) enum Move {
     WaitIsOver {
         operator: u8,
     },
+    /// An operator empties its journal, or gives its key to this successor of the target.
+    Journal {
+        operator: u8,
+        restores_at: Option<u8>,
+    },
     /// A MIGRATE of this key begins, or is refused. Without a key, no key is left to move.
     Migrate {
         operator: u8,

@@ -200,6 +200,15 @@ pub(crate) struct OperatorCell {
     pub(crate) deaths: u8,
     /// The replicas that have executed its next command before their master, as bits.
     pub(crate) repeated: u8,
+    pub(crate) journal: Option<Journal>,
+}
+
+/// The key that an operator keeps until the replicas of the master `at` have it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Journal {
+    pub(crate) at: u8,
+    pub(crate) key: u8,
+    pub(crate) label: Label,
 }
 
 /// The sizes and features of a world on which the encoding of its states depends.
@@ -355,7 +364,9 @@ impl Rest {
             out.push(redirect.map_or(0, bits));
         }
         for op in &self.operators[..shape.operators] {
-            out.extend_from_slice(&[op.at, op.repeated, op.phase as u8 | op.deaths << 4]);
+            let has_journal = u8::from(op.journal.is_some());
+            out.extend_from_slice(&[op.at, op.repeated, op.phase as u8 | has_journal << 3 | op.deaths << 4]);
+            out.extend(op.journal.map(|it| it.at | it.key << 3 | (it.label as u8) << 5));
         }
         if shape.operators > 0 {
             out.push(self.transfers.len() as u8);
@@ -459,8 +470,10 @@ impl Rest {
                 OperatorPhase::Gone,
                 OperatorPhase::Stopped,
                 OperatorPhase::Done,
-            ][usize::from(b & 15)];
+            ][usize::from(b & 7)];
             op.deaths = b >> 4;
+            let journal = |b: u8| Journal { at: b & 7, key: b >> 3 & 3, label: LABELS[usize::from(b >> 5)] };
+            op.journal = (b & 8 != 0).then(|| journal(r.byte()));
         }
         if shape.operators > 0 {
             for _ in 0..r.byte() {
@@ -535,6 +548,12 @@ impl Rest {
     /// Returns whether a node waits for the answer of a MIGRATE.
     pub(crate) fn blocked(&self, node: usize) -> bool {
         self.transfers.iter().any(|t| usize::from(t.from) == node && t.stage != Stage::Orphaned)
+    }
+
+    /// Returns the copies of a key that operators keep in their journals.
+    pub(crate) fn journalled(&mut self, key: usize) -> impl Iterator<Item = &mut Label> {
+        let journals = self.operators.iter_mut().filter_map(|it| it.journal.as_mut());
+        journals.filter(move |it| usize::from(it.key) == key).map(|it| &mut it.label)
     }
 
     /// Returns the number of MIGRATE requests that their sources have given up.

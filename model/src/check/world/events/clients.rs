@@ -86,6 +86,7 @@ impl World {
             cell.memory.iter_mut().for_each(old);
             cell.disk.iter_mut().for_each(old);
             next.transfers.iter_mut().filter(|t| usize::from(t.key) == key).for_each(|t| old(&mut t.label));
+            next.journalled(key).for_each(old);
         }
         self.pay_for_write(&mut next, key, legitimate);
         let own = match (op, legitimate) {

@@ -11,6 +11,7 @@ pub(super) mod held_replies;
 mod host;
 pub(super) mod invitations;
 pub(super) mod jobs;
+mod journal;
 pub(super) mod links;
 pub(super) mod operators;
 pub(super) mod pings;

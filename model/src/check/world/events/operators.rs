@@ -9,7 +9,9 @@ use crate::check::explore::StepKind;
 use crate::check::scenario::{FaultKind, Refusal, ScriptStep};
 use crate::check::world::events::held_replies::{Reply, TimeLimit};
 use crate::check::world::shell::In;
-use crate::check::world::state::{Label, Life, OperatorCell, OperatorPhase, Rest, Stage, TransferCell};
+use crate::check::world::state::{
+    Journal, Label, Life, OperatorCell, OperatorPhase, Rest, Stage, TransferCell,
+};
 use crate::check::world::store::edit::{Bound, Next};
 use crate::check::world::store::successors::Events;
 use crate::check::world::{Move, World};
@@ -22,12 +24,17 @@ impl World {
     pub(crate) fn operator_moves(&self, s: &Rest, steps: &mut Events<'_>) {
         for (who, scripts) in self.scripts.iter().enumerate() {
             let (operator, phase, line) = (who as u8, s.operators[who].phase, s.operators[who].at.into());
-            if phase == OperatorPhase::Works {
+            if let Some(journal) = s.operators[who].journal {
+                for (what, mut next) in self.journal_moves(s, who, journal) {
+                    steps.add(what, StepKind::Fair, &mut next);
+                }
+            }
+            if phase == OperatorPhase::Works && !self.awaits_journal(s, who) {
                 self.works(s, who, line, steps);
             }
             for at in self.ways_to_recover(s, scripts, (phase, line)) {
                 self.tried.step_done(self.command_number(who, at).into());
-                self.jumps(s, who, at + 1, Move::OperatorRecovers { operator, at: at as u8 }, steps);
+                self.passes(s, who, at, Move::OperatorRecovers { operator, at: at as u8 }, steps);
             }
             for at in scripts.returns(line).filter(|_| phase == OperatorPhase::Dead) {
                 self.jumps(s, who, at, Move::OperatorReturns { operator, at: at as u8 }, steps);
@@ -55,7 +62,7 @@ impl World {
             Turn::Waits => {}
             Turn::WaitIsOver => {
                 self.tried.step_done(number.into());
-                self.jumps(s, who, line + 1, Move::WaitIsOver { operator }, steps);
+                self.passes(s, who, line, Move::WaitIsOver { operator }, steps);
             }
             Turn::Command(node) => self.sends_command(s, who, line, node, steps),
             Turn::Move(all) if all.is_empty() => {
@@ -124,6 +131,14 @@ impl World {
         steps.add(what, StepKind::Fair, &mut next);
     }
 
+    /// Adds the step in which the wait at this line is over.
+    fn passes(&self, s: &Rest, who: usize, line: usize, what: Move, steps: &mut Events<'_>) {
+        let usual = steps.needs_silence;
+        steps.needs_silence |= self.scripts[who].guarded.contains(&line);
+        self.jumps(s, who, line + 1, what, steps);
+        steps.needs_silence = usual;
+    }
+
     fn ends_attempt(&self, s: &mut Rest, who: usize, outcome: Outcome) {
         self.goes_to(s, who, self.scripts[who].after(s.operators[who].at.into(), outcome));
     }
@@ -136,7 +151,8 @@ impl World {
         // At the line 0, a stopped operator would have all scripts of `recover` ahead of it again.
         let goes_on = phase.is_busy() || self.scripts[who].recoveries((phase, 0)).next().is_some();
         let (at, deaths) = if goes_on { (line as u8, s.operators[who].deaths) } else { (0, 0) };
-        s.operators[who] = OperatorCell { at, phase, deaths, repeated: 0 };
+        let journal = s.operators[who].journal.filter(|_| phase == OperatorPhase::Works);
+        s.operators[who] = OperatorCell { at, phase, deaths, repeated: 0, journal };
     }
 
     /// Returns whether some operator may still tell a node to forget this one.
@@ -165,6 +181,9 @@ impl World {
         let (scripts, phase, line) = (&self.scripts[who], s.operators[who].phase, s.operators[who].at.into());
         let tries = |node: usize| scripts.refusal(line) != Refusal::Waits && s.runs(node);
         let can_go_on = match (phase, &scripts.lines[line]) {
+            _ if self.awaits_journal(s, who) => {
+                s.operators[who].journal.is_some_and(|it| !self.journal_moves(s, who, it).is_empty())
+            }
             (OperatorPhase::Works, Some(ScriptStep::Wait(condition))) => self.is_so(s, condition),
             (OperatorPhase::Works, Some(ScriptStep::Command { at, .. })) => tries(*at),
             (OperatorPhase::Works, Some(ScriptStep::Move { from, to, .. })) => tries(*from) && tries(*to),
@@ -229,6 +248,10 @@ impl World {
             let is_replicated = || self.listed_replicas(s, from).any(|(n, _)| s.runs(n) && latest(n));
             next.keys[key].confirmed |= self.excuses && latest(from) && is_replicated();
             self.put(&mut next, from, key, Label::None);
+            let keeps = |who: &usize| self.scripts[*who].guarded.contains(&s.operators[*who].at.into());
+            if let Some(who) = t.operator.map(usize::from).filter(keeps) {
+                next.operators[who].journal = Some(Journal { at: t.to, key: t.key, label: t.label });
+            }
         }
         self.ends_transfer(next, n, outcome)
     }

@@ -185,6 +185,7 @@ impl World {
             | Move::BeforeSleep { .. }
             | Move::ReplicaJoins { .. }
             | Move::WaitIsOver { .. }
+            | Move::Journal { .. }
             | Move::OperatorDies { .. }
             | Move::OperatorReturns { .. }
             | Move::OperatorRecovers { .. }
@@ -203,6 +204,9 @@ impl World {
         }
         if matches!(step.what, Move::Parked { link, .. } if source(link) == target(link)) {
             return Some("a live replay cannot hold back a PING of a node to itself".into());
+        }
+        if matches!(step.what, Move::Journal { restores_at: Some(_), .. }) {
+            return Some("a live replay cannot restore a key from a journal".into());
         }
         let Move::Fault(incident) = step.what else { return None };
         let why = || format!("a live replay cannot bring about the fault `{}`", incident.kind.key());

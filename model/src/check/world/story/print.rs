@@ -111,6 +111,16 @@ impl World {
                 };
                 format!("{} no longer waits: {awaited}", self.operator(operator))
             }
+            Move::Journal { operator, restores_at } => {
+                let key = s.operators[usize::from(operator)].journal.map_or("?", |it| self.key(it.key));
+                let who = self.operator(operator);
+                match restores_at {
+                    Some(node) => {
+                        format!("{who}: RESTORE of {key} from the journal, unless {} has it", n(node))
+                    }
+                    None => format!("{who}: the replicas have {key}, so it leaves the journal"),
+                }
+            }
             Move::Migrate { operator, key: None } => {
                 format!("{}: no key is left to move", self.operator(operator))
             }

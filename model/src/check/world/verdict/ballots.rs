@@ -113,6 +113,11 @@ impl World {
             if self.shape.jobs {
                 self.relabel(next, k, &relabel);
             }
+            // The excuse is for the last write, and not for the moved value, which only a journal still has.
+            if here == Label::None && next.journalled(k).next().is_some() {
+                next.journalled(k).for_each(|copy| *copy = Label::Latest);
+                next.keys[k].written = true;
+            }
         }
     }
 
