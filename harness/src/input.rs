@@ -17,11 +17,7 @@ pub const MAX_DEPTH: usize = 32;
 /// If the file can't be read, is no such text, or has more than `max_bytes`. No more than that is read,
 /// so a file without an end is refused too.
 pub fn read_text(path: &Path, max_bytes: usize) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take((max_bytes as u64).saturating_add(1)).read_to_end(&mut bytes)?;
-    if bytes.len() > max_bytes {
-        return Err(refusal(format!("such a file has at most {max_bytes} bytes")));
-    }
+    let bytes = read_bytes(path, max_bytes)?;
     let mut text = String::from_utf8(bytes).map_err(|e| {
         let valid = &e.as_bytes()[..e.utf8_error().valid_up_to()];
         let line = valid.iter().filter(|&&byte| byte == b'\n').count() + 1;
@@ -31,6 +27,26 @@ pub fn read_text(path: &Path, max_bytes: usize) -> io::Result<String> {
         text.remove(0);
     }
     Ok(text)
+}
+
+/// Reads a text of which only the ASCII characters matter. It may be in UTF-16, as PowerShell writes it.
+pub(crate) fn read_pasted(path: &Path, max_bytes: usize) -> io::Result<String> {
+    let bytes = read_bytes(path, max_bytes)?;
+    let unit = match bytes[..] {
+        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => u16::from_be_bytes,
+        _ => return Ok(String::from_utf8_lossy(&bytes).into()),
+    };
+    Ok(String::from_utf16_lossy(&Vec::from_iter(bytes.as_chunks().0.iter().copied().map(unit))))
+}
+
+fn read_bytes(path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take((max_bytes as u64).saturating_add(1)).read_to_end(&mut bytes)?;
+    if bytes.len() > max_bytes {
+        return Err(refusal(format!("such a file has at most {max_bytes} bytes")));
+    }
+    Ok(bytes)
 }
 
 /// Returns the files with this extension below a directory, sorted by path. Symbolic links are

@@ -1,8 +1,11 @@
 //! Keeps foreign text from acting on a terminal or a viewer. Replies of servers, names in world files
-//! and contents of traces are all foreign.
+//! and contents of traces are all foreign. It also fits long texts and lists to a screen.
 
 use std::borrow::Cow;
 use std::fmt::Write;
+
+/// The number of columns of a short answer.
+const WIDTH: usize = 100;
 
 /// Returns a text in which each control character but the line feed and the tab is written like
 /// `\u001b`. A carriage return before a line feed is left out. In a string of JSON the escapes stand
@@ -30,4 +33,32 @@ pub fn printable(text: &str) -> Cow<'_, str> {
 fn is_active(c: char) -> bool {
     c.is_control() && !matches!(c, '\n' | '\t')
         || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{fffe}' | '\u{ffff}')
+}
+
+/// Joins lines, and breaks the long ones between words. The rest of such a line is indented.
+pub(crate) fn wrapped(lines: &[String]) -> String {
+    let mut rows = Vec::new();
+    for line in lines.iter().flat_map(|text| text.lines()) {
+        let mut words = line.split(' ');
+        let mut row = words.next().unwrap_or_default().to_string();
+        for word in words {
+            if row.chars().count() + word.chars().count() >= WIDTH {
+                rows.push(std::mem::replace(&mut row, "   ".into()));
+            }
+            row.extend([" ", word]);
+        }
+        rows.push(row);
+    }
+    rows.join("\n")
+}
+
+/// Returns the first entries under a heading that counts them all, or nothing if there are none.
+pub(crate) fn list(heading: &str, entries: &[String], most: usize) -> Vec<String> {
+    let heading = match entries {
+        [] => return Vec::new(),
+        [only] if heading.len() + only.len() + 2 <= WIDTH => return vec![format!("{heading}: {only}")],
+        _ if entries.len() > most => format!("{heading} ({most} of {}; --verbose has all):", entries.len()),
+        _ => format!("{heading}:"),
+    };
+    [heading].into_iter().chain(entries.iter().take(most).map(|entry| format!("  - {entry}"))).collect()
 }

@@ -88,7 +88,7 @@ impl Move {
     fn begin(&self, text: &str) -> io::Result<Running> {
         let mut command = Command::new(tool());
         command
-            .arg("cluster")
+            .args(["cluster", "--verbose"])
             .args(self.words(&[]))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())

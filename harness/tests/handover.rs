@@ -47,7 +47,11 @@ fn a_job_outlives_the_tool_and_the_same_command_finishes_the_work() -> io::Resul
     let (cluster, from, to) = masters(&[slotproof(), slotproof(), slotproof()])?;
     let begin = |text: &str| -> io::Result<_> {
         let mut command = Command::new(tool());
-        command.arg("cluster").args(moving(&from, &to, &[])).stdin(Stdio::null()).stdout(Stdio::piped());
+        command
+            .args(["cluster", "--verbose"])
+            .args(moving(&from, &to, &[]))
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped());
         let mut child = Process(command.spawn()?);
         let mut lines = BufReader::new(child.0.stdout.take().expect("piped")).lines();
         assert!(lines.any(|line| line.is_ok_and(|line| line.contains(text))), "no line with {text:?}");

@@ -39,6 +39,7 @@ mod replicas;
 mod reshard;
 mod restored;
 mod rights;
+mod saved;
 mod scripted;
 #[path = "../../model/tests/seed.rs"]
 mod seed;

@@ -353,7 +353,7 @@ fn ctrl_c_ends_it_between_steps_and_says_how_to_go_on() -> io::Result<()> {
     let ids = cluster.nodes.iter().map(Node::id).collect::<io::Result<Vec<_>>>()?;
     let keys = fill(&cluster.nodes[0], 0..30)?;
     let mut words = vec!["cluster", "reshard", &nodes[1], "--from", &ids[0], "--to", &ids[1]];
-    words.extend(["--slots", "5000", "--yes", "--migration", "key-by-key"]);
+    words.extend(["--slots", "5000", "--yes", "--verbose", "--migration", "key-by-key"]);
     let mut command = Command::new(tool());
     command.args(&words).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = Process(command.spawn()?);

@@ -3,6 +3,7 @@
 
 mod agreement;
 mod checks;
+mod short;
 mod theorem;
 mod ways;
 
@@ -17,12 +18,12 @@ use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program};
 use slotproof::lab::tools::{Output, run};
 
-/// Runs `slotproof plan WORDS...` with its usual time limit.
+/// Runs `slotproof plan --verbose WORDS...` with its usual time limit.
 fn plan_in_time(words: &[&str]) -> io::Result<Output> {
-    run(&tool().to_string_lossy(), &[&["plan"], words].concat(), "", LIMIT)
+    run(&tool().to_string_lossy(), &[&["plan", "--verbose"], words].concat(), "", LIMIT)
 }
 
-/// Runs `slotproof plan WORDS...` to the end.
+/// Runs `slotproof plan --verbose WORDS...` to the end.
 fn plan(words: &[&str]) -> io::Result<Output> {
     plan_in_time(&[words, &["--max-time", PLAN_LIMIT]].concat())
 }

@@ -102,7 +102,8 @@ fn a_replacement_that_is_killed_at_each_step_is_finished() -> io::Result<()> {
     let words = [&["replace", &old, &new, "--no-plan"], &PAUSE[..]].concat();
     for step in ["CLUSTER MEET", "becomes a replica", "Waiting until", "replaces its master", "FORGET"] {
         let mut command = Command::new(tool());
-        let mut tool = Process(command.arg("cluster").args(&words).stdout(Stdio::piped()).spawn()?);
+        let mut tool =
+            Process(command.args(["cluster", "--verbose"]).args(&words).stdout(Stdio::piped()).spawn()?);
         let output = BufReader::new(tool.stdout.take().expect("a pipe"));
         // A fast tool may have passed this step before the last kill. Then it runs to its end.
         drop(output.lines().map_while(Result::ok).find(|line| line.contains(step)));

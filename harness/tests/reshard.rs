@@ -276,7 +276,7 @@ fn ctrl_c_ends_a_wait_for_a_replica() -> io::Result<()> {
     cluster.wait("the replica has the data", |c| {
         Ok(c.nodes[3].ask("INFO replication")?.text().is_some_and(|it| it.contains("master_link_status:up")))
     })?;
-    let words = ["cluster", "reshard", &entry, "--from", &from, "--to", &to, "--slots", "5000"];
+    let words = ["cluster", "--verbose", "reshard", &entry, "--from", &from, "--to", &to, "--slots", "5000"];
     let mut command = Command::new(tool());
     command.args(words).args(["--yes", "--no-plan", "--migration", "key-by-key"]).stdin(Stdio::null());
     let mut child = Process(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?);

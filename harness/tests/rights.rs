@@ -108,7 +108,9 @@ impl Stage {
     /// Runs the tool as the user `tool`. `FROM` and `TO` stand for the addresses of [`Self::ends`].
     fn tool(&self, line: &str) -> io::Result<Output> {
         let [from, to] = self.ends()?.map(Node::address);
-        let line = format!("{line} --user tool -a {PASSWORD}").replace("FROM", &from).replace("TO", &to);
+        let verbose = if line.starts_with("audit") { "" } else { " --verbose" };
+        let line =
+            format!("{line}{verbose} --user tool -a {PASSWORD}").replace("FROM", &from).replace("TO", &to);
         run(&tool().to_string_lossy(), &line.split(' ').collect::<Vec<_>>(), "", LIMIT)
     }
 

@@ -107,7 +107,7 @@ const PLANNER: Layers = Layers {
     package: "harness",
     folder: "admin/planner",
     order: "settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
-            < evidence < tried < laboratory < theorem < notes < doubts < answer < comparison < report < part < remedy < study \
+            < evidence < tried < laboratory < theorem < notes < doubts < answer < comparison < report < summary < saved < part < remedy < study \
             < preflight < unforwarded < handover < failover < members < slots < moves < replace < repair < guard < mod",
     exceptions: &[],
 };

@@ -38,7 +38,7 @@ use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
 pub use self::gather::Gathered;
 pub use self::peer::{Access, Peer};
-pub(crate) use self::peer::{before_passwords, short};
+pub(crate) use self::peer::{Origin, before_passwords, short};
 pub(crate) use self::repair::Transport;
 pub(crate) use self::route::{Reached, Route};
 pub(crate) use self::sizes::Size;

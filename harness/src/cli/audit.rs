@@ -4,17 +4,17 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use slotproof::admin::audit::{Level, audit_with_migrations, kinds};
+use slotproof::admin::audit::{Level, audit_saved, audit_with_migrations, kinds};
 use slotproof::report::check::limits;
 
-use super::entry::{Entry, Login};
+use super::entry::{Files, Login};
 use super::out;
 
 const STATUSES: &str = "\
 Exit status:
   0  nothing was found
   1  something was found
-  2  wrong arguments, or the node does not answer";
+  2  wrong arguments, a file cannot be read, or the node does not answer";
 
 /// Read every node of a cluster and report what is wrong. Nothing is changed.
 ///
@@ -25,8 +25,11 @@ Exit status:
 #[derive(Args, Debug)]
 #[command(after_help = STATUSES)]
 pub(crate) struct Audit {
+    /// A node of the cluster: host:port, host port, or a URL such as rediss://user:password@host:port.
+    #[arg(num_args = 1..=2, value_name = "HOST:PORT", conflicts_with = "file")]
+    entry: Vec<String>,
     #[command(flatten)]
-    at: Entry,
+    files: Files,
     #[command(flatten)]
     login: Login,
     /// Print the report as one JSON object.
@@ -42,8 +45,12 @@ pub(crate) struct Audit {
 }
 
 pub(crate) fn run(args: &Audit) -> ExitCode {
-    let access = args.login.access(args.timeout.max(Duration::from_secs(1)));
-    let mut audit = match access.and_then(|access| audit_with_migrations(&args.at.address(), &access)) {
+    let entry = args.entry.join(":");
+    let audit = args.files.read(&entry).and_then(|saved| match saved {
+        Some(views) => audit_saved(&views),
+        None => audit_with_migrations(&entry, &args.login.access(args.timeout.max(Duration::from_secs(1)))?),
+    });
+    let mut audit = match audit {
         Ok(audit) => audit,
         Err(e) => {
             out::mistake(e);

@@ -33,6 +33,10 @@ static STATE: AtomicU8 = AtomicU8::new(IDLE);
 /// Standard input and output.
 pub(super) struct Terminal {
     watched: bool,
+    /// Whether each step is printed.
+    pub(super) verbose: bool,
+    /// When a short answer has last shown progress, and how long it waits until the next time.
+    pace: Option<(Instant, Duration)>,
     /// What the last line about a job has said that it does, and when.
     job: Option<(String, Instant)>,
 }
@@ -54,7 +58,7 @@ impl Terminal {
                 }
             });
         });
-        Ok(Self { watched: out::watched(), job: None })
+        Ok(Self { watched: out::watched(), verbose: true, pace: None, job: None })
     }
 }
 
@@ -85,6 +89,23 @@ impl Console for Terminal {
         out::line(text);
     }
 
+    fn is_verbose(&self) -> bool {
+        self.verbose
+    }
+
+    fn status(&mut self, text: fmt::Arguments<'_>) {
+        let (last, pause) = *self.pace.get_or_insert_with(|| (Instant::now(), JOB_PERIOD));
+        if self.verbose {
+            self.say(text);
+        } else if self.watched {
+            out::passing(text);
+        } else if last.elapsed() >= pause {
+            // The pauses double, so that an hour of work takes ten lines of a log.
+            self.pace = Some((Instant::now(), pause * 2));
+            out::line(text);
+        }
+    }
+
     fn ask(&mut self, question: &str) -> io::Result<String> {
         STATE.store(IDLE, Ordering::SeqCst);
         if self.watched {
@@ -112,6 +133,8 @@ impl Console for Terminal {
                 out::passed();
                 out::line(format_args!("[{bar}] {ready}/{all} slots"));
             }
+        } else if !self.verbose {
+            self.status(format_args!("{ready} of {all} slots have moved."));
         } else if done {
             let dots = ".".repeat(keys.min(MAX_DOTS));
             let more = if keys > MAX_DOTS { format!(" ({keys} keys)") } else { String::new() };
@@ -126,6 +149,10 @@ impl Console for Terminal {
             out::passing(format_args!(
                 "[{bar}] {copied}/{keys} keys, {doing}; {ready}/{all} slots, {from} -> {to}"
             ));
+        } else if !self.verbose {
+            self.status(format_args!(
+                "{ready} of {all} slots have moved. This job: {doing} ({copied} of {keys} keys)"
+            ));
         } else if self.job.as_ref().is_none_or(|(said, when)| said != doing || when.elapsed() >= JOB_PERIOD) {
             out::line(format_args!("Job from {from} to {to}: {doing} ({copied} of {keys} keys)"));
             self.job = Some((doing.into(), Instant::now()));
@@ -134,7 +161,7 @@ impl Console for Terminal {
 
     fn job_done(&mut self, slots: &[Progress<'_>]) {
         match slots {
-            [.., last] if self.watched => self.progress(last),
+            [.., last] if self.watched || !self.verbose => self.progress(last),
             [.., Progress { from, to, slots: (_, all), .. }] if *all > MAX_LISTED_SLOTS => {
                 let keys = slots.iter().map(|slot| slot.keys).fold(0, usize::saturating_add);
                 out::line(format_args!("Moved {} slots with {keys} keys from {from} to {to}", slots.len()));

@@ -2,13 +2,14 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::Args;
+use slotproof::admin::manager::SavedViews;
 use slotproof::admin::reshard::Access;
-use slotproof::admin::resp::{Tls, TlsOptions};
+use slotproof::admin::resp::{Tls, TlsOptions, split_address};
 
 use super::url::{FromUrls, take_urls};
 
@@ -65,6 +66,17 @@ pub(super) struct Login {
 }
 
 impl Login {
+    /// Returns the options that stand for the URLs and for a password, in a command that is printed.
+    pub(super) fn implied(&self) -> Vec<String> {
+        let urls = FROM_URLS.get_or_init(FromUrls::default);
+        let mut words = Vec::from_iter((urls.tls == Some(true) && !self.tls).then_some("--tls"));
+        words.extend(urls.user.iter().filter(|_| self.user.is_none()).flat_map(|user| ["--user", user]));
+        if self.password.is_some() || urls.password.is_some() {
+            words.extend(["-a", "PASSWORD"]);
+        }
+        words.into_iter().map(String::from).collect()
+    }
+
     /// Returns the access data, with `patience` as the time limit for one reply. It also chooses
     /// whether this process connects with TLS.
     pub(super) fn access(&self, patience: Duration) -> io::Result<Access> {
@@ -96,5 +108,33 @@ impl Entry {
     /// Returns the address as `host:port`.
     pub(super) fn address(&self) -> String {
         self.entry.join(":")
+    }
+}
+
+// The saved views that stand in for a cluster. (A doc comment would replace the text of the commands.)
+#[derive(Args, Debug)]
+pub(super) struct Files {
+    /// Connect to no node, and read saved CLUSTER NODES or nodes.conf of one or several nodes from this
+    /// file, or from standard input with -. May be given several times.
+    #[arg(long, value_name = "FILE", global = true)]
+    file: Vec<PathBuf>,
+}
+
+impl Files {
+    /// Reads the files. Returns `None` if there are none, so that the node at `entry` is to be asked.
+    pub(super) fn read(&self, entry: &str) -> io::Result<Option<SavedViews>> {
+        if entry.is_empty() && self.file.is_empty() {
+            return Err(io::Error::other("name a node as HOST:PORT, or saved views with --file"));
+        }
+        if split_address(entry).is_none() && Path::new(entry).is_file() {
+            return Err(io::Error::other(format!(
+                "{entry:?} is not an address: write --file before each file"
+            )));
+        }
+        let mut views = SavedViews::default();
+        for path in &self.file {
+            views.add_file(if path == Path::new("-") { Path::new("/dev/stdin") } else { path })?;
+        }
+        Ok((!self.file.is_empty()).then_some(views))
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod bench;
+mod changes;
 pub(crate) mod check;
 pub(crate) mod cluster;
 pub(crate) mod conform;
@@ -11,6 +12,7 @@ pub(crate) mod entry;
 pub(crate) mod explain;
 pub(crate) mod explore;
 mod interrupt;
+mod next;
 pub(crate) mod out;
 mod pages;
 pub(crate) mod plan;

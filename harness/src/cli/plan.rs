@@ -7,18 +7,20 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use slotproof::admin::manager::{Add, Reshard, Way};
+use slotproof::admin::manager::Reshard;
 use slotproof::admin::planner::{
-    Answer, By, Change, Faults, Limits, Report, Strategy, Tool, carry_out, plan_repair, report_for,
-    report_replacement, report_slots,
+    Answer, By, Change, Faults, Limits, SavedCluster, Server, Strategy, Tool, carry_out, plan_repair,
+    report_for, report_replacement, report_slots,
 };
 use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
 
-use super::cluster::{Shares, SlotList, slot_ranges};
+use super::changes::{Promotion, Rebalancing, Resharding, Role};
 use super::console::Terminal;
-use super::entry::Login;
+use super::entry::{Files, Login};
+use super::next::{Planned, is_given};
 use super::out;
+use super::replace::Replacing;
 
 /// Time limit for one reply of a node.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -28,12 +30,14 @@ Exit status:
   0  safe: clients find every key that they have written
   1  not safe
   2  wrong arguments, the change is not possible, or a node does not answer
-  3  nothing was found, but the time was over, a node has refused a check, or the theorem of the hand-over does not apply";
+  3  nothing was found, but the time was over, a node has refused a check, the theorem of the hand-over does not apply, or only saved views were read";
 
 /// The exit status if not everything was explored.
 const NOT_FINISHED: u8 = 3;
 
 /// Find out whether a change of a cluster can lose keys, before any command is sent.
+///
+/// Write `plan` in the place of `cluster` in the command that you mean to run.
 ///
 /// The cluster is not changed. Its state becomes the start of small models, in which the orders of
 /// messages, commands, requests of clients and faults are explored. The answer lists what they leave out.
@@ -42,13 +46,18 @@ const NOT_FINISHED: u8 = 3;
 #[command(after_help = STATUSES)]
 pub(crate) struct Plan {
     /// A node of the cluster, host:port. For failover, the replica that is to replace its master. For
-    /// replace, the node that leaves.
+    /// replace, the node that leaves. It may also follow the command, as for `slotproof cluster`.
     #[arg(value_name = "HOST:PORT")]
-    entry: String,
+    entry: Option<String>,
     #[command(subcommand)]
     what: What,
     #[command(flatten)]
     login: Login,
+    #[command(flatten)]
+    files: Files,
+    /// The program that the nodes of --file run: slotproof, or for example redis-7.0.15 or valkey-9.1.0.
+    #[arg(long, value_name = "NAME", global = true)]
+    server: Option<Server>,
     /// Number of crashes that may happen in one run, of nodes or of the operator's program.
     #[arg(long, value_name = "N", default_value_t = 1, global = true, value_parser = clap::value_parser!(u8).range(0..=3))]
     crashes: u8,
@@ -71,6 +80,9 @@ pub(crate) struct Plan {
     /// Time limit for all searches together, for example 45s.
     #[arg(long, value_name = "DURATION", default_value = "55s", global = true, value_parser = limits::duration)]
     max_time: Duration,
+    /// Print the steps to each harm, each world, and all that was assumed or not tried.
+    #[arg(long, global = true)]
+    verbose: bool,
     /// Print the answer as one JSON object.
     #[arg(long, global = true)]
     json: bool,
@@ -82,62 +94,133 @@ pub(crate) struct Plan {
 
 #[derive(Subcommand, Debug)]
 enum What {
-    /// Move slots to a node.
+    /// Move slots to a node. Without --slots or --ranges, one slot moves.
     Reshard {
-        /// Ids or addresses of the nodes that give slots, separated by commas, or all.
-        #[arg(long, alias = "cluster-from", value_name = "IDS", required_unless_present = "ranges")]
-        from: Option<String>,
-        /// Id or address of the node that receives the slots.
-        #[arg(long, alias = "cluster-to", value_name = "ID")]
-        to: String,
-        /// Number of slots to move.
-        #[arg(long, alias = "cluster-slots", value_name = "N", default_value_t = 1)]
-        slots: usize,
-        /// The slots to move, in place of --from and --slots: 0-99,200.
-        #[arg(long, value_name = "RANGES", conflicts_with_all = ["from", "slots"], value_parser = slot_ranges)]
-        ranges: Option<SlotList>,
+        #[command(flatten)]
+        at: At,
+        #[command(flatten)]
+        how: Resharding,
     },
     /// Move slots so that each master owns its share.
     Rebalance {
         #[command(flatten)]
-        shares: Shares,
+        at: At,
+        #[command(flatten)]
+        how: Rebalancing,
     },
     /// Add an empty node.
     AddNode {
         /// Address of the new node, host:port.
         node: String,
-        /// Add it as a replica, by default of the master with slots that has the fewest.
-        #[arg(long, aliases = ["cluster-slave", "replica"])]
-        slave: bool,
-        /// Add it as a replica of this master.
-        #[arg(long, alias = "cluster-master-id", value_name = "ID")]
-        master_id: Option<String>,
+        #[command(flatten)]
+        at: At,
+        #[command(flatten)]
+        role: Role,
     },
     /// Remove a node that has no slots.
     DelNode {
-        /// Id or address of the node.
-        node: String,
+        /// A node of the cluster, and the id or address of the node to remove.
+        #[arg(required = true, num_args = 1..=3, value_name = "NODE")]
+        words: Vec<String>,
     },
     /// Put a new node in the place of the node that is named first.
     Replace {
-        /// Address of the new node, host:port.
-        node: String,
+        /// Addresses of the node that leaves and of the new node, host:port.
+        #[arg(required = true, num_args = 1..=2, value_name = "NODE")]
+        words: Vec<String>,
+        #[command(flatten)]
+        how: Replacing,
     },
     /// Find the shortest list of commands that repairs the cluster without losing a key.
     Fix {
+        #[command(flatten)]
+        at: At,
         /// Send the commands. Without this option they are printed for redis-cli.
         #[arg(long, alias = "cluster-yes")]
         yes: bool,
     },
     /// Let a replica replace its master.
     Failover {
-        /// Do not wait for the master. The other masters must still vote for the replica.
-        #[arg(long, conflicts_with = "takeover")]
-        force: bool,
-        /// Do not wait for the master, and do not ask the other masters for votes.
-        #[arg(long)]
-        takeover: bool,
+        #[command(flatten)]
+        at: At,
+        #[command(flatten)]
+        how: Promotion,
     },
+}
+
+#[derive(Args, Debug)]
+struct At {
+    /// The node to ask, unless it stands before the command: host:port, or host port.
+    #[arg(num_args = 1..=2, value_name = "HOST:PORT")]
+    at: Vec<String>,
+}
+
+impl Plan {
+    /// Returns the node that is asked first, and the node that joins or leaves. Each may be empty.
+    fn nodes(&self) -> io::Result<(String, &str)> {
+        let (at, node) = match &self.what {
+            What::Reshard { at, .. }
+            | What::Rebalance { at, .. }
+            | What::Fix { at, .. }
+            | What::Failover { at, .. } => (&at.at[..], ""),
+            What::AddNode { node, at, .. } => (&at.at[..], node.as_str()),
+            What::DelNode { words } | What::Replace { words, .. } => {
+                words.split_last().map(|(node, at)| (at, node.as_str())).unwrap_or_default()
+            }
+        };
+        match (&self.entry, at) {
+            (Some(entry), [other, ..]) => {
+                Err(io::Error::other(format!("name one node to ask, not {entry} and {other}")))
+            }
+            (entry, _) => Ok((entry.clone().unwrap_or_else(|| at.join(":")), node)),
+        }
+    }
+
+    /// Returns the limits and the way of the plan, which the options of the planned command can set too.
+    fn limits(&self) -> io::Result<(Limits, Strategy)> {
+        let (time, strategy) = match &self.what {
+            What::Reshard { how: Resharding { plan, moves, .. }, .. }
+            | What::Rebalance { how: Rebalancing { plan, moves, .. }, .. } => {
+                let options = plan.options(moves);
+                (
+                    options.moves.plan_time,
+                    if self.by == Tool::Slotproof { options.wanted()? } else { self.migration },
+                )
+            }
+            What::Replace { how, .. } => (how.plan_time, self.migration),
+            _ => (self.max_time, self.migration),
+        };
+        let time = if is_given("plan_time") && !is_given("max_time") { time } else { self.max_time };
+        let faults = Faults { crashes: self.crashes, power_failures: self.power_failures, cuts: self.cuts };
+        let by = if self.by == Tool::Slotproof { By::Slotproof } else { By::RedisCli };
+        Ok((Limits { faults, by, time }, strategy))
+    }
+
+    /// Returns the cluster of `--file`, if that is given.
+    fn saved(&self, entry: &str) -> io::Result<Option<SavedCluster>> {
+        let Some(views) = self.files.read(entry)? else {
+            let mistake =
+                || io::Error::other("--server is only for saved views: live nodes name their programs");
+            return if self.server.is_some() { Err(mistake()) } else { Ok(None) };
+        };
+        let mut saved = SavedCluster::default();
+        (saved.views, saved.server) = (views, self.server.clone());
+        saved.entry = (!entry.is_empty()).then(|| entry.into());
+        Ok(Some(saved))
+    }
+
+    /// Returns the arguments of the planned command, without the options that were given.
+    fn words(&self, entry: &str, node: &str) -> Vec<String> {
+        let words = match &self.what {
+            What::AddNode { .. } => vec![node, entry],
+            What::DelNode { .. } | What::Replace { .. } => vec![entry, node],
+            What::Reshard { how: Resharding { slots: None, ranges: None, .. }, .. } => {
+                vec![entry, "--slots", "1"]
+            }
+            _ => vec![entry],
+        };
+        words.into_iter().map(String::from).chain(self.login.implied()).collect()
+    }
 }
 
 pub(crate) fn run(args: &Plan) -> ExitCode {
@@ -151,41 +234,43 @@ pub(crate) fn run(args: &Plan) -> ExitCode {
 }
 
 fn work(args: &Plan) -> io::Result<ExitCode> {
-    let access = args.login.access(PATIENCE)?;
-    let faults = Faults { crashes: args.crashes, power_failures: args.power_failures, cuts: args.cuts };
-    let by = if args.by == Tool::Slotproof { By::Slotproof } else { By::RedisCli };
-    let limits = Limits { faults, by, time: args.max_time };
-    let change = match &args.what {
-        What::Fix { yes } => return fix(args, &access, &limits, *yes),
-        What::Replace { node } => {
-            return show(args, &report_replacement(&args.entry, node, &access, &limits)?);
-        }
-        What::Reshard { to, ranges: Some(SlotList(slots)), .. } => {
-            return show(
-                args,
-                &report_slots(&args.entry, &access, (slots, to), &limits, args.by, args.migration)?,
-            );
-        }
-        What::Reshard { from, to, slots, .. } => {
-            Change::Reshard(Reshard { from: from.clone(), to: Some(to.clone()), slots: Some(*slots) })
-        }
-        What::Rebalance { shares } => Change::Rebalance(shares.wanted()),
-        What::AddNode { node, slave, master_id } => Change::AddNode(Add {
-            node: node.clone(),
-            entry: args.entry.clone(),
-            replica: *slave || master_id.is_some(),
-            master: master_id.clone(),
-        }),
-        What::DelNode { node } => Change::DelNode(node.clone()),
-        What::Failover { force: true, .. } => Change::Failover(Way::Force),
-        What::Failover { takeover: true, .. } => Change::Failover(Way::Takeover),
-        What::Failover { .. } => Change::Failover(Way::Agreed),
+    let ((entry, node), (limits, strategy)) = (args.nodes()?, args.limits()?);
+    let (saved, access) = (args.saved(&entry)?, args.login.access(PATIENCE)?);
+    let planned = |change: Change| match &saved {
+        Some(saved) => saved.report_for(&change, &limits, args.by, strategy),
+        None => report_for(&entry, &access, &change, &limits, args.by, strategy),
     };
-    show(args, &report_for(&args.entry, &access, &change, &limits, args.by, args.migration)?)
+    let report = match &args.what {
+        What::Fix { .. } | What::Replace { .. } if saved.is_some() => {
+            Err(io::Error::other("saved views do not show the keys: plan this on the live cluster"))
+        }
+        What::Fix { yes, .. } => return fix(args, &entry, &access, &limits, *yes),
+        What::Replace { .. } => report_replacement(&entry, node, &access, &limits),
+        What::Reshard { how, .. } => match (how.named_slots(), &saved) {
+            (Some(slots), Some(saved)) => saved.report_slots(slots, &limits, args.by, strategy),
+            (Some(slots), None) => report_slots(&entry, &access, slots, &limits, args.by, strategy),
+            _ if how.from.is_none() || how.to.is_none() => {
+                Err(io::Error::other("a plan asks no questions: give --to, and --from or --ranges"))
+            }
+            _ => planned(Change::Reshard(Reshard { slots: how.slots.or(Some(1)), ..how.wanted() })),
+        },
+        What::Rebalance { how, .. } => planned(Change::Rebalance(how.shares.wanted())),
+        What::AddNode { role, .. } => planned(Change::AddNode(role.wanted(node, &entry))),
+        What::DelNode { .. } => planned(Change::DelNode(node.into())),
+        What::Failover { how, .. } => planned(Change::Failover(how.way())),
+    }?;
+    if is_given("no_plan") {
+        out::aside(
+            "This plan is for the command without --no-plan, which skips checks and may take another way.",
+        );
+    }
+    let words = args.words(if saved.is_some() { &report.answer.entry } else { &entry }, node);
+    show(args, &Planned { report: &report, words, by: args.by, time: limits.time })
 }
 
 /// Prints a report, and returns the exit status for it.
-fn show(args: &Plan, report: &Report) -> io::Result<ExitCode> {
+fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<ExitCode> {
+    let report = planned.report;
     if let Some(dir) = &args.worlds {
         write_worlds(dir, &report.answer)?;
         if report.theorem.is_some() {
@@ -194,8 +279,10 @@ fn show(args: &Plan, report: &Report) -> io::Result<ExitCode> {
     }
     if args.json {
         out::line(serde_json::to_string_pretty(report)?);
-    } else {
+    } else if args.verbose {
         out::line(report);
+    } else {
+        out::line(format_args!("{}\n{}", report.summary(), planned.next()));
     }
     Ok(match (report.answer.safe, report.is_complete()) {
         (false, _) => ExitCode::FAILURE,
@@ -205,12 +292,12 @@ fn show(args: &Plan, report: &Report) -> io::Result<ExitCode> {
 }
 
 /// Prints the repair, or carries it out.
-fn fix(args: &Plan, access: &Access, limits: &Limits, yes: bool) -> io::Result<ExitCode> {
+fn fix(args: &Plan, entry: &str, access: &Access, limits: &Limits, yes: bool) -> io::Result<ExitCode> {
     if yes {
-        carry_out(&mut Terminal::new()?, &args.entry, access, limits, true)?;
+        carry_out(&mut Terminal::new()?, entry, access, limits, true)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let repair = plan_repair(&args.entry, access, limits)?;
+    let repair = plan_repair(entry, access, limits)?;
     if args.json {
         out::line(serde_json::to_string_pretty(&repair)?);
     } else {

@@ -15,6 +15,12 @@ pub(super) struct Replace {
     old: String,
     /// Address of the node that takes its place, host:port. It is empty, or a replica in the same shard.
     new: String,
+    #[command(flatten)]
+    how: Replacing,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Replacing {
     /// Do not compare the keys of the new node with those of its master.
     #[arg(long)]
     no_compare: bool,
@@ -32,7 +38,7 @@ pub(super) struct Replace {
     no_plan: bool,
     /// Time limit for exploring the steps, for example 1m.
     #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = limits::duration)]
-    plan_time: Duration,
+    pub(super) plan_time: Duration,
     /// Ask no question.
     #[arg(long, alias = "cluster-yes")]
     yes: bool,
@@ -40,15 +46,15 @@ pub(super) struct Replace {
 
 impl Replace {
     pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> io::Result<()> {
-        let mut options = ReplaceOptions::default();
-        options.plan.plan_first = match (self.accept_crashes, self.no_plan) {
+        let (mut options, how) = (ReplaceOptions::default(), &self.how);
+        options.plan.plan_first = match (how.accept_crashes, how.no_plan) {
             (true, _) => PlanFirst::WithoutFaults,
             (_, true) => PlanFirst::Nothing,
             _ => PlanFirst::default(),
         };
-        (options.plan.plan_time, options.plan.yes) = (self.plan_time, self.yes);
-        (options.pause_time, options.stall_time) = (self.pause_time, self.stall_time);
-        options.compare = !self.no_compare;
+        (options.plan.plan_time, options.plan.yes) = (how.plan_time, how.yes);
+        (options.pause_time, options.stall_time) = (how.pause_time, how.stall_time);
+        options.compare = !how.no_compare;
         operate::replace(console, &self.old, &self.new, access, &options)
     }
 }

@@ -122,7 +122,7 @@ fn a_reshard_follows_its_plan(program: &Program) -> io::Result<()> {
     for slots in ["1", "3"] {
         let change = ["--from", &from, "--to", &to, "--slots", slots, "--migration", "key-by-key"];
         let dir = worlds.path().to_string_lossy();
-        let options = ["--crashes", "0", "--max-time", PLAN_LIMIT, "--worlds", &dir];
+        let options = ["--crashes", "0", "--max-time", PLAN_LIMIT, "--worlds", &dir, "--verbose"];
         let words = [&["plan", &recorded.entry, "reshard"], &change[..], &options].concat();
         let plan = run(&tool().to_string_lossy(), &words, "", LIMIT)?.success()?;
         let world = std::fs::read_to_string(worlds.path().join("plan-1.toml"))?;
@@ -134,8 +134,12 @@ fn a_reshard_follows_its_plan(program: &Program) -> io::Result<()> {
         let mut sent = recorded.sent();
         // The plan names the two steps that its worlds do not have.
         assert_eq!([sent.remove(3), sent.remove(5)], ["node_0: WAIT", "node_1: WAIT"], "{sent:?}");
-        let not_tried = plan.stdout.lines().find(|line| line.starts_with("Not tried: "));
-        assert!(not_tried.is_some_and(|line| line.contains("wait for a replica (WAIT")), "{}", plan.text());
+        let not_tried = plan.stdout.split_once("\nNot tried:\n");
+        assert!(
+            not_tried.is_some_and(|(_, list)| list.contains("wait for a replica (WAIT")),
+            "{}",
+            plan.text()
+        );
         assert_eq!(sent, explored, "{slots} slots");
     }
     assert_eq!(target.ask("DBSIZE")?, Value::Int(4));

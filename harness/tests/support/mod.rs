@@ -91,10 +91,10 @@ pub(crate) fn started(kinds: &[Program]) -> io::Result<Cluster> {
     Ok(cluster)
 }
 
-/// Runs `slotproof cluster WORDS...` with this input.
+/// Runs `slotproof cluster --verbose WORDS...` with this input.
 pub(crate) fn operate(words: &[&str], input: &str) -> io::Result<Output> {
     let tool = tool().to_string_lossy();
-    run(&tool, &[&["cluster"], words].concat(), input, LIMIT)
+    run(&tool, &[&["cluster", "--verbose"], words].concat(), input, LIMIT)
 }
 
 /// Like [`operate`] without input, and the command must succeed.
@@ -116,6 +116,14 @@ pub(crate) fn says(out: &Output, lines: &[&str]) {
     for line in lines {
         assert!(out.stdout.contains(line), "no {line:?} in {}", out.text());
     }
+}
+
+/// Checks that an answer takes about 25 lines of a terminal with 100 columns.
+#[track_caller]
+pub(crate) fn fits_a_screen(out: &Output) {
+    let rows: usize =
+        out.stdout.lines().chain(out.stderr.lines()).map(|line| line.len().div_ceil(100).max(1)).sum();
+    assert!(rows <= 28, "{rows} rows: {}", out.text());
 }
 
 /// Checks that `slotproof cluster check` finds no problem, and this number of keys.

@@ -23,6 +23,9 @@ pub struct Audit {
     pub migrations: Vec<Migration>,
     /// What could not be checked because a job is under way, one sentence each.
     pub not_checked: Vec<String>,
+    /// What saved views cannot tell, such as the number of keys. It is empty for a live cluster.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cannot_tell: Vec<String>,
 }
 
 /// One job of an atomic migration.
@@ -109,6 +112,6 @@ impl fmt::Display for Audit {
             notes.push(format!("Atomic migration: {} more; --json shows them.", jobs.len() - MAX_SHOWN));
         }
         notes.extend(self.not_checked.iter().map(|text| format!("Not checked: {text}.")));
-        self.report.write(f, &notes)
+        self.report.write(f, &notes, &self.cannot_tell)
     }
 }

@@ -9,6 +9,7 @@ mod facts;
 mod kind;
 mod migrations;
 mod report;
+mod saved;
 mod shards;
 mod slots;
 pub(crate) mod versions;
@@ -20,6 +21,7 @@ use std::time::{Duration, Instant};
 pub use kind::{About, Kind, Level, kinds};
 pub use migrations::{Audit, Migration, MigrationStatus};
 pub use report::{Detail, Finding, Report};
+pub use saved::audit_saved;
 
 use crate::admin::manager::{AGREEMENT, Survey};
 use crate::admin::reshard::Access;
@@ -82,5 +84,10 @@ fn look(entry: &str, access: &Access) -> io::Result<Audit> {
         findings.add(Kind::UnreachableNode, Detail::at(&[&absent.address], text));
     }
     let not_checked = facts.values().filter_map(|facts| facts.not_checked.clone()).collect();
-    Ok(Audit { report: Report::new(&survey, &facts, findings), migrations, not_checked })
+    Ok(Audit {
+        report: Report::new(&survey, &facts, findings),
+        migrations,
+        not_checked,
+        cannot_tell: Vec::new(),
+    })
 }

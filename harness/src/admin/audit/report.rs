@@ -7,8 +7,8 @@ use serde::Serialize;
 
 use super::facts::AllFacts;
 use super::kind::{About, Kind, Level, kinds};
-use crate::admin::manager::Survey;
 use crate::admin::manager::shell::quote;
+use crate::admin::manager::{SavedViews, Survey};
 
 /// The page that names the properties.
 const PROPERTIES: &str = include_str!("../../../manual/properties.md");
@@ -172,18 +172,30 @@ impl fmt::Display for Finding {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write(f, &[])
+        self.write(f, &[], &[])
     }
 }
 
 impl Report {
-    /// Writes the report as text, with these lines before its findings.
-    pub(super) fn write(&self, f: &mut fmt::Formatter<'_>, notes: &[String]) -> fmt::Result {
+    /// Writes the report as text, with these lines before its findings. Only a report of saved
+    /// views has things that it cannot tell.
+    pub(super) fn write(
+        &self,
+        f: &mut fmt::Formatter<'_>,
+        notes: &[String],
+        cannot_tell: &[String],
+    ) -> fmt::Result {
         let Self { entry, nodes, masters, unreachable, keys, findings } = self;
-        writeln!(
-            f,
-            "The cluster of {entry}: {nodes} nodes answer, {unreachable} do not. Keys at the {masters} masters: {keys}.\n"
-        )?;
+        let counts = match cannot_tell {
+            [] => {
+                format!("{nodes} nodes answer, {unreachable} do not. Keys at the {masters} masters: {keys}")
+            }
+            _ => format!(
+                "{} nodes, {unreachable} of them marked as failed. No node was asked",
+                nodes + unreachable
+            ),
+        };
+        writeln!(f, "The cluster of {entry}: {counts}.\n")?;
         if !notes.is_empty() {
             writeln!(f, "{}\n", notes.join("\n"))?;
         }
@@ -194,7 +206,8 @@ impl Report {
         match (count(Level::Fault), count(Level::Risk)) {
             (0, 0) => write!(f, "Nothing was found."),
             (faults, risks) => write!(f, "Kinds of faults: {faults}. Kinds of risks: {risks}."),
-        }
+        }?;
+        SavedViews::caveat(cannot_tell).map_or(Ok(()), |text| write!(f, "\n{text}"))
     }
 }
 

@@ -7,6 +7,7 @@ use slotproof_model::Flags;
 use super::kind::Kind;
 use super::report::{Detail, Findings, listed};
 use crate::admin::manager::{Health, Member, Survey};
+use crate::admin::reshard::Origin;
 
 /// Compares the views of all nodes. Each of these differences may be normal for a moment.
 pub(super) fn examine(survey: &Survey, health: &Health, findings: &mut Findings) {
@@ -20,7 +21,7 @@ pub(super) fn examine(survey: &Survey, health: &Health, findings: &mut Findings)
     }
     half_known(survey, findings);
     let members: BTreeMap<_, _> = survey.members.iter().map(|m| (m.id, m)).collect();
-    for viewer in &survey.members {
+    for viewer in survey.viewers() {
         for seen in &viewer.view {
             if let Some(node) = members.get(&seen.id).filter(|node| node.id != viewer.id) {
                 compare(viewer, node, seen.epoch, seen.flags, findings);
@@ -34,12 +35,12 @@ pub(super) fn examine(survey: &Survey, health: &Health, findings: &mut Findings)
 fn half_known(survey: &Survey, findings: &mut Findings) {
     for absent in &survey.absent {
         let knows = |m: &&Member| m.seen(&absent.id).is_some();
-        let (know, others): (Vec<_>, Vec<_>) = survey.members.iter().partition(knows);
+        let (know, others): (Vec<_>, Vec<_>) = survey.viewers().partition(knows);
         if let [first, ..] = &others[..] {
             let text = format!(
                 "{} of {} nodes know {} ({}), which does not answer; {} does not know it",
                 know.len(),
-                survey.members.len(),
+                know.len() + others.len(),
                 absent.id,
                 absent.address,
                 first.address()
@@ -59,7 +60,8 @@ fn compare(viewer: &Member, node: &Member, epoch: u64, flags: Flags, findings: &
     if flags.any(Flags::PFAIL.with(Flags::FAIL)) {
         let what = if flags.any(Flags::FAIL) { "has marked" } else { "suspects" };
         let failed = if flags.any(Flags::FAIL) { " as failed" } else { "" };
-        let text = format!("{at} {what} {of}{failed}, which answers");
+        let answers = if node.peer.origin == Origin::Live { ", which answers" } else { "" };
+        let text = format!("{at} {what} {of}{failed}{answers}");
         findings.add(Kind::SuspectedNode, Detail::at(&[&at, &of], text));
     }
 }

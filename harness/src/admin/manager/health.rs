@@ -10,7 +10,7 @@ use slotproof_model::{NodeId, SLOTS, SlotSet};
 use super::create::left_unfinished;
 use super::failover::explain_missing_failovers;
 use super::hidden::{self, Hidden};
-use super::jobs::{Job, Jobs};
+use super::jobs::{Job, Jobs, shown};
 use super::shell::quote;
 use super::survey::{Member, Survey, ranges_text, set_of};
 use super::{AGREEMENT, Console, failed, masterless, misplaced, within};
@@ -63,6 +63,18 @@ impl OpenSlot {
     /// Describes what has happened to the slot, as far as it can be seen.
     pub(crate) fn story(&self, survey: &Survey) -> String {
         let called = |id: &NodeId| survey.called(id);
+        if survey.is_saved() {
+            let gives = self
+                .migrating
+                .iter()
+                .map(|(at, to)| format!("{} is giving it to {}", called(at), called(to)));
+            let takes = self
+                .importing
+                .iter()
+                .map(|(at, from)| format!("{} is importing it from {}", called(at), called(from)));
+            return Vec::from_iter(gives.chain(takes)).join(", and ")
+                + ". The text does not show where its keys are";
+        }
         let count = |id: &NodeId| self.keys.iter().find(|(n, _)| n == id).map_or(0, |(_, count)| *count);
         let held = self.keys.iter().map(|(id, n)| format!("{n} keys at {}", called(id))).collect::<Vec<_>>();
         let held = if held.is_empty() { "no keys anywhere".to_string() } else { held.join(", ") };
@@ -136,7 +148,7 @@ impl Health {
             }
         }
         let (mut disagreements, mut strangers) = (Vec::new(), Vec::new());
-        for viewer in &survey.members {
+        for viewer in survey.viewers() {
             let seen: BTreeMap<_, _> = viewer.view.iter().map(|n| (n.id, n)).collect();
             for node in &survey.members {
                 match seen.get(&node.id) {
@@ -160,7 +172,7 @@ impl Health {
         };
         let views: Vec<_> = match survey.absent.is_empty() {
             true => Vec::new(),
-            false => survey.members.iter().map(|m| (m, slots_by_name(m))).collect(),
+            false => survey.viewers().map(|m| (m, slots_by_name(m))).collect(),
         };
         for absent in &survey.absent {
             let words: Vec<_> = views
@@ -330,45 +342,50 @@ fn summary(console: &mut dyn Console, survey: &mut Survey) -> io::Result<()> {
 
 /// Prints the state of a cluster in the words of `redis-cli`, with explanations below them.
 pub(crate) fn report(console: &mut dyn Console, survey: &Survey, health: &Health, owners: bool) {
-    console.say(format_args!(">>> Performing Cluster Check (using node {})", survey.entry));
+    console.detail(format_args!(">>> Performing Cluster Check (using node {})", survey.entry));
     for member in &survey.members {
-        console.say(format_args!("{}", member.described(survey.replicas_of(&member.id))));
+        console.detail(format_args!("{}", member.described(survey.replicas_of(&member.id))));
     }
     for absent in &survey.absent {
         let role = if absent.is_master { "master" } else { "slave" };
         console.say(format_args!("[WARNING] The {role} {} does not answer: {}", absent.id, absent.why));
     }
     if health.agree() {
-        console.say(format_args!("[OK] All nodes agree about slots configuration."));
+        console.detail(format_args!("[OK] All nodes agree about slots configuration."));
     } else {
         console.say(format_args!("[ERR] Nodes don't agree about configuration!"));
         for (viewer, node) in &health.strangers {
-            console.say(format_args!("    {} does not know {}.", survey.called(viewer), survey.called(node)));
+            console.detail(format_args!(
+                "    {} does not know {}.",
+                survey.called(viewer),
+                survey.called(node)
+            ));
         }
-        health.disagreements.iter().for_each(|d| console.say(format_args!("    {d}.")));
+        health.disagreements.iter().for_each(|d| console.detail(format_args!("    {d}.")));
     }
     for shard in &health.masterless {
         console.say(format_args!("[ERR] A shard has no master: {}.", masterless::links(survey, shard)));
     }
-    console.say(format_args!(">>> Check for open slots..."));
+    console.detail(format_args!(">>> Check for open slots..."));
     for member in survey.masters() {
         for (state, slots) in [("migrating", &member.migrating), ("importing", &member.importing)] {
             if !slots.is_empty() {
                 let (node, slots) = (member.address(), list(slots.keys()));
-                console.say(format_args!("[WARNING] Node {node} has slots in {state} state {slots}."));
+                console.detail(format_args!("[WARNING] Node {node} has slots in {state} state {slots}."));
             }
         }
     }
     if !health.open.is_empty() {
-        let slots = list(health.open.iter().map(|o| &o.slot));
+        let slots = health.open.iter().map(|o| &o.slot);
+        let slots = if console.is_verbose() { list(slots) } else { shown(&set_of(slots.copied())) };
         console.say(format_args!("[WARNING] The following slots are open: {slots}."));
         for open in &health.open {
-            console.say(format_args!("    slot {}: {}.", open.slot, open.story(survey)));
+            console.detail(format_args!("    slot {}: {}.", open.slot, open.story(survey)));
         }
     }
-    console.say(format_args!(">>> Check slots coverage..."));
+    console.detail(format_args!(">>> Check slots coverage..."));
     if health.uncovered.is_empty() {
-        console.say(format_args!("[OK] All {SLOTS} slots covered."));
+        console.detail(format_args!("[OK] All {SLOTS} slots covered."));
     } else {
         console.say(format_args!("[ERR] Not all {SLOTS} slots are covered by nodes."));
         console.say(format_args!("    no node that answers owns {}.", ranges_text(&health.uncovered)));

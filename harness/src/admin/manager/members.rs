@@ -119,7 +119,7 @@ fn join(
     if !has_functions {
         functions(console, survey, &mut new.peer)?;
     }
-    console.say(format_args!(">>> Send CLUSTER MEET to node {node} to make it join the cluster."));
+    console.detail(format_args!(">>> Send CLUSTER MEET to node {node} to make it join the cluster."));
     let host = survey.members.first_mut().ok_or_else(|| failed("no node was asked"))?;
     let (ip, port) = host.peer.for_meet()?;
     let own = host.view.iter().find(|n| n.id == host.id).map_or(0, |n| n.address.cport);
@@ -219,7 +219,7 @@ pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Acc
             quote(entry)
         )));
     }
-    console.say(format_args!(">>> Sending CLUSTER FORGET messages to the cluster..."));
+    console.detail(format_args!(">>> Sending CLUSTER FORGET messages to the cluster..."));
     let others: Vec<NodeId> = survey.members.iter().map(|m| m.id).filter(|other| *other != id).collect();
     for other in &others {
         if survey.member(other).is_some_and(|m| m.master == Some(id)) {
@@ -245,7 +245,7 @@ pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Acc
         ));
         return Ok(());
     }
-    console.say(format_args!(">>> Sending CLUSTER RESET SOFT to the deleted node."));
+    console.detail(format_args!(">>> Sending CLUSTER RESET SOFT to the deleted node."));
     // A node refuses this while a hand-over is being decided. The others have forgotten it by now, so
     // the whole command could not be repeated.
     for _ in 0..100 {

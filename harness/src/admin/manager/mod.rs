@@ -20,6 +20,7 @@ pub(crate) mod outside;
 pub(crate) mod parallel;
 mod plan;
 pub(crate) mod replacement;
+mod saved;
 pub(crate) mod shell;
 mod strangers;
 mod survey;
@@ -41,6 +42,8 @@ pub use health::{Health, OpenSlot, check, info};
 pub(crate) use members::admit;
 pub use members::{Add, NodeFilter, add_node, call, del_node};
 pub use plan::{Transfer, balance, portions};
+pub use saved::SavedViews;
+pub use shell::quote;
 pub(crate) use strangers::{bus_port, introduce};
 pub use survey::{Absent, Member, Seen, Survey};
 pub(crate) use survey::{ranges_text, set_of};
@@ -59,6 +62,23 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub trait Console {
     /// Prints a line, or several.
     fn say(&mut self, text: fmt::Arguments<'_>);
+
+    /// Whether the operator wants each step, and the long form of a plan.
+    fn is_verbose(&self) -> bool {
+        true
+    }
+
+    /// Like [`Self::say`], for a line that a short answer leaves out.
+    fn detail(&mut self, text: fmt::Arguments<'_>) {
+        if self.is_verbose() {
+            self.say(text);
+        }
+    }
+
+    /// Like [`Self::say`], for a line about long work that the next such line outdates.
+    fn status(&mut self, text: fmt::Arguments<'_>) {
+        self.say(text);
+    }
 
     /// Returns the answer to a question, without its line end.
     ///

@@ -9,7 +9,7 @@ fn is_plain(text: &str) -> bool {
 }
 
 /// Returns a word that a POSIX shell reads as exactly this text. The word has no control characters.
-pub(crate) fn quote(text: &str) -> String {
+pub fn quote(text: &str) -> String {
     if is_plain(text) {
         return text.into();
     }

@@ -7,13 +7,13 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use slotproof_model::{Address, Flags, NodeId, SLOTS, SavedNode, Slot, SlotSet};
+use slotproof_model::{Address, Flags, NodeId, SLOTS, Saved, SavedNode, Slot, SlotSet};
 
 use super::info::Info;
 use super::limits::MAX_NODES;
 use super::outside::Outsider;
 use super::parallel::side_by_side;
-use crate::admin::reshard::{Access, Operator, Peer};
+use crate::admin::reshard::{Access, Operator, Origin, Peer};
 use crate::admin::resp::split_address;
 
 /// How often [`Survey::take`] asks nodes that were found in the last answers.
@@ -38,7 +38,7 @@ pub struct Seen {
 }
 
 /// All different sets of slots in the answers of a survey.
-type Pool = Arc<Mutex<HashSet<Arc<SlotSet>>>>;
+pub(super) type Pool = Arc<Mutex<HashSet<Arc<SlotSet>>>>;
 
 /// A node that answers.
 #[derive(Debug)]
@@ -114,7 +114,7 @@ impl Seen {
     }
 
     /// Returns its address as `host:port`, or its name if the address is lost.
-    fn at(&self) -> String {
+    pub(super) fn at(&self) -> String {
         match self.flags.any(Flags::NOADDR) {
             true => self.id.to_string(),
             false => format!("{}:{}", self.address.ip, self.address.port),
@@ -173,6 +173,11 @@ impl Member {
             },
             Err(e) => return Err(e),
         };
+        Self::of(seen, peer, pool)
+    }
+
+    /// Returns the node that has this view.
+    pub(super) fn of(seen: Saved, mut peer: Peer, pool: &Pool) -> io::Result<Self> {
         let me = seen.nodes.iter().find(|n| n.id == seen.me).cloned();
         let me = me.ok_or_else(|| io::Error::other(format!("{}: does not list itself", peer.address())))?;
         if !me.address.ip.is_empty() && me.address.port != 0 {
@@ -304,8 +309,17 @@ impl Survey {
         }
         members.sort_by_key(|m| (m.peer.host.clone(), m.peer.port));
         members.insert(0, first);
-        let mut survey =
-            Self { entry: entry.to_string(), access: access.clone(), members, absent: Vec::new() };
+        Ok((Self::of(entry.to_string(), access.clone(), members, silent), outsiders))
+    }
+
+    /// Returns the survey of these members. Each silent node comes with the reason.
+    pub(super) fn of(
+        entry: String,
+        access: Access,
+        members: Vec<Member>,
+        silent: Vec<(Seen, String)>,
+    ) -> Self {
+        let mut survey = Self { entry, access, members, absent: Vec::new() };
         let uncovered = survey.uncovered();
         let mut owners = BTreeSet::new();
         if !uncovered.is_empty() {
@@ -314,7 +328,17 @@ impl Survey {
         }
         survey.absent =
             silent.into_iter().map(|(node, why)| node.absent(why, owners.contains(&node.id))).collect();
-        Ok((survey, outsiders))
+        survey
+    }
+
+    /// Whether it comes from a saved text, so that no node can be asked.
+    pub(crate) fn is_saved(&self) -> bool {
+        self.members.first().is_some_and(|m| m.peer.origin != Origin::Live)
+    }
+
+    /// Returns the members whose views are their own.
+    pub(crate) fn viewers(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|m| m.peer.origin != Origin::Described)
     }
 
     /// Surveys the cluster again.

@@ -202,7 +202,7 @@ impl<'a> Migration<'a> {
         let words: Vec<&str> = request.split(' ').collect();
         let (from, to) = (self.survey.called(&watch.from), self.survey.called(&watch.to));
         let (slots, keys) = (shown(&watch.slots), counted(watch.keys, "key"));
-        self.console.say(format_args!(">>> Starting a job for {slots} with {keys} from {from} to {to}"));
+        self.console.detail(format_args!(">>> Starting a job for {slots} with {keys} from {from} to {to}"));
         watch.is_own = true;
         let peer = self.survey.peer(&asked)?;
         match peer.call(&words)? {
@@ -326,7 +326,7 @@ impl<'a> Migration<'a> {
                 held.into_values().fold(0, usize::saturating_add)
             ));
         }
-        self.console.say(format_args!("[OK] All nodes that answer agree that {to} owns the {slots}."));
+        self.console.detail(format_args!("[OK] All nodes that answer agree that {to} owns the {slots}."));
         Ok(())
     }
 

@@ -19,6 +19,10 @@ use crate::admin::manager::{
 };
 use crate::admin::planner::{self, Choice};
 use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator};
+use crate::text::list;
+
+/// The greatest number of pairs of masters that a short answer names.
+const MAX_LISTED_PAIRS: usize = 3;
 
 /// `reshard`: moves slots to a node. Asks for missing parts of `wanted`. The plan chooses between an
 /// atomic migration and a move key by key.
@@ -55,22 +59,22 @@ pub fn reshard_with(
     let to = target(console, &survey, wanted.to.as_deref())?;
     let from = sources(console, &survey, wanted.from.as_deref(), to)?;
     let plan = taken(&survey, &from, to, slots);
-    console.say(format_args!("\nReady to move {} slots.\n  Source nodes:", plan.len()));
+    console.detail(format_args!("\nReady to move {} slots.\n  Source nodes:", plan.len()));
     let masters: Vec<&Member> = from.iter().filter_map(|id| survey.member(id)).collect();
     let show = |console: &mut dyn Console, m: &Member| {
         let text = m.described(survey.replicas_of(&m.id)).replace('\n', "\n    ");
-        console.say(format_args!("    {text}"));
+        console.detail(format_args!("    {text}"));
     };
     masters.iter().for_each(|m| show(console, m));
-    console.say(format_args!("  Destination node:"));
+    console.detail(format_args!("  Destination node:"));
     survey.member(&to).into_iter().for_each(|m| show(console, m));
-    console.say(format_args!("  Resharding plan:"));
+    console.detail(format_args!("  Resharding plan:"));
     for run in plan.chunk_by(|a, b| plan.len() > MAX_LISTED_SLOTS && a.from == b.from) {
         let slots = match run {
             [one] => format!("slot {}", one.slot),
             _ => jobs::shown(&set_of(run.iter().map(|it| it.slot))),
         };
-        console.say(format_args!("    Moving {slots} from {}", run[0].from));
+        console.detail(format_args!("    Moving {slots} from {}", run[0].from));
     }
     if plan.is_empty() {
         return Err(failed("the source nodes have no slots"));
@@ -102,7 +106,7 @@ pub fn move_slots(
         console.say(format_args!("[OK] {name} owns the {} already.", jobs::shown(&slots)));
         return Ok(());
     }
-    console.say(format_args!("\nReady to move {count} to {name}."));
+    console.detail(format_args!("\nReady to move {count} to {name}."));
     propose(console, &mut survey, options, &plan)
 }
 
@@ -113,6 +117,7 @@ fn propose(
     options: &MigrationOptions,
     plan: &[Move],
 ) -> io::Result<()> {
+    show_ranges(console, survey, plan);
     let choice = chosen(console, survey, plan, options)?;
     if !accepted(
         console,
@@ -174,14 +179,28 @@ pub fn rebalance_with(
     console.say(format_args!(">>> Rebalancing across {count} nodes. Total weight = {total:.2}"));
     for t in &shares.transfers {
         let (from, to) = (shares.involved[t.from].address(), shares.involved[t.to].address());
-        console.say(format_args!("Moving {} slots from {from} to {to}", t.slots));
+        console.detail(format_args!("Moving {} slots from {from} to {to}", t.slots));
     }
     if wanted.simulate {
         return Ok(());
     }
     let plan = shares.moves();
+    show_ranges(console, &survey, &plan);
     let choice = chosen(console, &mut survey, &plan, options)?;
     make(console, &mut survey, options, &plan, choice)
+}
+
+/// Prints the ranges that move between each pair of masters.
+fn show_ranges(console: &mut dyn Console, survey: &Survey, plan: &[Move]) {
+    let mut pairs: BTreeMap<[NodeId; 2], Vec<u16>> = BTreeMap::new();
+    plan.iter().for_each(|it| pairs.entry([it.from, it.to]).or_default().push(it.slot));
+    let mut pairs = Vec::from_iter(pairs);
+    pairs.sort_by_key(|(_, slots)| slots[0]);
+    let lines = Vec::from_iter(pairs.into_iter().map(|([from, to], slots)| {
+        format!("{} from {} to {}", jobs::shown(&set_of(slots)), survey.called(&from), survey.called(&to))
+    }));
+    let most = if console.is_verbose() { lines.len() } else { MAX_LISTED_PAIRS };
+    console.say(format_args!("{}", list("To move", &lines, most).join("\n")));
 }
 
 /// Plans the moves, and returns the way in which they are made.
@@ -210,7 +229,13 @@ fn make(
             Migration::new(console, survey, options.stall_time).run(atomic, plan, checked.targets_were_empty)
         }
         None => run(console, survey, &options.moves, plan, checked),
-    }
+    }?;
+    console.say(format_args!(
+        "[OK] Moved {}. Next: slotproof audit {}",
+        counted(plan.len(), "slot"),
+        quote(&survey.entry)
+    ));
+    Ok(())
 }
 
 /// Finishes interrupted moves, and returns the survey of a cluster without faults.
@@ -385,7 +410,7 @@ impl Told {
         match &step {
             MoveStep::Keys(n) => self.keys += n,
             MoveStep::Copies(equal, different) => {
-                console.say(format_args!(
+                console.detail(format_args!(
                     "Slot {}: {equal} keys are at {from} and at {to} with equal values; one copy of each stays.",
                     it.slot
                 ));

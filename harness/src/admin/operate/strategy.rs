@@ -37,15 +37,17 @@ impl MigrationOptions {
     ///
     /// # Errors
     /// When they contradict each other.
-    pub(super) fn wanted(&self) -> io::Result<Strategy> {
+    pub fn wanted(&self) -> io::Result<Strategy> {
         let MoveOptions { timeout_ms, pipeline, replace, .. } = self.moves;
-        let is_key_by_key = pipeline.is_some() || replace || timeout_ms != MoveOptions::default().timeout_ms;
-        match self.strategy {
-            Strategy::Atomic if is_key_by_key => Err(failed(
-                "--pipeline, --timeout and --replace are options of MIGRATE, and an atomic migration sends none",
-            )),
-            _ if is_key_by_key => Ok(Strategy::KeyByKey),
-            strategy => Ok(strategy),
+        let has_timeout = timeout_ms != MoveOptions::default().timeout_ms;
+        let of_migrate =
+            [("--pipeline", pipeline.is_some()), ("--timeout", has_timeout), ("--replace", replace)];
+        match (self.strategy, of_migrate.iter().find(|(_, is_given)| *is_given)) {
+            (Strategy::Atomic, Some((option, _))) => Err(failed(format!(
+                "{option} is one of the options of MIGRATE, and an atomic migration sends none"
+            ))),
+            (_, Some(_)) => Ok(Strategy::KeyByKey),
+            (strategy, None) => Ok(strategy),
         }
     }
 

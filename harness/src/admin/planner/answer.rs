@@ -166,10 +166,14 @@ impl Answer {
         all
     }
 
+    /// Returns the line that counts the worlds by their evidence, if there are any.
+    pub(super) fn totals(&self) -> Option<String> {
+        self.has_worlds().then(|| format!("Worlds: {}.", Evidence::totals(&self.searches())))
+    }
+
     /// Returns the lines that say what the worlds rest on.
     pub(super) fn basis(&self) -> Vec<String> {
-        let totals = self.has_worlds().then(|| format!("Worlds: {}.", Evidence::totals(&self.searches())));
-        totals.into_iter().chain(self.conditions().lines()).collect()
+        self.totals().into_iter().chain(self.conditions().lines()).collect()
     }
 
     /// Returns the worlds whose harm is due to the change, and is not known from a simpler world.
@@ -179,7 +183,7 @@ impl Answer {
 
     /// Returns the crashes that clients suffer from with or without the change, each with its harm.
     /// Those are left out that only add a further crash to others.
-    fn harmful_in_any_case(&self) -> Vec<&Tried> {
+    pub(super) fn harmful_in_any_case(&self) -> Vec<&Tried> {
         let mut all: Vec<&Tried> = Vec::new();
         for tried in self.trials.iter().filter(|t| t.cause == Cause::Cluster && t.harm() >= Harm::Unreachable)
         {
@@ -221,9 +225,9 @@ impl Answer {
         all.into_iter().rev().collect()
     }
 
-    /// Returns the line that lists what was not explored.
+    /// Returns the list of what was not explored.
     pub(super) fn left_out(&self) -> String {
-        format!("Not tried: {}.", self.not_tried.join("; "))
+        format!("Not tried:\n    - {}", self.not_tried.join("\n    - "))
     }
 
     /// Returns the faults that do harm, the ways to avoid it, and the faults whose worlds are not
@@ -237,10 +241,7 @@ impl Answer {
                 text += &format!("\n    {}: {}.", if_fault(&tried.fault), tried.harm().sentence());
             }
         }
-        for (n, remedy) in self.remedies.iter().enumerate() {
-            let part = if self.one_way_avoids_all() { "it" } else { "a part of it" };
-            text += &format!("\n    This avoids {part}: {} ({}).", remedy.text, self.evidence_of_remedy(n));
-        }
+        text.extend(self.advice().map(|line| format!("\n    {line}")));
         for fault in self.faults_without_remedy() {
             text += &format!("\n    {}, no way was found to avoid it.", if_fault(fault));
         }
@@ -250,6 +251,15 @@ impl Answer {
             text += &format!("\n    {}: {}.", if_fault(fault), how_far(&worlds));
         }
         text
+    }
+
+    /// Returns a line for each way to avoid a harm.
+    pub(super) fn advice(&self) -> impl Iterator<Item = String> {
+        let part = if self.one_way_avoids_all() { "it" } else { "a part of it" };
+        let all = self.remedies.iter().enumerate();
+        all.map(move |(n, remedy)| {
+            format!("This avoids {part}: {} ({}).", remedy.text, self.evidence_of_remedy(n))
+        })
     }
 
     fn one_way_avoids_all(&self) -> bool {
@@ -290,6 +300,9 @@ impl Answer {
         match (first(|it| !it.has_world()), first(Tried::shows_nothing)) {
             (Some(why), _) => format!("the theorem of the hand-over does not apply, because {why}"),
             (_, Some(why)) => format!("a world shows nothing about the change, because {why}"),
+            _ if self.trials.iter().all(|it| it.complete) => {
+                "no loss was found, but saved views cannot show that a change is safe".into()
+            }
             _ => format!(
                 "no loss was found as far as it was explored, but the search was {} in {} of {}",
                 Evidence::CutOff,
@@ -371,17 +384,22 @@ impl fmt::Display for Finding {
 
 impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let remarks = Vec::from_iter(self.basis().into_iter().chain(self.restart_warning()));
+        let remarks = Vec::from_iter(self.restart_warning().into_iter().chain(self.basis()));
         self.write(f, &self.headline(&Notes::default()), &remarks)
     }
 }
 
 impl Answer {
-    /// Writes the whole answer, with this verdict and these lines after it.
-    pub(super) fn write(&self, f: &mut fmt::Formatter<'_>, verdict: &str, remarks: &[String]) -> fmt::Result {
+    /// Describes the cluster in one line.
+    pub(super) fn cluster(&self) -> String {
         let servers: Vec<String> = self.servers.iter().map(|(name, n)| format!("{n} run {name}")).collect();
         let (nodes, masters) = (counted(self.nodes, "node"), counted(self.masters, "master"));
-        writeln!(f, "The cluster of {}: {nodes}, {masters} with slots; {}.", self.entry, servers.join(", "))?;
+        format!("The cluster of {}: {nodes}, {masters} with slots; {}.", self.entry, servers.join(", "))
+    }
+
+    /// Writes the whole answer, with this verdict and these lines after it.
+    pub(super) fn write(&self, f: &mut fmt::Formatter<'_>, verdict: &str, remarks: &[String]) -> fmt::Result {
+        writeln!(f, "{}", self.cluster())?;
         writeln!(f, "The change, as {} makes it:", self.by)?;
         self.change.iter().try_for_each(|part| writeln!(f, "    {part}"))?;
         writeln!(f, "\n{verdict}")?;

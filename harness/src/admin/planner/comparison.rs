@@ -134,8 +134,8 @@ pub(super) fn compare(atomic: &Outcome, key_by_key: &Outcome) -> (Safer, String,
 }
 
 impl Comparison {
-    /// Returns the comparison as lines of text.
-    pub(super) fn lines(&self) -> Vec<String> {
+    /// Returns the lines that say which way is planned, and why.
+    pub(super) fn choice(&self) -> Vec<String> {
         let mut lines: Vec<String> =
             self.program.iter().map(|it| format!("The plan assumes {it}.")).collect();
         if self.is_trivial {
@@ -154,6 +154,12 @@ impl Comparison {
             Some(_) => "by atomic migration",
         };
         lines.push(format!("In this plan the slots move {way}. {result}: {}.", self.reason));
+        lines
+    }
+
+    /// Returns the comparison as lines of text.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let mut lines = self.choice();
         for other in self.ways.iter().filter(|it| it.way != self.planned && !it.losses.is_empty()) {
             lines.push(format!("What the other way can do (--migration {} shows the steps):", other.way));
             let named = other.losses.iter().take(MAX_NAMED);

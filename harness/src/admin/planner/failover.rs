@@ -61,7 +61,10 @@ impl Successor {
         let is_suspected =
             replica.view.iter().any(|seen| seen.id == id && seen.flags.any(Flags::PFAIL.with(Flags::FAIL)));
         let replica = replica.id;
-        let info = survey.peer(&replica)?.text(&["INFO", "replication"])?;
+        let info = match survey.is_saved() {
+            true => String::new(),
+            false => survey.peer(&replica)?.text(&["INFO", "replication"])?,
+        };
         let field = |name: &str| info_field(&info, name);
         if let Some(write) = field(UNAPPLIED).filter(|write| !write.is_empty()) {
             return Err(io::Error::other(format!(
@@ -69,7 +72,7 @@ impl Successor {
                 short(write)
             )));
         }
-        let is_linked = field("master_link_status") == Some("up");
+        let is_linked = field("master_link_status") == Some("up") || survey.is_saved() && !is_suspected;
         let master = survey.member(&id);
         let voters = survey.masters().filter(|m| !m.slots.is_empty()).count();
         let silent_voters = survey.absent.iter().filter(|a| a.is_master && a.has_slots).count();

@@ -101,8 +101,10 @@ fn judge(
 ) -> io::Result<()> {
     let Words { nothing, done, question } = words;
     let plan = format!("`slotproof plan {entry}` with the same change");
-    console.say(format_args!("{}", report.briefly()));
-    console.say(format_args!("{plan} shows the details, and has the options for other faults."));
+    let text =
+        if console.is_verbose() { report.briefly() } else { report.verdict_with_reasons(report.mark()) };
+    console.say(format_args!("{text}"));
+    console.detail(format_args!("{plan} shows the details, and has the options for other faults."));
     let answer = &report.answer;
     if answer.safe {
         if report.evidence == Evidence::None {

@@ -177,7 +177,7 @@ impl Leaver {
             return Err(io::Error::other(format!("{address} has {slots} slots: move them away first")));
         }
         let (id, address) = (member.id, member.address());
-        if member.is_master() && has_keys(survey.peer(&id)?)? {
+        if member.is_master() && !survey.is_saved() && has_keys(survey.peer(&id)?)? {
             let entry = &survey.entry;
             return Err(io::Error::other(format!(
                 "{address} has no slots, but keys. First: slotproof plan {entry} fix"

@@ -31,12 +31,14 @@ mod repair;
 mod replace;
 mod report;
 mod request;
+mod saved;
 mod server;
 mod settings;
 mod slots;
 mod snapshot;
 mod strategy;
 mod study;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod theorem;
@@ -47,6 +49,9 @@ mod words;
 
 use std::io;
 
+use slotproof_model::SlotSet;
+
+use crate::admin::manager::choose::{existing, gathered, master, unknown};
 use crate::admin::manager::{self, Health, Survey};
 use crate::admin::reshard::{Access, Move};
 
@@ -64,6 +69,7 @@ pub use repair::{Repair, Treatment, carry_out, plan_repair};
 pub use replace::report_replacement;
 pub use report::Report;
 pub use request::{Change, Limits};
+pub use saved::SavedCluster;
 pub use server::{RulesUsed, Server};
 pub use snapshot::{Node, Snapshot};
 pub use strategy::{By, Strategy, Tool};
@@ -130,14 +136,77 @@ pub fn report_slots(
     tool: Tool,
     strategy: Strategy,
 ) -> io::Result<Report> {
-    use manager::choose::{existing, gathered, master, unknown};
     let (slots, (survey, health)) = (existing(slots)?, at_rest(entry, access)?);
-    let moves = |survey: &Survey| {
-        let target = master(survey, to).ok_or_else(|| io::Error::other(unknown(to)))?;
-        let moves = Some(gathered(survey, &slots, target)).filter(|moves| !moves.is_empty());
-        moves.ok_or_else(|| io::Error::other(format!("no slot has to move: {to} owns them already")))
-    };
-    plan_moves(survey, &health, moves, (limits, tool, strategy))
+    plan_moves(survey, &health, |it| moves_of_slots(it, &slots, to), (limits, tool, strategy))
+}
+
+fn moves_of_slots(survey: &Survey, slots: &SlotSet, to: &str) -> io::Result<Vec<Move>> {
+    let target = master(survey, to).ok_or_else(|| io::Error::other(unknown(to)))?;
+    let moves = Some(gathered(survey, slots, target)).filter(|moves| !moves.is_empty());
+    moves.ok_or_else(|| io::Error::other(format!("no slot has to move: {to} owns them already")))
+}
+
+impl SavedCluster {
+    /// Like [`report_for`], without a connection. The verdict is never SAFE.
+    ///
+    /// # Errors
+    /// When the cluster is not in order, or the change is not possible or adds a node.
+    pub fn report_for(
+        &self,
+        change: &Change,
+        limits: &Limits,
+        tool: Tool,
+        strategy: Strategy,
+    ) -> io::Result<Report> {
+        let how = (limits, tool, strategy);
+        match change {
+            Change::Reshard(wanted) => self.plan_saved_moves(|it| wanted.moves(it), how),
+            Change::Rebalance(wanted) => self.plan_saved_moves(|it| wanted.moves(it), how),
+            Change::AddNode(_) => {
+                Err(io::Error::other("saved views do not show the new node: plan this on the live cluster"))
+            }
+            Change::DelNode(name) => self.plan_saved_part(|it| members::Leaver::find(it, name), limits, tool),
+            Change::Failover(way) => {
+                self.plan_saved_part(|it| failover::Successor::find(it, *way), limits, tool)
+            }
+        }
+    }
+
+    /// Like [`report_slots`], without a connection. The verdict is never SAFE.
+    ///
+    /// # Errors
+    /// As [`Self::report_for`].
+    pub fn report_slots(
+        &self,
+        (slots, to): (&[u16], &str),
+        limits: &Limits,
+        tool: Tool,
+        strategy: Strategy,
+    ) -> io::Result<Report> {
+        self.plan_saved_moves(|it| moves_of_slots(it, &existing(slots)?, to), (limits, tool, strategy))
+    }
+
+    fn plan_saved_moves(
+        &self,
+        moves: impl FnOnce(&Survey) -> io::Result<Vec<Move>>,
+        (limits, tool, strategy): (&Limits, Tool, Strategy),
+    ) -> io::Result<Report> {
+        let (mut survey, cluster, notes) = self.read()?;
+        in_order(&survey, &Health::seen(&survey))?;
+        let moves = moves(&survey)?;
+        Moves::new(&mut survey, (cluster, notes), &moves, tool, strategy)?.plan_saved(&mut survey, limits)
+    }
+
+    fn plan_saved_part<P: Part + 'static>(
+        &self,
+        part: impl FnOnce(&mut Survey) -> io::Result<P>,
+        limits: &Limits,
+        tool: Tool,
+    ) -> io::Result<Report> {
+        let (mut survey, cluster, notes) = self.read()?;
+        let part = Box::new(part(&mut survey)?);
+        study::answer(&cluster, &survey.entry, &[part], (limits, Way { tool, ..Way::default() }), notes)
+    }
 }
 
 /// Surveys a cluster. Returns an error if a job is under way, because no plan begins with one.
@@ -169,7 +238,9 @@ fn in_order(survey: &Survey, health: &Health) -> io::Result<()> {
     if health.is_good() {
         return Ok(());
     }
+    let first =
+        if survey.is_saved() { "audit with the same --file".into() } else { format!("plan {entry} fix") };
     Err(io::Error::other(format!(
-        "the cluster is not in order, so this change would be refused. First: slotproof plan {entry} fix"
+        "the cluster is not in order, so this change would be refused. First: slotproof {first}"
     )))
 }

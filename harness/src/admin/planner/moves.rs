@@ -51,15 +51,26 @@ impl<'a> Moves<'a> {
         let (mut cluster, facts) = Cluster::read(survey)?;
         let mut notes = doubts::notes(&cluster, &facts);
         doubts::assume_silent_replicas_run(&mut cluster, &mut notes);
+        Ok((Self::new(survey, (cluster, notes), moves, tool, wanted)?, facts))
+    }
+
+    /// Like [`Self::read`], for nodes that have been read.
+    pub(super) fn new(
+        survey: &mut Survey,
+        (cluster, mut notes): (Cluster, Notes),
+        moves: &'a [Move],
+        tool: Tool,
+        wanted: Strategy,
+    ) -> io::Result<Self> {
         let mut atomic = tool.atomic(&cluster, moves);
         // Other programs start a job without these checks, and may have another login.
-        if atomic.is_ok() && tool == Tool::Slotproof && wanted != Strategy::KeyByKey {
+        if atomic.is_ok() && tool == Tool::Slotproof && wanted != Strategy::KeyByKey && !survey.is_saved() {
             atomic = jobs::obstacle(survey, moves, &mut notes.warnings)?.map_or(atomic, Err);
         }
         if let (Err(why), Strategy::Atomic, [_, ..]) = (&atomic, wanted, moves) {
             return Err(io::Error::other(format!("these slots cannot move by atomic migration: {why}")));
         }
-        Ok((Self { entry: survey.entry.clone(), cluster, moves, tool, wanted, atomic, notes }, facts))
+        Ok(Self { entry: survey.entry.clone(), cluster, moves, tool, wanted, atomic, notes })
     }
 
     /// Returns the atomic migration that is used without a plan. Unless it is chosen by hand, it is not used
@@ -108,6 +119,24 @@ impl<'a> Moves<'a> {
         Ok((report, Choice { atomic, checked }))
     }
 
+    /// Like [`Self::plan`], without the checks that ask a node.
+    pub(super) fn plan_saved(mut self, survey: &mut Survey, limits: &Limits) -> io::Result<Report> {
+        let takes_part = |master| self.moves.iter().any(|it| it.from == master || it.to == master);
+        let failed = self.cluster.nodes.iter().find(|n| n.is_down && n.master.is_some_and(takes_part));
+        if let Some(replica) = failed.filter(|_| self.atomic == Ok(Atomic::HandOver)) {
+            self.atomic = Err(format!("the replica {} is marked as failed", replica.address));
+        }
+        let mut by_way = ByWay::default();
+        handover::check(
+            survey,
+            (&self.cluster, &Facts::default()),
+            self.moves,
+            limits.faults,
+            &mut by_way.atomic,
+        )?;
+        Ok(self.explore(&by_way, limits)?.0)
+    }
+
     /// Returns the report of the way that is taken, with its atomic migration.
     fn explore(&self, by_way: &ByWay, limits: &Limits) -> io::Result<(Report, Option<Atomic>)> {
         let asked = Some(self.wanted).filter(|wanted| *wanted != Strategy::Auto);
@@ -120,7 +149,7 @@ impl<'a> Moves<'a> {
         let only = match (&self.atomic, asked, by_way.key_by_key.obstacles.first()) {
             (Err(why), ..) => Some((None, why.clone())),
             (Ok(_), Some(way), _) => {
-                Some((atomic.filter(|_| way == Strategy::Atomic), format!("--migration {way} was given")))
+                Some((atomic.filter(|_| way == Strategy::Atomic), "the options allow only this one".into()))
             }
             (Ok(Atomic::HandOver), None, _) if fixed.is_none() => Some((
                 atomic,
@@ -159,6 +188,7 @@ impl<'a> Moves<'a> {
         let mut notes = own.clone();
         notes.warnings.splice(..0, self.notes.warnings.clone());
         notes.unchecked.splice(..0, self.notes.unchecked.clone());
+        notes.cannot_tell.clone_from(&self.notes.cannot_tell);
         notes.not_tried.splice(..0, self.notes.not_tried.clone());
         notes.losses.splice(..0, self.notes.losses.clone());
         let mut pairs = slots::pairs(self.moves);

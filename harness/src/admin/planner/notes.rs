@@ -13,6 +13,8 @@ pub(super) struct Notes {
     pub(super) obstacles: Vec<String>,
     pub(super) warnings: Vec<String>,
     pub(super) unchecked: Vec<String>,
+    /// What saved views cannot tell. It is empty for a live cluster.
+    pub(super) cannot_tell: Vec<String>,
     /// Results that need no world, such as losses that are known from real servers.
     pub(super) losses: Vec<Tried>,
     /// Additions to [`Answer::not_tried`](super::Answer::not_tried).

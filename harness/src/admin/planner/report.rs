@@ -13,6 +13,8 @@ use super::server::RulesUsed;
 use super::strategy::Strategy;
 use super::theorem::Theorem;
 use super::tried::{Harm, Tried};
+use crate::admin::manager::SavedViews;
+use crate::report::check::limits::Limit;
 
 /// The answer to a plan, with all that an operator must know to rely on it.
 #[derive(Clone, Debug, Serialize)]
@@ -31,6 +33,9 @@ pub struct Report {
     pub warnings: Vec<String>,
     /// Checks that have no result because a node did not answer a request.
     pub unchecked: Vec<String>,
+    /// What saved views cannot tell. It is empty for a live cluster.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cannot_tell: Vec<String>,
     /// The way in which slots move, and how it compares with the other one. `None` if no slots move.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migration: Option<Comparison>,
@@ -50,6 +55,7 @@ impl Report {
     pub(super) fn new(mut answer: Answer, mut notes: Notes) -> Self {
         answer.trials.append(&mut notes.losses);
         answer.judge();
+        answer.complete &= notes.cannot_tell.is_empty();
         answer.not_tried.append(&mut notes.not_tried);
         if notes.rules.iter().any(|used| !used.exact) {
             answer
@@ -76,6 +82,7 @@ impl Report {
             rules: notes.rules.into_iter().collect(),
             warnings: notes.warnings,
             unchecked: notes.unchecked,
+            cannot_tell: notes.cannot_tell,
             migration: None,
         }
     }
@@ -83,6 +90,11 @@ impl Report {
     /// Whether [`Answer::complete`] is true, and all checks have a result.
     pub fn is_complete(&self) -> bool {
         self.answer.complete && self.unchecked.is_empty()
+    }
+
+    /// Whether the time limit has cut a search off, so that more time may change the verdict.
+    pub fn needs_more_time(&self) -> bool {
+        self.answer.trials.iter().any(|tried| tried.stopped_by == Some(Limit::Time))
     }
 
     /// Returns what a comparison needs of the plan of one way.
@@ -110,20 +122,33 @@ impl Report {
         }
     }
 
+    /// Returns the lines that explain a condition of the verdict. They stand directly below it.
+    pub(super) fn limits_of_verdict(&self) -> impl Iterator<Item = String> {
+        let unchecked = self.unchecked.iter().map(|text| format!("[WARNING] It is not known {text}."));
+        self.answer
+            .restart_warning()
+            .into_iter()
+            .chain(SavedViews::caveat(&self.cannot_tell))
+            .chain(unchecked)
+    }
+
+    /// Returns what `slotproof cluster` prints before the verdict.
+    pub(super) fn mark(&self) -> &'static str {
+        if self.answer.safe && self.is_complete() { "[OK] " } else { "[WARNING] " }
+    }
+
     /// Returns the lines that follow the verdict.
     fn remarks(&self) -> Vec<String> {
         let ways = self.migration.iter().flat_map(Comparison::lines);
         let rules = ways.chain(self.rules.iter().map(ToString::to_string)).chain(self.answer.basis());
         let warnings = self.warnings.iter().map(|text| format!("[WARNING] {text}."));
-        let unchecked = self.unchecked.iter().map(|text| format!("[WARNING] It is not known {text}."));
         let theorem = self.theorem.iter().flat_map(Theorem::lines);
-        rules.chain(theorem).chain(self.answer.restart_warning()).chain(warnings).chain(unchecked).collect()
+        self.limits_of_verdict().chain(rules).chain(theorem).chain(warnings).collect()
     }
 
     /// Returns the report without the steps of its counterexamples and the sizes of its worlds.
     pub(super) fn briefly(&self) -> String {
-        let mark = if self.answer.safe && self.is_complete() { "[OK]" } else { "[WARNING]" };
-        let first = format!("{mark} {}{}", self.verdict, self.answer.causes());
+        let first = format!("{}{}{}", self.mark(), self.verdict, self.answer.causes());
         [vec![first], self.remarks(), vec![self.answer.left_out()]].concat().join("\n")
     }
 }

@@ -66,6 +66,24 @@ const SLOTPROOF: &str = "slotproof ";
 const UNKNOWN_RULES: &str = ", cluster-rules unknown";
 const UNKNOWN_SERVER: &str = "an unknown server";
 
+impl std::str::FromStr for Server {
+    type Err = String;
+
+    /// Reads `slotproof`, or a product with its version, such as `valkey-9.1.0`.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.to_lowercase();
+        let (field, version) = match text.split_once(['-', ' ']) {
+            None if text == "slotproof" => ("slotproof_version", env!("CARGO_PKG_VERSION")),
+            Some(("redis", version)) => ("redis_version", version),
+            Some(("valkey", version)) => ("valkey_version", version),
+            _ => ("", ""),
+        };
+        parse_version(version)
+            .ok_or("it is slotproof, or has a version as in redis-7.0.15 and valkey-9.1.0")?;
+        Ok(Self::new(|name| (name == field).then_some(version), Some("hardened")))
+    }
+}
+
 impl Server {
     /// Creates the server from its fields of INFO and the value of its directive `cluster-rules`,
     /// if that is known. Without it the weaker rules are assumed.

@@ -10,7 +10,7 @@ use super::server::Server;
 use super::settings::Settings;
 use crate::admin::manager::info::Info;
 use crate::admin::manager::parallel::side_by_side;
-use crate::admin::manager::{Member, Seen, Survey};
+use crate::admin::manager::{Member, SavedViews, Seen, Survey};
 
 /// The field of INFO in which a Slotproof replica names a write of its master that it could not apply.
 pub(super) const UNAPPLIED: &str = "slave_unapplied_write";
@@ -95,14 +95,21 @@ impl Node {
         let is_own = field("slotproof_version").is_some();
         let rules = if is_own { peer.directive("cluster-rules")? } else { None };
         let settings = Settings::read(peer)?;
-        let is_replica = member.flags.any(Flags::REPLICA);
         let lacks_a_write = field(UNAPPLIED).is_some_and(|write| !write.is_empty());
-        let no_failover = is_replica && (member.flags.any(Flags::NOFAILOVER) || lacks_a_write);
         let mut server = Server::new(field, rules.as_deref());
         if server.hands_over() && !peer.hands_over()? {
             server = server.without_jobs();
         }
-        let node = Self {
+        let mut node = Self::of(member, server, current);
+        node.no_failover |= lacks_a_write && member.flags.any(Flags::REPLICA);
+        node.is_volatile = field("aof_enabled") != Some("1");
+        Ok((node, fields, settings))
+    }
+
+    /// Returns what the view of a member shows of it. `current` is its current epoch.
+    fn of(member: &Member, server: Server, current: u64) -> Self {
+        let is_replica = member.flags.any(Flags::REPLICA);
+        Self {
             id: member.id,
             address: member.address(),
             master: member.master.filter(|_| is_replica),
@@ -113,11 +120,10 @@ impl Node {
             importing: member.importing.clone(),
             view: member.view.clone(),
             server,
-            no_failover,
-            is_volatile: field("aof_enabled") != Some("1"),
+            no_failover: is_replica && member.flags.any(Flags::NOFAILOVER),
+            is_volatile: false,
             is_down: false,
-        };
-        Ok((node, fields, settings))
+        }
     }
 
     /// Returns a node that does not answer, according to another node. Its view has only itself and
@@ -175,6 +181,22 @@ impl Snapshot {
         if nodes.len() < count {
             return Err(io::Error::other("a node did not answer in time"));
         }
+        Ok((Self::with_absent(nodes, survey), facts))
+    }
+
+    /// Returns the cluster of saved views, in which all nodes run this server.
+    pub(super) fn saved(survey: &Survey, saved: &SavedViews, server: &Server) -> Self {
+        let node = |member: &Member| {
+            // Only nodes.conf has the current epoch, which is at least each config epoch in the view.
+            let own = saved.views().iter().find(|view| view.me == member.id).map(|view| view.current_epoch.0);
+            let current = member.view.iter().map(|seen| seen.epoch).chain(own).max();
+            Node::of(member, server.clone(), current.unwrap_or(0))
+        };
+        Self::with_absent(survey.members.iter().map(node).collect(), survey)
+    }
+
+    /// Adds the nodes that do not answer to those that do.
+    fn with_absent(mut nodes: Vec<Node>, survey: &Survey) -> Self {
         let views: Vec<BTreeMap<NodeId, &Seen>> =
             nodes.iter().map(|by| by.view.iter().map(|seen| (seen.id, seen)).collect()).collect();
         let described = |id: &NodeId| {
@@ -186,7 +208,7 @@ impl Snapshot {
         };
         let absent: Vec<Node> = survey.absent.iter().filter_map(|absent| described(&absent.id)).collect();
         nodes.extend(absent);
-        Ok((Self { nodes }, facts))
+        Self { nodes }
     }
 
     /// Returns the node with this name.

@@ -224,7 +224,7 @@ fn a_power_failure_can_undo_a_move_of_redis() {
         "\nIf a node loses power and starts again at once: ",
         "\n    Read: slotproof explain S6 H21\n",
         "\n    - Start the nodes with cluster-rules hardened",
-        "\nNot tried: crashes (--crashes 1 tries them); cuts of the network (--cuts 1 tries them); ",
+        "\nNot tried:\n    - crashes (--crashes 1 tries them)\n    - cuts of the network (--cuts 1 tries them)\n    - ",
     ] {
         assert!(text.contains(part), "no {part:?} in {text}");
     }
@@ -529,6 +529,7 @@ fn a_sample_is_the_evidence_until_all_orders_of_its_crashes_are_explored() {
         &["Only sampled, without races: 1 of 1", "Worlds: 0 explored to the end, 1 sampled, 0 cut off."],
     );
     assert!(both.briefly().contains("\nWorlds: 1 explored to the end, 1 sampled, 0 cut off.\nAssumed in "));
+    assert!(sample.summary().contains("\nWorlds: 0 explored to the end, 1 sampled"), "{}", sample.summary());
     assert!(!both.verdict.contains("sampled"), "{both}");
 }
 

@@ -39,7 +39,8 @@ impl Theorem {
             lines.push("Proved of the hand-over, for any number of nodes, crashes, power failures and lost or late calls (slotproof prove):".into());
             lines.extend(self.statements.iter().map(|text| format!("    - {text}")));
         }
-        lines.push("Assumptions of the hand-over's theorem, checked on this cluster:".into());
+        let none = if self.checked.is_empty() { " none" } else { "" };
+        lines.push(format!("Assumptions of the hand-over's theorem, checked on this cluster:{none}"));
         for Assumption { text, failures, .. } in &self.checked {
             lines.push(format!("    {} {text}", if failures.is_empty() { "yes:" } else { "NO: " }));
             lines.extend(failures.iter().take(MAX_SHOWN).map(|why| format!("         - {why}")));

@@ -92,6 +92,10 @@ pub struct Finding {
 pub struct Tried {
     /// The fault, as part of a sentence. Empty if no fault could happen.
     pub fault: String,
+    /// The step before the first fault on the shortest way to the worst harm. `None` if [`Self::fault`]
+    /// names the moment itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub moment: Option<String>,
     /// What was found, the worst first.
     pub findings: Vec<Finding>,
     /// The number of crashes that could happen.
@@ -201,13 +205,17 @@ impl Tried {
     pub(super) fn of(trial: &Trial, run: &Run) -> Result<Self, ScenarioError> {
         let (found, bounds) = (&run.findings, gaps(run));
         let mut findings =
-            Vec::from_iter(found.results.iter().filter_map(|it| Finding::of(it, &trial.words)));
-        findings.sort_by_key(|f| (std::cmp::Reverse(f.harm), f.steps.len()));
+            Vec::from_iter(found.results.iter().filter_map(|it| Some((Finding::of(it, &trial.words)?, it))));
+        findings.sort_by_key(|(f, _)| (std::cmp::Reverse(f.harm), f.steps.len()));
+        let story = findings.first().and_then(|(_, it)| it.story.as_ref()).filter(|_| trial.hazard.is_none());
+        let moment = story.and_then(|story| trial.words.before_fault(story));
+        let findings = Vec::from_iter(findings.into_iter().map(|(finding, _)| finding));
         let is_loss = findings.first().is_some_and(|worst| worst.harm >= Harm::Unreachable);
         // The rest of such a sentence is advice for the author of a file.
         let told = |text: &String| trial.words.tell(text.split(" (if that is wanted").next().unwrap_or(text));
         Ok(Self {
             fault: trial.fault.clone(),
+            moment,
             findings,
             crashes: trial.crashes.len(),
             one_at_a_time: run.scenario.options.one_at_a_time,
@@ -254,6 +262,7 @@ impl Tried {
     pub(super) fn without_world(fault: String) -> Self {
         Self {
             fault,
+            moment: None,
             findings: Vec::new(),
             crashes: 0,
             one_at_a_time: false,

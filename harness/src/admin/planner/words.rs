@@ -57,6 +57,12 @@ impl Words {
         Some(shown(&all))
     }
 
+    /// Returns the translated step before the first fault of a counterexample.
+    pub(super) fn before_fault(&self, story: &Story) -> Option<String> {
+        let fault = story.events.iter().position(|event| event.is_fault)?;
+        story.events[..fault].last().map(|event| self.tell(&event.text))
+    }
+
     /// Returns the translated steps of a counterexample.
     pub(super) fn steps(&self, story: &Story) -> Vec<String> {
         let step = |event: &slotproof_model::check::world::Event| {

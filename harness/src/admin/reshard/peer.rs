@@ -62,6 +62,17 @@ impl Access {
     }
 }
 
+/// Where the knowledge about a node comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// The node is asked. No other node is ever dialled.
+    Live,
+    /// A saved text has its view.
+    Saved,
+    /// A saved text has only the lines of other nodes about it.
+    Described,
+}
+
 /// A node and the connection to it.
 #[derive(Debug)]
 pub struct Peer {
@@ -74,6 +85,7 @@ pub struct Peer {
     pub known_as: Option<(String, u16)>,
     /// Whether a request about its keys would [hang it](super::circle), by its last view.
     pub(crate) shows_no_keys: bool,
+    pub(crate) origin: Origin,
     access: Access,
     /// `None` after a failure, because the next data could belong to an earlier request.
     connection: Option<Connection>,
@@ -85,16 +97,22 @@ impl Peer {
     /// # Errors
     /// When the connection or the login fails.
     pub fn open(host: &str, port: u16, access: &Access) -> io::Result<Self> {
-        let mut peer = Self {
+        let mut peer = Self { access: access.clone(), ..Self::unconnected(host, port, Origin::Live) };
+        peer.connection()?;
+        Ok(peer)
+    }
+
+    pub(crate) fn unconnected(host: &str, port: u16, origin: Origin) -> Self {
+        let access = Access::default();
+        Self {
             host: host.into(),
             port,
             known_as: None,
             shows_no_keys: false,
-            access: access.clone(),
+            origin,
+            access,
             connection: None,
-        };
-        peer.connection()?;
-        Ok(peer)
+        }
     }
 
     /// Returns its address as `host:port`.
@@ -382,6 +400,9 @@ impl Peer {
     }
 
     fn connection(&mut self) -> io::Result<&mut Connection> {
+        if self.origin != Origin::Live {
+            return Err(self.wrong("not asked", &"it is known only from a saved text"));
+        }
         if self.connection.is_none() {
             let (host, address) = (&self.host, self.address());
             let target = if host.contains(':') { format!("[{host}]:{}", self.port) } else { address.clone() };
@@ -474,15 +495,7 @@ mod tests {
 
     #[test]
     fn an_error_keeps_the_reply_of_the_node() {
-        let access = Access::default();
-        let peer = Peer {
-            host: "10.0.0.1".into(),
-            port: 7000,
-            known_as: None,
-            shows_no_keys: false,
-            access,
-            connection: None,
-        };
+        let peer = Peer::unconnected("10.0.0.1", 7000, Origin::Live);
         let error = peer.unexpected(&["DUMP", "a: LOADING b"], &Value::Error("ERR unknown".into()));
         assert_eq!(error.to_string(), "10.0.0.1:7000: DUMP a: LOADING b: ERR unknown");
         assert_eq!(error_reply(&error), Some("ERR unknown"));

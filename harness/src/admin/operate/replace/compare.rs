@@ -93,7 +93,7 @@ impl Pair<'_> {
                     }
                 }
                 if told.elapsed() >= PROGRESS_PERIOD {
-                    console.say(format_args!("Compared {} so far.", counted(*count, "key")));
+                    console.status(format_args!("Compared {} so far.", counted(*count, "key")));
                     told = Instant::now();
                 }
             }

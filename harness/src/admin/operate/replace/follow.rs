@@ -92,7 +92,7 @@ pub(super) fn synchronise(
             )));
         }
         if told.elapsed() >= PROGRESS_PERIOD {
-            console.say(format_args!("{name} has read {read} bytes, and loaded {}.", loaded.unwrap_or(0)));
+            console.status(format_args!("{name} has read {read} bytes, and loaded {}.", loaded.unwrap_or(0)));
             told = Instant::now();
         }
         std::thread::park_timeout(SYNC_PAUSE);

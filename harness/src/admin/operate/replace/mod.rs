@@ -71,6 +71,7 @@ pub fn replace(
         // The plan has taken time, and each step changes the cluster.
         let Some(mut now) = Replacement::find(old, new, access)? else {
             console.say(format_args!("[OK] {new} has replaced {old}."));
+            console.say(format_args!("Next: slotproof audit {}", quote(new)));
             return Ok(());
         };
         if now.needs_failover() && !found.needs_failover() {
@@ -90,12 +91,12 @@ fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOption
             manager::admit(console, &mut it.survey, &new, source.is_some())
         }
         (Stage::Replicate, Some(master)) => {
-            console.say(format_args!(">>> {new} becomes a replica of {}", it.survey.called(&master)));
+            console.detail(format_args!(">>> {new} becomes a replica of {}", it.survey.called(&master)));
             it.survey.peer(&it.new)?.command(&["CLUSTER", "REPLICATE", master.as_str()])
         }
         (Stage::Promote, Some(master)) => {
             copy(console, it, master, options)?;
-            console.say(format_args!(">>> {new} replaces its master {old}"));
+            console.detail(format_args!(">>> {new} replaces its master {old}"));
             manager::failover(console, &new, Way::Agreed, &access)?;
             let follows =
                 |survey: &Survey| survey.member(&it.old).is_some_and(|old| old.master == Some(it.new));
@@ -174,7 +175,7 @@ fn gather_replicas(
     let replicas: Vec<(NodeId, NodeId)> = others.filter_map(|m| Some((m.id, m.master?))).collect();
     for (replica, master) in replicas.into_iter().filter(|(_, master)| [old, new].contains(master)) {
         let (mut leader, mut follower) = (connect(&mut it.survey, &new)?, connect(&mut it.survey, &replica)?);
-        console.say(format_args!(">>> Waiting until {} follows {}", follower.address(), leader.address()));
+        console.detail(format_args!(">>> Waiting until {} follows {}", follower.address(), leader.address()));
         if master == old {
             follower.command(&["CLUSTER", "REPLICATE", new.as_str()])?;
         }

@@ -37,6 +37,16 @@ const NOT_CHECKABLE: [&str; 8] = [
     "what was checked still holds when each job begins",
 ];
 
+/// Returns the theorem for a cluster whose nodes cannot be asked.
+pub(super) fn unread() -> Theorem {
+    Theorem {
+        applies: false,
+        statements: PROVED.into(),
+        checked: Vec::new(),
+        not_checkable: NOT_CHECKABLE.into(),
+    }
+}
+
 /// Adds the theorem to `notes`. Before any plan of moves, the tool has refused a cluster with a master that
 /// does not answer, an open slot, a job, or different views of the owners.
 pub(super) fn check(survey: &Survey, facts: &Facts, jobs: &[Job<'_>], notes: &mut Notes) {

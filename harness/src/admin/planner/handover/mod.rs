@@ -37,7 +37,10 @@ pub(super) fn check(
 ) -> io::Result<()> {
     let jobs = jobs_of(survey, cluster, moves, notes);
     if !jobs.is_empty() {
-        assumptions::check(survey, facts, &jobs, notes);
+        match survey.is_saved() {
+            true => notes.theorem = Some(assumptions::unread()),
+            false => assumptions::check(survey, facts, &jobs, notes),
+        }
         risks::check(survey, (cluster, facts), &jobs, faults, notes)?;
         let members = jobs.iter().flat_map(Job::members);
         notes.rules.extend(members.map(|n| n.server.judged_with(cluster.settings_of(n))));

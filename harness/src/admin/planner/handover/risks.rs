@@ -81,6 +81,9 @@ pub(super) fn check(
 
 impl Files {
     fn read(survey: &mut Survey, facts: &Facts, node: &Node) -> io::Result<Option<Self>> {
+        if survey.is_saved() {
+            return Ok(None);
+        }
         let peer = survey.peer(&node.id)?;
         Ok(match facts.field(&node.id, "handover_files") {
             Some("none") => Some(Self::None),

@@ -1,0 +1,156 @@
+//! A survey from saved replies to CLUSTER NODES and from copies of `nodes.conf`.
+//!
+//! **No address of such a text is dialled**: the peers of its survey cannot connect.
+
+mod pasted;
+mod slots;
+mod words;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use slotproof_model::{Flags, NodeId, Saved};
+
+use super::survey::{Member, Pool, Seen, Survey, set_of};
+use super::{counted, failed};
+use crate::admin::reshard::limits::MAX_TEXT;
+use crate::admin::reshard::{Access, Origin, Peer};
+
+/// The greatest number of nodes. Each gets a view, so the memory grows with the square of this number.
+const MAX_NODES: usize = 1024;
+
+/// What one or several nodes have said about their cluster at some earlier time.
+#[derive(Clone, Debug, Default)]
+pub struct SavedViews {
+    views: Vec<Saved>,
+    /// The number of views that a later one of the same node has replaced.
+    replaced: usize,
+}
+
+impl SavedViews {
+    /// Adds the views in a text, which may have prompts, quotes, wrapped lines and other text between
+    /// them. Of several views of one node, the last counts.
+    ///
+    /// # Errors
+    /// When the text has no view, or a line of a node is damaged or ambiguous.
+    pub fn add(&mut self, text: &str) -> io::Result<()> {
+        for view in pasted::views(text).map_err(failed)? {
+            match self.views.iter().position(|known| known.me == view.me) {
+                Some(known) => (self.views[known], self.replaced) = (view, self.replaced + 1),
+                None if self.views.len() == MAX_NODES => return Err(too_many()),
+                None => self.views.push(view),
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::add`], for a file.
+    ///
+    /// # Errors
+    /// Also when the file cannot be read, or has more than 8 MiB.
+    pub fn add_file(&mut self, path: &Path) -> io::Result<()> {
+        let added = crate::input::read_pasted(path, MAX_TEXT).and_then(|text| self.add(&text));
+        added.map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", path.display())))
+    }
+
+    /// Returns the views, in the order of the text.
+    pub fn views(&self) -> &[Saved] {
+        &self.views
+    }
+
+    /// Returns the survey in which the node `entry` comes first, or else the node of the first view. A node
+    /// without a view of its own is absent if a view marks it as failed.
+    pub(crate) fn survey(&self, entry: Option<&str>) -> io::Result<Survey> {
+        let (pool, mut members) = (Pool::default(), Vec::new());
+        for view in &self.views {
+            members.push(Member::of(view.clone(), self.peer(&view.me, Origin::Saved), &pool)?);
+        }
+        let mut lines: BTreeMap<NodeId, Vec<(&Member, &Seen)>> = BTreeMap::new();
+        for by in &members {
+            by.view.iter().for_each(|seen| lines.entry(seen.id).or_default().push((by, seen)));
+        }
+        if lines.len() > MAX_NODES {
+            return Err(too_many());
+        }
+        lines.retain(|id, _| members.iter().all(|member| member.id != *id));
+        let (mut newest, mut silent) = (Vec::new(), Vec::new());
+        for all in lines.values() {
+            match all.iter().find(|(_, seen)| seen.flags.any(Flags::FAIL.with(Flags::NOADDR))) {
+                Some(&(by, seen)) => {
+                    let why =
+                        format!("{} has the flags {} in the view of {}", seen.at(), seen.flags, by.address());
+                    silent.push((seen.clone(), why));
+                }
+                None => newest.extend(all.iter().copied().min_by_key(|(_, seen)| Reverse(seen.epoch))),
+            }
+        }
+        // An outdated view must not make a second owner of a node that has claimed nothing itself.
+        newest.sort_by_key(|(_, seen)| Reverse(seen.epoch));
+        let mut taken = set_of(members.iter().flat_map(|it| it.slots.iter().map(u16::from)));
+        let described = Vec::from_iter(newest.into_iter().map(|(by, seen)| {
+            // A replica of Valkey repeats the marks of its master.
+            let replicas = || members.iter().filter(|it| it.master == Some(seen.id));
+            Member {
+                id: seen.id,
+                flags: seen.flags,
+                master: seen.master,
+                epoch: seen.epoch,
+                slots: set_of(seen.slots.iter().filter(|slot| taken.insert(*slot)).map(u16::from)),
+                migrating: replicas().flat_map(|it| it.migrating.clone()).collect(),
+                importing: replicas().flat_map(|it| it.importing.clone()).collect(),
+                view: by.view.clone(),
+                peer: self.peer(&seen.id, Origin::Described),
+            }
+        }));
+        members.extend(described);
+        let mut survey = Survey::of(String::new(), Access::default(), members, silent);
+        let first = entry.map_or(survey.members.first(), |name| survey.find(name));
+        let missing =
+            || failed(format!("the saved views have no running node {}", entry.unwrap_or("at all")));
+        let (id, address) = first.map(|it| (it.id, it.address())).ok_or_else(missing)?;
+        survey.members.sort_by_key(|it| (it.id != id, it.peer.host.clone(), it.peer.port));
+        survey.entry = address;
+        Ok(survey)
+    }
+
+    /// Returns a peer with the address of a node. The node itself may not know it, or know an old one.
+    fn peer(&self, id: &NodeId, origin: Origin) -> Peer {
+        let lines = self.views.iter().filter_map(|view| {
+            let at = view.nodes.binary_search_by_key(id, |node| node.id).ok()?;
+            Some((&view.nodes[at].address, view.me == *id))
+        });
+        let best = lines.min_by_key(|(address, is_own)| (address.ip.is_empty(), *is_own)).map(|it| it.0);
+        let host = best.map(|it| &*it.ip).filter(|ip| !ip.is_empty()).unwrap_or(&id.as_str()[..8]);
+        // A node that only speaks TLS has no plain port.
+        Peer::unconnected(host, best.map_or(0, |it| if it.port == 0 { it.pport } else { it.port }), origin)
+    }
+
+    /// Returns what these views cannot tell about the nodes of their survey, as parts of sentences.
+    pub(crate) fn gaps(&self, survey: &Survey) -> Vec<String> {
+        let mut all = vec!["whether the text is whole and still true, and which nodes run".to_string()];
+        if let others @ 1.. = survey.members.len() - self.views.len() {
+            all.push(format!(
+                "the view and the open slots of {}: others speak for them",
+                counted(others, "node")
+            ));
+        }
+        if self.replaced > 0 {
+            all.push("which of several views of one node is the newest: the last one counts".into());
+        }
+        all.push(
+            "keys, memory, users, data files, the lag of replicas, and running atomic migrations".into(),
+        );
+        all
+    }
+
+    /// Returns such gaps as a list, if there are any.
+    pub(crate) fn caveat(gaps: &[String]) -> Option<String> {
+        (!gaps.is_empty()).then(|| format!("The saved text cannot tell:\n  - {}", gaps.join("\n  - ")))
+    }
+}
+
+fn too_many() -> io::Error {
+    failed(format!("the saved views name more than {MAX_NODES} nodes, which is the limit"))
+}

@@ -1,0 +1,206 @@
+//! The options of the changes that `slotproof cluster` makes and `slotproof plan` plans. The structs have
+//! no doc comments, which would replace the texts of the commands.
+
+use std::time::Duration;
+
+use clap::Args;
+use slotproof::admin::manager::{Add, MoveOptions, PlanFirst, Rebalance, Reshard, Way};
+use slotproof::admin::operate::MigrationOptions;
+use slotproof::admin::planner::Strategy;
+use slotproof::report::check::limits;
+
+#[derive(Args, Debug)]
+pub(super) struct Resharding {
+    /// Ids or addresses of the nodes that give slots, separated by commas, or all.
+    #[arg(long, alias = "cluster-from", value_name = "IDS")]
+    pub(super) from: Option<String>,
+    /// Id or address of the node that receives the slots.
+    #[arg(long, alias = "cluster-to", value_name = "ID")]
+    pub(super) to: Option<String>,
+    /// Number of slots to move.
+    #[arg(long, alias = "cluster-slots", value_name = "N")]
+    pub(super) slots: Option<usize>,
+    /// The slots to move, in place of --from and --slots: 0-99,200. Those that the target owns already
+    /// are left out, so the same command finishes an interrupted run.
+    #[arg(long, value_name = "RANGES", requires = "to", conflicts_with_all = ["from", "slots"], value_parser = slot_ranges)]
+    pub(super) ranges: Option<SlotList>,
+    #[command(flatten)]
+    pub(super) plan: Planning,
+    #[command(flatten)]
+    pub(super) moves: Moves,
+}
+
+impl Resharding {
+    /// Returns the slots of `--ranges` with their target.
+    pub(super) fn named_slots(&self) -> Option<(&[u16], &str)> {
+        Some((&self.ranges.as_ref()?.0, self.to.as_ref()?))
+    }
+
+    pub(super) fn wanted(&self) -> Reshard {
+        Reshard { from: self.from.clone(), to: self.to.clone(), slots: self.slots }
+    }
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Rebalancing {
+    #[command(flatten)]
+    pub(super) shares: Shares,
+    #[command(flatten)]
+    pub(super) plan: Planning,
+    /// Print the moves, and do not make them.
+    #[arg(long, alias = "cluster-simulate")]
+    pub(super) simulate: bool,
+    #[command(flatten)]
+    pub(super) moves: Moves,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Role {
+    /// Add it as a replica, by default of the master with slots that has the fewest.
+    #[arg(long, aliases = ["cluster-slave", "replica"])]
+    slave: bool,
+    /// Add it as a replica of this master.
+    #[arg(long, alias = "cluster-master-id", value_name = "ID")]
+    master_id: Option<String>,
+}
+
+impl Role {
+    pub(super) fn wanted(&self, node: &str, entry: &str) -> Add {
+        let replica = self.slave || self.master_id.is_some();
+        Add { node: node.into(), entry: entry.into(), replica, master: self.master_id.clone() }
+    }
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Promotion {
+    /// Do not wait for the master, which may have failed. The other masters must still vote for
+    /// the replica.
+    #[arg(long, conflicts_with = "takeover")]
+    force: bool,
+    /// Do not wait for the master, and do not ask the other masters for votes.
+    #[arg(long)]
+    takeover: bool,
+}
+
+impl Promotion {
+    pub(super) fn way(&self) -> Way {
+        match (self.force, self.takeover) {
+            (true, _) => Way::Force,
+            (_, true) => Way::Takeover,
+            _ => Way::Agreed,
+        }
+    }
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Moves {
+    /// Time limit of one MIGRATE, in milliseconds. The default is 60000.
+    #[arg(long, alias = "cluster-timeout", value_name = "MS",
+          value_parser = clap::value_parser!(u64).range(1..=86_400_000))]
+    timeout: Option<u64>,
+    /// Number of keys that one MIGRATE moves. By default it begins with 10, and grows up to 1000
+    /// while a MIGRATE takes few milliseconds.
+    #[arg(long, alias = "cluster-pipeline", value_name = "KEYS",
+          value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    pipeline: Option<u32>,
+    /// If two nodes hold different values of a key, keep the value that clients get, and destroy
+    /// the other one.
+    #[arg(long, alias = "cluster-replace")]
+    replace: bool,
+    /// Answer all questions with yes.
+    #[arg(long, alias = "cluster-yes")]
+    yes: bool,
+}
+
+impl From<&Moves> for MoveOptions {
+    fn from(m: &Moves) -> Self {
+        let timeout_ms = m.timeout.unwrap_or(Self::default().timeout_ms);
+        let pipeline = m.pipeline.map(|keys| keys as usize);
+        Self { timeout_ms, pipeline, replace: m.replace, yes: m.yes, ..Self::default() }
+    }
+}
+
+// How slots move, and what is explored before.
+#[derive(Args, Debug)]
+pub(super) struct Planning {
+    /// How slots move: atomic, key-by-key, or auto. Atomic is the hand-over of Slotproof, or the migration
+    /// of Valkey 9 or Redis 8.4. With auto, slots move by hand-over if all their nodes have it, and
+    /// otherwise in the way that the plan prefers. --timeout, --pipeline and --replace choose key-by-key.
+    #[arg(long, value_name = "WAY", default_value_t = Strategy::Auto)]
+    migration: Strategy,
+    /// Cancel a job of an atomic migration that makes no progress for this time.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = limits::duration)]
+    stall_time: Duration,
+    /// Move the slots even if one crash meanwhile can lose keys or hide them from clients.
+    #[arg(long)]
+    accept_crashes: bool,
+    /// Move the slots without checking the keys and exploring the moves in a model first.
+    #[arg(long, conflicts_with = "accept_crashes")]
+    no_plan: bool,
+    /// Time limit for exploring the moves, for example 1m.
+    #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = limits::duration)]
+    plan_time: Duration,
+}
+
+impl Planning {
+    pub(super) fn options(&self, moves: &Moves) -> MigrationOptions {
+        let plan_first = match (self.accept_crashes, self.no_plan) {
+            (true, _) => PlanFirst::WithoutFaults,
+            (_, true) => PlanFirst::Nothing,
+            _ => PlanFirst::default(),
+        };
+        let mut options = MigrationOptions::default();
+        options.moves = MoveOptions { plan_first, plan_time: self.plan_time, ..moves.into() };
+        options.stall_time = self.stall_time;
+        // The library cannot tell a timeout that was given from its default.
+        let has_timeout = self.migration == Strategy::Auto && moves.timeout.is_some();
+        options.strategy = if has_timeout { Strategy::KeyByKey } else { self.migration };
+        options
+    }
+}
+
+// The share of the slots that each master is to own.
+#[derive(Args, Debug)]
+pub(super) struct Shares {
+    /// Weights of masters, ID=WEIGHT. Other masters have the weight 1.
+    #[arg(long, alias = "cluster-weight", num_args = 1.., value_name = "ID=WEIGHT", value_parser = weight)]
+    weight: Vec<(String, f64)>,
+    /// Also give slots to masters that have none.
+    #[arg(long, alias = "cluster-use-empty-masters")]
+    use_empty_masters: bool,
+    /// Greatest difference from its share that a master may have, in percent.
+    #[arg(long, alias = "cluster-threshold", default_value_t = 2.0)]
+    threshold: f64,
+}
+
+impl Shares {
+    /// Returns the parameters of `rebalance`.
+    pub(super) fn wanted(&self) -> Rebalance {
+        Rebalance {
+            weights: self.weight.clone(),
+            use_empty_masters: self.use_empty_masters,
+            threshold: self.threshold,
+            simulate: false,
+        }
+    }
+}
+
+/// The slots of `--ranges`.
+#[derive(Clone, Debug)]
+pub(super) struct SlotList(pub(super) Vec<u16>);
+
+fn slot_ranges(text: &str) -> Result<SlotList, String> {
+    let slots = slotproof::admin::reshard::ranges(text);
+    slots.map(SlotList).ok_or_else(|| "ranges of slots from 0 to 16383 are wanted, such as 0-99,200".into())
+}
+
+/// Reads `ID=WEIGHT`.
+fn weight(text: &str) -> Result<(String, f64), String> {
+    let (name, weight) = text.split_once('=').ok_or("ID=WEIGHT is wanted")?;
+    let weight: f64 = weight.parse().map_err(|_| format!("{weight:?} is no number"))?;
+    if weight.is_finite() && weight >= 0.0 {
+        Ok((name.into(), weight))
+    } else {
+        Err("a weight is 0 or more".into())
+    }
+}

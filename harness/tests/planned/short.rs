@@ -1,0 +1,145 @@
+//! The short answers of `plan` and of the commands that it plans, and the arguments that they share.
+
+use std::io;
+
+use serde_json::Value as Json;
+use slotproof::lab::tools::{Output, run};
+
+use super::{OWN, REDIS, described, id};
+use crate::support::{LIMIT, PLAN_LIMIT, fits_a_screen, ours, says, slotproof, started, tool};
+
+fn answer(line: &str) -> io::Result<Output> {
+    run(&tool().to_string_lossy(), &Vec::from_iter(line.split_whitespace()), "", LIMIT)
+}
+
+/// Returns an answer that fits a screen, with its wrapped lines joined.
+#[track_caller]
+fn short(line: &str) -> io::Result<Output> {
+    let mut out = answer(line)?;
+    fits_a_screen(&out);
+    out.stdout = out.stdout.replace("\n    ", " ");
+    Ok(out)
+}
+
+fn json(line: &str) -> io::Result<Json> {
+    let out = answer(&format!("{line} --json"))?;
+    serde_json::from_str(&out.stdout).map_err(|_| io::Error::other(out.text()))
+}
+
+fn next(out: &Output) -> &str {
+    out.stdout.lines().last().and_then(|line| line.strip_prefix("  slotproof ")).expect("a command")
+}
+
+#[test]
+fn the_condition_of_a_verdict_stands_below_it_also_with_sixteen_masters() -> io::Result<()> {
+    let line = format!("plan reshard {} --from all --to {} --slots 4000", described(16, &[], OWN)?, id(0));
+    let (out, whole) = (short(&line)?, json(&line)?);
+    let verdict = whole["verdict"].as_str().expect("a verdict");
+    assert!(verdict.starts_with("SAFE against one crash, if a restart keeps the data"), "{verdict}");
+    let both = format!("\n{verdict}\n[WARNING] A restart does not keep the data");
+    says(
+        &out,
+        &[
+            &both,
+            "makes it (3 of 15; --verbose has all):",
+            "as without a move. (14 more like it)",
+            "have moved there are lost",
+        ],
+    );
+    says(&answer(&format!("{line} --verbose"))?, &[&both, "\nNot tried:\n    - "]);
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_risk_has_its_line() -> io::Result<()> {
+    let entry = described(3, &[1], "redis_version:7.0.15\r\naof_enabled:1\r\nmaster_link_status:up\r\n")?;
+    let line =
+        format!("plan reshard {entry} --to {} --ranges 0 --by redis-cli --max-time {PLAN_LIMIT}", id(1));
+    let (out, whole) = (short(&line)?, json(&line)?);
+    says(
+        &out,
+        &[whole["verdict"].as_str().expect("a verdict"), "\n  - Lost key: ", "for good while keys move"],
+    );
+    for loss in whole["migration"]["ways"][0]["losses"].as_array().expect("a list") {
+        says(&out, &[&format!(": {}", loss["fault"].as_str().expect("a fault"))]);
+    }
+    assert!(next(&out).starts_with("plan reshard") && next(&out).contains("--verbose"), "{}", out.text());
+    Ok(())
+}
+
+#[test]
+fn a_search_that_was_cut_off_is_named_and_gets_more_time() -> io::Result<()> {
+    let change =
+        format!("plan reshard {} --to {} --ranges 0 --plan-time 0s", described(3, &[], REDIS)?, id(1));
+    let out = short(&change)?;
+    says(&out, &["\nUNKNOWN against one crash", "\nWithout a full result (2 of "]);
+    assert_eq!(next(&out), format!("{change} --max-time 60s"));
+    Ok(())
+}
+
+#[test]
+fn a_plan_takes_each_option_of_its_command() -> io::Result<()> {
+    for change in ["reshard", "rebalance", "replace", "add-node", "del-node", "failover"] {
+        let (made, planned) =
+            (answer(&format!("cluster {change} -h"))?, answer(&format!("plan {change} -h"))?);
+        let options = made.stdout.lines().filter_map(|line| line.split_whitespace().next());
+        let options = Vec::from_iter(options.filter(|word| word.starts_with("--")));
+        assert!(options.contains(&"--verbose"), "{}", made.text());
+        says(&planned, &options);
+    }
+    Ok(())
+}
+
+#[test]
+fn options_choose_the_way_wherever_they_stand_and_no_other_one_is_blamed() -> io::Result<()> {
+    let (entry, change) =
+        (described(3, &[], OWN)?, format!("--to {} --ranges 0 --crashes 0 --max-time 0s", id(1)));
+    for words in [
+        format!("--migration key-by-key {entry} reshard"),
+        format!("{entry} reshard --cluster-pipeline 5"),
+        format!("reshard {} --timeout 60000 --yes", entry.replace(':', " ")),
+    ] {
+        let way = &json(&format!("plan {words} {change}"))?["migration"];
+        assert!(
+            way["planned"] == "key-by-key" && !way["reason"].to_string().contains("--"),
+            "{words}: {way}"
+        );
+    }
+    let error = answer(&format!("plan {entry} reshard {change} --migration atomic --replace"))?.stderr;
+    assert!(error.contains("--replace is") && !error.contains("--pipeline"), "{error}");
+    Ok(())
+}
+
+#[test]
+fn the_next_command_has_the_login_and_no_password() -> io::Result<()> {
+    let (entry, _) =
+        super::described_with(3, &[], OWN, |_, it| it.starts_with("AUTH").then(|| "+OK\r\n".into()))?;
+    for login in [format!("redis://ops:secret@{entry}"), format!("{entry} --user ops -a secret")] {
+        let out = short(&format!("plan {login} reshard --from all --to {} --no-plan", id(1)))?;
+        says(&out, &[&format!("cluster reshard {entry} --slots 1 "), "--user ops", "-a PASSWORD"]);
+        assert!(!out.text().contains("secret") && !next(&out).contains("--no-plan"), "{}", out.text());
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn thousands_of_slots_move_and_a_node_is_replaced_within_one_screen_each() -> io::Result<()> {
+    let mut cluster = started(&ours())?;
+    cluster.form(3)?;
+    cluster.add(&slotproof())?;
+    let [from, to, new] = [0, 1, 3].map(|n| cluster.nodes[n].address());
+    let plan = short(&format!("plan reshard {from} --to {to} --ranges 0-3999 --yes"))?.success()?;
+    let moved = short(next(&plan))?.success()?;
+    says(
+        &moved,
+        &[&format!("4000 slots [0-3999] from {from} to {to}"), "[OK] SAFE", "[OK] Moved 4000 slots"],
+    );
+    short(&format!("cluster reshard {from} --to {from} --ranges 0-99 --yes --no-plan --pipeline 5"))?
+        .success()?;
+    says(&short(&format!("cluster rebalance {from}"))?.success()?, &["[OK] Moved 3"]);
+    let replaced = short(&format!("cluster replace {from} {new} --accept-crashes --plan-time {PLAN_LIMIT}"))?;
+    says(&replaced.success()?, &[&format!("Next: slotproof audit {new}")]);
+    Ok(())
+}
