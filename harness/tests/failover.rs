@@ -4,6 +4,7 @@
 mod during_reshard;
 mod handovers;
 mod loading;
+mod movers;
 mod slotless;
 mod strained;
 mod taken_address;

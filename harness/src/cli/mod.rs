@@ -27,4 +27,5 @@ mod storage;
 mod table;
 pub(crate) mod torture;
 mod torture_handovers;
+mod torture_movers;
 mod url;

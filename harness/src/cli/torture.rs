@@ -6,17 +6,20 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use clap::Args;
+use clap::{Args, Subcommand};
 use slotproof::lab::cluster::Cluster;
 use slotproof::lab::conform::{Coverage, conform};
-use slotproof::lab::torture::{AnyFault, Outcome, Plan, Report, run_among};
+use slotproof::lab::torture::{AnyFault, Outcome, Plan, Report, movers, run_among};
 
 use super::out;
 
 /// Inject faults into a real cluster while clients write, and check that no data is lost. Nodes are
 /// killed, paused, crowded and promoted, connections are cut, and disks and caches are filled.
 #[derive(Args, Debug)]
+#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Torture {
+    #[command(subcommand)]
+    command: Option<Command>,
     /// Minutes after which no new round starts.
     #[arg(long, default_value_t = 2)]
     minutes: u64,
@@ -47,7 +50,23 @@ pub(crate) struct Torture {
     clusters: u8,
 }
 
+#[derive(Subcommand, Debug)]
+enum Command {
+    /// Move slots of Valkey or Redis with this tool and with the server's own program, under the same
+    /// faults, and print a table of what each has lost.
+    Movers {
+        #[command(flatten)]
+        options: movers::Options,
+        /// Keep the logs and the mover's output in this directory, for each round whose seed is listed.
+        #[arg(long)]
+        keep: Option<PathBuf>,
+    },
+}
+
 pub(crate) fn run(args: &Torture) -> ExitCode {
+    if let Some(Command::Movers { options, keep }) = &args.command {
+        return super::torture_movers::run(options, keep.as_deref());
+    }
     match all(args) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,

@@ -16,6 +16,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const REPLY_LIMIT: Duration = Duration::from_secs(20);
 /// The pause before a request is repeated.
 const PAUSE: Duration = Duration::from_millis(2);
+/// The number of redirections that an impatient client follows for one request.
+const MAX_REDIRECTIONS: u32 = 4;
 /// The greatest number of nodes that a client remembers.
 const MAX_NODES: usize = 4096;
 /// The greatest number of requests that [`Client::pipeline`] sends to a node before it reads the
@@ -35,6 +37,7 @@ pub struct Client {
     /// The addresses that the seeds announce, if these are others.
     aliases: Vec<String>,
     pause: Duration,
+    is_impatient: bool,
     /// How often its requests were redirected, or had to wait.
     pub detours: RedirectCounts,
 }
@@ -101,6 +104,7 @@ impl Client {
         let mut client = Self {
             aliases: aliases.to_vec(),
             pause: PAUSE + pause,
+            is_impatient: false,
             nodes: Vec::new(),
             owners: vec![None; usize::from(SLOTS)],
             connections: BTreeMap::new(),
@@ -112,6 +116,11 @@ impl Client {
         }
         client.refresh()?;
         Ok(client)
+    }
+
+    /// Lets a request count as refused if it would have to wait, or is redirected in a circle.
+    pub(crate) fn impatient(self) -> Self {
+        Self { is_impatient: true, ..self }
     }
 
     /// Asks the nodes for the owners of all slots, one after the other until one answers.
@@ -153,6 +162,7 @@ impl Client {
         let slot = key_slot(key).index();
         let until = Instant::now() + PATIENCE;
         let (mut node, mut asking) = (self.owners[slot].unwrap_or(0), false);
+        let mut detours = 0;
         loop {
             let (error, next) = match self.connection(node) {
                 Err(e) => (e.to_string(), Next::Later),
@@ -171,7 +181,9 @@ impl Client {
                     }
                 },
             };
-            if Instant::now() > until {
+            detours += 1;
+            let is_slow = matches!(next, Next::Later) || detours > MAX_REDIRECTIONS;
+            if Instant::now() > until || self.is_impatient && is_slow {
                 return Answer::Refused(error);
             }
             match next {

@@ -190,7 +190,7 @@ impl Cluster {
     }
 
     /// Returns the reply of each running node to CLUSTER NODES, as text for a person.
-    fn views(&self) -> String {
+    pub(crate) fn views(&self) -> String {
         let view = |node: &Node| match node.ask("CLUSTER NODES") {
             Ok(reply) => {
                 format!("\n{} sees:\n{}", node.address(), reply.text().unwrap_or_default().trim_end())

@@ -341,14 +341,14 @@ pub(crate) fn nanos(epoch: Instant) -> u64 {
 }
 
 /// Returns the value that a change writes: `KEY:NUMBER:`, filled up to the wanted length.
-fn value_of(key: u32, number: u32, bytes: usize) -> Vec<u8> {
+pub(crate) fn value_of(key: u32, number: u32, bytes: usize) -> Vec<u8> {
     let mut value = format!("{key}:{number}:").into_bytes();
     value.resize(bytes.max(value.len()), b'x');
     value
 }
 
 /// Returns what the reply to a GET of a key shows.
-fn seen(key: u32, value: &Value) -> What {
+pub(crate) fn seen(key: u32, value: &Value) -> What {
     let number = |bytes: &[u8]| {
         let mut parts = std::str::from_utf8(bytes).ok()?.split(':');
         let of = parts.next()?.parse::<u32>().ok()?;

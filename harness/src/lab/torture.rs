@@ -9,6 +9,7 @@
 mod evidence;
 mod fault;
 pub mod handover;
+pub mod movers;
 mod operator;
 mod outage;
 mod repair;

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+pub(crate) use self::moves::tags;
 use crate::lab::cluster::{Cluster, Node, Program, processor_time};
 use crate::lab::tools;
 

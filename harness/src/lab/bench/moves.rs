@@ -67,7 +67,7 @@ pub(super) fn measure(pair: &Cluster, plan: &Plan, figures: &mut Vec<Figure>) ->
 }
 
 /// Returns a hash tag for each slot below `slots`.
-pub(super) fn tags(slots: u16) -> BTreeMap<u16, String> {
+pub(crate) fn tags(slots: u16) -> BTreeMap<u16, String> {
     let mut tags = BTreeMap::new();
     for n in 0u32.. {
         let tag = n.to_string();
