@@ -26,6 +26,7 @@ mod planned;
 mod planned_repair;
 mod prompt;
 mod prove;
+mod ready;
 mod recycled;
 mod redis_cli;
 mod rejoin;

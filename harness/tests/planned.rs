@@ -34,6 +34,15 @@ const VALKEY: &str = "redis_version:7.2.4\r\nvalkey_version:9.1.2\r\n";
 const OWN: &str = "redis_version:7.0.15\r\nslotproof_version:0.1.0\r\nmaster_link_status:up\r\n\
                    handover_version:2\r\nhandover_files:snapshot\r\nhandover_open_records:0\r\n";
 
+/// Puts the fields of a node that is ready before a reply to INFO. A field of the reply replaces one of these.
+fn with_usual_fields(reply: String) -> String {
+    const USUAL: &str = "loading:0\r\nrdb_last_bgsave_status:ok\r\naof_last_write_status:ok\r\nused_memory:1\r\nmaxmemory:0\r\n\
+                         master_repl_offset:1\r\nslave_repl_offset:1\r\nnumber_of_libraries:0\r\n";
+    let Some((_, own)) = reply.split_once("\r\n").filter(|_| reply.starts_with('$')) else { return reply };
+    let link = if own.contains("slotproof_version") { "" } else { "master_link_status:up\r\n" };
+    bulk(&[USUAL, link, own].concat())
+}
+
 fn id(node: usize) -> String {
     format!("{node:040x}")
 }
@@ -80,6 +89,10 @@ fn described_with(
             "CLUSTER INFO" => bulk(&format!("cluster_state:ok\r\ncluster_current_epoch:{masters}\r\n")),
             "INFO" | "INFO keyspace" => bulk(info),
             "CLUSTER GETSLOTMIGRATIONS" | "CLUSTER MIGRATION STATUS ALL" => "*0\r\n".into(),
+            "INFO commandstats" => bulk(""),
+            "ACL LIST" => format!("*1\r\n{}", bulk("user default on nopass ~* &* +@all")),
+            "PING" => "+PONG\r\n".into(),
+            "FUNCTION RESTORE none" => "-ERR DUMP payload version or checksum are wrong\r\n".into(),
             "CONFIG GET cluster-rules" => directive("hardened"),
             "CONFIG GET cluster-allow-replica-migration"
             | "CONFIG GET cluster-require-full-coverage"
@@ -90,7 +103,8 @@ fn described_with(
             _ => ":0\r\n".into(),
         };
         scripted(listener, 'n', &heard, move |request, _| {
-            differs(n, request).unwrap_or_else(|| usual(request))
+            let reply = differs(n, request).unwrap_or_else(|| usual(request));
+            if request == "INFO" { with_usual_fields(reply) } else { reply }
         });
     }
     Ok((format!("127.0.0.1:{}", ports[0]), heard))

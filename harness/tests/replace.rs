@@ -71,7 +71,7 @@ fn master_is_replaced(program: &Program) -> io::Result<()> {
     let (old, new) = (cluster.nodes[MASTER].address(), cluster.nodes[NEW].address());
     let mut writer = client(&cluster).start(false);
     writer.goes_on()?;
-    let words = [&["replace", &old, &new, "--accept-crashes", "--plan-time", "1s"], &PAUSE[..]].concat();
+    let words = [&["replace", &old, &new, "--accept-crashes"], &PAUSE[..]].concat();
     let out = done(&words)?;
     says(&out, &[">>> Planning", "[OK] The data is equal", &format!("[OK] {new} has replaced {old}.")]);
     writes.extend(writer.finish()?);
@@ -136,7 +136,7 @@ fn a_master_without_slots_leaves_its_replica_to_the_new_node() -> io::Result<()>
     follow(&cluster.nodes[2], &cluster.nodes[1])?;
     let new = cluster.add(&slotproof())?;
     let [old, new] = [1, new].map(|n| &cluster.nodes[n]);
-    done(&["replace", &old.address(), &new.address(), "--accept-crashes", "--plan-time", "1s"])?;
+    done(&["replace", &old.address(), &new.address(), "--accept-crashes"])?;
     let view = cluster.nodes[2].view()?;
     let own = view.iter().find(|seen| seen.flags.contains("myself")).expect("itself");
     assert_eq!((view.len(), &own.master, old.view()?.len()), (3, &new.id()?, 1));

@@ -192,7 +192,7 @@ impl Stage {
 }
 
 fn reshard(way: &str) -> String {
-    let options = format!("--migration {way} --yes --accept-crashes --plan-time {NO_SEARCH}");
+    let options = format!("--migration {way} --yes --accept-crashes --plan-time {PLAN_LIMIT}");
     format!("cluster reshard FROM --to TO --ranges 0 {options}")
 }
 

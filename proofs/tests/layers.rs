@@ -91,7 +91,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "harness",
         folder: "admin",
-        order: "resp < reshard < manager < audit < planner < operate",
+        order: "resp < reshard < manager < readiness < audit < planner < operate",
         exceptions: &[],
     },
     Layers {
@@ -108,7 +108,7 @@ const PLANNER: Layers = Layers {
     folder: "admin/planner",
     order: "settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
             < evidence < tried < laboratory < theorem < notes < doubts < answer < comparison < report < summary < saved < part < remedy < study \
-            < preflight < unforwarded < handover < failover < members < slots < moves < replace < repair < guard < mod",
+            < preflight < unforwarded < handover < failover < members < slots < moves < replace < repair < effort < guard < mod",
     exceptions: &[],
 };
 
@@ -147,8 +147,9 @@ const INNER_LAYERS: &[Layers] = &[
     PLANNER,
     Layers { folder: "admin/planner/handover", order: "job < assumptions < risks < mod", ..PLANNER },
     Layers {
-        folder: "admin/planner/preflight",
-        order: "keys < context < formats < large < reach < room < successor < mod",
+        folder: "admin/readiness",
+        order: "answer < nodes < keys < context < users < clients < writes < replicas < formats < large < reach < room \
+                < shard < moves < successor < mod",
         ..PLANNER
     },
     Layers { folder: "admin/planner/repair", order: "trouble < shell < search < checked < mod", ..PLANNER },

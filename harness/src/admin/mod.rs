@@ -1,11 +1,12 @@
 //! The operator's tool: it surveys and audits a live cluster, plans a change, and executes it.
 //!
-//! Each module uses only those before it: [`resp`], [`reshard`], [`manager`], [`audit`], [`planner`],
-//! [`operate`].
+//! Each module uses only those before it: [`resp`], [`reshard`], [`manager`], `readiness`, [`audit`],
+//! [`planner`], [`operate`].
 
 pub mod audit;
 pub mod manager;
 pub mod operate;
 pub mod planner;
+mod readiness;
 pub mod reshard;
 pub mod resp;

@@ -194,6 +194,8 @@ fn a_refused_check_is_unknown_and_not_safe() -> io::Result<()> {
     for (differs, text) in [
         (&[("MIGRATE", "-NOPERM no")], "It is not known whether 127.0.0.1:"),
         (&[("MEMORY USAGE", "-NOPERM no")], "It is not known how large 1 key at "),
+        (&[("ACL LIST", "-ERR unknown command")], "has the users of"),
+        (&[("INFO commandstats", "-NOPERM no")], "has the commands that clients of"),
     ] {
         let out = plan_of(differs)?;
         assert_eq!(out.status.code(), Some(3), "{}", out.text());
@@ -206,7 +208,7 @@ fn a_refused_check_is_unknown_and_not_safe() -> io::Result<()> {
 #[ignore = "slow"]
 fn a_node_that_hides_its_rules_gets_the_weaker_ones() -> io::Result<()> {
     let denied = |_, request: &str| request.starts_with("CONFIG").then(|| "-NOPERM no\r\n".to_string());
-    let (entry, _) = described_with(3, &[1], OWN, denied)?;
+    let (entry, _) = described_with(3, &[1], "slotproof_version:0.1.0\r\nmaster_link_status:up\r\n", denied)?;
     let out = plan(&[&[&entry, "reshard"][..], &moving(&id(0), &id(1))].concat())?;
     says(
         &out,
@@ -224,10 +226,13 @@ fn a_node_that_hides_its_rules_gets_the_weaker_ones() -> io::Result<()> {
 fn a_replica_that_does_not_answer_may_still_replace_its_master() -> io::Result<()> {
     let (entry, _) = described_with(3, &[1], REDIS, |node, _| (node == 3).then(|| "-NOAUTH no\r\n".into()))?;
     let out = plan(&[&[&entry, "reshard"][..], &moving(&id(0), &id(1))].concat())?;
-    says(
-        &out,
-        &["\nNOT SAFE against one crash: a key is lost", "[WARNING] There is no answer from 127.0.0.1:"],
+    assert!(
+        out.status.code() == Some(2) && out.stderr.contains("does not answer. Start it"),
+        "{}",
+        out.text()
     );
+    let out = plan(&[&[&entry, "reshard", "--crashes", "0"][..], &moving(&id(0), &id(2))].concat())?;
+    says(&out, &["[WARNING] There is no answer from 127.0.0.1:"]);
     Ok(())
 }
 

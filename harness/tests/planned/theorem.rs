@@ -8,7 +8,7 @@ use slotproof::admin::resp::Connection;
 
 use super::{OWN, REDIS, VALKEY, described, described_with, directive, id, plan, plan_in_time};
 use crate::support::script::bulk;
-use crate::support::{LIMIT, operate, says};
+use crate::support::{LIMIT, operate, refused, says};
 
 /// Plans a move from the first master to the second, and checks the verdict and the exit status.
 #[track_caller]
@@ -101,10 +101,11 @@ fn a_replica_that_its_master_does_not_know_is_named() -> io::Result<()> {
 }
 
 #[test]
-fn an_older_node_matters_only_in_the_two_shards_and_stops_no_reshard() -> io::Result<()> {
+fn an_older_node_matters_only_in_the_two_shards_and_its_risk_can_be_accepted() -> io::Result<()> {
     judged(&with_info(&[], 2, "handover_version", "other")?, &[], "SAFE")?;
     let entry = with_info(&[], 0, "handover_version", "other")?;
-    let out = operate(&["reshard", &entry, "--to", &id(1), "--ranges", "0"], "no\n")?;
+    refused(&["reshard", &entry, "--to", &id(1), "--ranges", "0", "--yes"], "With --accept-crashes");
+    let out = operate(&["reshard", &entry, "--to", &id(1), "--ranges", "0"], "yes\nno\n")?;
     says(&out, &[&format!("Upgrade {entry} first"), "decided twice", "Do you want to proceed"]);
     assert!(!out.stdout.contains("Proved") && !out.stdout.contains("SAFE"), "{}", out.text());
     Ok(())

@@ -28,7 +28,7 @@ fn further_databases_need_a_node_that_has_them_and_are_compared() -> io::Result<
     refused(&["replace", &old, &own.nodes[0].address()], "has keys in database 3");
     cluster.add(&valkey())?;
     let new = cluster.nodes[NEW].address();
-    let words = [&["replace", &old, &new, "--accept-crashes", "--plan-time", "1s"], &PAUSE[..]].concat();
+    let words = [&["replace", &old, &new, "--accept-crashes"], &PAUSE[..]].concat();
     says(&done(&words)?, &["The data is equal: 3 keys compared."]);
     Ok(())
 }

@@ -102,11 +102,11 @@ impl Site {
         let out = run(&tool().to_string_lossy(), &words, "", LIMIT)?.success();
         let out = out.map_err(|e| io::Error::other(format!("{line}: {e}")))?;
         eprintln!("{line}: {}", out.text());
-        // Only the time of a plan may be too short. No check may lack a right.
+        // No check may lack a right.
         let doubts = out.stdout.lines().filter(|line| line.starts_with("[WARNING]"));
         let doubts =
             doubts.filter(|line| ["NOPERM", "not known", "does not show"].iter().any(|it| line.contains(it)));
-        let doubts: Vec<&str> = doubts.filter(|line| !line.contains("--plan-time")).collect();
+        let doubts: Vec<&str> = doubts.collect();
         assert!(doubts.is_empty(), "{line}: {doubts:?}");
         Ok(out)
     }
@@ -149,7 +149,7 @@ fn becomes_slotproof(program: &Program, label: &'static str) -> io::Result<()> {
         &["Nothing was found."],
     );
     // These slots have the keys of one tag.
-    let plan = "--accept-crashes --plan-time 1s";
+    let plan = "--accept-crashes";
     site.tool(
         "resharder",
         &format!(

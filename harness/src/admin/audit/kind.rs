@@ -50,6 +50,9 @@ pub(super) enum Further {
     StuckMigration,
     UnconfirmedMigration,
     FailedMigration,
+    RefusedWrites,
+    ReplicaLags,
+    ReplicaNotReady,
 }
 
 /// Returns all kinds of findings, in the order of a report.
@@ -61,6 +64,7 @@ pub fn kinds() -> Vec<About> {
     all.extend(
         [Further::StuckMigration, Further::UnconfirmedMigration, Further::FailedMigration].map(About::from),
     );
+    all.extend([Further::RefusedWrites, Further::ReplicaLags, Further::ReplicaNotReady].map(About::from));
     all.sort_by_key(|about| about.level);
     all
 }
@@ -104,6 +108,28 @@ impl From<Further> for About {
                 &["L4"],
                 "Remove the cause, or add a replica. If the master has failed already: slotproof cluster failover REPLICA \
                  --force, or --takeover if too few masters can vote",
+            ),
+            Further::RefusedWrites => (
+                "refused-writes",
+                Fault,
+                "A node refuses or holds the writes of clients, or would do so as a master.",
+                &[],
+                "MISCONF: repair the disk, as the log of the node says. OOM: raise maxmemory, or move slots away. \
+                 NOREPLICAS: start or add a replica. A pause: CLIENT UNPAUSE",
+            ),
+            Further::ReplicaLags => (
+                "replica-lags",
+                Fault,
+                "A replica has a connection to its master, and does not keep up. A failover loses what it lacks.",
+                &["S6m"],
+                "See whether the replica is paused or overloaded, and whether its network is too slow",
+            ),
+            Further::ReplicaNotReady => (
+                "replica-not-ready",
+                Risk,
+                "After a failover, a replica would not serve all clients and keys of its master.",
+                &[],
+                "Give the replica the users, the commands and the memory that its master has",
             ),
             Further::StuckMigration => (
                 "stuck-migration",
@@ -196,7 +222,7 @@ impl Kind {
                 "A node refused a request of this audit, or has keys outside database 0. So the report is not complete.",
                 &[],
                 &[],
-                "Allow the user of the audit the commands INFO, DBSIZE, CLUSTER, CONFIG GET, MULTI and EXEC",
+                "Allow the user of the audit the commands INFO, PING, DBSIZE, CLUSTER, CONFIG GET, MULTI and EXEC",
             ),
             Self::ClusterDown => (
                 "cluster-down",

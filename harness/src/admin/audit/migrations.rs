@@ -21,7 +21,7 @@ pub struct Audit {
     /// The jobs that are under way, and those that have ended without success and still matter. The
     /// newest 1000 are kept.
     pub migrations: Vec<Migration>,
-    /// What could not be checked because a job is under way, one sentence each.
+    /// What could not be checked because a job is under way or a node does not show it, one sentence each.
     pub not_checked: Vec<String>,
     /// What saved views cannot tell, such as the number of keys. It is empty for a live cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -8,6 +8,7 @@ mod addresses;
 mod facts;
 mod kind;
 mod migrations;
+mod ready;
 mod report;
 mod saved;
 mod shards;
@@ -83,7 +84,8 @@ fn look(entry: &str, access: &Access) -> io::Result<Audit> {
         }
         findings.add(Kind::UnreachableNode, Detail::at(&[&absent.address], text));
     }
-    let not_checked = facts.values().filter_map(|facts| facts.not_checked.clone()).collect();
+    let mut not_checked: Vec<String> = facts.values().filter_map(|facts| facts.not_checked.clone()).collect();
+    not_checked.extend(ready::examine(&survey, &mut findings));
     Ok(Audit {
         report: Report::new(&survey, &facts, findings),
         migrations,

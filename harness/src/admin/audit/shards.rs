@@ -23,13 +23,6 @@ pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findin
             let text = format!("{address}: {refused}");
             findings.add(Kind::RefusedRequest, Detail::at(&[&address], text));
         }
-        if told.field("cluster_state") == Some("fail") {
-            let text = format!("{address} says that the cluster is down");
-            findings.add(Kind::ClusterDown, Detail::at(&[&address], text));
-        }
-        if let Some(why) = &told.candidate.unapplied {
-            findings.add(Further::ReplicaLacksWrite, Detail::at(&[&address], format!("{address}: {why}")));
-        }
         if member.is_master() && member.slots.is_empty() {
             without_slots(survey, facts, member, told, findings);
         }
@@ -77,12 +70,6 @@ fn replica(survey: &Survey, facts: &AllFacts, replica: &Member, findings: &mut F
     let field = |name| own.and_then(|facts| facts.field(name));
     let syncs = field("master_sync_in_progress") == Some("1");
     let state = if syncs { "; a synchronisation is in progress" } else { "" };
-    if field("master_link_status") == Some("down") {
-        let since = field("master_link_down_since_seconds").and_then(|s| s.parse::<u64>().ok());
-        let since = since.map_or(String::new(), |s| format!(", lost {s} s ago"));
-        let text = format!("{address} has no connection to {}{since}{state}", master.address());
-        findings.add(Kind::ReplicaWithoutLink, Detail::at(&[&address, &master.address()], text));
-    }
     let keys = |facts: Option<&super::Facts>| facts.and_then(|facts| facts.keys);
     if let (Some(0), Some(n @ 1..)) = (keys(own), keys(its)) {
         let text = format!("{address} has no keys, and its master {} has {n}{state}", master.address());

@@ -4,7 +4,7 @@ use std::io;
 
 use slotproof_model::{Flags, Rules, Validity};
 
-use super::info::{Info, Told, directive};
+use super::info::{Info, Told, cluster_rules, directive};
 use super::masterless::is_empty_target;
 use super::shell::quote;
 use super::survey::{Member, Survey};
@@ -41,7 +41,7 @@ impl Candidate {
     pub(super) fn ask(peer: &mut Peer) -> io::Result<Self> {
         match Info::ask(peer, &["INFO", "replication"])? {
             Ok(info) => {
-                let server = Info::ask(peer, &["INFO", "server"])?.unwrap_or_default();
+                let server = Info::ask(peer, &["INFO"])?.unwrap_or_default();
                 Ok(Self { replaces_slotless: replaces_slotless(peer, &server)?, ..Self::with(peer, &info)? })
             }
             Err(why) => Ok(Self { unknown: Some(why), ..Self::default() }),
@@ -50,8 +50,8 @@ impl Candidate {
 
     /// Like [`Self::ask`], with the replica's reply to INFO.
     pub(crate) fn with(peer: &mut Peer, info: &Info) -> io::Result<Self> {
-        let unapplied = info.sentence("slave_unapplied_write").filter(|text| !text.is_empty());
-        let unapplied = unapplied.map(|text| format!("it could not apply a write of its master: {text}"));
+        let unapplied =
+            info.unapplied_write().map(|text| format!("it could not apply a write of its master: {text}"));
         let mut it = Self { unapplied, ..Self::default() };
         it.replaces_slotless = replaces_slotless(peer, info)?;
         if let Some(silent) = info.field("master_link_down_since_seconds") {
@@ -91,7 +91,7 @@ impl Candidate {
 /// Whether a replica with these fields of INFO is known to replace a master without slots.
 fn replaces_slotless(peer: &mut Peer, info: &Info) -> io::Result<bool> {
     let rules = match info.field("slotproof_version") {
-        Some(_) => peer.directive("cluster-rules")?.as_deref().and_then(Rules::named),
+        Some(_) => cluster_rules(peer, info)?.as_deref().and_then(Rules::named),
         None => info.version().map(|(product, version)| Rules::of(product, version).rules),
     };
     Ok(rules.is_some_and(|rules| rules.slotless_masters_are_replaced))

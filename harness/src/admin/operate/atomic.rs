@@ -8,15 +8,16 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use slotproof_model::recipe::{Atomic, Epochs};
 use slotproof_model::{NodeId, SlotSet};
 
-use super::owners::{Place, Transfer, node_timeout};
+use super::gate::Gate;
+use super::owners::{Place, Transfer};
 use super::watch::{Cause, Watch};
 use crate::admin::manager::info::Info;
-use crate::admin::manager::jobs::{self, Job, Lack, MAX_ATTEMPTS, Phase, called, shown};
+use crate::admin::manager::jobs::{self, Job, MAX_ATTEMPTS, Phase, called, shown};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{AGREEMENT, Console, Progress, Survey, counted, failed, set_of, within};
 use crate::admin::reshard::Move;
@@ -26,9 +27,6 @@ use crate::admin::resp::Value;
 const MAX_JOBS: usize = 5;
 /// The pause before a hand-over is repeated for the first time. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
-/// The least time that a replica gets to become known and to begin its synchronisation. A master delays
-/// that by 5 s by default.
-const LINK_LIMIT: Duration = Duration::from_secs(15);
 /// How long the target may take to learn the epoch of the source.
 const EPOCH_LIMIT: Duration = Duration::from_secs(15);
 
@@ -39,11 +37,17 @@ pub(super) struct Migration<'a> {
     stall_time: Duration,
     /// The number of slots that have moved, and the number of all.
     done: (usize, usize),
+    /// The check before each job. A run that only waits for a job has none.
+    gate: Option<Gate>,
 }
 
 impl<'a> Migration<'a> {
     pub(super) fn new(console: &'a mut dyn Console, survey: &'a mut Survey, stall_time: Duration) -> Self {
-        Self { console, survey, stall_time, done: (0, 0) }
+        Self { console, survey, stall_time, done: (0, 0), gate: None }
+    }
+
+    pub(super) fn behind(self, gate: Gate) -> Self {
+        Self { gate: Some(gate), ..self }
     }
 
     /// Makes these moves. `targets_were_empty` says that a plan has found no old keys at the targets.
@@ -99,9 +103,7 @@ impl<'a> Migration<'a> {
         is_fresh: bool,
     ) -> io::Result<()> {
         let (mut place, mut jobs) = (transfer.settle(self.console, self.survey, is_fresh)?, 0);
-        if atomic != Atomic::Redis {
-            place = self.until_ready(transfer, place)?;
-        }
+        place = self.until_ready(transfer, place)?;
         let mut last_reasons = None;
         while let Place::Source { from, to } = place {
             if self.console.stopped() {
@@ -118,13 +120,17 @@ impl<'a> Migration<'a> {
             last_reasons = reasons;
             match (place, started) {
                 (Place::Target(owner), _) => return self.succeeded(&watch, owner),
-                (_, started) if is_repeated(&watch) && !is_lasting && jobs < MAX_JOBS && !self.console.stopped() => {
+                (_, started)
+                    if is_repeated(&watch) && !is_lasting && jobs < MAX_JOBS && !self.console.stopped() =>
+                {
                     let job = watch.named(self.survey);
                     let why = match started {
                         Err(e) if watch.id.is_none() => format!("It was not possible to start {job}: {e}"),
                         _ => format!("The nodes have undone {job}. {}", watch.said(self.survey)),
                     };
-                    self.console.say(format_args!("[WARNING] {why}\nThe slots have not moved, so a new job follows."));
+                    self.console.say(format_args!(
+                        "[WARNING] {why}\nThe slots have not moved, so a new job follows."
+                    ));
                     std::thread::park_timeout(FIRST_PAUSE * (1 << (jobs - 1)));
                     place = transfer.settle(self.console, self.survey, false)?;
                     place = self.until_ready(transfer, place)?;
@@ -133,10 +139,13 @@ impl<'a> Migration<'a> {
                         return self.succeeded(&watch, owner);
                     }
                 }
-                _ if is_disturbed && jobs < MAX_JOBS && !self.console.stopped() => self.console.say(format_args!(
-                    "[WARNING] A master has ended or was replaced during {}. The slots have not moved, so a new job follows.",
-                    watch.named(self.survey)
-                )),
+                _ if is_disturbed && jobs < MAX_JOBS && !self.console.stopped() => {
+                    self.console.say(format_args!(
+                        "[WARNING] A master has ended or was replaced during {}. The slots have not moved, so a new job follows.",
+                        watch.named(self.survey)
+                    ));
+                    place = self.until_ready(transfer, place)?;
+                }
                 (_, Err(e)) if watch.id.is_none() => {
                     return Err(failed(format!("{} was not started: {e}", watch.named(self.survey))));
                 }
@@ -148,35 +157,15 @@ impl<'a> Migration<'a> {
         Ok(())
     }
 
-    /// Waits until all nodes of both shards are ready for a hand-over. Returns where the slots are then.
+    /// Waits until both shards are ready for the job. Returns where the slots are then.
     ///
     /// # Errors
     /// When a node is not ready in time. The error names it.
-    fn until_ready(&mut self, transfer: &Transfer, mut place: Place) -> io::Result<Place> {
-        let (begun, mut told) = (Instant::now(), BTreeSet::new());
-        while let Place::Source { from, to } = place {
-            let infos = jobs::infos(self.survey, &[from, to]);
-            let is_own = |id| infos.get(id).is_none_or(|info| info.field("slotproof_version").is_some());
-            let first = jobs::unready(self.survey, [from, to], |id| infos.get(id)).into_iter().next();
-            let Some(node) = first.filter(|_| is_own(&from) && is_own(&to) && !self.console.stopped()) else {
-                break;
-            };
-            let limit = match node.lack {
-                Lack::Silent | Lack::Unsaved => node_timeout(self.survey),
-                Lack::Disputed | Lack::Unlinked => node_timeout(self.survey).max(LINK_LIMIT),
-                Lack::Copying => self.stall_time,
-            };
-            if begun.elapsed() >= limit.min(self.stall_time) {
-                let (owner, slots) = (self.survey.called(&from), shown(&transfer.slots));
-                return Err(failed(format!("{owner} still owns the {slots}, because {}", node.text)));
-            }
-            if told.insert(node.lack) {
-                self.console.say(format_args!("The next job waits, because {}.", node.text));
-            }
-            std::thread::park_timeout(FIRST_PAUSE);
-            place = transfer.settle(self.console, self.survey, false)?;
-        }
-        Ok(place)
+    fn until_ready(&mut self, transfer: &Transfer, place: Place) -> io::Result<Place> {
+        let (Place::Source { from, to }, Some(gate)) = (place, &mut self.gate) else { return Ok(place) };
+        let slots: Vec<u16> = transfer.slots.iter().map(u16::from).collect();
+        let has_waited = gate.before_job(self.console, self.survey, [from, to], &slots)?;
+        if has_waited { transfer.settle(self.console, self.survey, false) } else { Ok(place) }
     }
 
     fn start(&mut self, watch: &mut Watch, target_was_empty: bool) -> io::Result<()> {

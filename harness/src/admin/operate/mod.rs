@@ -6,6 +6,7 @@
 mod atomic;
 mod fix;
 mod found_jobs;
+mod gate;
 mod halfway;
 mod misplaced;
 mod moves;

@@ -9,6 +9,7 @@ use slotproof_model::recipe::Diagnosis;
 use slotproof_model::{NodeId, SLOTS, Slot};
 
 use super::atomic::Migration;
+use super::gate::Gate;
 use super::{MigrationOptions, found_jobs};
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
 use crate::admin::manager::health::report;
@@ -17,7 +18,7 @@ use crate::admin::manager::{
     Console, Health, MAX_LISTED_SLOTS, Member, MoveOptions, OpenSlot, Progress, Rebalance, Reshard, Survey,
     accepted, counted, failed, jobs, ranges_text, set_of, wait_for_agreement,
 };
-use crate::admin::planner::{self, Choice};
+use crate::admin::planner::{self, Choice, Strategy};
 use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator};
 use crate::text::list;
 
@@ -210,8 +211,14 @@ fn chosen(
     plan: &[Move],
     options: &MigrationOptions,
 ) -> io::Result<Choice> {
+    let may_be_atomic = options.wanted()? != Strategy::KeyByKey;
+    gate(survey, options).before_plan(console, survey, plan, may_be_atomic)?;
     let strategy = options.possible(console, survey, plan)?;
     planner::choose(console, survey, plan, &options.moves, strategy)
+}
+
+fn gate(survey: &Survey, options: &MigrationOptions) -> Gate {
+    Gate::new(survey, &options.moves, options.stall_time)
 }
 
 /// Makes the moves in the chosen way.
@@ -224,11 +231,14 @@ fn make(
 ) -> io::Result<()> {
     // The plan and the questions have taken time.
     jobs::none_under_way(survey)?;
+    let gate = gate(survey, options);
     match atomic {
-        Some(atomic) => {
-            Migration::new(console, survey, options.stall_time).run(atomic, plan, checked.targets_were_empty)
-        }
-        None => run(console, survey, &options.moves, plan, checked),
+        Some(atomic) => Migration::new(console, survey, options.stall_time).behind(gate).run(
+            atomic,
+            plan,
+            checked.targets_were_empty,
+        ),
+        None => run(console, survey, &options.moves, plan, checked, gate),
     }?;
     console.say(format_args!(
         "[OK] Moved {}. Next: slotproof audit {}",
@@ -261,7 +271,7 @@ fn in_order(
         if !accepted(console, how.yes, question)? {
             return Err(failed("the open slots were not finished: nothing was done"));
         }
-        run(console, &survey, how, &unfinished, Checked::default())?;
+        run(console, &survey, how, &unfinished, Checked::default(), gate(&survey, options).for_open_slots())?;
         (survey, health) = wait_for_agreement(entry, access)?;
     }
     let good = health.is_covered();
@@ -293,42 +303,54 @@ fn run(
     how: &MoveOptions,
     plan: &[Move],
     checked: Checked,
+    mut gate: Gate,
 ) -> io::Result<()> {
+    gate.before_keys(console, plan)?;
     let mut operator = operator(survey, how)?;
     operator.checked = checked;
     let planned: BTreeMap<u16, &Move> = plan.iter().map(|it| (it.slot, it)).collect();
     // The slots that were begun and are not done.
     let mut begun: BTreeMap<u16, Told> = BTreeMap::new();
-    let mut done = 0;
+    let (mut done, mut ready) = (0, Ok(()));
     let ended = operator.move_slots(plan, &mut |it, step| {
         // The survey does not know a master that has replaced another one since.
         let it = planned.get(&it.slot).copied().unwrap_or(it);
-        let is_done = step == MoveStep::NodeAtOthers;
+        let (is_done, is_batch) = (step == MoveStep::NodeAtOthers, matches!(step, MoveStep::Keys(_)));
         let told = begun.entry(it.slot).or_insert_with(Told::nothing);
         let next = told.hear(console, survey, it, (done, plan.len()), step);
         if is_done {
             begun.remove(&it.slot);
             done += 1;
         }
-        next
+        if ready.is_ok() && next.is_continue() {
+            if is_batch {
+                ready = gate.after_batch();
+            } else if is_done && begun.is_empty() {
+                ready = gate.before_keys(console, plan.get(done..).unwrap_or_default());
+            }
+        }
+        if ready.is_ok() { next } else { ControlFlow::Break(()) }
     });
-    match ended {
+    match ready.and(ended) {
         Ok(moved) if moved.stopped && done < plan.len() => {
             Err(interrupted(survey, &left_open(survey, plan, &begun), (done, plan.len())))
         }
         Ok(_) => Ok(()),
-        Err(e) => Err(io::Error::new(e.kind(), format!("{e}\n{}", after_failure(survey, plan, done)))),
+        Err(e) => Err(io::Error::new(
+            e.kind(),
+            format!("{e}\n{}", after_failure(survey, gate.look().ok(), plan, done)),
+        )),
     }
 }
 
 /// Says how far the moves have come after an error, and how to go on. A refused step may have had an
-/// effect, so the nodes are asked again. `done` slots are known to have moved.
-fn after_failure(survey: &Survey, plan: &[Move], done: usize) -> String {
+/// effect, so `now` is a new survey. `done` slots are known to have moved.
+fn after_failure(survey: &Survey, now: Option<Survey>, plan: &[Move], done: usize) -> String {
     let (entry, all) = (&survey.entry, plan.len());
     let fix = format!(
         "slotproof cluster fix {entry} finishes the move, or takes it back if the target cannot take the keys"
     );
-    let now = survey.again().ok();
+
     let masters: BTreeMap<NodeId, &Member> =
         now.iter().flat_map(Survey::masters).map(|m| (m.id, m)).collect();
     // A source that has given away its last slot may be a replica by now.

@@ -3,36 +3,22 @@
 
 use std::collections::BTreeSet;
 
-use slotproof_model::{Flags, NodeId};
+use slotproof_model::Flags;
 
 use super::cluster::Cluster;
 use super::notes::Notes;
-use super::snapshot::{Facts, Node, Snapshot, UNAPPLIED};
+use super::snapshot::{Facts, Node, Snapshot};
 use crate::admin::manager::counted;
-use crate::admin::reshard::short;
-
-/// Returns the write of its master that a replica could not apply, if there is one.
-pub(super) fn unapplied<'a>(facts: &'a Facts, replica: &NodeId) -> Option<&'a str> {
-    facts.field(replica, UNAPPLIED).filter(|write| !write.is_empty())
-}
-
-/// Says that a replica could not apply a write, and what follows from it.
-pub(super) fn broken_replica(snapshot: &Snapshot, replica: &Node, write: &str) -> String {
-    format!(
-        "The replica {} could not apply a write of its master {} ({}). It confirms nothing and cannot be promoted, \
-         so it does not keep the keys of that master",
-        replica.address,
-        replica.master.map_or("?", |master| snapshot.address(&master)),
-        short(write)
-    )
-}
+use crate::admin::readiness::broken_replica;
 
 /// Returns the warnings that hold for any change of this cluster.
 pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
     let mut notes = Notes::default();
     let running = || snapshot.nodes.iter().filter(|n| !n.is_down);
     for replica in running() {
-        let text = unapplied(facts, &replica.id).map(|write| broken_replica(snapshot, replica, write));
+        let master = || replica.master.map_or("?", |master| snapshot.address(&master));
+        let write = facts.info(&replica.id).and_then(|info| info.unapplied_write());
+        let text = write.map(|write| broken_replica(&replica.address, master(), &write));
         notes.warnings.extend(text);
     }
     let unlisted = several(running().filter(|n| facts.unlisted_jobs.contains_key(&n.id)));

@@ -1,14 +1,18 @@
 //! Makes a plan before `slotproof cluster reshard` and `rebalance` move slots or `replace` replaces a
 //! node, and refuses what the plan shows to be unsafe.
+//!
+//! **An unfinished plan permits nothing that the finished one could refuse.**
 
 use std::io;
 
+use super::effort::with_processor_time;
 use super::moves::{Choice, Moves};
-use super::tried::Harm;
-use super::{By, Evidence, Faults, Limits, Report, Strategy, Tool};
+use super::tried::{Harm, Tried};
+use super::{By, Faults, Limits, Report, Strategy, Tool};
 use crate::admin::manager::replacement::Replacement;
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, accepted};
 use crate::admin::reshard::Move;
+use crate::report::check::limits::Limit;
 
 /// Returns the way in which the slots are to move. Returns an error if they can lose keys in this way,
 /// or hide them from clients. An operator at a terminal may accept what only happens if something crashes
@@ -41,20 +45,21 @@ pub(crate) fn choose(
     console.say(format_args!(">>> Planning: can clients lose keys while these slots move?"));
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
-    let read = Moves::read(survey, moves, Tool::Slotproof, wanted);
-    if let (Err(e), Strategy::Atomic) = (&read, wanted) {
-        return Err(io::Error::new(e.kind(), format!("{e}\nNo slot was moved")));
-    }
-    let (report, choice) =
-        read.and_then(|(moves, facts)| moves.plan(survey, &facts, &limits)).map_err(|e| {
+    let (report, choice) = with_processor_time(console, limits, |limits| {
+        let read = Moves::read(survey, moves, Tool::Slotproof, wanted);
+        if let (Err(e), Strategy::Atomic) = (&read, wanted) {
+            return Err(io::Error::new(e.kind(), format!("{e}\nNo slot was moved")));
+        }
+        read.and_then(|(moves, facts)| moves.plan(survey, &facts, limits)).map_err(|e| {
             let text = format!(
                 "{e}\nNo slot was moved. With --no-plan the slots are moved without a plan and its checks"
             );
             io::Error::new(e.kind(), text)
-        })?;
+        })
+    })?;
     let words =
         Words { nothing: "no slot was moved", done: "the slots are moved", question: "Move the slots" };
-    judge(console, &report, &survey.entry, how.yes, &words).map(|()| choice)
+    judge(console, &report, &survey.entry, how, &words).map(|()| choice)
 }
 
 /// Returns an error if the new node of a replacement cannot hold the data, or the steps can lose keys.
@@ -74,14 +79,15 @@ pub(crate) fn allow_replacement(
     console.say(format_args!(">>> Planning: can the new node hold the data, and can clients lose keys?"));
     let faults = Faults { crashes, ..Faults::default() };
     let limits = Limits { faults, by: By::Slotproof, time: how.plan_time };
-    let report = super::replace::plan(replacement, &limits).map_err(|e| {
+    let plan = |limits: &Limits| Ok((super::replace::plan(replacement, limits)?, ()));
+    let (report, ()) = with_processor_time(console, limits, plan).map_err(|e| {
         let text =
             format!("{e}\nNothing was changed. With --no-plan the node is replaced without these checks");
         io::Error::new(e.kind(), text)
     })?;
     let words =
         Words { nothing: "nothing was changed", done: "the node is replaced", question: "Replace the node" };
-    judge(console, &report, &replacement.survey.entry, how.yes, &words)
+    judge(console, &report, &replacement.survey.entry, how, &words)
 }
 
 /// The parts of sentences that name a change.
@@ -96,7 +102,7 @@ fn judge(
     console: &mut dyn Console,
     report: &Report,
     entry: &str,
-    yes: bool,
+    how: &MoveOptions,
     words: &Words,
 ) -> io::Result<()> {
     let Words { nothing, done, question } = words;
@@ -106,29 +112,44 @@ fn judge(
     console.say(format_args!("{text}"));
     console.detail(format_args!("{plan} shows the details, and has the options for other faults."));
     let answer = &report.answer;
-    if answer.safe {
-        if report.evidence == Evidence::None {
-            let why = match &report.theorem {
-                Some(theorem) if !theorem.applies => "the theorem does not apply",
-                _ => "a world shows nothing about the change",
-            };
-            console.say(format_args!("[WARNING] It is not known whether this is safe: {why}."));
-        } else if !answer.complete {
-            console.say(format_args!(
-                "[WARNING] It is not known whether this is safe: not everything was explored in this time. --plan-time gives it more."
-            ));
-        }
-        return Ok(());
-    }
+    let refuse = |why: &str, option: &str| {
+        Err(io::Error::other(format!("{why}, so {nothing}. With {option} {done} nevertheless")))
+    };
     if answer.without_faults >= Harm::Unreachable {
-        return Err(io::Error::other(format!(
-            "this would not be safe, even if nothing fails, so {nothing}. With --no-plan {done} nevertheless"
-        )));
+        return refuse("this would not be safe, even if nothing fails", "--no-plan");
     }
-    if !yes && accepted(console, false, &format!("{question} nevertheless (yes/no)? "))? {
+    if let Some(question) = report.unchecked.first() {
+        return refuse(&format!("it is not known {question}"), "--no-plan");
+    }
+    let mut open = answer.trials.iter().filter(|tried| !tried.is_finished());
+    if let Some(tried) = open.clone().find(|tried| tried.has_world() && tried.is_without_fault()) {
+        return refuse(
+            &format!("it is not known whether this is safe even if nothing fails: {}", why_open(tried)),
+            "--no-plan",
+        );
+    }
+    let risk = match open.next() {
+        _ if !answer.safe => "this would not be safe if something crashes meanwhile".into(),
+        Some(tried) => format!(
+            "it is not known whether this is safe if something crashes meanwhile: {}",
+            why_open(tried)
+        ),
+        None => return Ok(()),
+    };
+    if how.plan_first == PlanFirst::WithoutFaults
+        || !how.yes && accepted(console, false, &format!("{question} nevertheless (yes/no)? "))?
+    {
         return Ok(());
     }
-    Err(io::Error::other(format!(
-        "this would not be safe if something crashes meanwhile, so {nothing}. With --accept-crashes {done} nevertheless"
-    )))
+    refuse(&risk, "--accept-crashes")
+}
+
+/// Says why a part of a plan has no result.
+fn why_open(tried: &Tried) -> &'static str {
+    match tried.stopped_by {
+        _ if !tried.has_world() => "the theorem does not apply",
+        _ if tried.shows_nothing() => "a world shows nothing about the change",
+        Some(Limit::Time) => "the search was not finished (--plan-time gives it more time)",
+        _ => "a world is too large for a plan",
+    }
 }

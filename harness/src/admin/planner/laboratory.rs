@@ -74,7 +74,7 @@ impl Laboratory {
         let begun = Instant::now();
         let mut worst = self.exactly(trial, &trial.scenario, time)?;
         for guess in &trial.guesses {
-            if !worst.complete || worst.harm() >= Harm::Unreachable {
+            if !worst.is_finished() || worst.harm() >= Harm::Unreachable {
                 break;
             }
             let scenario = trial.variant(guess).scenario;

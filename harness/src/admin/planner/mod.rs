@@ -2,7 +2,7 @@
 //!
 //! The views of the nodes become the start of small worlds (`cast`), in which an operator sends the
 //! commands of the change. The checker explores the orders of events in them, without faults and
-//! with them. `preflight` checks the real keys. The answer says that nothing is lost, or what is lost, with the shortest way to the
+//! with them. `preflight` adds whether the real nodes are ready. The answer says that nothing is lost, or what is lost, with the shortest way to the
 //! loss and a way to avoid it. **Every proposal was searched like the change itself.**
 //!
 //! A hand-over has no worlds: `handover` checks the assumptions of its theorem.
@@ -15,6 +15,7 @@ mod crashes;
 mod delays;
 mod doubts;
 mod draft;
+mod effort;
 mod evidence;
 mod failover;
 mod faults;

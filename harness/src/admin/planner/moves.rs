@@ -15,6 +15,7 @@ use super::snapshot::Facts;
 use super::strategy::{Strategy, Tool};
 use super::{Answer, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded};
 use crate::admin::manager::{Survey, jobs};
+use crate::admin::readiness;
 use crate::admin::reshard::{Checked, Move};
 
 /// How the slots of a change move.
@@ -97,24 +98,23 @@ impl<'a> Moves<'a> {
         facts: &Facts,
         limits: &Limits,
     ) -> io::Result<(Report, Choice)> {
-        self.notes.obstacles.extend(preflight::keys_at_targets(survey, self.moves)?);
-        let mut by_way = ByWay::default();
-        if let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (&self.atomic, self.wanted) {
-            by_way.atomic = unforwarded::check(survey, &self.cluster, self.moves, *atomic)?;
-            handover::check(survey, (&self.cluster, facts), self.moves, limits.faults, &mut by_way.atomic)?;
-        }
         let only_hands_over = self.atomic == Ok(Atomic::HandOver)
             && (self.wanted == Strategy::Atomic
                 || self.wanted == Strategy::Auto && self.tool.usual_way().is_none());
-        let effort = if only_hands_over { preflight::BRIEF } else { preflight::THOROUGH };
-        let checked = preflight::check(
-            survey,
-            &self.cluster,
-            facts,
-            (self.moves, effort),
-            &mut self.notes,
-            &mut by_way,
-        )?;
+        let effort = if only_hands_over { readiness::BRIEF } else { readiness::THOROUGH };
+        let (ready, checked) = readiness::of_moves(survey, self.moves, effort)?;
+        let mut by_way = ByWay::default();
+        if let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (&self.atomic, self.wanted) {
+            by_way.atomic = unforwarded::check(survey, &self.cluster, self.moves, *atomic)?;
+            handover::check(
+                survey,
+                (&self.cluster, facts, &ready),
+                self.moves,
+                limits.faults,
+                &mut by_way.atomic,
+            )?;
+        }
+        preflight::note(ready, self.atomic == Ok(Atomic::HandOver), &mut self.notes, &mut by_way);
         let (report, atomic) = self.explore(&by_way, limits)?;
         Ok((report, Choice { atomic, checked }))
     }
@@ -129,7 +129,7 @@ impl<'a> Moves<'a> {
         let mut by_way = ByWay::default();
         handover::check(
             survey,
-            (&self.cluster, &Facts::default()),
+            (&self.cluster, &Facts::default(), &Default::default()),
             self.moves,
             limits.faults,
             &mut by_way.atomic,

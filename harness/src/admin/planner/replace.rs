@@ -14,6 +14,7 @@ use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, doubts, preflight, study};
 use crate::admin::manager::Seen;
 use crate::admin::manager::replacement::{Replacement, Stage};
+use crate::admin::readiness;
 use crate::admin::reshard::Access;
 
 /// Plans `slotproof cluster replace`: the node at `new` takes the place of the node at `old` (both
@@ -32,8 +33,10 @@ pub fn report_replacement(old: &str, new: &str, access: &Access, limits: &Limits
 pub(super) fn plan(replacement: &mut Replacement, limits: &Limits) -> io::Result<Report> {
     let (cluster, facts) = Cluster::read(&mut replacement.survey)?;
     let mut notes = doubts::notes(&cluster, &facts);
-    preflight::replacement(replacement, &cluster, &facts, &mut notes)?;
+    preflight::note(readiness::of_replacement(replacement)?, false, &mut notes, &mut Default::default());
     let Replacement { old, new, source, stage, .. } = *replacement;
+    let headline = format!("{} cannot take the place of {}:", cluster.address(&new), cluster.address(&old));
+    readiness::refuse_because(&headline, &notes.obstacles)?;
     let (mut parts, mut before): (Vec<Box<dyn Part>>, _) = (Vec::new(), Vec::new());
     if matches!(stage, Stage::Join | Stage::Replicate) {
         parts.push(Box::new(Joiner { id: new, host: old, master: source }));

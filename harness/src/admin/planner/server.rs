@@ -166,11 +166,6 @@ impl Server {
         self.name.ends_with(UNKNOWN_RULES)
     }
 
-    /// Whether both servers are known to write and read the same dumps.
-    pub(super) fn is_same_program(&self, other: &Self) -> bool {
-        self.is_slotproof() && other.is_slotproof() || self.name == other.name && self.name != UNKNOWN_SERVER
-    }
-
     /// Describes the rules that a world has for it.
     pub(super) fn judged_with(&self, settings: Settings) -> RulesUsed {
         let coverage = self.release().map(|(product, version)| Rules::of(product, version).coverage);

@@ -8,7 +8,7 @@ use slotproof_model::{Flags, NodeId, SlotSet};
 
 use super::server::Server;
 use super::settings::Settings;
-use crate::admin::manager::info::Info;
+use crate::admin::manager::info::{Info, cluster_rules};
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Member, SavedViews, Seen, Survey};
 
@@ -93,7 +93,7 @@ impl Node {
         let field = |name: &str| fields.iter().find_map(|info| info.field(name));
         let current = field("cluster_current_epoch").and_then(|n| n.parse().ok()).unwrap_or(0);
         let is_own = field("slotproof_version").is_some();
-        let rules = if is_own { peer.directive("cluster-rules")? } else { None };
+        let rules = if is_own { cluster_rules(peer, &fields[1])? } else { None };
         let settings = Settings::read(peer)?;
         let lacks_a_write = field(UNAPPLIED).is_some_and(|write| !write.is_empty());
         let mut server = Server::new(field, rules.as_deref());

@@ -299,6 +299,12 @@ impl Tried {
         !self.complete && self.evidence.is_some_and(|it| it != Evidence::CutOff)
     }
 
+    /// Whether it is complete, or all runs were searched up to a bound of the world, such as its greatest epoch.
+    /// No machine and no time limit would find more.
+    pub(super) fn is_finished(&self) -> bool {
+        self.complete || self.evidence == Some(Evidence::CutOff) && self.stopped_by.is_none()
+    }
+
     /// Whether no node and no link fails in this world. A message or a replica may be slow.
     pub(super) fn is_without_fault(&self) -> bool {
         self.fault.is_empty() || self.round == Round::Delays && self.crashes == 0

@@ -57,6 +57,31 @@ impl Info {
         self.0.get(name).map(String::as_str)
     }
 
+    /// Returns a field as a number.
+    pub(crate) fn number(&self, name: &str) -> Option<u64> {
+        self.field(name)?.parse().ok()
+    }
+
+    /// Returns the memory that counts for `maxmemory`.
+    pub(crate) fn counted_memory(&self) -> Option<u64> {
+        Some(
+            self.number("used_memory")?.saturating_sub(self.number("mem_not_counted_for_evict").unwrap_or(0)),
+        )
+    }
+
+    /// Returns the write of its master that a Slotproof replica could not apply.
+    pub(crate) fn unapplied_write(&self) -> Option<String> {
+        self.sentence("slave_unapplied_write").filter(|write| !write.is_empty())
+    }
+
+    /// Returns the commands that have run without an error, by the section `commandstats`.
+    pub(crate) fn executed_commands(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().filter_map(|(name, line)| {
+            let count = |key| line.split(',').find_map(|it| it.strip_prefix(key)).unwrap_or("0");
+            name.strip_prefix("cmdstat_").filter(|_| count("calls=") != count("failed_calls="))
+        })
+    }
+
     /// Returns a field that is a sentence of the node, in a form that can be printed within a line.
     pub(crate) fn sentence(&self, name: &str) -> Option<String> {
         const MAX_CHARS: usize = 600;
@@ -121,6 +146,16 @@ pub(crate) fn directive(peer: &mut Peer, name: &str) -> io::Result<Told<String>>
         other => Err(refusal(&other)),
     };
     Ok(value.map_err(|why| format!("CONFIG GET {name}: {why}")))
+}
+
+/// Returns the value of `cluster-rules` of a Slotproof node with these fields of INFO. Only the hardened rules
+/// have the hand-over, so its fields show them without CONFIG.
+///
+/// # Errors
+/// When the connection fails.
+pub(crate) fn cluster_rules(peer: &mut Peer, info: &Info) -> io::Result<Option<String>> {
+    let shown = info.field("handover_version").map(|_| "hardened".to_string());
+    Ok(directive(peer, "cluster-rules")?.ok().or(shown))
 }
 
 /// Describes a reply that does not answer its request.

@@ -6,8 +6,8 @@
 mod cancel;
 mod judge;
 mod obstacle;
-mod ready;
 mod record;
+mod shards;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,8 +17,8 @@ use slotproof_model::NodeId;
 pub(crate) use cancel::{Cancel, cancel, remove_left_over};
 pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, judge, shown, with_addresses};
 pub(crate) use obstacle::obstacle;
-pub(crate) use ready::{Lack, infos, shard, unready};
 pub(crate) use record::{Phase, Record};
+pub(crate) use shards::{infos, leader, shard, silent_replica, supposed_shard};
 
 use super::shell::quote;
 use super::{AGREEMENT, Console, Survey, failed, within};

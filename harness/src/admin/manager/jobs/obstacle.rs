@@ -6,7 +6,7 @@ use std::io;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
-use super::{Lack, unready};
+use super::{silent_replica, supposed_shard};
 use crate::admin::manager::Survey;
 use crate::admin::manager::info::{directive, refusal};
 use crate::admin::reshard::{Access, Move, Peer, short};
@@ -40,9 +40,11 @@ pub(crate) fn obstacle(
     }
     for (from, to) in pairs.iter().filter(|(from, _)| masters[from] != Atomic::Redis) {
         let is_handover = masters[from].with(masters[to]) == Some(Atomic::HandOver);
-        let silent = unready(survey, [*from, *to], |_| None).into_iter().find(|it| it.lack == Lack::Silent);
-        if let Some(replica) = silent.filter(|_| is_handover) {
-            return Ok(Some(replica.text));
+        for master in [*from, *to].into_iter().filter(|_| is_handover) {
+            let shard = supposed_shard(survey, [*from, *to], master);
+            if let Some(replica) = shard.into_iter().find(|id| survey.member(id).is_none()) {
+                return Ok(Some(silent_replica(survey, replica, master)));
+            }
         }
         if let Some(why) = refused_login(survey, from, to, masters[from], doubts)? {
             return Ok(Some(why));

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::admin::manager::info::Info;
 use crate::admin::manager::{Console, failed};
+use crate::admin::readiness::{applied, is_linked};
 use crate::admin::reshard::Peer;
 
 /// How long a replica may be without a link and without a transfer. A replica tries once a second, so
@@ -40,26 +41,16 @@ fn ask(node: &mut Peer, section: &str) -> io::Result<Info> {
     Info::ask(node, &["INFO", section])?.map_err(|why| failed(format!("{}: {why}", node.address())))
 }
 
-fn number(info: &Info, name: &str) -> Option<u64> {
-    info.field(name)?.parse().ok()
-}
-
 /// Returns the replication state of a replica, unless it can never catch up.
 fn state(replica: &mut Peer) -> io::Result<Info> {
     let info = ask(replica, "replication")?;
-    if let Some(write) = info.sentence("slave_unapplied_write").filter(|write| !write.is_empty()) {
+    if let Some(write) = info.unapplied_write() {
         return Err(failed(format!("{} could not apply a write of its master: {write}", replica.address())));
     }
     if info.field("role") == Some("master") {
         return Err(failed(format!("{} is no replica any more", replica.address())));
     }
     Ok(info)
-}
-
-/// Whether a replica reads the stream of this master. Its link may still lead to another one.
-fn is_linked(replica: &Info, master: &Info) -> bool {
-    replica.field("master_link_status") == Some("up")
-        && replica.field("master_replid") == master.field("master_replid")
 }
 
 /// Waits until a replica has loaded the data of its master, and has caught up with its stream.
@@ -79,8 +70,8 @@ pub(super) fn synchronise(
         if is_linked(&info, &ask(master, "replication")?) {
             return catch_up(master, replica, stall_time);
         }
-        let loaded = number(&ask(replica, "persistence")?, "loading_loaded_bytes");
-        let read = number(&info, "master_sync_read_bytes").unwrap_or(0);
+        let loaded = ask(replica, "persistence")?.number("loading_loaded_bytes");
+        let read = info.number("master_sync_read_bytes").unwrap_or(0);
         if loaded.is_some() || info.field("master_sync_in_progress") == Some("1") {
             busy = Instant::now();
         }
@@ -105,13 +96,12 @@ pub(super) fn synchronise(
 /// When the replica makes no progress for `stall_time`, or cannot apply a write.
 pub(super) fn catch_up(master: &mut Peer, replica: &mut Peer, stall_time: Duration) -> io::Result<()> {
     let (at_master, mut growth) = (ask(master, "replication")?, Growth::new());
-    let wanted =
-        number(&at_master, "master_repl_offset").filter(|_| at_master.field("role") == Some("master"));
+    let wanted = at_master.number("master_repl_offset").filter(|_| at_master.field("role") == Some("master"));
     let wanted = wanted.ok_or_else(|| failed(format!("{} is no master any more", master.address())))?;
     let mut pause = STREAM_PAUSE;
     loop {
         let info = state(replica)?;
-        let applied = number(&info, "slave_repl_offset").filter(|_| is_linked(&info, &at_master));
+        let applied = applied(&info, &at_master);
         if applied.is_some_and(|applied| applied >= wanted) {
             return Ok(());
         }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use slotproof_model::NodeId;
 
+use super::gate::Gate;
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{self, Console, JOINING, MoveOptions, Survey, Way, counted, failed, within};
@@ -96,6 +97,7 @@ fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOption
         }
         (Stage::Promote, Some(master)) => {
             copy(console, it, master, options)?;
+            check_again(console, it, master, options)?;
             console.detail(format_args!(">>> {new} replaces its master {old}"));
             manager::failover(console, &new, Way::Agreed, &access)?;
             let follows =
@@ -111,6 +113,7 @@ fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOption
             copy(console, it, master, options)?;
             // The other nodes must know the new replica before the shard loses the old one.
             agree(&it.survey, |survey| survey.member(&it.old).is_some_and(|old| old.master == Some(master)))?;
+            check_again(console, it, master, options)?;
             manager::del_node(console, &it.survey.entry, it.old.as_str(), &access)
         }
         _ => {
@@ -138,12 +141,7 @@ fn copy(
     let slots = slots.ok_or_else(|| failed(format!("{master} does not answer")))?;
     let (mut master, mut replica) = (connect(&mut it.survey, &master)?, connect(&mut it.survey, &it.new)?);
     let (source, new) = (master.address(), replica.address());
-    let stays = format!(
-        "{} keeps its place. Run this command again, or remove the new node: slotproof cluster del-node {} {}",
-        it.survey.called(&it.old),
-        quote(&it.survey.entry),
-        it.new
-    );
+    let stays = stays(it);
     let explained = |e: io::Error| io::Error::new(e.kind(), format!("{e}\n{stays}"));
     console.say(format_args!(">>> Waiting until {new} has the data of {source}"));
     follow::synchronise(console, &mut master, &mut replica, options.stall_time).map_err(explained)?;
@@ -162,6 +160,28 @@ fn copy(
              it could be elected"
         )))),
     }
+}
+
+/// Checks the new node with its data, directly before the old node loses its place.
+fn check_again(
+    console: &mut dyn Console,
+    it: &Replacement,
+    master: NodeId,
+    options: &ReplaceOptions,
+) -> io::Result<()> {
+    let mut gate = Gate::new(&it.survey, &options.plan, options.stall_time);
+    gate.before_replacement(console, [it.old, it.new, master])
+        .map_err(|e| failed(format!("{e}.\nDo not leave it as it is: it could be elected. {}", stays(it))))
+}
+
+/// Says how to go on after a failure that leaves the new node a replica.
+fn stays(it: &Replacement) -> String {
+    format!(
+        "{} keeps its place. Run this command again, or remove the new node: slotproof cluster del-node {} {}",
+        it.survey.called(&it.old),
+        quote(&it.survey.entry),
+        it.new
+    )
 }
 
 /// Lets the other replicas of the shard follow the new master, and waits until they have its data.

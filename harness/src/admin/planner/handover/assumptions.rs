@@ -8,11 +8,11 @@ use slotproof_model::migration::MAX_VOTERS;
 
 use super::job::{Job, named};
 use crate::admin::manager::Survey;
-use crate::admin::manager::jobs::{Lack, unready};
 use crate::admin::planner::notes::Notes;
 use crate::admin::planner::snapshot::{Facts, Node};
 use crate::admin::planner::theorem::{Assumption, Theorem};
 use crate::admin::planner::tried::Tried;
+use crate::admin::readiness::{Lack, Readiness};
 use crate::admin::reshard::short;
 
 /// The `handover_version` of INFO that the theorem is about.
@@ -49,12 +49,27 @@ pub(super) fn unread() -> Theorem {
 
 /// Adds the theorem to `notes`. Before any plan of moves, the tool has refused a cluster with a master that
 /// does not answer, an open slot, a job, or different views of the owners.
-pub(super) fn check(survey: &Survey, facts: &Facts, jobs: &[Job<'_>], notes: &mut Notes) {
+pub(super) fn check(
+    survey: &Survey,
+    facts: &Facts,
+    readiness: &Readiness,
+    jobs: &[Job<'_>],
+    notes: &mut Notes,
+) {
     let [mut version, mut known, mut at_rest, mut ready] = [(); 4].map(|()| BTreeSet::new());
+    for reason in readiness
+        .reasons
+        .iter()
+        .filter(|it| it.is_transient() || matches!(it.lack, Lack::Unlinked | Lack::Lagging))
+    {
+        let failures = match reason.lack {
+            Lack::Disputed => &mut known,
+            Lack::Unfinished => &mut at_rest,
+            _ => &mut ready,
+        };
+        failures.insert(reason.to_string());
+    }
     for job in jobs {
-        for it in unready(survey, [job.source[0].id, job.target[0].id], |id| facts.info(id)) {
-            if it.lack == Lack::Disputed { &mut known } else { &mut ready }.insert(it.text);
-        }
         version.extend(job.strangers.iter().map(|it| {
             format!(
                 "{} runs {}, and may become a replica of {} when it has no slots",
@@ -90,13 +105,9 @@ pub(super) fn check(survey: &Survey, facts: &Facts, jobs: &[Job<'_>], notes: &mu
         });
         at_rest.extend(match (facts.unlisted_jobs.get(&node.id), field("handover_open_records")) {
             (Some(why), _) => Some(format!("{address} does not list its jobs ({why})")),
-            (None, Some("0")) => None,
-            (None, Some(_)) => Some(format!("{address} has not finished an earlier hand-over")),
+            (None, Some(_)) => None,
             (None, None) => Some(format!("{address} does not show handover_open_records")),
         });
-        if !node.is_master() && !matches!(field("master_link_status"), Some("up" | "down")) {
-            ready.insert(format!("the replica {address} does not show master_link_status"));
-        }
     }
     notes.warnings.extend((!old.is_empty()).then(|| {
         format!(

@@ -16,6 +16,7 @@ use super::cluster::Cluster;
 use super::notes::Notes;
 use super::snapshot::{Facts, Node};
 use crate::admin::manager::{Survey, jobs};
+use crate::admin::readiness::Readiness;
 use crate::admin::reshard::Move;
 use job::Job;
 
@@ -30,7 +31,7 @@ pub(super) fn is_between(cluster: &Cluster, masters: [NodeId; 2]) -> bool {
 /// When a node does not answer.
 pub(super) fn check(
     survey: &mut Survey,
-    (cluster, facts): (&Cluster, &Facts),
+    (cluster, facts, readiness): (&Cluster, &Facts, &Readiness),
     moves: &[Move],
     faults: Faults,
     notes: &mut Notes,
@@ -39,7 +40,7 @@ pub(super) fn check(
     if !jobs.is_empty() {
         match survey.is_saved() {
             true => notes.theorem = Some(assumptions::unread()),
-            false => assumptions::check(survey, facts, &jobs, notes),
+            false => assumptions::check(survey, facts, readiness, &jobs, notes),
         }
         risks::check(survey, (cluster, facts), &jobs, faults, notes)?;
         let members = jobs.iter().flat_map(Job::members);

@@ -28,8 +28,8 @@ const FSYNC_POLICIES: [&str; 3] = ["no", "everysec", "always"];
 enum Files {
     None,
     Snapshots,
-    /// Holds the position in [`FSYNC_POLICIES`].
-    AppendOnly(usize),
+    /// Holds the position in [`FSYNC_POLICIES`], if the node shows its policy.
+    AppendOnly(Option<usize>),
 }
 
 /// The risks of the jobs of one change.
@@ -93,17 +93,24 @@ impl Files {
                 .map(|times| if times.is_empty() { Self::None } else { Self::Snapshots }),
             None | Some("aof") => {
                 let value = peer.directive("appendfsync")?;
-                FSYNC_POLICIES.iter().position(|name| value.as_deref() == Some(name)).map(Self::AppendOnly)
+                Some(Self::AppendOnly(FSYNC_POLICIES.iter().position(|name| value.as_deref() == Some(name))))
             }
             Some(_) => None,
         })
+    }
+
+    /// Whether these files can be less durable than others. A policy that is not known can be any.
+    fn may_be_weaker(self, other: Self) -> bool {
+        let best = Self::AppendOnly(Some(FSYNC_POLICIES.len() - 1));
+        self < if other == Self::AppendOnly(None) { best } else { other }
     }
 
     fn text(self) -> String {
         match self {
             Self::None => "none".into(),
             Self::Snapshots => "snapshots".into(),
-            Self::AppendOnly(policy) => {
+            Self::AppendOnly(None) => "an append-only file whose appendfsync is not known".into(),
+            Self::AppendOnly(Some(policy)) => {
                 format!("an append-only file with appendfsync {}", FSYNC_POLICIES[policy])
             }
         }
@@ -171,7 +178,7 @@ impl Risks<'_> {
         let asks = |n: &Node| self.cluster.settings_of(n).start_asks_peers();
         if let Some(nodes) = several(target.iter().copied().filter(|n| target.len() > 1 && !asks(n))) {
             self.notes.warnings.push(format!(
-                "cluster-start-asks-peers is not on at {nodes}. If such a master starts again, its replicas do not give \
+                "cluster-start-asks-peers is off or not shown at {nodes}. If such a master starts again, its replicas do not give \
                  it what its files lack"
             ));
         }
@@ -183,7 +190,7 @@ impl Risks<'_> {
         [&mut old, &mut new].into_iter().for_each(|shard| shard.sort_by_key(|it| std::cmp::Reverse(it.0)));
         let mut pairs = std::iter::once(masters).chain(old.iter().copied().zip(new.iter().copied()));
         let restarts = usize::from(self.faults.crashes.max(self.faults.power_failures));
-        if let Some(((better, one), (worse, other))) = pairs.find(|(old, new)| new.0 < old.0) {
+        if let Some(((better, one), (worse, other))) = pairs.find(|(old, new)| new.0.may_be_weaker(old.0)) {
             let condition = format!("the shard of {to} does not start again from its weaker files");
             self.notes.conditions.extend((target.len() <= restarts).then_some(condition));
             self.notes.warnings.push(format!(

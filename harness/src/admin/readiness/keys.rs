@@ -7,18 +7,19 @@ use crate::admin::reshard::{Peer, Size};
 
 /// The limits for measuring the keys of one change.
 #[derive(Clone, Copy)]
-pub(in crate::admin::planner) struct Effort {
+pub(crate) struct Effort {
     /// The greatest number of keys. Sources and slots share it equally.
     keys: usize,
     /// After this time only the first keys of each further source are measured.
     time: Duration,
 }
 
-pub(in crate::admin::planner) const THOROUGH: Effort =
-    Effort { keys: 1_000_000, time: Duration::from_secs(10) };
+pub(crate) const THOROUGH: Effort = Effort { keys: 1_000_000, time: Duration::from_secs(10) };
 /// The effort for hand-overs. They send no MIGRATE, and a job whose keys do not fit is undone.
-pub(in crate::admin::planner) const BRIEF: Effort = Effort { keys: 50_000, time: Duration::from_millis(500) };
+pub(crate) const BRIEF: Effort = Effort { keys: 50_000, time: Duration::from_millis(500) };
 
+/// The effort directly before a step.
+pub(super) const AGAIN: Effort = Effort { keys: 5000, time: Duration::from_millis(100) };
 /// The greatest number of keys of one slot that are measured. A node lists them in one step.
 const MAX_OF_SLOT: usize = 100_000;
 /// The number of keys that are listed with one pipeline, unless one slot has more.

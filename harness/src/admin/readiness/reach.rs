@@ -4,7 +4,8 @@
 use std::io;
 use std::time::Duration;
 
-use super::context::{Preflight, Transfer};
+use super::answer::Lack;
+use super::context::{Check, Transfer};
 use crate::admin::reshard::Reached;
 
 /// The bounds of the timeout of one attempt. Between them it is a tenth of the node timeout.
@@ -15,7 +16,7 @@ const CAUTIOUS: Duration = Duration::from_millis(250);
 /// The number of attempts. The target may be busy for a moment, and a key may have been deleted.
 const ATTEMPTS: usize = 3;
 
-impl Preflight<'_> {
+impl Check<'_> {
     pub(super) fn source_reaches_target(&mut self, transfer: &Transfer<'_>) -> io::Result<()> {
         let Transfer { source, target, keys, node_timeout } = transfer;
         let (from, to) = (&source.address, &target.address);
@@ -23,14 +24,14 @@ impl Preflight<'_> {
         let route = match self.survey.peer(&target.id)?.route(with_tls) {
             Ok(route) => route,
             Err(e) => {
-                self.notes.obstacles.push(format!("{from} cannot reach {to}: {e}"));
+                self.answer.refuse(Lack::Route, target.id, format!("{from} cannot reach {to}: {e}"));
                 return Ok(());
             }
         };
         if keys.samples.is_empty() {
             let event = "the connection from a source to its target, where no key is known to be small enough for a test";
-            if keys.count > 0 && !self.notes.not_tried.iter().any(|known| known == event) {
-                self.notes.not_tried.push(event.into());
+            if keys.count > 0 {
+                self.answer.leave_out(event);
             }
             return Ok(());
         }
@@ -49,17 +50,17 @@ impl Preflight<'_> {
         let (host, port) = route;
         match reached {
             Reached::Yes => {}
-            Reached::NoAnswer(error) => self.notes.obstacles.push(format!(
+            Reached::NoAnswer(error) => self.answer.refuse(Lack::Route, target.id, format!(
                 "{from} gets no answer from {host}:{port} within {} ms ({error}). A MIGRATE would block it, and could cost it its \
                  role. Check the firewall and the address that {to} announces. With tls-cluster yes, allow CONFIG GET, so \
                  that this tool finds the port for TLS",
                 timeout.as_millis()
             )),
             Reached::Refused(answer) => {
-                self.notes.obstacles.push(format!("{to} does not answer a test of MIGRATE from {from} as it should: {answer}"));
+                self.answer.refuse(Lack::Route, target.id, format!("{to} does not answer a test of MIGRATE from {from} as it should: {answer}"));
             }
             Reached::NotTried(answer) => {
-                self.notes.unchecked.push(format!("whether {from} reaches {to}, because it answers MIGRATE with: {answer}"));
+                self.answer.doubt(Lack::Route, target.id, format!("whether {from} reaches {to}, because it answers MIGRATE with: {answer}"));
             }
         }
         Ok(())

@@ -7,8 +7,9 @@ use std::io;
 use slotproof_node::data::EncodingLimits;
 use slotproof_node::rdb::{self, BadPayload};
 
-use super::context::{Preflight, Transfer, key_name};
-use crate::admin::planner::snapshot::Node;
+use super::answer::{Lack, Weight};
+use super::context::{Check, Transfer, key_name};
+use super::nodes::Node;
 use crate::admin::reshard::short;
 use crate::admin::resp::Value;
 
@@ -20,7 +21,7 @@ pub(super) const CORE_TYPES: [&str; 7] = ["string", "list", "set", "zset", "hash
 /// The greatest number of keys of each type that are dumped for a Slotproof node.
 const DUMPS_OF_TYPE: usize = 20;
 
-impl Preflight<'_> {
+impl Check<'_> {
     pub(super) fn target_reads_keys(&mut self, transfer: &Transfer<'_>) -> io::Result<()> {
         let Transfer { source, target, keys, .. } = transfer;
         let names: Vec<Vec<u8>> =
@@ -29,43 +30,43 @@ impl Preflight<'_> {
         let typed: Vec<(&[u8], &str)> =
             names.iter().zip(&types).filter_map(|(key, kind)| Some((&key[..], kind.as_deref()?))).collect();
         let mut is_mixed = false;
-        for reader in [*target].into_iter().chain(self.snapshot.replicas_of(&target.id)) {
-            if self.survey.member(&reader.id).is_none() {
-                let question = format!("whether {} reads the keys of {}", reader.address, source.address);
-                self.notes.unchecked.extend((keys.count > 0).then_some(question));
-                continue;
-            }
-            let is_alike = reader.server.is_same_program(&source.server);
+        for reader in self.nodes.shard(target.id) {
+            let is_alike = reader.is_same_program(source);
             is_mixed |= !is_alike;
             let mut problem = if is_alike { None } else { self.version_problem(transfer, reader)? };
             if problem.is_none() {
                 problem = self.module_problem(source, reader, &typed)?;
             }
-            if problem.is_none() && !is_alike && reader.server.is_slotproof() {
+            if problem.is_none() && !is_alike && reader.is_slotproof() {
                 let small = typed.iter().copied().take(keys.samples.len());
                 problem = self.encoding_problem(source, reader, small)?;
             }
             // Two Slotproof nodes may be of different releases.
-            if problem.is_none() && keys.count > 0 && (!is_alike || reader.server.is_slotproof()) {
+            if problem.is_none() && keys.count > 0 && (!is_alike || reader.is_slotproof()) {
                 self.note_expiring_fields(source, reader)?;
             }
             let Some(problem) = problem else { continue };
             let text = format!(
                 "{} ({}) cannot read the keys of {} ({}): {problem}. Upgrade it, or choose another target",
-                reader.address, reader.server.name, source.address, source.server.name
+                reader.address,
+                reader.program(),
+                source.address,
+                source.program()
             );
             // Slots without keys can move, unless a client writes meanwhile.
-            if keys.count > 0 { &mut self.notes.obstacles } else { &mut self.notes.warnings }.push(text);
+            let weight = if keys.count > 0 { Weight::Obstacle } else { Weight::Warning };
+            self.answer.add(weight, Lack::Data, reader.id, text);
         }
         // Servers of one program may have different modules.
-        if typed.len() < names.len() && (is_mixed || !source.server.is_slotproof()) {
-            self.notes
-                .unchecked
-                .push(format!("which types the keys of {} have, because it refuses TYPE", source.address));
+        if typed.len() < names.len() && (is_mixed || !source.is_slotproof()) {
+            self.answer.doubt(
+                Lack::Data,
+                source.id,
+                format!("which types the keys of {} have, because it refuses TYPE", source.address),
+            );
         }
-        let event = "the types of keys beyond a sample";
-        if keys.count > names.len() && !self.notes.not_tried.iter().any(|known| known == event) {
-            self.notes.not_tried.push(event.into());
+        if keys.count > names.len() {
+            self.answer.leave_out("the types of keys beyond a sample");
         }
         Ok(())
     }
@@ -82,10 +83,17 @@ impl Preflight<'_> {
             None => None,
         };
         if accepts.is_none() && transfer.keys.count > 0 {
-            self.notes.unchecked.push(format!(
-                "whether {} ({}) reads the dumps of {} ({})",
-                reader.address, reader.server.name, source.address, source.server.name
-            ));
+            self.answer.doubt(
+                Lack::Data,
+                reader.id,
+                format!(
+                    "whether {} ({}) reads the dumps of {} ({})",
+                    reader.address,
+                    reader.program(),
+                    source.address,
+                    source.program()
+                ),
+            );
         }
         Ok(version
             .filter(|_| accepts == Some(false))
@@ -104,7 +112,7 @@ impl Preflight<'_> {
 
     /// Whether a node accepts dumps of this version, if that can be found out.
     pub(super) fn accepts(&mut self, node: &Node, version: u16) -> io::Result<Option<bool>> {
-        if node.server.is_slotproof() {
+        if node.is_slotproof() {
             return self.slotproof_accepts(node, version);
         }
         let Some(own) = self.written_version(node)? else { return Ok(None) };
@@ -143,13 +151,15 @@ impl Preflight<'_> {
             return Ok(None);
         };
         let has = format!("the key {} has the type {}", key_name(key), short(kind));
-        if reader.server.is_slotproof() {
+        if reader.is_slotproof() {
             return Ok(Some(has));
         }
         let (Some(needed), Some(loaded)) = (self.modules(source)?, self.modules(reader)?) else {
-            self.notes
-                .unchecked
-                .push(format!("whether {} has the modules of {}: {has}", reader.address, source.address));
+            self.answer.doubt(
+                Lack::Data,
+                reader.id,
+                format!("whether {} has the modules of {}: {has}", reader.address, source.address),
+            );
             return Ok(None);
         };
         let missing: Vec<&str> = needed.difference(&loaded).map(String::as_str).collect();
@@ -197,7 +207,7 @@ impl Preflight<'_> {
         }
         let question = format!("whether {} reads all keys of {}", reader.address, source.address);
         if is_refused {
-            self.notes.unchecked.push(format!("{question}, because that node refuses DUMP"));
+            self.answer.doubt(Lack::Data, reader.id, format!("{question}, because that node refuses DUMP"));
         }
         Ok(None)
     }
@@ -205,12 +215,12 @@ impl Preflight<'_> {
     /// Notes that the source has hashes with expiring fields, unless the reader has such fields too.
     /// The version of the dumps does not show this: a Slotproof node raises it only for these hashes.
     fn note_expiring_fields(&mut self, source: &Node, reader: &Node) -> io::Result<()> {
-        if !self.facts.field(&source.id, "db0").is_some_and(has_expiring_fields) {
+        if !source.info.field("db0").is_some_and(has_expiring_fields) {
             return Ok(());
         }
         let reply = self.survey.peer(&reader.id)?.call(&["COMMAND", "INFO", "hpexpireat"])?;
         if !matches!(&reply, Value::Array(commands) if matches!(commands[..], [Value::Array(_)])) {
-            self.notes.unchecked.push(format!(
+            self.answer.doubt(Lack::Data, reader.id, format!(
                 "whether {} reads all keys of {}: some hashes there have fields that expire, and it does not \
                  list the command HPEXPIREAT",
                 reader.address, source.address

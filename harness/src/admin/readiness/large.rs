@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
-use super::context::{ByWay, Preflight, Transfer, bytes, key_name};
+use super::answer::Lack;
+use super::context::{Check, Transfer, bytes, key_name};
+use super::nodes::Node;
 use crate::admin::manager::counted;
-use crate::admin::planner::snapshot::Node;
 
 /// The assumed speed of MIGRATE, in bytes of memory for each millisecond.
 const BYTES_PER_MS: u64 = 50_000;
@@ -14,9 +15,8 @@ const NOTICEABLE: Duration = Duration::from_millis(250);
 /// The greatest number of keys of one source that are named.
 const MAX_NAMED: usize = 3;
 
-impl Preflight<'_> {
-    pub(super) fn keys_are_small(&self, transfer: &Transfer<'_>, by_way: &mut ByWay) {
-        let notes = &mut by_way.key_by_key;
+impl Check<'_> {
+    pub(super) fn keys_are_small(&mut self, transfer: &Transfer<'_>) {
         let Transfer { source, target, keys, node_timeout } = transfer;
         let (from, to) = (&source.address, &target.address);
         if keys.refused > 0 {
@@ -25,8 +25,7 @@ impl Preflight<'_> {
                  commands for lengths). A large key can cost it its role",
                 counted(keys.refused, "key")
             );
-            by_way.atomic.unchecked.push(question.clone());
-            notes.unchecked.push(question);
+            self.answer.doubt(Lack::Room, source.id, question);
         }
         let time = |bytes: u64| Duration::from_millis(bytes / BYTES_PER_MS);
         // The speed is an estimate, so half of the node timeout is too long already.
@@ -43,7 +42,7 @@ impl Preflight<'_> {
             names += &format!(" and {} more", slow.len() - MAX_NAMED);
         }
         let found = format!("{from} has {}: {names}", counted(slow.len(), "large key"));
-        by_way.atomic.warnings.push(format!(
+        self.answer.warn(Lack::SlowDeletion, source.id, format!(
             "{found}. A job sends the elements of a key in parts, but {from} may answer nothing while it deletes the key"
         ));
         let blocks = format!(
@@ -51,26 +50,31 @@ impl Preflight<'_> {
             longest.as_secs_f64()
         );
         let Some(too_long) = too_long else {
-            notes.warnings.push(blocks);
+            self.answer.warn(Lack::LargeKey, source.id, blocks);
             let question = format!(
                 "whether a large key costs {from} its role, because it does not report cluster-node-timeout"
             );
-            return notes.unchecked.push(question);
+            return self.answer.doubt(Lack::LargeKey, source.id, question);
         };
         let advice = format!(
             "Split or delete the key, or set cluster-node-timeout to {} or more at all nodes while the slots move",
             (longest.as_secs() + 1).saturating_mul(2000)
         );
-        let is_replaceable =
-            |master: &Node| self.snapshot.replica_of(&master.id).is_some_and(|n| !n.no_failover);
+        let is_replaceable = |master: &Node| self.nodes.replicas_of(master.id).any(|n| !n.no_failover);
         if longest < too_long {
-            notes.warnings.push(blocks);
+            self.answer.warn(Lack::LargeKey, source.id, blocks);
         } else if is_replaceable(source) || is_replaceable(target) {
-            notes
-                .obstacles
-                .push(format!("{blocks}. A replica may replace its master in this time. {advice}"));
+            self.answer.refuse(
+                Lack::LargeKey,
+                source.id,
+                format!("{blocks}. A replica may replace its master in this time. {advice}"),
+            );
         } else {
-            notes.warnings.push(format!("{blocks}. The cluster may be down in this time. {advice}"));
+            self.answer.warn(
+                Lack::LargeKey,
+                source.id,
+                format!("{blocks}. The cluster may be down in this time. {advice}"),
+            );
         }
     }
 }

@@ -1,0 +1,246 @@
+//! Asks for [`readiness`] again directly before each step that cannot be taken back. It waits for obstacles
+//! that can end by themselves, and stops the change at any other obstacle or missing answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::time::{Duration, Instant};
+
+use slotproof_model::{NodeId, Slot};
+
+use super::owners::node_timeout;
+use crate::admin::manager::{Console, Member, MoveOptions, PlanFirst, Survey, failed, jobs, set_of};
+use crate::admin::readiness::{self, Filling, Lack, Readiness, Reason, Weight};
+use crate::admin::reshard::{Access, Move};
+
+/// The time limit for one reply. A node that stands still is asked again, so this can be short.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause between two checks.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The least time that a replica gets to become known and to begin its synchronisation. A master delays
+/// that by 5 s by default.
+const LINK_LIMIT: Duration = Duration::from_secs(15);
+
+/// Which reasons stop a step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    All,
+    /// The step closes open slots, which can be the cause of a transient obstacle. Its recipe waits for replicas.
+    Lasting,
+    /// The operator wants no checks. The tool still starts no hand-over that must fail.
+    HandOver,
+}
+
+/// The checks of one run of the tool. They have their own connections.
+pub(super) struct Gate {
+    scope: Scope,
+    stall_time: Duration,
+    access: Access,
+    /// The addresses at which a survey can begin.
+    entries: Vec<String>,
+    /// The nodes of each master's shard at the start. One of them may replace that master.
+    shards: BTreeMap<NodeId, Vec<NodeId>>,
+    /// The survey of the last check, if that has passed.
+    survey: Option<Survey>,
+    /// The source and the target of the last move, and the memory of that target's shard.
+    pair: Option<[NodeId; 2]>,
+    filling: Filling,
+}
+
+impl Gate {
+    pub(super) fn new(survey: &Survey, how: &MoveOptions, stall_time: Duration) -> Self {
+        let others = survey.members.iter().skip(1).map(Member::address);
+        Self {
+            scope: if how.plan_first == PlanFirst::Nothing { Scope::HandOver } else { Scope::All },
+            stall_time,
+            access: Access { patience: survey.access.patience.min(REPLY_TIMEOUT), ..survey.access.clone() },
+            entries: [survey.entry.clone()].into_iter().chain(others).collect(),
+            shards: survey.masters().map(|master| (master.id, jobs::shard(survey, master.id))).collect(),
+            survey: None,
+            pair: None,
+            filling: Filling::default(),
+        }
+    }
+
+    /// Returns this gate for finishing the moves that an earlier run has left open.
+    pub(super) fn for_open_slots(self) -> Self {
+        Self { scope: if self.scope == Scope::All { Scope::Lasting } else { self.scope }, ..self }
+    }
+
+    /// Waits until no transient obstacle would spoil the plan of these moves. The plan names the others.
+    pub(super) fn before_plan(
+        mut self,
+        console: &mut dyn Console,
+        survey: &mut Survey,
+        moves: &[Move],
+        may_be_atomic: bool,
+    ) -> io::Result<()> {
+        let pairs: BTreeSet<[NodeId; 2]> = moves.iter().map(|it| [it.from, it.to]).collect();
+        let counts = |reason: &Reason| reason.is_transient() && reason.concerns(may_be_atomic);
+        if self.scope == Scope::All && readiness::of_pairs(survey, &pairs).reasons.iter().any(counts) {
+            self.pass(console, "No slot was moved", &counts, &mut |now| {
+                Ok(readiness::of_pairs(now, &pairs))
+            })?;
+            *survey = survey.again()?;
+        }
+        Ok(())
+    }
+
+    /// Checks the job for these slots. Returns whether it had to wait.
+    pub(super) fn before_job(
+        &mut self,
+        console: &mut dyn Console,
+        survey: &mut Survey,
+        pair: [NodeId; 2],
+        slots: &[u16],
+    ) -> io::Result<bool> {
+        if self.scope == Scope::HandOver {
+            let infos = jobs::infos(survey, &pair);
+            if pair
+                .iter()
+                .filter_map(|id| infos.get(id))
+                .any(|info| info.field("slotproof_version").is_none())
+            {
+                return Ok(false);
+            }
+        }
+        // A job that is repeated gets the whole check again.
+        self.pair = None;
+        self.before_move(console, pair, slots, true)
+    }
+
+    /// Checks the next slots of a move key by key. `rest` has the moves that have not begun.
+    pub(super) fn before_keys(&mut self, console: &mut dyn Console, rest: &[Move]) -> io::Result<()> {
+        let Some(first) = rest.first().filter(|_| self.scope != Scope::HandOver) else { return Ok(()) };
+        let pair = [first.from, first.to];
+        let slots: Vec<u16> =
+            rest.iter().take_while(|it| [it.from, it.to] == pair).map(|it| it.slot).collect();
+        self.before_move(console, pair, &slots, false).map(drop)
+    }
+
+    /// Measures the target's shard after a batch of keys. Returns an error if the next batch may not fit.
+    pub(super) fn after_batch(&mut self) -> io::Result<()> {
+        let full = self.survey.as_mut().and_then(|survey| self.filling.measure(survey));
+        full.map_or(Ok(()), |reason| Err(failed(format!("the move was stopped, because {reason}"))))
+    }
+
+    /// Checks the new node of a replacement, which has the data of `source` by now.
+    pub(super) fn before_replacement(
+        &mut self,
+        console: &mut dyn Console,
+        nodes: [NodeId; 3],
+    ) -> io::Result<()> {
+        if self.scope == Scope::HandOver {
+            return Ok(());
+        }
+        let ask = &mut |now: &mut Survey| readiness::of_successor(now, nodes);
+        self.pass(console, "the new node is not ready", &|_| true, ask).map(drop)
+    }
+
+    fn before_move(
+        &mut self,
+        console: &mut dyn Console,
+        pair: [NodeId; 2],
+        slots: &[u16],
+        is_atomic: bool,
+    ) -> io::Result<bool> {
+        let is_first = self.pair.replace(pair) != Some(pair);
+        if is_first {
+            self.survey = None;
+        }
+        let shards = pair
+            .map(|id| self.shards.values().find(|shard| shard.contains(&id)).cloned().unwrap_or_default());
+        let (scope, mut filling) = (self.scope, Filling::default());
+        let counts = |reason: &Reason| match scope {
+            Scope::All => reason.concerns(is_atomic),
+            Scope::Lasting => !reason.is_transient(),
+            Scope::HandOver => reason.fails_hand_over(),
+        };
+        let outcome = format!("the source still owns the {}", jobs::shown(&set_of(slots.iter().copied())));
+        let has_waited = self.pass(console, &outcome, &counts, &mut |now| {
+            let is_master = |id: &&NodeId| now.member(id).is_some_and(Member::is_master);
+            let pair =
+                [0, 1].map(|n| *[&pair[n]].into_iter().chain(&shards[n]).find(is_master).unwrap_or(&pair[n]));
+            // A job that was thought to be undone may have moved the slots.
+            if now
+                .member(&pair[1])
+                .is_some_and(|target| slots.iter().all(|slot| target.slots.contains(Slot::new(*slot))))
+            {
+                return Ok(Readiness::default());
+            }
+            if scope == Scope::HandOver {
+                return Ok(readiness::of_pairs(now, &[pair].into()));
+            }
+            let answer;
+            (answer, filling) = readiness::of_next_move(now, pair, slots, is_first)?;
+            Ok(answer)
+        })?;
+        self.filling = filling;
+        Ok(has_waited)
+    }
+
+    /// Asks until no reason counts, and returns whether it had to wait. An error begins with `outcome`.
+    fn pass(
+        &mut self,
+        console: &mut dyn Console,
+        outcome: &str,
+        counts: &dyn Fn(&Reason) -> bool,
+        ask: &mut dyn FnMut(&mut Survey) -> io::Result<Readiness>,
+    ) -> io::Result<bool> {
+        let (begun, mut told) = (Instant::now(), Vec::new());
+        loop {
+            let is_fresh = self.survey.is_none();
+            let mut survey = self.survey.take().map_or_else(|| self.look(), Ok)?;
+            let (lack, why) = match ask(&mut survey) {
+                Ok(Readiness { mut reasons, .. }) => {
+                    reasons.retain(|reason| reason.weight != Weight::Warning && counts(reason));
+                    if reasons.is_empty() {
+                        self.survey = Some(survey);
+                        return Ok(!told.is_empty());
+                    }
+                    // A transient obstacle can be the cause of the other reasons.
+                    match reasons.iter().find(|reason| reason.is_transient()) {
+                        Some(first) => (Some(first.lack), first.to_string()),
+                        None => {
+                            (None, Vec::from_iter(reasons.iter().map(Reason::to_string)).join(".\nAlso, "))
+                        }
+                    }
+                }
+                Err(e) => (Some(Lack::Silent), e.to_string()),
+            };
+            if !is_fresh {
+                continue;
+            }
+            let has_time =
+                |lack: &Lack| !told.contains(lack) || begun.elapsed() < self.limit(&mut survey, *lack);
+            let Some(lack) = lack.filter(has_time) else {
+                return Err(failed(format!("{outcome}, because {why}")));
+            };
+            // Until slots move, Ctrl-C ends the process at once. A call of `stopped` would change that.
+            if self.pair.is_some() && console.stopped() {
+                return Err(io::Error::new(io::ErrorKind::Interrupted, format!("stopped: {outcome}")));
+            }
+            if !told.contains(&lack) {
+                told.push(lack);
+                console.say(format_args!("The next step waits, because {why}."));
+            }
+            std::thread::park_timeout(PAUSE);
+        }
+    }
+
+    /// Returns how long a transient obstacle may last.
+    fn limit(&self, survey: &mut Survey, lack: Lack) -> Duration {
+        self.stall_time.min(match lack {
+            Lack::Copying => self.stall_time,
+            Lack::Silent | Lack::Unsaved => node_timeout(survey),
+            // A failover takes the node timeout, and an election. There may be a second election.
+            Lack::NoMaster | Lack::Down => node_timeout(survey).saturating_mul(4) + LINK_LIMIT,
+            _ => node_timeout(survey).max(LINK_LIMIT),
+        })
+    }
+
+    /// Surveys the cluster through the first node that answers.
+    pub(super) fn look(&self) -> io::Result<Survey> {
+        let mut surveys = self.entries.iter().map(|entry| Survey::take(entry, &self.access));
+        surveys.find(Result::is_ok).unwrap_or_else(|| Err(failed("no node of the cluster answers")))
+    }
+}

@@ -1,0 +1,29 @@
+//! Answers one question for audits, plans and changes: can this node serve these keys to these clients as
+//! their owner does now?
+//!
+//! **No check changes data, and none blocks a node for a time that grows with its data.** A request
+//! that a node refuses makes the result unknown, and never lets a check pass.
+
+mod answer;
+mod clients;
+mod context;
+mod formats;
+mod keys;
+mod large;
+mod moves;
+mod nodes;
+mod reach;
+mod replicas;
+mod room;
+mod shard;
+mod successor;
+mod users;
+mod writes;
+
+pub(crate) use answer::{Lack, Readiness, Reason, Weight, refuse_because};
+pub(crate) use keys::{BRIEF, THOROUGH};
+pub(crate) use moves::{of_moves, of_next_move, of_pairs};
+pub(crate) use replicas::{applied, broken_replica, is_linked};
+pub(crate) use room::Filling;
+pub(crate) use shard::of_shard;
+pub(crate) use successor::{of_replacement, of_successor};

@@ -1,0 +1,113 @@
+//! What nodes report about themselves at the time of a check.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use slotproof_model::{Flags, NodeId};
+
+use crate::admin::manager::info::{Info, Told};
+use crate::admin::manager::{Member, Survey, jobs};
+use crate::admin::resp::Value;
+
+/// A node that has just answered.
+pub(super) struct Node {
+    pub(super) id: NodeId,
+    pub(super) address: String,
+    pub(super) master: Option<NodeId>,
+    /// Whether it has `cluster-replica-no-failover yes`.
+    pub(super) no_failover: bool,
+    /// The fields of INFO. There are none if the node has refused it.
+    pub(super) info: Info,
+    /// The fields of CLUSTER INFO.
+    pub(super) cluster: Told<Info>,
+}
+
+/// The nodes of a check, without those that do not answer.
+pub(super) struct Nodes(BTreeMap<NodeId, Node>);
+
+impl Node {
+    fn read(member: &mut Member) -> Option<Self> {
+        let reply = member.peer.call(&["INFO"]).ok()?;
+        if matches!(&reply, Value::Error(e) if e.starts_with("BUSY ")) {
+            return None;
+        }
+        Some(Self {
+            id: member.id,
+            address: member.address(),
+            master: member.master.filter(|_| !member.is_master()),
+            no_failover: member.flags.any(Flags::NOFAILOVER),
+            info: Info::of(&reply).unwrap_or_default(),
+            cluster: Info::ask(&mut member.peer, &["CLUSTER", "INFO"]).ok()?,
+        })
+    }
+
+    pub(super) fn is_master(&self) -> bool {
+        self.master.is_none()
+    }
+
+    /// Whether a field of INFO has this value.
+    pub(super) fn says(&self, name: &str, value: &str) -> bool {
+        self.info.field(name) == Some(value)
+    }
+
+    /// Names the node in a sentence.
+    pub(super) fn name(&self) -> String {
+        format!("{}{}", if self.is_master() { "" } else { "the replica " }, self.address)
+    }
+
+    /// Names its program in a sentence.
+    pub(super) fn program(&self) -> String {
+        match self.info.version() {
+            Some((product, [a, b, c])) => format!("{product:?} {a}.{b}.{c}"),
+            None if self.is_slotproof() => "Slotproof".into(),
+            None => "an unknown server".into(),
+        }
+    }
+
+    pub(super) fn is_slotproof(&self) -> bool {
+        self.info.field("slotproof_version").is_some()
+    }
+
+    /// Whether both nodes are known to write and read the same dumps.
+    pub(super) fn is_same_program(&self, other: &Self) -> bool {
+        let version = self.info.version();
+        self.is_slotproof() && other.is_slotproof() || version.is_some() && version == other.info.version()
+    }
+
+    /// Whether it runs a release of Redis before this major version.
+    pub(super) fn is_before(&self, major: u16) -> bool {
+        self.info.version().is_some_and(|(_, version)| version[0] < major)
+    }
+}
+
+impl Nodes {
+    /// Asks these members.
+    pub(super) fn read(survey: &mut Survey, ids: &BTreeSet<NodeId>) -> Self {
+        let members = survey.members.iter_mut().filter(|member| ids.contains(&member.id));
+        Self(members.filter_map(Node::read).map(|node| (node.id, node)).collect())
+    }
+
+    /// Asks these nodes and their replicas.
+    pub(super) fn of_shards(survey: &mut Survey, masters: impl IntoIterator<Item = NodeId>) -> Self {
+        let ids = masters.into_iter().flat_map(|master| jobs::shard(survey, master)).collect();
+        Self::read(survey, &ids)
+    }
+
+    pub(super) fn get(&self, id: &NodeId) -> Option<&Node> {
+        self.0.get(id)
+    }
+
+    /// Returns a node without which the check cannot go on.
+    pub(super) fn needed(&self, survey: &Survey, id: &NodeId) -> io::Result<&Node> {
+        self.get(id).ok_or_else(|| io::Error::other(format!("{} does not answer", jobs::called(survey, id))))
+    }
+
+    pub(super) fn replicas_of(&self, master: NodeId) -> impl Iterator<Item = &Node> {
+        self.0.values().filter(move |node| node.master == Some(master))
+    }
+
+    /// Returns a node, and then its replicas.
+    pub(super) fn shard(&self, master: NodeId) -> impl Iterator<Item = &Node> {
+        self.get(&master).into_iter().chain(self.replicas_of(master))
+    }
+}

@@ -1,0 +1,170 @@
+//! Checks that replicas answer, have a link to their master, and keep up with it.
+
+use std::time::{Duration, Instant};
+
+use slotproof_model::{Flags, NodeId};
+
+use super::answer::Lack;
+use super::context::Check;
+use super::nodes::Node;
+use crate::admin::manager::info::Info;
+use crate::admin::manager::shell::quote;
+use crate::admin::manager::{Member, jobs};
+
+/// How long a replica may take to reach the offset that its master had at the start of the check.
+const LAG_LIMIT: Duration = Duration::from_secs(3);
+/// The first and the longest pause between two requests for that offset.
+const FIRST_PAUSE: Duration = Duration::from_millis(1);
+const LONGEST_PAUSE: Duration = Duration::from_millis(100);
+
+impl Check<'_> {
+    /// Checks that all nodes of the shards of a source and a target are there, in their roles.
+    pub(super) fn shards_are_whole(&mut self, masters: [NodeId; 2]) {
+        let (survey, nodes) = (&*self.survey, self.nodes);
+        let viewers: Vec<&Member> = masters.iter().filter_map(|id| survey.member(id)).collect();
+        let may_hand_over = masters.iter().all(|id| nodes.get(id).is_some_and(Node::is_slotproof));
+        for master in masters {
+            let (own, of) = (jobs::shard(survey, master), jobs::called(survey, &master));
+            if nodes.get(&master).is_none_or(|node| !node.is_master() || node.says("role", "slave")) {
+                self.answer.refuse(Lack::NoMaster, master, format!("{of} does not answer as a master"));
+                continue;
+            }
+            for id in jobs::supposed_shard(survey, masters, master) {
+                let Some(node) = nodes.get(&id).filter(|_| own.contains(&id)) else {
+                    if own.contains(&id) || survey.member(&id).is_none() {
+                        self.answer.refuse(Lack::Silent, id, jobs::silent_replica(survey, id, master));
+                    } else if may_hand_over {
+                        let text = format!("{} says that it does not follow {of}", survey.called(&id));
+                        self.answer.refuse(Lack::Disputed, id, text);
+                    }
+                    continue;
+                };
+                let name = if id == master { of.clone() } else { format!("{} of {of}", node.name()) };
+                let mut refuse = |lack, why: &str| self.answer.refuse(lack, id, format!("{name} {why}"));
+                if viewers.iter().any(|m| m.seen(&id).is_some_and(|seen| seen.flags.any(Flags::FAIL))) {
+                    refuse(Lack::Unlinked, "is marked as failed");
+                }
+                if !may_hand_over {
+                    continue;
+                }
+                if let Some(viewer) = viewers.iter().find(|viewer| jobs::leader(viewer, id) != master) {
+                    refuse(Lack::Disputed, &format!("is not known in this role to {}", viewer.address()));
+                }
+                if let Some(status) = failed_save(node).filter(|_| master == masters[1]) {
+                    refuse(Lack::Unsaved, &format!("cannot write its data files ({status}:err)"));
+                }
+                if node.info.field("handover_open_records").is_some_and(|count| count != "0") {
+                    refuse(Lack::Unfinished, "has not finished an earlier hand-over");
+                }
+            }
+        }
+    }
+
+    /// Checks that a replica has met no write that it could not apply, and returns whether that is so.
+    pub(super) fn applies_writes(&mut self, replica: &Node) -> bool {
+        let Some(write) = replica.info.unapplied_write() else { return true };
+        let master = replica.master.map_or("?".into(), |id| self.survey.called(&id));
+        let text = format!(
+            "{}. Remove it with slotproof cluster del-node {} {}, and add a replica that runs the program of its master",
+            broken_replica(&replica.address, &master, &write),
+            quote(&self.survey.entry),
+            replica.id
+        );
+        self.answer.refuse(Lack::Unapplied, replica.id, text);
+        false
+    }
+
+    /// Checks that a replica has the writes of its master.
+    pub(super) fn follows(&mut self, replica: &Node, master: &Node) {
+        let (id, name) = (replica.id, format!("the replica {} of {}", replica.address, master.address));
+        let applies = self.applies_writes(replica);
+        match replica.info.field("master_link_status") {
+            Some("up") if applies => self.keeps_up(replica, master, &name),
+            Some("up") => {}
+            Some(_) if replica.says("master_sync_in_progress", "1") || replica.says("loading", "1") => {
+                self.answer.refuse(
+                    Lack::Copying,
+                    id,
+                    format!("{name} is still copying the data of its master"),
+                );
+            }
+            Some(_) => {
+                let since = replica.info.number("master_link_down_since_seconds");
+                let since = since.map_or(String::new(), |seconds| format!(", lost {seconds} s ago"));
+                let text = format!("{name} is not in sync with its master (master_link_status:down{since})");
+                self.answer.refuse(Lack::Unlinked, id, text);
+            }
+            None if replica.says("role", "master") => {
+                self.answer.refuse(Lack::NoMaster, id, format!("{name} has just become a master"));
+            }
+            None => {
+                let question =
+                    format!("whether {name} is in sync, because it does not show master_link_status");
+                self.answer.doubt(Lack::Unlinked, id, question);
+            }
+        }
+    }
+
+    /// The field `lag` of a master does not show a replica that stands still and goes on sending its old
+    /// offset. So the replica itself is asked.
+    fn keeps_up(&mut self, replica: &Node, master: &Node, name: &str) {
+        let (Some(wanted), Some(_)) =
+            (master.info.number("master_repl_offset"), replica.info.number("slave_repl_offset"))
+        else {
+            let question = format!("whether {name} keeps up, because INFO shows no offsets");
+            return self.answer.doubt(Lack::Lagging, replica.id, question);
+        };
+        let (mut reached, mut pause) = (applied(&replica.info, &master.info), FIRST_PAUSE);
+        let until = *self.lag_deadline.get_or_insert_with(|| Instant::now() + LAG_LIMIT);
+        let mut is_late = false;
+        while reached.is_some_and(|offset| offset < wanted) && !is_late {
+            std::thread::park_timeout(pause);
+            // The last request begins after the deadline, so a slow tool does not blame the replica.
+            (is_late, pause) = (Instant::now() >= until, LONGEST_PAUSE.min(pause * 2));
+            let info =
+                self.survey.peer(&replica.id).and_then(|peer| Info::ask(peer, &["INFO", "replication"]));
+            reached = info.ok().and_then(Result::ok).and_then(|info| applied(&info, &master.info));
+        }
+        match reached.map(|offset| wanted.saturating_sub(offset)) {
+            Some(0) => {}
+            Some(missing) => {
+                let text =
+                    format!("{name} lags: after {LAG_LIMIT:?} it still lacks {missing} bytes of the stream");
+                self.answer.refuse(Lack::Lagging, replica.id, text);
+            }
+            None => {
+                let text = format!("{name} is not in sync with its master: it does not read that stream");
+                self.answer.refuse(Lack::Unlinked, replica.id, text);
+            }
+        }
+    }
+}
+
+/// Returns the field of INFO that shows a failed write to the files which a hand-over needs.
+fn failed_save(node: &Node) -> Option<&'static str> {
+    let status = match node.info.field("handover_files")? {
+        "aof" => "aof_last_write_status",
+        "snapshot" => "rdb_last_bgsave_status",
+        _ => return None,
+    };
+    node.says(status, "err").then_some(status)
+}
+
+/// Whether a replica reads the stream of this master. Its link may still lead to another one.
+pub(crate) fn is_linked(replica: &Info, master: &Info) -> bool {
+    replica.field("master_link_status") == Some("up")
+        && replica.field("master_replid") == master.field("master_replid")
+}
+
+/// Returns how far a replica has applied the stream of this master.
+pub(crate) fn applied(replica: &Info, master: &Info) -> Option<u64> {
+    replica.number("slave_repl_offset").filter(|_| is_linked(replica, master))
+}
+
+/// Says that a replica could not apply a write, and what follows from it.
+pub(crate) fn broken_replica(replica: &str, master: &str, write: &str) -> String {
+    format!(
+        "The replica {replica} could not apply a write of its master {master} ({write}). It confirms nothing and \
+         cannot be promoted, so it does not keep the keys of that master"
+    )
+}

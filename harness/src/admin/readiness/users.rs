@@ -1,0 +1,151 @@
+//! Compares a user of one node with that of another. Servers print equal rights in different ways, so the
+//! rules for commands are evaluated where their texts differ.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Commands by their names, each with its categories of ACL, such as `@write`.
+pub(super) type Commands = BTreeMap<String, Vec<String>>;
+
+/// A line of ACL LIST.
+#[derive(Default)]
+pub(super) struct User {
+    pub(super) is_on: bool,
+    /// The hashes of its passwords. `None` if it accepts any password.
+    passwords: Option<BTreeSet<String>>,
+    /// Its own rights, and then its selectors.
+    selectors: Vec<Selector>,
+}
+
+#[derive(Default, PartialEq, Eq)]
+struct Selector {
+    /// The rules for keys and channels.
+    patterns: BTreeSet<String>,
+    /// The rule that limits its databases.
+    databases: Option<String>,
+    /// The rules for commands, in their order.
+    commands: Vec<String>,
+}
+
+/// What the clients of a user would miss at another node.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Missing<'a> {
+    Login,
+    Password,
+    Pattern,
+    Command(&'a str),
+}
+
+impl User {
+    /// Returns the name and the user.
+    pub(super) fn parse(line: &str) -> Option<(String, Self)> {
+        let mut words = line.strip_prefix("user ")?.split(' ');
+        let name = words.next()?.to_string();
+        let mut user = Self { passwords: Some(BTreeSet::new()), ..Self::default() };
+        let mut selector = Selector::default();
+        for mut word in words {
+            if let Some(first) = word.strip_prefix('(') {
+                user.selectors.push(std::mem::take(&mut selector));
+                word = first;
+            }
+            match word {
+                "on" => user.is_on = true,
+                "nopass" => user.passwords = None,
+                _ if word.starts_with('#') => _ = user.passwords.as_mut().map(|all| all.insert(word.into())),
+                _ if word.starts_with(['~', '%', '&']) => _ = selector.patterns.insert(word.into()),
+                _ if word.starts_with(['+', '-']) => {
+                    selector.commands.push(word.trim_end_matches(')').into())
+                }
+                _ if word.starts_with("db=") || word == "resetdbs" => selector.databases = Some(word.into()),
+                _ => {}
+            }
+        }
+        user.selectors.push(selector);
+        Some((name, user))
+    }
+
+    /// Returns what `other` lacks of this user. `used` has the commands in use at the node of this user, and
+    /// `known` describes them at the other node.
+    pub(super) fn missing_at<'a>(
+        &self,
+        other: &Self,
+        used: &'a Commands,
+        known: &Commands,
+    ) -> Option<Missing<'a>> {
+        if !other.is_on {
+            return Some(Missing::Login);
+        }
+        if other
+            .passwords
+            .as_ref()
+            .is_some_and(|all| self.passwords.as_ref().is_none_or(|own| !own.is_subset(all)))
+        {
+            return Some(Missing::Password);
+        }
+        self.selectors.iter().filter(|own| !other.selectors.contains(own)).find_map(|own| {
+            let wider: Vec<&Selector> = other.selectors.iter().filter(|it| it.covers(own)).collect();
+            if wider.is_empty() {
+                return Some(Missing::Pattern);
+            }
+            let is_denied =
+                |name: &str| known.get(name).is_some_and(|of| !wider.iter().any(|it| it.allows(name, of)));
+            let denied = used.iter().find(|(name, of)| own.allows(name, of) && is_denied(name));
+            denied.map(|(name, _)| Missing::Command(name))
+        })
+    }
+}
+
+impl Selector {
+    /// Whether it allows all keys, channels and databases of another selector.
+    fn covers(&self, other: &Self) -> bool {
+        let has = |rule: &str| self.patterns.contains(rule);
+        let covers = |rule: &String| match rule.split_once('~').filter(|_| !rule.starts_with('&')) {
+            Some((access, keys)) => has("~*") || has(&format!("~{keys}")) || has(&format!("{access}~*")),
+            None => has("&*"),
+        };
+        other.patterns.difference(&self.patterns).all(covers)
+            && (self.databases.is_none() || self.databases == other.databases)
+    }
+
+    /// Whether it allows a command of these categories. The last rule that names the command decides.
+    fn allows(&self, name: &str, categories: &[String]) -> bool {
+        let names_it = |what: &str| {
+            what == "@all"
+                || what == name
+                || name.split('|').next() == Some(what)
+                || categories.iter().any(|it| it == what)
+        };
+        self.commands.iter().rfind(|rule| names_it(&rule[1..])).is_some_and(|rule| rule.starts_with('+'))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_may_have_more_rights_at_the_other_node_but_not_fewer() {
+        let commands = [("get", "@read"), ("set", "@write"), ("object|freq", "@read")];
+        let commands: Commands = commands.map(|(name, of)| (name.into(), vec![of.into()])).into();
+        let user = |rules| User::parse(&format!("user app {rules}")).expect("a user").1;
+        for (own, other, expected) in [
+            ("on #a ~* resetchannels +@all", "on sanitize-payload #a #b ~* &* alldbs +@all", None),
+            ("on #a %R~a:* -@all +get", "on nopass ~a:* +@all -@write", None),
+            ("on #a -@all (~a -@all +set)", "on #a ~* -@all +@write", None),
+            ("on #a ~* +@all", "off #a ~* +@all", Some(Missing::Login)),
+            ("on #a #b ~* +@all", "on #a ~* +@all", Some(Missing::Password)),
+            ("on nopass ~* +@all", "on #a ~* +@all", Some(Missing::Password)),
+            ("on #a ~a:* +@all", "on #a %R~* +@all", Some(Missing::Pattern)),
+            ("on #a ~* &a~b +@all", "on #a ~* +@all", Some(Missing::Pattern)),
+            ("on #a ~* +@all", "on #a ~* db=1 +@all", Some(Missing::Pattern)),
+            ("on #a ~* +@all", "on #a ~* +@all -@write", Some(Missing::Command("set"))),
+            ("on #a ~* +@all", "on #a ~* +@all -object", Some(Missing::Command("object|freq"))),
+            (
+                "on #a ~a -@all (~b -@all +set)",
+                "on #a ~a +@all (~b -@all +get)",
+                Some(Missing::Command("set")),
+            ),
+        ] {
+            assert_eq!(user(own).missing_at(&user(other), &commands, &commands), expected, "{own} / {other}");
+        }
+    }
+}
