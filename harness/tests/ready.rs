@@ -285,3 +285,18 @@ fn a_replacement_measures_the_new_node_before_the_failover() -> io::Result<()> {
     assert_eq!(field(old, "role")?, "master");
     Ok(())
 }
+
+/// A new node with the greatest name makes its master take a new epoch at each collision.
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn the_plan_of_a_replacement_ends_whatever_name_the_new_node_has() -> io::Result<()> {
+    let mut cluster = cluster(&redis_8(), 3, &[])?;
+    let new = cluster.add(&slotproof())?;
+    let new = &mut cluster.nodes[new];
+    let (id, file) = (new.id()?, new.dir.join("nodes.conf"));
+    new.terminate()?;
+    std::fs::write(&file, std::fs::read_to_string(&file)?.replace(&id, &"f".repeat(40)))?;
+    new.restart()?;
+    let line = format!("plan FROM replace {} --crashes 0 --max-time 9m", new.address());
+    tool_on(&cluster, &line)?.success().map(drop)
+}

@@ -85,10 +85,27 @@ pub fn add_node(console: &mut dyn Console, wanted: &Add, access: &Access) -> io:
     }
     if let Some(master) = master.filter(|m| replicates.flatten() != Some(*m)) {
         console.say(format_args!(">>> Configure node as replica of {}.", survey.called(&master)));
-        new.peer.command(&["CLUSTER", "REPLICATE", master.as_str()])?;
+        replicate(&mut new.peer, &mut survey, master)?;
     }
     console.say(format_args!("[OK] New node added correctly."));
     Ok(())
+}
+
+/// Makes a node that has joined a replica, when it knows the config epoch of its master. It would announce
+/// the epoch 0 before that, which a master of Redis 8 can take for its own after a late heartbeat.
+pub(crate) fn replicate(new: &mut Peer, survey: &mut Survey, master: NodeId) -> io::Result<()> {
+    let knows_epoch = within(JOINING, || {
+        let [epoch, _] = survey.peer(&master)?.epochs()?;
+        Ok(new.view()?.saved.nodes.iter().any(|seen| seen.id == master && seen.config_epoch.0 == epoch))
+    })?;
+    if !knows_epoch {
+        return Err(failed(format!(
+            "{} does not hear of the config epoch of {}",
+            new.address(),
+            survey.called(&master)
+        )));
+    }
+    new.command(&["CLUSTER", "REPLICATE", master.as_str()])
 }
 
 /// Joins the empty node at `node` to a cluster. A node that will replicate gets the functions that way.

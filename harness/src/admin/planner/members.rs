@@ -10,6 +10,7 @@ use super::cluster::Cluster;
 use super::crashes::{Crash, End, combinations};
 use super::draft::{Draft, Key};
 use super::report::Report;
+use super::strategy::Tool;
 use super::trial::Trial;
 use super::{Faults, Limits, Part, Way, doubts, study};
 use crate::admin::manager::{Add, Survey};
@@ -117,8 +118,11 @@ impl Part for Joiner {
         let mut script = vec![format!("{new}: MEET {host}")];
         if let Some(master) = &self.master {
             let master = cast.name(master);
-            script.push(format!(
-                "wait {new}.up && {master}.up && {new}.sees({master}).known && {master}.sees({new}).known"
+            let epoch = match way.tool {
+                Tool::Slotproof => format!(" && {new}.sees({master}).epoch == {master}.epoch"),
+                _ => String::new(),
+            };
+            script.push(format!("wait {new}.up && {master}.up && {new}.sees({master}).known && {master}.sees({new}).known{epoch}"
             ));
             script.push(format!("{new}: REPLICATE {master}"));
         }

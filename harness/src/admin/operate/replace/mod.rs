@@ -93,7 +93,7 @@ fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOption
         }
         (Stage::Replicate, Some(master)) => {
             console.detail(format_args!(">>> {new} becomes a replica of {}", it.survey.called(&master)));
-            it.survey.peer(&it.new)?.command(&["CLUSTER", "REPLICATE", master.as_str()])
+            manager::replicate(&mut connect(&mut it.survey, &it.new)?, &mut it.survey, master)
         }
         (Stage::Promote, Some(master)) => {
             copy(console, it, master, options)?;
