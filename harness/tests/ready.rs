@@ -242,7 +242,7 @@ fn a_move_asks_again_after_its_plan_and_after_each_group() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "long: 2 s"]
+#[ignore = "slow"]
 fn a_replica_whose_process_is_stopped_after_the_plan_stops_the_move() -> io::Result<()> {
     let cluster = cluster(&slotproof(), 4, &["--cluster-node-timeout", "5000"])?;
     let error =

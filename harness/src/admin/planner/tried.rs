@@ -251,7 +251,7 @@ impl Tried {
         worst.conditions.add(&other.conditions);
         add_new(&mut worst.untried, &other.untried);
         worst.variants.extend([other.scenario].into_iter().chain(other.variants));
-        if !other.complete {
+        if !other.complete && worst.is_finished() {
             (worst.complete, worst.evidence, worst.stopped_by) = (false, other.evidence, other.stopped_by);
             (worst.depth, worst.bounds) = (other.depth, other.bounds);
         }
@@ -299,10 +299,13 @@ impl Tried {
         !self.complete && self.evidence.is_some_and(|it| it != Evidence::CutOff)
     }
 
-    /// Whether it is complete, or all runs were searched up to a bound of the world, such as its greatest epoch.
-    /// No machine and no time limit would find more.
+    /// Whether it is complete, or all runs after its fault were searched up to a bound of the world.
+    /// Elections without a winner reach any bound on epochs, so no time limit would find more.
     pub(super) fn is_finished(&self) -> bool {
-        self.complete || self.evidence == Some(Evidence::CutOff) && self.stopped_by.is_none()
+        self.complete
+            || self.evidence == Some(Evidence::CutOff)
+                && self.stopped_by.is_none()
+                && !self.is_without_fault()
     }
 
     /// Whether no node and no link fails in this world. A message or a replica may be slow.
