@@ -284,11 +284,19 @@ fn classes(nodes: &[&Node], mark: impl Fn(u16) -> u8) -> Vec<Class> {
     let views: Vec<Vec<u8>> = nodes.iter().map(|node| owners(node, nodes)).collect();
     let position = |id: &NodeId| nodes.iter().position(|n| n.id == *id).map_or(0, |p| p as u8 + 1);
     let mut found: BTreeMap<Vec<u8>, Class> = BTreeMap::new();
-    for slot in 0..SLOTS {
+    let marks = Vec::from_iter((0..SLOTS).map(mark));
+    // Most slots are like the one before them, so each run of such slots is looked at once.
+    let mut bounds = BTreeSet::from([0, SLOTS]);
+    for values in views.iter().chain([&marks]) {
+        bounds.extend((1..SLOTS).filter(|&slot| values[usize::from(slot)] != values[usize::from(slot) - 1]));
+    }
+    let opened = nodes.iter().flat_map(|n| n.migrating.keys().chain(n.importing.keys()));
+    bounds.extend(opened.flat_map(|&slot| [slot, slot + 1]));
+    for (&slot, &end) in bounds.iter().zip(bounds.iter().skip(1)) {
         let owners: Vec<u8> = views.iter().map(|view| view[usize::from(slot)]).collect();
         let open = nodes.iter().flat_map(|n| [n.migrating.get(&slot), n.importing.get(&slot)]);
         let open: Vec<u8> = open.map(|other| other.map_or(0, position)).collect();
-        let mark = mark(slot);
+        let mark = marks[usize::from(slot)];
         if mark == LEFT_OUT {
             continue;
         }
@@ -302,7 +310,9 @@ fn classes(nodes: &[&Node], mark: impl Fn(u16) -> u8) -> Vec<Class> {
             mark,
             owners,
         });
-        class.all.insert(Slot::new(slot));
+        for slot in slot..end {
+            class.all.insert(Slot::new(slot));
+        }
     }
     let mut classes: Vec<Class> = found.into_values().collect();
     classes.sort_by_key(|c| (c.mark == 0, std::cmp::Reverse(c.all.len())));
