@@ -106,7 +106,7 @@ const LAYERS: &[Layers] = &[
 const PLANNER: Layers = Layers {
     package: "harness",
     folder: "admin/planner",
-    order: "settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
+    order: "harmful < settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
             < evidence < tried < laboratory < theorem < notes < doubts < answer < comparison < report < summary < saved < part < remedy < study \
             < preflight < unforwarded < handover < failover < members < slots < moves < replace < repair < effort < guard < mod",
     exceptions: &[],

@@ -46,6 +46,7 @@ fn the_condition_of_a_verdict_stands_below_it_also_with_sixteen_masters() -> io:
             "have moved there are lost",
         ],
     );
+    says(&out, &["\nNot covered:\n  - the end of a master without a replica"]);
     says(&answer(&format!("{line} --verbose"))?, &[&both, "\nNot tried:\n    - "]);
     Ok(())
 }

@@ -8,6 +8,7 @@ use slotproof_model::check::scenario::Evidence;
 
 use super::crashes::includes;
 use super::evidence::{Conditions, Totals, add_new, in_words};
+use super::harmful;
 use super::notes::Notes;
 use super::snapshot::Snapshot;
 use super::trial::Round;
@@ -93,9 +94,7 @@ impl Answer {
         let lonely = snapshot.voters().filter(|n| !followed.contains(&n.id)).count();
         if lonely > 0 && limits.faults.crashes > 0 {
             let all = snapshot.voters().count();
-            not_tried.push(format!(
-                "the end of a master without a replica, whose keys are lost in any case ({lonely} of {all} masters)"
-            ));
+            not_tried.push(format!("{} ({lonely} of {all} masters)", harmful::LONE_MASTER));
         }
         let restarts = limits.faults.crashes > 0 || limits.faults.power_failures > 0;
         let volatile =
@@ -391,7 +390,7 @@ impl fmt::Display for Answer {
 
 impl Answer {
     /// Describes the cluster in one line.
-    pub(super) fn cluster(&self) -> String {
+    fn cluster(&self) -> String {
         let servers: Vec<String> = self.servers.iter().map(|(name, n)| format!("{n} run {name}")).collect();
         let (nodes, masters) = (counted(self.nodes, "node"), counted(self.masters, "master"));
         format!("The cluster of {}: {nodes}, {masters} with slots; {}.", self.entry, servers.join(", "))

@@ -10,6 +10,7 @@ use super::cast::Cast;
 use super::cluster::Cluster;
 use super::crashes::{Combination, Crash, End, combinations};
 use super::draft::{Draft, Key, replacement_options};
+use super::harmful;
 use super::snapshot::{Node, UNAPPLIED};
 use super::trial::Trial;
 use super::{Faults, Part, Way};
@@ -268,9 +269,9 @@ impl Part for Successor {
             NEW_MASTER_ENDS,
         ];
         if self.master_is_down {
-            all.push("the end of the replica for good, which has the only copy of the keys");
+            all.push(harmful::ONLY_COPY);
         } else if snapshot.node(&self.replica).is_some_and(|n| n.no_failover) {
-            all.push("the end of the master for good, whose replica does not replace it by itself");
+            all.push(harmful::UNREPLACED_MASTER);
         }
         all.extend((crashes > 1).then_some("requests of clients together with several crashes"));
         all

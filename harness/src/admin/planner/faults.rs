@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use super::harmful::{NO_MAJORITY, NOT_ON_DISK};
+
 /// How often each kind of fault may happen in one run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Faults {
@@ -16,10 +18,6 @@ pub struct Faults {
 /// What only the worlds of an atomic migration have.
 pub(super) const REPLICATION_STREAM: &str =
     "the replication stream (a replica gets all keys of its master in one step)";
-
-const NO_MAJORITY: &str =
-    "crashes that leave no majority of the masters: the cluster is down then in any case";
-const NOT_ON_DISK: &str = "data that was not on disk: a power failure destroys it in any case";
 
 /// What the worlds of a plan leave out.
 const NOT_IN_WORLDS: [&str; 7] = [

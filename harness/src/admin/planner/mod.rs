@@ -21,6 +21,7 @@ mod failover;
 mod faults;
 mod guard;
 mod handover;
+mod harmful;
 mod laboratory;
 mod members;
 mod moves;

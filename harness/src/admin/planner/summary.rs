@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 
 use super::comparison::Comparison;
 use super::evidence::add_new;
+use super::harmful;
 use super::report::Report;
 use super::tried::{Harm, Tried};
 use crate::admin::manager::counted;
@@ -22,8 +23,7 @@ impl Report {
     /// `Display` has all the rest.
     pub fn summary(&self) -> String {
         let answer = &self.answer;
-        let mut lines = vec![answer.cluster()];
-        lines.extend(list(&format!("The change, as {} makes it", answer.by), &answer.change, MAX_PARTS));
+        let lines = list(&format!("The change, as {} makes it", answer.by), &answer.change, MAX_PARTS);
         format!("{}\n{}", wrapped(&lines), self.verdict_with_reasons(""))
     }
 
@@ -31,12 +31,15 @@ impl Report {
     pub(super) fn verdict_with_reasons(&self, mark: &str) -> String {
         let mut lines = vec![format!("{mark}{}", self.verdict)];
         lines.extend(folded(self.limits_of_verdict()));
+        let (excluded, not_tried): (Vec<_>, Vec<_>) =
+            self.answer.not_tried.iter().cloned().partition(|it| self.answer.safe && harmful::includes(it));
+        lines.extend(list("Not covered", &excluded, excluded.len()));
         lines.extend(self.evidence_in_short());
         lines.extend(self.risks());
         lines.extend(self.answer.advice());
         lines.extend(folded(self.warnings.iter().map(|text| format!("[WARNING] {text}."))));
         lines.extend(self.migration.iter().flat_map(Comparison::choice));
-        lines.extend(list("Not tried", &self.answer.not_tried, MAX_OTHERS));
+        lines.extend(list("Not tried", &not_tried, MAX_OTHERS));
         wrapped(&lines)
     }
 

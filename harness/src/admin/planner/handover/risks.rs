@@ -13,6 +13,7 @@ use crate::admin::manager::{Survey, counted};
 use crate::admin::planner::Faults;
 use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::doubts::several;
+use crate::admin::planner::harmful;
 use crate::admin::planner::notes::Notes;
 use crate::admin::planner::snapshot::{Facts, Node};
 use crate::admin::planner::tried::{Cause, Finding, Harm, Tried};
@@ -236,9 +237,7 @@ impl Risks<'_> {
         let mut possible = (0..=job.joined).filter(|joined| half(*joined) <= self.faults.crashes.into());
         let Some(joined) = possible.find(|joined| half(*joined) <= spare.len() + joined) else {
             if half(0) <= self.faults.crashes.into() {
-                self.notes.not_tried.push(
-                    "the end of half of the voters of a job, among them a master that no replica can replace: its slots stay frozen then".into(),
-                );
+                self.notes.not_tried.push(harmful::HALF_OF_VOTERS.into());
             }
             return;
         };
@@ -278,9 +277,7 @@ impl Risks<'_> {
         }
         if self.faults.crashes > 0 {
             self.notes.conditions.push("no master ends for good while fewer than three have slots".into());
-            self.notes.not_tried.push(
-                "the end of one of only two masters with slots, whose replica no majority can elect".into(),
-            );
+            self.notes.not_tried.push(harmful::ONE_OF_TWO_MASTERS.into());
         }
     }
 

@@ -9,6 +9,7 @@ use slotproof_model::recipe::Atomic;
 use super::pair::Pair;
 use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::draft::Draft;
+use crate::admin::planner::harmful;
 use crate::admin::planner::trial::{Round, Trial};
 use crate::admin::planner::{Faults, Tool, Way};
 
@@ -60,14 +61,8 @@ impl Pair {
 /// Returns what no world of an atomic migration has. `has_replicas` is about the masters of the moves.
 pub(super) fn not_in_worlds(atomic: Atomic, tool: Tool, faults: Faults, has_replicas: bool) -> Vec<String> {
     let all = [
-        (
-            faults.cuts == 0,
-            "a pause of the writes that runs out while both masters run, which loses writes (H03; --cuts 1 tries it)",
-        ),
-        (
-            atomic == Atomic::Valkey,
-            "CANCELSLOTMIGRATIONS after the source has granted the slots, which loses writes (H03)",
-        ),
+        (faults.cuts == 0, harmful::EXPIRED_PAUSE),
+        (atomic == Atomic::Valkey, harmful::LATE_CANCEL),
         (atomic == Atomic::Redis, "a cancel at the source alone"),
         (true, "more than one write of a client in a run"),
         (true, "a broken connection of the job together with another fault"),

@@ -13,6 +13,7 @@ use slotproof_model::recipe::{SlotMove, Step, Wait};
 
 use super::cluster::Cluster;
 use super::delays::awaited_replica;
+use super::harmful;
 use super::snapshot::{Node, Snapshot};
 use super::trial::Trial;
 use super::words::shown;
@@ -135,11 +136,11 @@ impl Part for Pair {
         }
         let has_replica = |id: &NodeId| snapshot.replica_of(id).is_some();
         if snapshot.voters().all(|n| n.id != self.to) && !has_replica(&self.to) {
-            all.push("the end of a new master without a replica, which loses the keys that have moved there");
+            all.push(harmful::NEW_LONE_MASTER);
         }
         let voters = snapshot.voters().count();
         if voters <= 2 && (has_replica(&self.from) || has_replica(&self.to)) {
-            all.push("the end of one of only two masters with slots, whose replica no majority can elect");
+            all.push(harmful::ONE_OF_TWO_MASTERS);
         }
         if snapshot
             .nodes

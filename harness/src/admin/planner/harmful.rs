@@ -1,0 +1,37 @@
+//! The events that a plan does not try although they are known to do harm. They limit a verdict SAFE, so
+//! a short answer names each of them.
+
+pub(super) const LONE_MASTER: &str = "the end of a master without a replica, whose keys are lost in any case";
+pub(super) const NEW_LONE_MASTER: &str =
+    "the end of a new master without a replica, which loses the keys that have moved there";
+pub(super) const ONE_OF_TWO_MASTERS: &str =
+    "the end of one of only two masters with slots, whose replica no majority can elect";
+pub(super) const HALF_OF_VOTERS: &str = "the end of half of the voters of a job, among them a master that no replica can replace: its slots stay frozen then";
+pub(super) const ONLY_COPY: &str = "the end of the replica for good, which has the only copy of the keys";
+pub(super) const UNREPLACED_MASTER: &str =
+    "the end of the master for good, whose replica does not replace it by itself";
+pub(super) const EXPIRED_PAUSE: &str =
+    "a pause of the writes that runs out while both masters run, which loses writes (H03; --cuts 1 tries it)";
+pub(super) const LATE_CANCEL: &str =
+    "CANCELSLOTMIGRATIONS after the source has granted the slots, which loses writes (H03)";
+pub(super) const NO_MAJORITY: &str =
+    "crashes that leave no majority of the masters: the cluster is down then in any case";
+pub(super) const NOT_ON_DISK: &str = "data that was not on disk: a power failure destroys it in any case";
+
+const ALL: &[&str] = &[
+    LONE_MASTER,
+    NEW_LONE_MASTER,
+    ONE_OF_TWO_MASTERS,
+    HALF_OF_VOTERS,
+    ONLY_COPY,
+    UNREPLACED_MASTER,
+    EXPIRED_PAUSE,
+    LATE_CANCEL,
+    NO_MAJORITY,
+    NOT_ON_DISK,
+];
+
+/// Whether an entry of `not_tried` is one of these events. A count may follow it.
+pub(super) fn includes(entry: &str) -> bool {
+    ALL.iter().any(|event| entry.starts_with(event))
+}
