@@ -1,6 +1,7 @@
 //! Tests of a node that is started without its data, with an old backup of its own files, or with a
 //! copy of another node's files.
 
+mod by_hand;
 mod reported;
 mod unknown;
 

@@ -26,6 +26,7 @@ mod housekeeping;
 mod hyperloglog;
 mod in_process;
 mod io_threads;
+mod kept_files;
 mod long_scripts;
 mod long_values;
 mod migrate;

@@ -306,6 +306,7 @@ impl Cluster {
             Effect::Cancel(timer) => self.timers.cancel(timer),
             Effect::Stamp { node, stamp } => self.stamp(node, stamp),
             Effect::DropKeys(slot) => {
+                server.control.note_dropped_data();
                 let keys = match self.config.rules.lost_keys_stay_deleted {
                     true if self.is_exported(slot) => server.let_slot_leave(slot) as u64,
                     true => server.keyspace().drop_slot(slot) as u64,

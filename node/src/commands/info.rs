@@ -233,6 +233,9 @@ fn persistence_section(call: &Call<'_>, out: &mut String) {
     if let Some((kind, reason)) = call.control.stays_out() {
         lines!(out, "cluster_stays_out": kind, "cluster_stays_out_reason": reason);
     }
+    if let Some(text) = call.control.unused_backup().filter(|_| call.control.cluster.is_some()) {
+        lines!(out, "cluster_unused_backup": text);
+    }
 }
 
 fn loading_fields(loading: &Loading, out: &mut String) {

@@ -169,6 +169,16 @@ impl Server<'_> {
     /// Repeats the journal of an import for these slots. Replicas get it as one transaction, because a part
     /// of it would undo writes that they have.
     pub(crate) fn repeat_journal(&mut self, job: JobName, slots: &SlotSet) -> Result<(), String> {
+        let result = self.load_journal(job, slots);
+        if let (Err(_), Some(path)) = (&result, self.control.saves.journals.files.get(&job).cloned())
+            && !self.control.keep_journal(&path)
+        {
+            self.control.saves.journals.files.remove(&job);
+        }
+        result
+    }
+
+    fn load_journal(&mut self, job: JobName, slots: &SlotSet) -> Result<(), String> {
         let Some(journal) = self.control.saves.journals.read(job)? else { return Ok(()) };
         self.control.log.notice(&format!("Loading the journal of hand-over {job}"));
         let (client, first) =

@@ -84,6 +84,7 @@ pub(crate) async fn load_at_start(shared: &Shared) -> Result<(), String> {
     if shared.borrow().control.config.yes(key::APPENDONLY) {
         return load_aof(shared).await;
     }
+    shared.borrow_mut().control.survey_files(None)?;
     let begun = Instant::now();
     let path = shared.borrow().control.config.text(key::DBFILENAME).into_owned();
     let opened = FileReader::open(Path::new(&path), &shared.borrow().control.garbage);

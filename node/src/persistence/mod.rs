@@ -3,13 +3,14 @@
 //!
 //! `aof`, `reading`, `writing` and `locks` handle the files. The other modules connect them with
 //! the engine: `saving` and `dump` write snapshots, `appending` appends the writes, and `loading`,
-//! `rdb_load` and `reload` load the data set.
+//! `rdb_load` and `reload` load the data set. `keeping` protects the files whose data is not in use.
 
 pub mod aof;
 mod appending;
 mod barrier;
 pub(crate) mod dump;
 mod journal;
+mod keeping;
 mod leftovers;
 mod loading;
 mod locks;

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use slotproof_model::Progress;
 use tokio::sync::Notify;
 
+use super::keeping::Keeper;
 use super::rdb_load::delay;
 use super::{Dump, DumpStep, Waiter};
 use crate::config::key;
@@ -63,6 +64,7 @@ pub struct Saves {
     pub(super) locks: NameLocks,
     /// The writes of imports that follow a snapshot.
     pub(crate) journals: super::Journals,
+    pub(super) keeper: Keeper,
 }
 
 impl Default for Saves {
@@ -83,6 +85,7 @@ impl Default for Saves {
             turn: Arc::default(),
             locks: NameLocks::default(),
             journals: super::Journals::default(),
+            keeper: Keeper::default(),
         }
     }
 }
@@ -303,16 +306,20 @@ impl Server<'_> {
         self.control.saves.last_number += 1;
         let number = self.control.saves.last_number;
         let locked = self.control.lock_snapshot(&replacement.path).map_err(std::io::Error::other);
-        let writer = match locked.and_then(|()| FileWriter::start(replacement, &self.control.garbage)) {
-            Ok(writer) => writer,
-            Err(e) => {
-                self.control.saves.failed |= in_background;
-                self.control.saves.results.note_failed(number, e.to_string());
-                self.control.log.warning(&format!("Can't save in background: {e}"));
-                self.answer_saved(all, false);
-                return None;
-            }
-        };
+        let installer = self.control.installer();
+        let installer = if other_name.is_some() { installer.for_keeping() } else { installer };
+        let rename = move |new: &Path, path: &Path| installer.rename(new, path);
+        let writer =
+            match locked.and_then(|()| FileWriter::start_with(replacement, &self.control.garbage, rename)) {
+                Ok(writer) => writer,
+                Err(e) => {
+                    self.control.saves.failed |= in_background;
+                    self.control.saves.results.note_failed(number, e.to_string());
+                    self.control.log.warning(&format!("Can't save in background: {e}"));
+                    self.answer_saved(all, false);
+                    return None;
+                }
+            };
         let begun = Instant::now();
         let dump = self.start_dump(&[("aof-base", b"0")], Arc::new(Notify::new()));
         self.control.stats.snapshot_micros = begun.elapsed().as_micros();
@@ -449,6 +456,7 @@ impl Server<'_> {
 
     /// Finishes a save whose thread has ended. Returns whether the data is on disk.
     fn end_save(&mut self, number: u64, result: Result<(), WriteError>) -> bool {
+        self.control.log_kept_files();
         let Some(mut running) = self.control.saves.running.take_if(|running| running.number == number) else {
             return false;
         };
@@ -541,9 +549,10 @@ impl Server<'_> {
         let path = self.control.config.text(key::DBFILENAME).into_owned();
         let locked = self.control.lock_snapshot(Path::new(&path)).map_err(std::io::Error::other);
         let renamed = match self.control.saves.turn.try_lock() {
-            Ok(_turn) => locked.and_then(|()| std::fs::rename(file, &path)),
+            Ok(_turn) => locked.and_then(|()| self.control.installer().rename(file, Path::new(&path))),
             Err(_) => Err(std::io::ErrorKind::ResourceBusy.into()),
         };
+        self.control.log_kept_files();
         match renamed {
             Ok(()) => {
                 self.counts_as_saved();

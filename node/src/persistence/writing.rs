@@ -5,7 +5,7 @@
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -81,13 +81,22 @@ struct Progress {
 impl FileWriter {
     /// Starts the thread, which reports its use of memory to `accounts`.
     pub fn start(replacement: Replacement, accounts: &Arc<Garbage>) -> io::Result<Self> {
+        Self::start_with(replacement, accounts, |new, path| std::fs::rename(new, path))
+    }
+
+    /// Like [`Self::start`]. The thread calls `rename` to put the new file in its place.
+    pub(super) fn start_with(
+        replacement: Replacement,
+        accounts: &Arc<Garbage>,
+        rename: impl Fn(&Path, &Path) -> io::Result<()> + Send + 'static,
+    ) -> io::Result<Self> {
         let (orders, received) = channel();
         let progress = Arc::new(Progress::default());
         let (garbage, seen) = (Arc::clone(accounts), Arc::clone(&progress));
         std::thread::Builder::new().name("write-file".into()).spawn(move || {
             let turn = replacement.turn.lock().unwrap_or_else(PoisonError::into_inner);
             let mut account = Account::new(&garbage);
-            let written = write(&replacement, &received, &seen, &mut account);
+            let written = write(&replacement, &received, &seen, &mut account, &rename);
             if !matches!(written, Ok(true)) {
                 let _ = std::fs::remove_file(&replacement.temporary);
             }
@@ -162,6 +171,7 @@ fn write(
     orders: &Receiver<Order>,
     progress: &Progress,
     account: &mut Account<'_>,
+    rename: &dyn Fn(&Path, &Path) -> io::Result<()>,
 ) -> Result<bool, WriteError> {
     let at = |step| move |error| WriteError { step, error };
     let is_unwanted = || progress.unwanted.load(Ordering::Acquire);
@@ -198,15 +208,13 @@ fn write(
     if is_unwanted() {
         return Ok(false);
     }
-    std::fs::rename(&replacement.temporary, &replacement.path).map_err(at("rename"))?;
+    rename(&replacement.temporary, &replacement.path).map_err(at("rename"))?;
     sync_directory(&replacement.path).map_err(at("fsyncFileDir"))?;
     Ok(true)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
 
     fn run<T>(future: impl Future<Output = T>) -> T {

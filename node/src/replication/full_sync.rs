@@ -240,6 +240,7 @@ pub(super) async fn receive_dump(
         log.notice("MASTER <-> REPLICA sync: Keeping the old data until the manual failover has ended");
     }
     outlast(shared, |control| control.is_ending() || is_being_elected(control)).await;
+    shared.borrow_mut().control.keep_files_before_dump().map_err(Failure::Load).map_err(failed)?;
     shared.borrow_mut().control.replication.loads = match &collected {
         Some(file) => Loads::From(file.0.clone()),
         None if beside => Loads::Beside,

@@ -137,6 +137,7 @@ impl Server<'_> {
 
     /// Notes that the data comes from the files of this node, and no other data has replaced it yet.
     pub(crate) fn note_loaded(&mut self) {
+        self.note_loaded_keys();
         let loaded = self.own_data(false).loaded.unwrap_or_default();
         let is_appended = self.control.aof.is_on();
         self.control.note_loaded_snapshot(if is_appended { Progress::default() } else { loaded });

@@ -124,7 +124,10 @@ fn a_damaged_journal_leaves_the_snapshot_as_it_is() {
         let file = std::fs::File::options().write(true).open(&journals(target)[0]).unwrap();
         file.set_len(file.metadata().unwrap().len() / 2).unwrap();
     };
-    crash(cut, |target, _| assert_eq!(target.run("MGET {a}n {a}s"), "[\"7\", \"text\"]"));
+    crash(cut, |target, _| {
+        assert_eq!(target.run("MGET {a}n {a}s"), "[\"7\", \"text\"]");
+        assert!(target.dir.path().join("dump.rdb.journal.kept-1").exists());
+    });
 }
 
 #[test]

@@ -127,6 +127,24 @@ pub(crate) fn let_in(console: &mut dyn Console, entry: &str, access: &Access, ye
     }
 }
 
+/// Returns an error if a node was given a backup, and serves other data. The cluster is in order then,
+/// but not as its operator wanted.
+pub(crate) fn no_unused_backup(survey: &mut Survey) -> io::Result<()> {
+    let mut list = String::new();
+    for member in &mut survey.members {
+        let info = Info::read(&mut member.peer).unwrap_or_default();
+        let text = info.sentence("cluster_unused_backup");
+        list.extend(text.map(|text| format!("\n    - {} says: \"{text}\".", member.address())));
+    }
+    match list.is_empty() {
+        true => Ok(()),
+        false => Err(failed(format!(
+            "the slots are in order, but a backup was not restored:{list}\nIf you want the current data instead, move \
+             each such backup out of its node's directory"
+        ))),
+    }
+}
+
 /// Returns what a repair does with a node. Without a survey its replicas are unknown.
 fn readmission(it: &Outsider, survey: Option<&Survey>) -> Readmission {
     let replicas = |survey: &Survey| -> Vec<NodeId> {

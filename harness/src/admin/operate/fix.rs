@@ -163,6 +163,7 @@ pub fn fix_with(
     if !health.is_good() || !strays.is_empty() {
         return Err(failed("the cluster is still not in order: see above"));
     }
+    outside::no_unused_backup(&mut survey)?;
     if wanted.with_unreachable_masters {
         return Ok(());
     }

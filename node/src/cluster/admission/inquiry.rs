@@ -16,6 +16,7 @@ use slotproof_model::{Address, Admission, Gap, NodeId, Objection, Rules, Saved, 
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::remarks::Remarks;
 use crate::config::key;
 use crate::engine::{Control, Shared};
 use crate::net::{Client, Dialer, Login, probe};
@@ -42,11 +43,20 @@ pub(crate) struct Inquiry {
     asked: Option<Instant>,
     /// The addresses whose refusal is in the log.
     refusers: BTreeSet<(Box<str>, u16)>,
+    remarks: Remarks,
 }
 
 impl Inquiry {
     pub(crate) fn new(saved: Saved, rules: Rules, trace: Tracer) -> Self {
-        Self { state: shard::Inquiry::new(saved), rules, trace, asked: None, refusers: BTreeSet::new() }
+        let remarks = Remarks::new(&saved);
+        Self {
+            state: shard::Inquiry::new(saved),
+            rules,
+            trace,
+            asked: None,
+            refusers: BTreeSet::new(),
+            remarks,
+        }
     }
 
     fn step(&mut self, event: InquiryEvent) -> Vec<Address> {
@@ -83,6 +93,7 @@ impl Inquiry {
             }
             let contacts = questions.join_all().await;
             self.log_refusals(&contacts, &shared.borrow().control);
+            contacts.iter().for_each(|(address, contact)| self.remarks.note(address, contact));
             addresses = self.step(InquiryEvent::Contacts(contacts));
             self.asked = Some(Instant::now());
         }
@@ -127,16 +138,22 @@ impl Inquiry {
             let node_timeout = shared.borrow().control.config.int(key::CLUSTER_NODE_TIMEOUT).unsigned_abs();
             let is_late = begun.elapsed().as_millis() > Limit::Late.millis(node_timeout).into();
             let own = shared.borrow_mut().server().own_data(is_late);
+            if own.loaded.is_some_and(|loaded| loaded < self.remarks.promised) {
+                shared.borrow_mut().control.note_old_files();
+            }
             let Decision { admission, gap, has_witness, .. } = self.decide(own);
             let (kind, text) = match &admission {
                 Admission::Join if self.asked.is_some() && !has_witness => {
                     log.notice(
-                        "No peer has told me whether my files are up to date: they are down, or refuse my \
+                        "No peer has told me whether my files are up to date: they are down, stay out, or refuse my \
                          masterauth. I join the cluster.",
                     );
                     return Ok(());
                 }
                 Admission::Join => {
+                    if self.remarks.is_replaced {
+                        shared.borrow_mut().control.note_files_unused();
+                    }
                     logged.inspect(|_| log.notice("I join the cluster now."));
                     return Ok(());
                 }
@@ -147,7 +164,7 @@ impl Inquiry {
                          I have copied its data, or it has replaced me"
                     ),
                 ),
-                Admission::Wait(why) => explain(why, gap.as_ref()),
+                Admission::Wait(why) => explain(why, gap.as_ref(), &self.remarks),
             };
             let text =
                 format!("{text}. To join all the same: CONFIG SET {} no", key::CLUSTER_START_ASKS_PEERS.name);
@@ -160,7 +177,10 @@ impl Inquiry {
                 say_ready();
                 match self.ask_alone(shared).await {
                     ControlFlow::Continue(()) => continue,
-                    ControlFlow::Break(()) => return Ok(()),
+                    ControlFlow::Break(()) => {
+                        log.notice("I join the cluster now, because an operator has changed it.");
+                        return Ok(());
+                    }
                 }
             }
             let is_copied = match admission {
@@ -178,6 +198,7 @@ impl Inquiry {
         let is_copied = copy_from_replica(shared, *replica, address, answer).await?;
         if is_copied {
             shared.borrow().control.log.notice(&format!("I have copied the data of my replica {replica}"));
+            shared.borrow_mut().control.note_files_unused();
         }
         Ok(is_copied)
     }
@@ -209,7 +230,7 @@ impl Inquiry {
 }
 
 /// Returns the kind of an objection for INFO, and its cause and its end for an operator.
-fn explain(why: &Objection, gap: Option<&(Gap, String)>) -> (&'static str, String) {
+fn explain(why: &Objection, gap: Option<&(Gap, String)>, remarks: &Remarks) -> (&'static str, String) {
     let kind = match (why, gap) {
         (Objection::NoAnswer(replica), Some((Gap::Incomplete, write))) => {
             let text = format!(
@@ -227,7 +248,10 @@ fn explain(why: &Objection, gap: Option<&(Gap, String)>) -> (&'static str, Strin
         (Objection::SecondNode(_), _) => "second-node",
         (Objection::OldFile { .. }, _) => "old-config",
         (Objection::OldData(_), _) => "old-backup",
-        (Objection::NoWitness, _) => "no-witness",
+        (Objection::NoWitness, _) => match remarks.why_no_witness() {
+            Some(text) => return ("no-witness", text),
+            None => "no-witness",
+        },
         (Objection::ManualFailover(_), _) => "manual-failover",
     };
     (kind, format!("{why}. I do not join the cluster {}", until(why)))

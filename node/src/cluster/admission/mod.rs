@@ -2,3 +2,4 @@
 
 pub(super) mod copied;
 pub(super) mod inquiry;
+mod remarks;

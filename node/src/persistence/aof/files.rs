@@ -45,6 +45,33 @@ impl Directory {
         within(&self.path, name)
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the file that is loaded first.
+    pub(crate) fn first_file(&self, manifest: &Manifest) -> Option<PathBuf> {
+        manifest.parts().next().map(|part| self.path_of(&part.name))
+    }
+
+    /// Returns all regular files in the directory.
+    pub(crate) fn files(&self) -> io::Result<Vec<PathBuf>> {
+        let paths = fs::read_dir(&self.path)?.map(|entry| entry.map(|it| it.path()));
+        paths.filter(|path| path.as_ref().map_or(true, |it| it.is_file())).collect()
+    }
+
+    /// Returns the files that are named like a base or an incremental file, and are not in the manifest.
+    pub(crate) fn unlisted(&self, manifest: &Manifest) -> io::Result<Vec<PathBuf>> {
+        let mut files = self.files()?;
+        files.retain(|path| {
+            let name = path.file_name().unwrap_or_default().as_bytes();
+            name.strip_prefix(&self.file[..]).is_some_and(|rest| rest.starts_with(b"."))
+                && [b".base.rdb", b".base.aof", b".incr.aof"].iter().any(|end| name.ends_with(*end))
+                && !manifest.parts().chain(&manifest.history).any(|part| part.name == name)
+        });
+        Ok(files)
+    }
+
     /// The path of a file beside the directory: older versions of Redis have their single file
     /// there, and a rewrite writes its temporary file there.
     pub fn beside(&self, name: &[u8]) -> PathBuf {

@@ -21,6 +21,7 @@ use crate::observe::Log;
 use crate::persistence::FileReader;
 use crate::persistence::aof::{AofReader, Damage, Directory, Manifest, Part, reason};
 use crate::persistence::dump::DumpStep;
+use crate::persistence::keeping::keep_end;
 use crate::persistence::{LoadRules, load_rdb};
 
 /// How long requests are repeated before other clients are served.
@@ -31,6 +32,8 @@ const TURN: Duration = Duration::from_millis(1);
 pub(crate) async fn load_aof(shared: &Shared) -> Result<(), String> {
     load_files(shared).await?;
     let mut engine = shared.borrow_mut();
+    let (directory, manifest) = (engine.control.lock_aof()?, engine.control.aof.manifest.clone());
+    engine.control.survey_files(Some((&directory, &manifest)))?;
     let opened = engine.server().open_aof();
     let aof = &mut engine.control.aof;
     match opened {
@@ -301,6 +304,11 @@ impl PartLoad<'_> {
         }
         log.warning(&format!("!!! Warning: short read while loading the AOF file {name}!!!"));
         log.warning(&format!("!!! Truncating the AOF {name} at offset {len} !!!"));
+        // A damaged length looks like an early end, and whole requests may follow it.
+        log.warning(&match keep_end(self.path, len) {
+            Ok(kept) => format!("I keep the end of {name} as {}", kept.display()),
+            Err(e) => format!("I can't keep the end of {name}: {}", reason(&e)),
+        });
         let mark =
             if let Origin::At { id, offset } = origin { Origin::mark(id, *offset) } else { Vec::new() };
         let cut = OpenOptions::new().append(true).open(self.path).and_then(|mut file| {
@@ -330,18 +338,19 @@ impl Control {
     /// Locks the directory, and reads the manifest if the server has started without the append-only
     /// file. The files of an earlier process count until a rewrite has succeeded, so new files must
     /// have other names.
-    pub(super) fn find_old_files(&mut self) -> Result<(), String> {
+    pub(super) fn find_old_files(&mut self) -> Result<Directory, String> {
         let is_known = self.aof.directory.is_some();
         let directory = self.lock_aof()?;
         if is_known {
-            return Ok(());
+            return Ok(directory);
         }
-        let manifest = read_manifest(&directory, &self.log);
+        let manifest = read_manifest(&directory, &self.log)
+            .and_then(|it| self.keep_unlisted(&directory, &it).map(|()| it));
         if manifest.is_err() {
             self.aof.directory = None;
         }
         self.aof.manifest = manifest?;
-        Ok(())
+        Ok(directory)
     }
 }
 
@@ -389,6 +398,7 @@ impl Server<'_> {
                 file.sync_all()
             });
             written.map_err(|e| format!("Write error writing append only file on disk: {}", reason(&e)))?;
+            self.control.installer().note(&path);
             self.control.aof.size = content.len() as u64;
             self.control.aof.base_size = content.len() as u64;
             self.control.log.notice(&format!("Creating AOF base file {name} on server start"));

@@ -237,7 +237,7 @@ impl Server<'_> {
         self.hand_over();
         let Some(shared) = self.control.this.upgrade() else { return false };
         let control = &mut *self.control;
-        if let Err(why) = control.find_old_files() {
+        if let Err(why) = control.find_old_files().and_then(|directory| control.keep_aof(&directory)) {
             control.log.warning(&why);
             control.aof.stats.last_rewrite_failed = true;
             return false;
@@ -251,8 +251,11 @@ impl Server<'_> {
             incremental_fsync: control.config.yes(key::AOF_REWRITE_INCREMENTAL_FSYNC),
             turn: Arc::clone(&control.aof.turn),
         };
-        let started = FileWriter::start(replacement, &control.garbage)
-            .map_err(|e| format!("Can't rewrite append only file in background: {e}"));
+        let installer = control.installer();
+        let started = FileWriter::start_with(replacement, &control.garbage, move |new, path| {
+            installer.rename(new, path)
+        })
+        .map_err(|e| format!("Can't rewrite append only file in background: {e}"));
         let writer = match started {
             Ok(writer) => writer,
             Err(why) => {
@@ -362,6 +365,7 @@ impl Server<'_> {
     }
 
     fn rewrite_succeeded(&mut self, manifest: Manifest, removed: &[String], size: u64) {
+        self.control.log_kept_files();
         let (aof, log) = (&mut self.control.aof, &self.control.log);
         removed
             .iter()

@@ -1,0 +1,301 @@
+//! Keeps the data files that a server must not destroy.
+//!
+//! A file is replaceable while the data in memory comes from it, or has gone into it. Any other file gets
+//! a second name before a save, a dump or a rewrite replaces it. So does a file that an operator has put
+//! in place. If that fails, the file is not replaced.
+
+mod names;
+mod register;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+pub(super) use names::keep_end;
+use register::{Known, Register, Source, Stamp, has_content};
+
+use super::aof::{Directory, Manifest, reason};
+use crate::config::key;
+use crate::engine::{Control, Server};
+
+/// What a server knows of its data files.
+#[derive(Debug, Default)]
+pub(crate) struct Keeper {
+    shared: Arc<Mutex<State>>,
+    /// The file that was loaded at the start, under its current name.
+    loaded: Option<Known>,
+    /// Whether that file is known to be a restored backup.
+    is_backup: bool,
+    /// Whether the server has loaded any keys.
+    had_keys: bool,
+    /// A restored backup whose keys this master does not serve.
+    unused: Option<Known>,
+}
+
+/// What the threads that write files use too.
+#[derive(Debug, Default)]
+struct State {
+    register: Register,
+    /// The old and the new name of each kept file that is not in the log yet.
+    kept: Vec<(PathBuf, PathBuf)>,
+}
+
+fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn not_kept(path: &Path, error: &io::Error) -> String {
+    format!(
+        "{} has data that I do not use, and I can't keep it under another name: {}",
+        path.display(),
+        reason(error)
+    )
+}
+
+/// Puts a new snapshot or base in its place.
+pub(super) struct Installer {
+    state: Arc<Mutex<State>>,
+    /// Absent if the new file is never to be replaced.
+    source: Option<Source>,
+    stores: bool,
+}
+
+impl Installer {
+    /// Makes the new file one that is kept in its turn.
+    pub(super) fn for_keeping(self) -> Self {
+        Self { source: None, ..self }
+    }
+
+    /// Renames `new` to `path`, and keeps the file that has this name unless it is replaceable.
+    pub(super) fn rename(&self, new: &Path, path: &Path) -> io::Result<()> {
+        let path = std::path::absolute(path)?;
+        if has_content(&path) && !lock(&self.state).register.is_replaceable(&path) {
+            let kept =
+                names::keep_file(&path, &path).map_err(|e| io::Error::new(e.kind(), not_kept(&path, &e)))?;
+            lock(&self.state).kept.push((path.clone(), kept));
+        }
+        // After a crash at any moment the register has the file that is in place.
+        if let Some(stored) = self.note(new) {
+            let _ = stored.sync_data();
+        }
+        std::fs::rename(new, &path)?;
+        self.note(&path);
+        Ok(())
+    }
+
+    /// Notes that this server has written a file. Returns the stored register.
+    pub(super) fn note(&self, path: &Path) -> Option<std::fs::File> {
+        let (stamp, source, register) = (Stamp::of(path)?, self.source?, &mut lock(&self.state).register);
+        register.note(Known { path: path.to_owned(), stamp, source, is_replaceable: true });
+        self.stores.then(|| register.store().ok())?
+    }
+}
+
+impl Control {
+    pub(super) fn installer(&self) -> Installer {
+        let source = if self.aof.is_on() { Source::Logged } else { Source::Written };
+        Installer {
+            state: Arc::clone(&self.saves.keeper.shared),
+            source: Some(source),
+            stores: self.stores_register(),
+        }
+    }
+
+    /// Whether the next start has to know who has written the files.
+    fn stores_register(&self) -> bool {
+        self.config.yes(key::CLUSTER_ENABLED) || self.config.yes(key::APPENDONLY)
+    }
+
+    fn note_file(&self, file: Known) {
+        lock(&self.saves.keeper.shared).register.note(file);
+    }
+
+    fn store_register(&self) {
+        if self.stores_register() {
+            // Without the register the next start keeps more files, and loses none.
+            let _ = lock(&self.saves.keeper.shared).register.store();
+        }
+    }
+
+    /// Returns what is known of a file at the start, and whether an operator has put it there.
+    fn look_at(&self, path: PathBuf) -> Option<(Known, bool)> {
+        let stamp = Stamp::of(&path)?;
+        let source = lock(&self.saves.keeper.shared).register.source(stamp);
+        let source = if self.stores_register() { source } else { Some(Source::Written) };
+        let is_replaceable = source.is_some();
+        Some((
+            Known { path, stamp, source: source.unwrap_or(Source::Found), is_replaceable },
+            source.is_none(),
+        ))
+    }
+
+    /// Looks at all data files at the start, before any is written. `log` is present if the server has
+    /// loaded the append-only file. An error ends the start.
+    pub(super) fn survey_files(&mut self, log: Option<(&Directory, &Manifest)>) -> Result<(), String> {
+        let (place, name) = (std::env::current_dir().unwrap_or_default(), self.config.text(key::DBFILENAME));
+        lock(&self.saves.keeper.shared).register = Register::read(place.join(format!("{name}.own")))?;
+        let mut loaded = self.look_at(place.join(&*name));
+        if let Some((directory, manifest)) = log {
+            let first = directory.first_file(manifest).and_then(|path| self.look_at(path));
+            if let Some((snapshot, is_placed)) = std::mem::replace(&mut loaded, first) {
+                let is_replaceable = snapshot.source == Source::Logged && !manifest.is_empty();
+                // If both were put in place, the append-only file is the backup.
+                let is_backup = loaded.as_ref().is_none_or(|(_, is_placed_too)| is_placed && !is_placed_too);
+                self.pass_over(Known { is_replaceable, ..snapshot }, is_backup);
+            }
+            if loaded.as_ref().is_none_or(|(file, _)| file.source == Source::Found) {
+                self.keep_unlisted(directory, manifest)?;
+            }
+        }
+        if let Some((file, is_backup)) = loaded {
+            self.note_file(file.clone());
+            (self.saves.keeper.loaded, self.saves.keeper.is_backup) = (Some(file), is_backup);
+        }
+        self.store_register();
+        Ok(())
+    }
+
+    /// Notes a snapshot that is not loaded, because the append-only file is.
+    fn pass_over(&mut self, mut snapshot: Known, is_backup: bool) {
+        if !snapshot.is_replaceable {
+            self.log.warning(&format!(
+                "I do not load {}, because appendonly is yes. I keep that file. To use its keys, start me with \
+                 appendonly no, and then send CONFIG SET appendonly yes",
+                snapshot.path.display()
+            ));
+            self.saves.keeper.unused =
+                (is_backup && snapshot.source != Source::Logged).then(|| snapshot.clone());
+            snapshot.source = Source::Found;
+        }
+        self.note_file(snapshot);
+    }
+
+    /// Moves the files away that the manifest does not name, because new files could get their names.
+    pub(super) fn keep_unlisted(&mut self, directory: &Directory, manifest: &Manifest) -> Result<(), String> {
+        let failed = |e: io::Error| not_kept(directory.path(), &e);
+        let mut files = directory.unlisted(manifest).map_err(failed)?;
+        files.retain(|file| has_content(file));
+        if !files.is_empty() {
+            let kept = names::keep_files(directory.path(), &files).map_err(failed)?;
+            files.iter().try_for_each(std::fs::remove_file).map_err(failed)?;
+            let text = "I have not loaded the append-only files that no manifest names. I keep them in";
+            self.log.warning(&format!("{text} {}", kept.display()));
+        }
+        Ok(())
+    }
+
+    /// Keeps the append-only directory unless it is replaceable, because a rewrite follows.
+    pub(super) fn keep_aof(&mut self, directory: &Directory) -> Result<(), String> {
+        // An operator may have replaced the manifest since it was read.
+        let manifest = directory.read_manifest().unwrap_or_default();
+        let Some(path) = directory.first_file(&manifest) else { return Ok(()) };
+        let is_replaceable = lock(&self.saves.keeper.shared).register.is_replaceable(&path);
+        let Some(stamp) = Stamp::of(&path).filter(|_| !is_replaceable) else { return Ok(()) };
+        let kept = directory.files().and_then(|files| names::keep_files(directory.path(), &files));
+        let kept = kept.map_err(|e| not_kept(directory.path(), &e))?;
+        self.note_file(Known { path, stamp, source: Source::Found, is_replaceable: true });
+        self.note_kept(directory.path(), &kept);
+        Ok(())
+    }
+
+    /// Keeps a journal that could not be loaded. Returns whether that has succeeded.
+    pub(super) fn keep_journal(&mut self, path: &Path) -> bool {
+        let kept =
+            names::keep_file(path, &path.with_extension("journal")).map(|kept| self.note_kept(path, &kept));
+        kept.inspect_err(|e| self.log.warning(&not_kept(path, e))).is_ok()
+    }
+
+    /// Logs the files that an [`Installer`] has kept.
+    pub(super) fn log_kept_files(&mut self) {
+        let kept = std::mem::take(&mut lock(&self.saves.keeper.shared).kept);
+        kept.iter().for_each(|(old, new)| self.note_kept(old, new));
+    }
+
+    fn note_kept(&mut self, old: &Path, new: &Path) {
+        self.log.warning(&format!(
+            "{} may have data that I do not have, so I keep it as {}. Remove that when you no longer need it",
+            old.display(),
+            new.display()
+        ));
+        let Keeper { loaded, unused, .. } = &mut self.saves.keeper;
+        for file in loaded.iter_mut().chain(unused) {
+            if let Ok(within) = file.path.strip_prefix(old) {
+                file.path = new.iter().chain(within).collect();
+            }
+        }
+    }
+
+    /// Notes that a peer knows of later files than those that were loaded.
+    pub(crate) fn note_old_files(&mut self) {
+        let keeper = &mut self.saves.keeper;
+        if keeper.had_keys && !std::mem::replace(&mut keeper.is_backup, true) {
+            self.protect_loaded(|_| true);
+        }
+    }
+
+    /// Notes that keys are dropped at the word of another node. The files that this server has written
+    /// itself stay replaceable: the cluster has gone on from them.
+    pub(crate) fn note_dropped_data(&mut self) {
+        self.protect_loaded(|file| file.source == Source::Found);
+    }
+
+    fn protect_loaded(&mut self, applies: impl Fn(&Known) -> bool) {
+        let loaded = self.saves.keeper.loaded.as_mut();
+        let Some(file) = loaded.filter(|file| file.is_replaceable && applies(file)) else { return };
+        (file.source, file.is_replaceable) = (Source::Found, false);
+        let file = file.clone();
+        self.note_file(file);
+        self.store_register();
+    }
+
+    /// Prepares for a dump that replaces all data. A master that copies its replica always keeps its
+    /// files, because it cannot tell a crash from the wish to go back to its last snapshot.
+    pub(crate) fn keep_files_before_dump(&mut self) -> Result<(), String> {
+        self.note_dropped_data();
+        if self.replication.master().is_none() && self.saves.keeper.had_keys {
+            self.protect_loaded(|_| true);
+        }
+        match self.aof.is_on() {
+            true => self.lock_aof().and_then(|directory| self.keep_aof(&directory)),
+            false => Ok(()),
+        }
+    }
+
+    /// Notes that this master does not serve the keys that it has loaded.
+    pub(crate) fn note_files_unused(&mut self) {
+        let keeper = &mut self.saves.keeper;
+        if keeper.is_backup && keeper.had_keys {
+            keeper.unused.clone_from(&keeper.loaded);
+            self.unused_backup().inspect(|text| self.log.warning(text));
+        }
+    }
+
+    /// Says where a restored backup is whose keys this node does not serve, and how to restore it.
+    pub(crate) fn unused_backup(&self) -> Option<String> {
+        let keeper = &self.saves.keeper;
+        let file = keeper.unused.as_ref().filter(|file| file.is_there())?;
+        let was_loaded = keeper.loaded.as_ref().is_some_and(|loaded| loaded.stamp == file.stamp);
+        let (path, name) = match was_loaded && self.aof.is_on() {
+            true => (file.path.parent()?, self.config.text(key::APPENDDIRNAME)),
+            false => (&*file.path, self.config.text(key::DBFILENAME)),
+        };
+        let (why, more) = match was_loaded {
+            true => ("another node of my shard had later writes", ""),
+            false => ("appendonly is yes", " and appendonly no. Then send it CONFIG SET appendonly yes"),
+        };
+        let text = format!(
+            "I do not use the backup {}, because {why}. To restore it, stop all nodes of the shard, give it to \
+             the master as {name}, and start that first, with {} no{more}",
+            path.display(),
+            key::CLUSTER_START_ASKS_PEERS.name
+        );
+        Some(text.replace(char::is_control, "?"))
+    }
+}
+
+impl Server<'_> {
+    /// Notes that the data in memory is that of the files.
+    pub(crate) fn note_loaded_keys(&mut self) {
+        self.control.saves.keeper.had_keys = self.has_keys();
+    }
+}
