@@ -5,6 +5,7 @@ mod addresses;
 mod agreement;
 mod atomic;
 mod audit;
+mod backup;
 mod bench;
 mod browser;
 mod checkpoints;

@@ -137,6 +137,13 @@ fn a_cluster_is_created_resharded_and_restarted() -> io::Result<()> {
     let out =
         tool_says(&format!("VALKEYCLI_AUTH={PASSWORD} cluster check {} {options}", nodes[0].address()))?;
     assert!(out.success()?.stdout.contains("[OK] 2 keys in 3 masters"));
+
+    let directory = TempDir::new()?;
+    let arguments = format!("{} {} {options}", nodes[0].url(), directory.path().display());
+    tool_says(&format!("cluster backup {arguments}"))?.success()?;
+    nodes[1].text("FLUSHALL")?;
+    tool_says(&format!("cluster restore {arguments}"))?.success()?;
+    assert_eq!(nodes[1].text(&format!("GET {}", key_of(0, 0)))?, "here");
     Ok(())
 }
 

@@ -91,7 +91,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "harness",
         folder: "admin",
-        order: "resp < reshard < manager < readiness < audit < planner < operate",
+        order: "resp < reshard < manager < readiness < audit < planner < operate < backup",
         exceptions: &[],
     },
     Layers {

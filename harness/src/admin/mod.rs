@@ -1,9 +1,10 @@
 //! The operator's tool: it surveys and audits a live cluster, plans a change, and executes it.
 //!
 //! Each module uses only those before it: [`resp`], [`reshard`], [`manager`], `readiness`, [`audit`],
-//! [`planner`], [`operate`].
+//! [`planner`], [`operate`], [`backup`].
 
 pub mod audit;
+pub mod backup;
 pub mod manager;
 pub mod operate;
 pub mod planner;

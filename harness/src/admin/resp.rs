@@ -1,6 +1,7 @@
 //! A small blocking RESP2 client. It has one connection, typed replies, and limits on the size of a
 //! reply.
 
+mod dump;
 mod paced;
 mod tls;
 

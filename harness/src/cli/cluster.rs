@@ -9,6 +9,7 @@ use clap::{Args, Subcommand};
 use slotproof::admin::manager::{self, Create, MoveOptions, NodeFilter, Rebalance};
 use slotproof::admin::operate::{self, Fix, FixOptions};
 
+use super::backup::{Backup, Restore};
 use super::changes::{Moves, Promotion, Rebalancing, Resharding, Role};
 use super::console::{INTERRUPTED, Terminal};
 use super::entry::{Entry, Login};
@@ -127,6 +128,12 @@ enum Command {
     /// Put a new node in the place of a master or a replica, while clients write. If it was interrupted, the
     /// same command finishes it.
     Replace(Replace),
+    /// Save the data of each master and the map of slots in a directory, while clients write. It fails if
+    /// slots move meanwhile.
+    Backup(Backup),
+    /// Fill an empty cluster of any size from a backup of this tool or of redis-cli, and verify each key. If it
+    /// was interrupted, the same command finishes it.
+    Restore(Restore),
     /// Send a command to all nodes, and print their replies.
     Call {
         /// Send it to masters only.
@@ -211,6 +218,8 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
             console.verbose = args.verbose;
             wanted.run(console, &access)
         }
+        Command::Backup(wanted) => wanted.run(console, &access),
+        Command::Restore(wanted) => wanted.run(console, &access),
         Command::Call { only_masters, only_replicas, entry, words } => {
             let (options, words): (Vec<&String>, Vec<&String>) =
                 words.iter().partition(|w| w.starts_with("--cluster-only-"));

@@ -1,6 +1,7 @@
 //! The subcommands, one file each.
 
 pub(crate) mod audit;
+mod backup;
 pub(crate) mod bench;
 mod changes;
 pub(crate) mod check;

@@ -35,8 +35,16 @@ pub(crate) use reload::ReloadRules;
 pub use saving::{SaveReport, Saves};
 pub use writing::{FileWriter, Replacement, WriteError};
 
-use crate::data::Garbage;
+use crate::data::{Garbage, ValueRef};
 use crate::memory;
+
+/// Returns short requests that create a key which does not exist yet. [`aof::AofReader`] splits them.
+/// `expiry` is a Unix time in milliseconds.
+pub fn requests_for_key(key: &[u8], value: ValueRef<'_>, expiry: Option<i64>) -> Vec<u8> {
+    let mut requests = Requests::in_database(0);
+    requests.key(0, key, value, expiry);
+    requests.take()
+}
 
 /// Reports to the main thread how much memory another thread has allocated and freed.
 #[derive(Debug)]

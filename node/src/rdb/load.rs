@@ -302,7 +302,7 @@ impl RdbReader {
     }
 
     /// Returns how many streams had messages of idempotent producers, which are not loaded.
-    pub(crate) fn idempotent_streams(&self) -> u64 {
+    pub fn idempotent_streams(&self) -> u64 {
         self.idempotent_streams
     }
 

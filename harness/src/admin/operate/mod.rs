@@ -19,4 +19,5 @@ mod watch;
 pub use fix::{Fix, FixOptions, fix, fix_with};
 pub use moves::{move_slots, rebalance, rebalance_with, reshard, reshard_with};
 pub use replace::{ReplaceOptions, replace};
+pub(crate) use replace::{digest::read_keys, follow::synchronise};
 pub use strategy::MigrationOptions;

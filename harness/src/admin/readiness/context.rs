@@ -37,7 +37,7 @@ impl<'a> Check<'a> {
 }
 
 /// Returns a number of bytes for people.
-pub(super) fn bytes(n: u64) -> String {
+pub(crate) fn bytes(n: u64) -> String {
     match n {
         0..1_000_000 => format!("{} kB", n.div_ceil(1000)),
         _ => format!("{}.{} MB", n / 1_000_000, n / 100_000 % 10),
@@ -45,6 +45,6 @@ pub(super) fn bytes(n: u64) -> String {
 }
 
 /// Returns the name of a key for a message.
-pub(super) fn key_name(key: &[u8]) -> String {
+pub(crate) fn key_name(key: &[u8]) -> String {
     format!("\"{}\"", crate::admin::reshard::short(&key[..key.len().min(1000)].escape_ascii().to_string()))
 }

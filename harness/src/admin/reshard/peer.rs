@@ -178,6 +178,12 @@ impl Peer {
         Ok(reply)
     }
 
+    /// Sends SYNC, and passes the pieces of the dump to `take`.
+    pub(crate) fn dump(mut self, take: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
+        let connection = self.connection.take().ok_or(io::ErrorKind::NotConnected)?;
+        connection.dump(take).map_err(|e| self.wrong("SYNC", &patience(e)))
+    }
+
     /// Sends a request after ASKING, and returns its reply.
     pub(super) fn call_asking<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<Value> {
         let connection = self.connection()?;

@@ -154,6 +154,11 @@ impl Requests {
         Self { bytes, ..Self::default() }
     }
 
+    /// Begins requests for a connection that has selected this database.
+    pub(crate) fn in_database(db: usize) -> Self {
+        Self { db: Some(db), ..Self::default() }
+    }
+
     /// Adds a library of functions.
     pub(crate) fn library(&mut self, text: &[u8]) {
         write_request(&mut self.bytes, [&b"FUNCTION"[..], b"LOAD", text].iter());

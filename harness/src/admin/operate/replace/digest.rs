@@ -4,6 +4,8 @@
 //! Values are read in pages with the commands of clients, so no request blocks a node. DUMP would not
 //! do: its result depends on the server, and decoding it here would repeat a fault of the node's decoder.
 
+mod stored;
+
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
@@ -81,8 +83,8 @@ impl Part {
 }
 
 /// A key that is being read.
-#[derive(Debug)]
-struct Reading {
+#[derive(Debug, Default)]
+pub(crate) struct Reading {
     open: Vec<Part>,
     /// The hashes of its facts. This is a set, because a scan may return an element twice.
     facts: HashSet<u64>,
@@ -95,6 +97,11 @@ impl Reading {
         let mut hasher = DefaultHasher::new();
         fact.hash(&mut hasher);
         self.facts.insert(hasher.finish());
+    }
+
+    fn add_score(&mut self, member: &[u8], score: f64) {
+        // Some servers turn -0 into 0.
+        self.add(("score", member, (score + 0.0).to_bits()));
     }
 
     /// Adds the facts of a reply, and the parts that it leads to. Returns `None` if it is not valid.
@@ -136,9 +143,9 @@ impl Reading {
             (Part::Scores(first), _) => {
                 let pairs = strings(reply)?;
                 for pair in pairs.chunks_exact(2) {
-                    // Servers print a score in different ways, and some turn -0 into 0.
+                    // Servers print a score in different ways.
                     let score: f64 = std::str::from_utf8(pair[1]).ok()?.parse().ok()?;
-                    self.add(("score", pair[0], (score + 0.0).to_bits()));
+                    self.add_score(pair[0], score);
                 }
                 self.open.extend((pairs.len() == 2 * ELEMENTS).then_some(Part::Scores(first + ELEMENTS)));
             }
@@ -227,21 +234,29 @@ fn field<'a>(pairs: &'a [Value], name: &str) -> Option<&'a Value> {
 pub(super) fn digests(node: &mut Peer, keys: &[Vec<u8>]) -> io::Result<Vec<Option<u64>>> {
     let mut all = Vec::with_capacity(keys.len());
     for keys in keys.chunks(KEYS_AT_ONCE) {
-        let begin = |_| Reading { open: vec![Part::Type], facts: HashSet::new(), is_torn: false };
-        let mut readings: Vec<Reading> = keys.iter().map(begin).collect();
-        loop {
-            let open = readings.iter_mut().enumerate();
-            let parts: Vec<(usize, Part)> = open.filter_map(|(n, it)| Some((n, it.open.pop()?))).collect();
-            if parts.is_empty() {
-                break;
-            }
-            let requests: Vec<_> = parts.iter().map(|(n, part)| part.request(&keys[*n])).collect();
-            for (((n, part), words), reply) in parts.iter().zip(&requests).zip(node.call_all(&requests)?) {
-                readings[*n].take(part, &reply).ok_or_else(|| node.unexpected(words, &reply))?;
-            }
-        }
+        let readings = read_keys(node, keys)?;
         let sum = |it: &Reading| it.facts.iter().copied().fold(0, u64::wrapping_add);
         all.extend(readings.iter().map(|it| (!it.is_torn).then(|| sum(it))));
     }
     Ok(all)
+}
+
+/// Reads these keys side by side.
+///
+/// # Errors
+/// As [`digests`].
+pub(crate) fn read_keys(node: &mut Peer, keys: &[impl AsRef<[u8]>]) -> io::Result<Vec<Reading>> {
+    let begin = |_| Reading { open: vec![Part::Type], facts: HashSet::new(), is_torn: false };
+    let mut readings: Vec<Reading> = keys.iter().map(begin).collect();
+    loop {
+        let open = readings.iter_mut().enumerate();
+        let parts: Vec<(usize, Part)> = open.filter_map(|(n, it)| Some((n, it.open.pop()?))).collect();
+        if parts.is_empty() {
+            return Ok(readings);
+        }
+        let requests: Vec<_> = parts.iter().map(|(n, part)| part.request(keys[*n].as_ref())).collect();
+        for (((n, part), words), reply) in parts.iter().zip(&requests).zip(node.call_all(&requests)?) {
+            readings[*n].take(part, &reply).ok_or_else(|| node.unexpected(words, &reply))?;
+        }
+    }
 }

@@ -57,7 +57,7 @@ fn state(replica: &mut Peer) -> io::Result<Info> {
 ///
 /// # Errors
 /// When the replica gets no link, makes no progress for `stall_time`, or cannot apply a write.
-pub(super) fn synchronise(
+pub(crate) fn synchronise(
     console: &mut dyn Console,
     master: &mut Peer,
     replica: &mut Peer,

@@ -4,8 +4,8 @@
 //! data until the new one is known to have the data.**
 
 mod compare;
-mod digest;
-mod follow;
+pub(super) mod digest;
+pub(super) mod follow;
 
 use std::io;
 use std::time::Duration;

@@ -1,0 +1,136 @@
+//! Checks all files of a backup, and finds out what they need of a cluster.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use slotproof_model::SLOTS;
+use slotproof_node::rdb::crc64;
+
+use super::file::{self, Entry, Summary, Visit};
+use super::manifest::{self, Shard, at};
+use super::progress::Meter;
+use crate::admin::manager::{Console, counted};
+
+/// A backup whose files are whole.
+pub(super) struct Contents<'d> {
+    directory: &'d Path,
+    shards: Vec<Shard>,
+    /// A number that tells it from other backups.
+    pub(super) identity: u64,
+    pub(super) needs: Needs,
+    /// The libraries of functions, by name.
+    pub(super) libraries: BTreeMap<String, Vec<u8>>,
+}
+
+/// What the keys that have not expired need of a cluster.
+#[derive(Default)]
+pub(super) struct Needs {
+    pub(super) last_database: usize,
+    pub(super) has_expiring_fields: bool,
+    /// The size of the longest string or element.
+    pub(super) longest: usize,
+    /// The size of each slot in the files. It needs more than this in memory.
+    pub(super) slot_bytes: Vec<u64>,
+}
+
+impl Needs {
+    fn add(&mut self, database: usize, entry: &Entry) {
+        self.last_database = self.last_database.max(database);
+        self.has_expiring_fields |= entry.has_expiring_fields();
+        self.longest = self.longest.max(entry.longest);
+        self.slot_bytes[entry.slot] += entry.stored_bytes;
+    }
+}
+
+/// Returns the name of a library, which its first line gives.
+pub(super) fn library_name(text: &[u8]) -> String {
+    let line = String::from_utf8_lossy(text.split(|byte| *byte == b'\n').next().unwrap_or_default());
+    let name = line.split_whitespace().filter_map(|word| word.split_once('=')).map(|(_, name)| name).next();
+    name.unwrap_or(&line).trim_matches(['"', '\'']).to_owned()
+}
+
+/// Says what a restore leaves out of a file.
+pub(super) fn omissions(shard: &Shard, summary: &Summary) -> Vec<String> {
+    let misplaced =
+        (summary.misplaced, "key", "of slots that its master did not own. A restore leaves such keys out");
+    let idempotent = (
+        summary.idempotent_streams,
+        "stream",
+        "with idempotent producers. A restore leaves the producers out",
+    );
+    let found = [misplaced, idempotent].into_iter().filter(|(count, ..)| *count > 0);
+    found
+        .map(|(count, thing, rest)| format!("{} has {} {rest}", shard.file, counted(count as usize, thing)))
+        .collect()
+}
+
+impl<'d> Contents<'d> {
+    /// Reads all files to their ends.
+    pub(super) fn check(
+        console: &mut dyn Console,
+        directory: &'d Path,
+        skip_misplaced: bool,
+    ) -> io::Result<Self> {
+        let shards = manifest::read(directory)?;
+        let (mut identity, mut warnings) = (0, Vec::new());
+        let mut meter = Meter::start(console, "Checking the checksums", manifest::size(&shards));
+        for shard in &shards {
+            let (sum, is_confirmed) = file::checksum(directory, shard, &mut meter)?;
+            identity = crc64(identity, sum.as_bytes());
+            if !is_confirmed && shard.crc64.is_none() {
+                warnings
+                    .push(format!("{} has no checksum, so a changed value would go unnoticed", shard.file));
+            }
+        }
+        let mut needs = Needs { slot_bytes: vec![0; SLOTS.into()], ..Needs::default() };
+        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
+        let mut libraries = BTreeMap::new();
+        let mut meter = Meter::start(console, "Reading the keys", manifest::size(&shards));
+        for shard in &shards {
+            let summary = file::read(directory, shard, &mut meter, &mut |database, batch| {
+                batch.iter().filter(|it| !it.has_expired(now_ms)).for_each(|it| needs.add(database, it));
+                Ok(())
+            })?;
+            has_its_keys(shard, &summary, skip_misplaced)
+                .map_err(|why| at(&directory.join(&shard.file), why))?;
+            warnings.extend(omissions(shard, &summary));
+            for text in summary.libraries {
+                let name = library_name(&text);
+                if *libraries.entry(name.clone()).or_insert_with(|| text.clone()) != text {
+                    let file = &shard.file;
+                    warnings.push(format!(
+                        "{file} has another version of the library {name}. That of the first file is restored"
+                    ));
+                }
+            }
+        }
+        warnings.iter().for_each(|text| console.say(format_args!("[WARNING] {text}.")));
+        Ok(Self { directory, shards, identity, needs, libraries })
+    }
+
+    /// Visits all keys, and shows that as a step with this name.
+    pub(super) fn visit(&self, console: &mut dyn Console, step: &str, visit: Visit<'_>) -> io::Result<()> {
+        let mut meter = Meter::start(console, step, manifest::size(&self.shards));
+        self.shards
+            .iter()
+            .try_for_each(|shard| file::read(self.directory, shard, &mut meter, visit).map(drop))
+    }
+}
+
+/// Checks that a file fits its slots. Only a backup that has counted its keys has watched for moves.
+fn has_its_keys(shard: &Shard, summary: &Summary, skip_misplaced: bool) -> Result<(), String> {
+    match shard.keys {
+        Some(keys) if keys != summary.keys => {
+            Err(format!("it has {} keys in its slots, and {} lists {keys}", summary.keys, manifest::MANIFEST))
+        }
+        None if summary.misplaced > 0 && !skip_misplaced => Err(format!(
+            "it has {} of slots that {} did not own. If slots have moved during the backup, it is incomplete. \
+             --skip-misplaced restores it without such keys",
+            counted(summary.misplaced as usize, "key"),
+            shard.address
+        )),
+        _ => Ok(()),
+    }
+}

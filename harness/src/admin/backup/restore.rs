@@ -1,0 +1,148 @@
+//! `restore`: checks a backup and a cluster, writes the keys to their owners, and reads them back.
+//!
+//! A run stores nothing about itself. The next one goes on if all keys of the cluster are as in the backup.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use super::compare::{Compared, compare};
+use super::contents::Contents;
+use super::layout::Layout;
+use super::target::{Master, Target};
+use super::write::{for_drafts, write};
+use crate::admin::manager::info::Info;
+use crate::admin::manager::shell::quote;
+use crate::admin::manager::{Console, Survey, counted, failed};
+use crate::admin::operate::synchronise;
+use crate::admin::reshard::{Access, Peer};
+
+/// How long a replica may make no progress.
+const STALL_TIME: Duration = Duration::from_secs(300);
+
+/// The options of [`restore`]. Begin with the default, and set fields.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// Whether a backup of `redis-cli` is restored although a file has keys of slots that its master did
+    /// not own. These keys are left out.
+    pub skip_misplaced: bool,
+}
+
+/// Fills an empty cluster of any size from a directory of [`backup`](super::backup) or of
+/// `redis-cli --cluster backup`, and verifies each key. It also finishes an interrupted run.
+///
+/// # Errors
+/// Before any change: when a file is missing or damaged, or the cluster has other keys or cannot hold
+/// these. Later: when a node fails, or does not have the keys in the end.
+pub fn restore(
+    console: &mut dyn Console,
+    entry: &str,
+    access: &Access,
+    directory: &Path,
+    options: &RestoreOptions,
+) -> io::Result<()> {
+    let unchanged = |e| failed(format!("nothing was changed: {e}"));
+    let contents = Contents::check(console, directory, options.skip_misplaced).map_err(unchanged)?;
+    let (mut survey, layout) = Layout::at_rest(entry, access).map_err(unchanged)?;
+    let mut target = Target::open(&mut survey, &contents).map_err(unchanged)?;
+    has_no_other_keys(console, entry, &contents, &mut target).map_err(unchanged)?;
+
+    let unfinished = |e| {
+        failed(format!("the restore is not complete: {e}\nRemove the cause, and run the same command again"))
+    };
+    let found = fill(console, &survey, &contents, &mut target).map_err(unfinished)?;
+    layout.is_unchanged(&survey).map_err(unfinished)?;
+    for absent in &survey.absent {
+        console.say(format_args!("[WARNING] A node has not got the keys: {}.", absent.why));
+    }
+    if found.expired > 0 {
+        console.say(format_args!("Expired since the backup: {}.", counted(found.expired, "key")));
+    }
+    let (keys, masters) = (counted(found.equal, "key"), counted(target.masters.len(), "master"));
+    console.say(format_args!("[OK] Restored and verified {keys} at {masters}."));
+    Ok(())
+}
+
+fn has_no_other_keys(
+    console: &mut dyn Console,
+    entry: &str,
+    contents: &Contents<'_>,
+    target: &mut Target,
+) -> io::Result<()> {
+    let size = |master: &mut Master| master.peer.count(&["DBSIZE"]);
+    if target.sum(size)? == 0 {
+        return Ok(());
+    }
+    let advice = format!(
+        "A restore needs an empty cluster. This deletes all its keys: slotproof cluster call --only-masters {} FLUSHALL",
+        quote(entry)
+    );
+    let equal = compare(console, "Comparing the keys that the cluster has", contents, target, &advice)?.equal;
+    let known = equal + target.sum(|master| for_drafts(master, "EXISTS"))?;
+    if target.sum(size)? <= known {
+        return Ok(());
+    }
+    // DBSIZE also counts keys that have expired, and SCAN may return a key twice.
+    let living = target.sum(|master| {
+        let (mut cursor, mut count) = (None, 0);
+        while let Some(keys) = master.peer.scan(&mut cursor)? {
+            count += keys.len();
+        }
+        Ok(size(master)?.min(count))
+    })?;
+    match living.saturating_sub(known) {
+        0 => Ok(()),
+        others => {
+            Err(failed(format!("the cluster has {} that the backup lacks. {advice}", counted(others, "key"))))
+        }
+    }
+}
+
+fn fill(
+    console: &mut dyn Console,
+    survey: &Survey,
+    contents: &Contents<'_>,
+    target: &mut Target,
+) -> io::Result<Compared> {
+    let evicted = evictions(target)?;
+    target.sum(|master| for_drafts(master, "UNLINK"))?;
+    for master in &mut target.masters {
+        for text in master.missing_libraries(contents)? {
+            let reply = master.peer.call(&[b"FUNCTION", &b"LOAD"[..], text])?;
+            reply.text().ok_or_else(|| master.peer.unexpected(&["FUNCTION", "LOAD"], &reply))?;
+        }
+    }
+    contents.visit(console, "Writing the keys", &mut |database, batch| {
+        target.divide(database, batch, write).map(drop)
+    })?;
+    let found =
+        compare(console, "Verifying the keys", contents, target, "Stop all clients, and delete that key");
+    // A key may be evicted during its comparison, or after it.
+    if let Some(position) = evictions(target)?.iter().zip(evicted).position(|(now, before)| *now != before) {
+        return Err(failed(format!(
+            "{} has evicted keys. Raise its maxmemory",
+            target.masters[position].peer.address()
+        )));
+    }
+    let found = found?;
+    if found.missing > 0 {
+        return Err(failed(format!(
+            "the cluster lacks {} that it had accepted",
+            counted(found.missing, "key")
+        )));
+    }
+    for replica in &survey.members {
+        if let Some(master) = replica.master.and_then(|id| survey.member(&id)) {
+            let [master, replica] =
+                [master, replica].map(|it| Peer::open(&it.peer.host, it.peer.port, &survey.access));
+            synchronise(console, &mut master?, &mut replica?, STALL_TIME)?;
+        }
+    }
+    Ok(found)
+}
+
+/// Returns how many keys each master has evicted.
+fn evictions(target: &mut Target) -> io::Result<Vec<Option<u64>>> {
+    target.masters.iter_mut().map(|master| Ok(Info::read(&mut master.peer)?.number("evicted_keys"))).collect()
+}

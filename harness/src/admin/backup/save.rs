@@ -1,0 +1,211 @@
+//! `backup`: takes a dump of each master, as a replica would, and then writes the manifest.
+
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{OnceLock, mpsc};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use super::contents::omissions;
+use super::file;
+use super::layout::Layout;
+use super::manifest::{self, MANIFEST, OF_CLI, Shard, UNFINISHED, at};
+use super::progress::{Meter, PERIOD};
+use crate::admin::manager::info::Info;
+use crate::admin::manager::{Console, Member, Survey, counted, failed};
+use crate::admin::readiness::bytes;
+use crate::admin::reshard::{Access, Peer};
+
+/// The number of masters that send their dumps at the same time.
+const AT_ONCE: usize = 16;
+/// How long a master may be silent at least. This is the default of `repl-timeout`.
+const DUMP_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Saves the keys and functions of each master, and the map of slots, in a directory.
+///
+/// # Errors
+/// When the directory has a backup already, a master does not give its data, or slots move. The
+/// directory has no file of this run then.
+pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory: &Path) -> io::Result<()> {
+    let saved = Layout::at_rest(entry, access).and_then(|(survey, layout)| {
+        let manifest = claim(directory).map_err(|e| at(directory, e))?;
+        save(console, &survey, &layout, directory, &manifest).inspect_err(|_| {
+            let _ = remove_dumps(directory).and_then(|()| fs::remove_file(directory.join(UNFINISHED)));
+        })?;
+        let finished = fs::rename(directory.join(UNFINISHED), directory.join(MANIFEST));
+        finished.and_then(|()| File::open(directory)?.sync_all()).map_err(|e| at(directory, e))
+    });
+    saved.map_err(|e| failed(format!("no backup was made: {e}")))?;
+    console.say(format_args!("[OK] The backup is in {}. No slot has moved meanwhile.", directory.display()));
+    Ok(())
+}
+
+fn file_name(position: usize) -> String {
+    format!("shard-{}.rdb", position + 1)
+}
+
+/// Returns the files that have a name of [`file_name`].
+fn dumps(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let number = |path: &Path| {
+        path.file_name()?.to_str()?.strip_prefix("shard-")?.strip_suffix(".rdb")?.parse::<u16>().ok()
+    };
+    let paths = fs::read_dir(directory)?.map(|entry| entry.map(|it| it.path()));
+    paths.filter(|path| path.as_ref().map_or(true, |it| number(it).is_some())).collect()
+}
+
+fn remove_dumps(directory: &Path) -> io::Result<()> {
+    dumps(directory)?.iter().try_for_each(fs::remove_file)
+}
+
+/// Returns the unfinished manifest, whose lock keeps other runs out. Removes what an interrupted run has left.
+fn claim(directory: &Path) -> io::Result<File> {
+    fs::create_dir_all(directory)?;
+    let has = |name| directory.join(name).exists();
+    let taken = || failed("it has the files of a backup. Name another directory");
+    if has(MANIFEST) || has(OF_CLI) || !has(UNFINISHED) && !dumps(directory)?.is_empty() {
+        return Err(taken());
+    }
+    let manifest =
+        OpenOptions::new().write(true).create(true).truncate(false).open(directory.join(UNFINISHED))?;
+    // Some file systems have no locks.
+    if let Err(TryLockError::WouldBlock) = manifest.try_lock() {
+        return Err(failed("another backup is being written there"));
+    }
+    // Another run may have finished just before the lock was taken.
+    if has(MANIFEST) {
+        return Err(taken());
+    }
+    remove_dumps(directory)?;
+    manifest.set_len(0)?;
+    Ok(manifest)
+}
+
+fn save(
+    console: &mut dyn Console,
+    survey: &Survey,
+    layout: &Layout,
+    directory: &Path,
+    mut manifest: &File,
+) -> io::Result<()> {
+    let created = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let mut masters: Vec<&Member> = survey.masters().filter(|master| !master.slots.is_empty()).collect();
+    masters.sort_by_key(|master| master.slots.iter().next());
+    receive_all(console, &masters, &survey.access, directory)?;
+    layout.is_unchanged(survey)?;
+    let shard = |(position, master): (usize, &&Member)| {
+        let (file, node, address) = (file_name(position), master.id.to_string(), master.address());
+        let slots = master.slots.ranges().map(|(first, last)| (first.into(), last.into())).collect();
+        let bytes = directory.join(&file).metadata()?.len();
+        Ok(Shard { file, node, address, slots, bytes, crc64: None, keys: None })
+    };
+    let mut shards = masters.iter().enumerate().map(shard).collect::<io::Result<Vec<_>>>()?;
+    read_back(console, directory, &mut shards)?;
+    let text = manifest::text(created.as_secs(), shards)?;
+    manifest.write_all(text.as_bytes()).and_then(|()| manifest.sync_all()).map_err(|e| at(directory, e))
+}
+
+/// Writes the dump of each master to its file. The first error ends all transfers.
+fn receive_all(
+    console: &mut dyn Console,
+    masters: &[&Member],
+    access: &Access,
+    directory: &Path,
+) -> io::Result<()> {
+    let all = masters.len();
+    console.say(format_args!(">>> Asking {} for their data", counted(all, "master")));
+    let access = Access { patience: access.patience.max(DUMP_TIMEOUT), ..access.clone() };
+    let places: Vec<_> = masters.iter().map(|it| (it.peer.host.as_str(), it.peer.port, it.id)).collect();
+    let (next, done, received, error) =
+        (AtomicUsize::new(0), AtomicUsize::new(0), AtomicU64::new(0), OnceLock::new());
+    let receive = |position: usize| {
+        let ((host, port, id), path) = (places[position], directory.join(file_name(position)));
+        let mut peer = Peer::open(host, port, &access)?;
+        if peer.view()?.saved.me != id {
+            return Err(failed(format!("another node answers at {}", peer.address())));
+        }
+        ask_as_replica(&mut peer)?;
+        let mut file = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&path)
+            .map_err(|e| at(&path, e))?;
+        peer.dump(&mut |piece| {
+            received.fetch_add(piece.len() as u64, Ordering::Relaxed);
+            error.get().map_or(Ok(()), |_| Err(failed("another transfer has failed")))?;
+            file.write_all(piece).map_err(|e| at(&path, e))
+        })?;
+        done.fetch_add(1, Ordering::Relaxed);
+        file.sync_all().map_err(|e| at(&path, e))
+    };
+    let work = || {
+        let positions = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        let result = positions.take_while(|it| *it < all && error.get().is_none()).try_for_each(receive);
+        result.unwrap_or_else(|e| drop(error.set(e)));
+    };
+    std::thread::scope(|scope| {
+        // The channel closes when the last thread has ended.
+        let (running, ended) = mpsc::channel::<()>();
+        for running in std::iter::repeat_n(running, all.min(AT_ONCE)) {
+            let spawned = std::thread::Builder::new().spawn_scoped(scope, move || {
+                work();
+                drop(running);
+            });
+            spawned.map(drop).unwrap_or_else(|e| drop(error.set(e)));
+        }
+        while ended.recv_timeout(PERIOD) == Err(mpsc::RecvTimeoutError::Timeout) {
+            match (received.load(Ordering::Relaxed), done.load(Ordering::Relaxed)) {
+                (0, _) => console.say(format_args!(
+                    "    The masters prepare their dumps, or wait for repl-diskless-sync-delay"
+                )),
+                (received, done) => console
+                    .say(format_args!("    {} so far; {done} of {all} files are complete", bytes(received))),
+            }
+        }
+    });
+    error.into_inner().map_or(Ok(()), Err)
+}
+
+fn ask_as_replica(peer: &mut Peer) -> io::Result<()> {
+    // To a replica of an unknown version Valkey sends a format that has no expiring fields.
+    if let Some(version) = Info::read(peer)?.field("valkey_version") {
+        peer.call(&["REPLCONF", "version", version])?;
+    }
+    peer.command(&["REPLCONF", "capa", "eof", "rdb-only", "1"])
+}
+
+/// Adds the checksum and the number of keys to each shard.
+fn read_back(console: &mut dyn Console, directory: &Path, shards: &mut [Shard]) -> io::Result<()> {
+    let (size, mut warnings) = (manifest::size(shards), Vec::new());
+    let mut meter = Meter::start(console, "Checking the checksums", size);
+    let sums =
+        shards.iter().map(|it| file::checksum(directory, it, &mut meter)).collect::<io::Result<Vec<_>>>()?;
+    let mut meter = Meter::start(console, "Reading the keys", size);
+    for (shard, (sum, is_confirmed)) in shards.iter_mut().zip(sums) {
+        shard.crc64 = Some(sum);
+        match file::read(directory, shard, &mut meter, &mut |_, _| Ok(())) {
+            Ok(summary) => {
+                shard.keys = Some(summary.keys);
+                warnings.extend(omissions(shard, &summary));
+            }
+            // The file is what the server has sent, and has something that Slotproof lacks.
+            Err(e) if is_confirmed => {
+                warnings.push(format!(
+                    "{e}. cluster restore refuses this backup, but a server like its own loads the file"
+                ));
+            }
+            Err(e) => return Err(e),
+        }
+    }
+    warnings.iter().for_each(|text| console.say(format_args!("[WARNING] {text}.")));
+    if let Some(keys) = shards.iter().map(|shard| shard.keys).sum::<Option<u64>>() {
+        console.say(format_args!(
+            "Saved {} of {}.",
+            counted(keys as usize, "key"),
+            counted(shards.len(), "shard")
+        ));
+    }
+    Ok(())
+}

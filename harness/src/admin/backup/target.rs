@@ -1,0 +1,196 @@
+//! The cluster that a backup is restored into, and whether it can hold that backup.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use slotproof_model::{SLOTS, key_slot};
+use slotproof_node::rdb::restore_libraries;
+
+use super::contents::{Contents, Needs, library_name};
+use super::file::Entry;
+use crate::admin::manager::info::{Info, directive, refusal};
+use crate::admin::manager::{Survey, failed};
+use crate::admin::readiness::bytes;
+use crate::admin::reshard::{Access, Peer};
+use crate::admin::resp::Value;
+
+/// How long a master may take for a batch at least.
+const BATCH_TIMEOUT: Duration = Duration::from_secs(120);
+/// The default of `proto-max-bulk-len`.
+const MAX_BULK: usize = 512 << 20;
+
+/// The masters of a cluster, each with a connection that only the restore uses.
+pub(super) struct Target {
+    pub(super) masters: Vec<Master>,
+    /// The position of the master of each slot.
+    owners: Vec<usize>,
+}
+
+pub(super) struct Master {
+    pub(super) peer: Peer,
+    database: usize,
+    /// The size of the longest argument that it accepts.
+    pub(super) max_bulk: usize,
+    /// For each of its slots, the name under which a key is built that takes several requests.
+    pub(super) drafts: BTreeMap<usize, String>,
+}
+
+impl Master {
+    pub(super) fn select(&mut self, database: usize) -> io::Result<()> {
+        if std::mem::replace(&mut self.database, database) != database {
+            self.peer.command(&["SELECT", &database.to_string()])?;
+        }
+        Ok(())
+    }
+
+    /// Returns its time, which decides what has expired, as Unix time in milliseconds.
+    pub(super) fn now_ms(&mut self) -> io::Result<i64> {
+        let reply = self.peer.call(&["TIME"])?;
+        let number = |at: usize| match &reply {
+            Value::Array(parts) => parts.get(at)?.text()?.parse::<i64>().ok(),
+            _ => None,
+        };
+        let time = number(0)
+            .zip(number(1))
+            .and_then(|(seconds, micros)| seconds.checked_mul(1000)?.checked_add(micros / 1000));
+        time.ok_or_else(|| self.peer.unexpected(&["TIME"], &reply))
+    }
+
+    /// Returns the libraries of the backup that it lacks. Another library with one of their names is an error.
+    pub(super) fn missing_libraries<'c>(&mut self, contents: &'c Contents<'_>) -> io::Result<Vec<&'c [u8]>> {
+        let mut missing: BTreeMap<_, _> =
+            contents.libraries.iter().map(|(name, text)| (&name[..], &text[..])).collect();
+        if !missing.is_empty() {
+            let words = ["FUNCTION", "DUMP"];
+            let reply = self.peer.call(&words)?;
+            let texts =
+                if let Value::Bulk(payload) = &reply { restore_libraries(payload).ok() } else { None };
+            for text in texts.ok_or_else(|| self.peer.unexpected(&words, &reply))? {
+                let (name, address) = (library_name(&text), self.peer.address());
+                if missing.remove(&name[..]).is_some_and(|wanted| wanted != text) {
+                    return Err(failed(format!(
+                        "{address} has another library with the name {name}. FUNCTION DELETE removes it"
+                    )));
+                }
+            }
+        }
+        Ok(missing.into_values().collect())
+    }
+}
+
+impl Target {
+    /// Connects to the masters that own slots, and checks that all nodes can hold their part of the backup.
+    pub(super) fn open(survey: &mut Survey, contents: &Contents<'_>) -> io::Result<Self> {
+        let access = Access { patience: survey.access.patience.max(BATCH_TIMEOUT), ..survey.access.clone() };
+        let (mut it, mut shares) =
+            (Self { masters: Vec::new(), owners: vec![0; SLOTS.into()] }, BTreeMap::new());
+        for member in survey.masters().filter(|member| !member.slots.is_empty()) {
+            for slot in member.slots.iter().map(|slot| usize::from(u16::from(slot))) {
+                it.owners[slot] = it.masters.len();
+                *shares.entry(member.id).or_insert(0) += contents.needs.slot_bytes[slot];
+            }
+            let mut peer = Peer::open(&member.peer.host, member.peer.port, &access)?;
+            let max_bulk =
+                directive(&mut peer, "proto-max-bulk-len")?.ok().and_then(|text| text.parse().ok());
+            if max_bulk.is_some_and(|limit| contents.needs.longest > limit) {
+                let (address, longest) = (member.address(), contents.needs.longest);
+                return Err(failed(format!(
+                    "the backup has a string of {longest} bytes. Raise proto-max-bulk-len at {address}"
+                )));
+            }
+            let mut master =
+                Master { peer, database: 0, max_bulk: max_bulk.unwrap_or(MAX_BULK), drafts: BTreeMap::new() };
+            master.missing_libraries(contents)?;
+            it.masters.push(master);
+        }
+        for member in &mut survey.members {
+            if let Some(share) = shares.get(&member.master.unwrap_or(member.id)) {
+                can_hold(&mut member.peer, &contents.needs, *share)?;
+            }
+        }
+        it.name_drafts(contents.identity);
+        Ok(it)
+    }
+
+    fn name_drafts(&mut self, identity: u64) {
+        let (mut left, mut is_named, mut number) = (SLOTS, vec![false; SLOTS.into()], 0u32);
+        while left > 0 {
+            let slot = usize::from(u16::from(key_slot(number.to_string().as_bytes())));
+            if !std::mem::replace(&mut is_named[slot], true) {
+                let name = format!("slotproof-restore-{identity:016x}-{{{number}}}");
+                self.masters[self.owners[slot]].drafts.insert(slot, name);
+                left -= 1;
+            }
+            number += 1;
+        }
+    }
+
+    /// Calls `work` for each master that owns keys of a batch, with their database selected. Leaves out the
+    /// keys that have expired, and returns their number.
+    pub(super) fn divide(
+        &mut self,
+        database: usize,
+        batch: &[Entry],
+        mut work: impl FnMut(&mut Master, &[&Entry]) -> io::Result<()>,
+    ) -> io::Result<usize> {
+        let (mut shares, mut expired) = (BTreeMap::<usize, Vec<&Entry>>::new(), batch.len());
+        batch.iter().for_each(|entry| shares.entry(self.owners[entry.slot]).or_default().push(entry));
+        for (owner, mut entries) in shares {
+            let master = &mut self.masters[owner];
+            let now_ms = master.now_ms()?;
+            entries.retain(|entry| !entry.has_expired(now_ms));
+            expired -= entries.len();
+            if !entries.is_empty() {
+                master.select(database)?;
+                work(master, &entries)?;
+            }
+        }
+        Ok(expired)
+    }
+
+    /// Calls `count` for each database with keys at each master, and returns the sum.
+    pub(super) fn sum(
+        &mut self,
+        mut count: impl FnMut(&mut Master) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        let mut sum = 0usize;
+        for master in &mut self.masters {
+            for database in master.peer.used_databases()? {
+                master.select(database as usize)?;
+                sum = sum.saturating_add(count(master)?);
+            }
+        }
+        Ok(sum)
+    }
+}
+
+/// Checks a master or a replica whose keys have `share` bytes in the files.
+fn can_hold(node: &mut Peer, needs: &Needs, share: u64) -> io::Result<()> {
+    let address = node.address();
+    if let database @ 1.. = needs.last_database {
+        if let reply @ Value::Error(_) = node.call(&["SELECT", &database.to_string()])? {
+            return Err(failed(format!(
+                "the backup has keys in database {database}, and {address} refuses it: {}. It needs Valkey 9 with \
+                 enough cluster-databases",
+                refusal(&reply)
+            )));
+        }
+        node.command(&["SELECT", "0"])?;
+    }
+    if needs.has_expiring_fields
+        && node.call(&["COMMAND", "INFO", "HPEXPIREAT"])? == Value::Array(vec![Value::Nil])
+    {
+        return Err(failed(format!(
+            "the backup has hash fields that expire, and {address} has no such fields. It needs Slotproof, Redis 7.4 or Valkey 9"
+        )));
+    }
+    match Info::read(node)?.number("maxmemory") {
+        Some(limit @ 1..) if share > limit => Err(failed(format!(
+            "the keys of {address} need more than {}, and its maxmemory is {}",
+            bytes(share),
+            bytes(limit)
+        ))),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,46 @@
+//! The arguments of `slotproof cluster backup` and `restore`.
+
+use std::io;
+use std::path::PathBuf;
+
+use clap::Args;
+use slotproof::admin::backup::{RestoreOptions, backup, restore};
+use slotproof::admin::manager::Console;
+use slotproof::admin::reshard::Access;
+
+#[derive(Args, Debug)]
+pub(super) struct Backup {
+    /// A node of the cluster: host:port, or a URL such as rediss://user:password@host:port.
+    #[arg(value_name = "HOST:PORT")]
+    entry: String,
+    /// Directory of the backup.
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+    /// Has no effect, because no question is asked.
+    #[arg(long = "yes", alias = "cluster-yes", hide = true)]
+    _yes: bool,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Restore {
+    #[command(flatten)]
+    backup: Backup,
+    /// Restore a backup of redis-cli although a file has keys of slots that its master did not own. These
+    /// keys are left out.
+    #[arg(long)]
+    skip_misplaced: bool,
+}
+
+impl Backup {
+    pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> io::Result<()> {
+        backup(console, &self.entry, access, &self.directory)
+    }
+}
+
+impl Restore {
+    pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> io::Result<()> {
+        let mut options = RestoreOptions::default();
+        options.skip_misplaced = self.skip_misplaced;
+        restore(console, &self.backup.entry, access, &self.backup.directory, &options)
+    }
+}
