@@ -195,9 +195,9 @@ fn jobs_of_valkey_are_cancelled_found_and_finished() -> io::Result<()> {
     it.cluster.nodes[1].ask("CONFIG SET maxmemory 1")?;
     let out = refused(&it.words(&[]), "has failed");
     assert!(out.stderr.contains(&format!("target {}: failed, \"Ran out of memory", it.to)), "{}", out.text());
+    it.cluster.nodes[1].ask("CONFIG SET maxmemory 0")?;
     let (status, json) = audited(&it.from)?;
     assert!(status == Some(1) && json["findings"][0]["kind"] == "failed-migration", "{json}");
-    it.cluster.nodes[1].ask("CONFIG SET maxmemory 0")?;
 
     // A second run waits for the job of a killed one, and then moves another slot.
     moves_while_a_client_writes(&it, || {
@@ -328,7 +328,10 @@ fn an_atomic_migration_is_refused_where_it_is_not_possible() -> io::Result<()> {
     let (from, to) = (cluster.nodes[0].address(), cluster.nodes[1].address());
     let it = Move { cluster, is_valkey: false, keys: 0, from, to };
     refused(&it.words(&["--migration", "atomic"]), "atomic migration");
-    refused(&it.words(&["--migration", "atomic", "--pipeline", "5"]), "are options of MIGRATE");
+    refused(
+        &it.words(&["--migration", "atomic", "--pipeline", "5"]),
+        "--pipeline is one of the options of MIGRATE",
+    );
     assert!(!done(&it.words(&[]))?.stdout.contains("job"));
     Ok(())
 }

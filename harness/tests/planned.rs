@@ -91,6 +91,11 @@ fn described_with(
             "CLUSTER GETSLOTMIGRATIONS" | "CLUSTER MIGRATION STATUS ALL" => "*0\r\n".into(),
             "INFO commandstats" => bulk(""),
             "ACL LIST" => format!("*1\r\n{}", bulk("user default on nopass ~* &* +@all")),
+            _ if request.starts_with("COMMAND INFO ") => {
+                let names =
+                    Vec::from_iter(request.split(' ').skip(2).map(|name| format!("*1\r\n{}", bulk(name))));
+                format!("*{}\r\n{}", names.len(), names.concat())
+            }
             "PING" => "+PONG\r\n".into(),
             "FUNCTION RESTORE none" => "-ERR DUMP payload version or checksum are wrong\r\n".into(),
             "CONFIG GET cluster-rules" => directive("hardened"),

@@ -81,7 +81,13 @@ fn writes_that_a_job_loses_make_the_atomic_way_unsafe() -> io::Result<()> {
         })?;
         let (json, _) = planned(&entry, &NO_CRASH)?;
         let ways = &json["migration"];
-        assert!(ways["safer"] == safer && (ways["planned"] == "atomic") == (safer == "neither"), "{json}");
+        assert_eq!(ways["safer"], safer, "{json}");
+        if counters.is_some() {
+            assert_eq!(ways["planned"] == "atomic", safer == "neither", "{json}");
+        } else {
+            // The commands in use are not known either, so a change takes neither way.
+            assert!(ways["ways"][0]["complete"] == false && ways["ways"][1]["complete"] == false, "{json}");
+        }
         assert_eq!(ways["ways"][0]["without_faults"] == "key-lost", safer == "key-by-key", "{json}");
     }
     Ok(())
