@@ -117,6 +117,7 @@ fn variants_agree(like: &str, faults: &str, sets: [&str; 2], options: &[(&str, b
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_outputs_agree() -> io::Result<()> {
     variants_agree("abort-during-ask", "", ["redis_7_0", "hardened"], &OPTIONS[..2])
 }

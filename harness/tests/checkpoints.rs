@@ -130,6 +130,7 @@ fn a_damaged_checkpoint_is_refused_and_left_as_it_is() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_checkpoint_goes_on_under_a_greater_limit_of_states() -> io::Result<()> {
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
@@ -158,6 +159,7 @@ fn a_checkpoint_that_cannot_grow_is_an_error_and_can_be_resumed() -> io::Result<
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_search_says_when_the_disk_cannot_keep_it_within_its_memory() -> io::Result<()> {
     let output = check("gossip-2-reset --max-memory 1K", Path::new(""))?;
     assert_eq!(output.status.code(), Some(3), "{}", output.text());

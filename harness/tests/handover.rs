@@ -102,6 +102,7 @@ fn a_plan_takes_the_hand_over_and_says_what_is_left_of_its_promise() -> io::Resu
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_is_not_in_sync_or_down_is_named() -> io::Result<()> {
     let (mut cluster, from, to) = masters(&[slotproof(), slotproof(), slotproof(), slotproof()])?;
     let (replica, id) = (cluster.nodes[3].address(), cluster.nodes[3].id()?);

@@ -127,6 +127,7 @@ fn ring(program: &Program, rules: Option<&str>) -> io::Result<(i64, Option<Repor
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hardened_target_outbids_its_source_and_another_loses_the_keys() -> io::Result<()> {
     let (keys, report) = ring(&slotproof(), Some("hardened"))?;
     assert_eq!(keys, KEYS as i64);

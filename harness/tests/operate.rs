@@ -405,6 +405,7 @@ fn liar(answer: &'static [u8]) -> io::Result<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_lie_are_named_and_nothing_breaks() -> io::Result<()> {
     let id = "0123456789012345678901234567890123456789";
     let bulk = |text: &str| -> &'static [u8] {

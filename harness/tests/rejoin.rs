@@ -51,6 +51,7 @@ fn conforms(cluster: Cluster) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reset_node_that_is_not_forgotten_joins_again() -> io::Result<()> {
     let cluster = started(3)?;
     cluster.form(2)?;

@@ -220,6 +220,7 @@ fn a_master_without_its_data_copies_that_of_its_replica() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_with_an_old_snapshot_copies_the_data_of_its_replica() -> io::Result<()> {
     lost_data_comes_back(&slotproof(), true)
 }

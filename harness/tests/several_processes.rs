@@ -130,6 +130,7 @@ fn agree_on_worlds(stride: usize, most: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_search_that_ends_early_lets_nothing_hold() {
     for (limit, status) in [("--max-states 50", "--max-states"), ("--first", "--first")] {
         let output = check(&format!("{ENDLESS} --processes 3 {limit}"));

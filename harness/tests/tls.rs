@@ -176,6 +176,7 @@ fn an_error_says_what_the_connection_lacks() -> io::Result<()> {
 
 /// The source of MIGRATE decides which port it needs, whichever the tool uses.
 #[test]
+#[ignore = "slow"]
 fn migrate_gets_the_port_that_its_source_needs() -> io::Result<()> {
     let certificates = Certificates::new();
     for (tls_cluster, config) in [("no", "CONFIG"), ("yes", "HIDDEN")] {

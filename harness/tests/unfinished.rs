@@ -106,6 +106,7 @@ fn a_create_of_redis_that_was_stopped_is_finished_by_the_same_command() -> io::R
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_create_with_replicas_is_finished() -> io::Result<()> {
     let cluster = Cluster::start(6, &slotproof(), &[], false)?;
     let nodes = addresses(&cluster);

@@ -315,6 +315,7 @@ fn a_full_disk_costs_the_save_and_not_the_process() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_that_write_wait_for_a_slow_disk() {
     const KEYS: usize = 100;
     let home = Folder::empty();

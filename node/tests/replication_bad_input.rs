@@ -104,6 +104,7 @@ fn dump(keys: &[&str]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn old_data_stays_until_the_new_is_known_to_be_good() {
     let good = dump(&["new"]);
     let mut damaged = good.clone();

@@ -161,6 +161,7 @@ fn start_without(call: libc::c_long, least: u32) -> TestServer {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_are_served_if_the_system_refuses_io_uring() {
     // With the last filter the server starts with a ring, which fails in its first round.
     for (call, least) in

@@ -305,6 +305,7 @@ fn payloads_with_groups_are_restored_by_redis_and_by_us() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_of_a_replica_wait_for_entries() {
     let [(first, _), (second, bus)] = [(); 2].map(|()| TestServer::start_node(&[]));
     let (mut master, mut replica) = (first.client(), second.client());

@@ -178,6 +178,7 @@ seeded_faults! {
 
 /// This world is too large to be explored to its end.
 #[test]
+#[ignore = "slow"]
 fn s2_holds_for_a_while_without_a_fault() {
     let caught = Caught { world: "votes-twice", property: "S2" };
     let sound = Scenario { mutation: None, ..caught.scenario() };

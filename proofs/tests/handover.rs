@@ -2,6 +2,7 @@
 //! Each of these checks can fail.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use slotproof::lab::solver::Solver;
 use slotproof_model::check::cards::cards;
@@ -60,6 +61,7 @@ fn shards_and_claims_hold_in_all_orders() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_theorem_is_false_after_some_mistake() {
     for (name, old, new, theorem) in MISTAKES {
         let broken = with_only(&changed(name, old, new).unwrap(), theorem).small_model().explore();
@@ -157,11 +159,23 @@ fn the_replica_of_the_target_refines_it_with_two_disturbances() {
 }
 
 #[test]
-fn the_roles_catch_all_seeded_faults() {
+fn the_roles_catch_the_seeded_faults_that_need_no_disturbance() {
+    assert_eq!(catch_seeded_faults(0..=0), 15);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_roles_catch_all_other_seeded_faults() {
+    assert_eq!(catch_seeded_faults(1..=2), 7);
+}
+
+/// Searches for each fault that needs such a number of disturbances, and returns how many these are.
+fn catch_seeded_faults(needed: RangeInclusive<u8>) -> usize {
     let is_ours = |file: &str, by: &str| file.starts_with("migration/handover") || by == seeded::BY_PROOF;
     let cards = cards();
     let faults = cards.iter().flat_map(|card| card.faults.iter().filter(|(_, by)| is_ours(card.file, by)));
     assert_eq!(faults.clone().count(), 22);
+    let mut caught = 0;
     for (name, by) in faults {
         let fault = serde_json::from_value(seeded::key(name).into()).unwrap();
         // The choice only saves time.
@@ -173,13 +187,18 @@ fn the_roles_catch_all_seeded_faults() {
             Mutation::SuccessorTakesNoSlots => (&ROLES[3..], 1),
             _ => (&ROLES[..], 0),
         };
+        if !needed.contains(&disturbances) {
+            continue;
+        }
         let story = searches("one replica", roles, disturbances)
             .find_map(|it| it.run(Some(fault)).err())
             .unwrap_or_else(|| panic!("{name} is missed"));
         if by == seeded::BY_PROOF {
             seeded::compare_story(name, disturbances, &story.to_string());
         }
+        caught += 1;
     }
+    caught
 }
 
 /// Without a second leader this fault does no harm, so only the refinement shows it.

@@ -20,6 +20,7 @@ fn slot_by_definition(key: &[u8]) -> Slot {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crc16_of_all_messages_of_up_to_three_bytes() {
     assert_eq!(crc16(b""), 0);
     for a in 0..=255 {

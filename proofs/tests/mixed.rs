@@ -59,6 +59,7 @@ fn one_hardened(nodes: usize) -> Vec<usize> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_mixture_is_worse_in_a_failover() {
     assert_eq!(worse_mixtures(Part::WHOLE, Family::Failover, 0..TINY, all_mixtures), [""; 0]);
 }

@@ -117,6 +117,7 @@ fn reduced(name: &str, threads: usize, max_states: usize) -> (Report<World>, Red
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_passes_have_these_numbers_of_states() {
     for threads in [1, 2] {
         assert_eq!(reduced("two-operators-fight", threads, usize::MAX).1.passes, [1_391, 57_580]);

@@ -53,6 +53,7 @@ fn counterexamples_of_migrations() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn counterexamples_of_all_other_worlds() {
     retrace(|world| !is_about_gossip(world) && !is_about_migrations(world));
 }

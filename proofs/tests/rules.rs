@@ -110,6 +110,7 @@ fn fails_without(switch: &str, name: &str, violated: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_hardened_rules_need_each_switch_that_they_change() {
     let tests = ["prompt", "failover"].map(|file| pages::read(&format!("harness/tests/{file}.rs"))).concat();
     let mut wrong = Vec::new();

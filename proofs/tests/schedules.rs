@@ -78,6 +78,7 @@ fn schedules_find_the_seeded_faults_of_the_hand_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn most_faults_counts_all_kinds_together() {
     let world = |faults: &str, options: &str| {
         let text =

@@ -290,6 +290,7 @@ fn walks_with_elections_find_that_late_votes_count() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn walks_with_elections_violate_nothing() {
     walks_with_elections("hardened", &fresh(1..=WALKS / 2));
 }

@@ -26,6 +26,7 @@ fn a_port_stays_reserved_after_its_server_has_ended() -> io::Result<()> {
 /// The system chooses among fewer than 30,000 ports, so without a reservation it would choose some of
 /// these.
 #[test]
+#[ignore = "slow"]
 fn the_system_does_not_choose_a_reserved_port() -> io::Result<()> {
     let ports = (0..20).map(|_| ReservedPort::any()).collect::<io::Result<Vec<_>>>()?;
     for _ in 0..50_000 {

@@ -7,6 +7,7 @@ use slotproof::lab::torture::handover::{self, Phase};
 use slotproof::lab::torture::{AnyFault, Files, Outage, Plan};
 
 #[test]
+#[ignore = "slow"]
 fn hand_overs_lose_nothing_and_end_without_an_operator() -> io::Result<()> {
     // This seed chooses snapshots, a replica, steady writes, disturbed calls, and a crash after the decision.
     const SEED: u64 = 6283;

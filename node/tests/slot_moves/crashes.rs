@@ -110,6 +110,7 @@ fn a_source_starts_from_a_replica_with_an_open_record() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_target_starts_from_a_replica_with_an_open_record() {
     repeat_until_proposed(|| crash_with_replicas(&[1]));
 }

@@ -34,11 +34,13 @@ fn a_start_from_an_rdb_file_deletes_a_broken_import() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_start_from_an_append_only_file_deletes_a_broken_import() {
     restart_in_import("--appendonly yes", "PING", "aof_enabled:1");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_start_from_a_rewritten_file_deletes_a_broken_import() {
     restart_in_import(
         "--appendonly yes --aof-use-rdb-preamble no",

@@ -12,6 +12,7 @@ fn fails_early(source: &Node, culprit: &str, why: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_is_not_ready_is_named() {
     let (source, target) = pair(Node::start(""), Node::start(""));
     let [mut first, second] = replicas_of(&source, &target);

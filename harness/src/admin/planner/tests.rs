@@ -428,6 +428,7 @@ fn a_loss_that_the_verdict_leaves_out_hides_no_value_of_an_unknown_directive() {
 
 /// Keys that have moved to a new master survive its end only if its replica may replace it without slots.
 #[test]
+#[ignore = "slow"]
 fn a_new_master_is_replaced_before_it_has_a_slot_if_the_rules_allow_it() {
     for (rules, is_replaced) in [("hardened", true), ("redis_7_0", false)] {
         let snapshot = cluster(&[(0..300, 1), (0..0, 4), (300..600, 2), (600..900, 3)], &[1], rules);

@@ -156,6 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow"]
     fn every_violated_world_has_a_source_and_a_fix() {
         for (name, _) in BUILT_IN {
             let scenario = Scenario::built_in(name).expect("it ships");

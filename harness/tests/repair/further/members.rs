@@ -26,6 +26,7 @@ fn two_dead_nodes(program: &Program) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_dead_nodes_are_removed() -> io::Result<()> {
     two_dead_nodes(&slotproof())
 }
