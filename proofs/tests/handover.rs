@@ -113,7 +113,11 @@ fn the_induction_fails_after_each_mistake() {
 /// Runs the searches of a shape. Returns their numbers of states, and the actions that the code has taken.
 fn refine(shape: &str, roles: &[&str], disturbances: u8) -> (Vec<usize>, BTreeSet<String>) {
     let run = |it: RoleSearch| it.run(None).unwrap_or_else(|story| panic!("{it:?}\n{story}"));
-    let reports: Vec<_> = searches(shape, roles, disturbances).map(run).collect();
+    let reports: Vec<_> = std::thread::scope(|scope| {
+        let threads =
+            Vec::from_iter(searches(shape, roles, disturbances).map(|it| scope.spawn(move || run(it))));
+        threads.into_iter().map(|thread| thread.join().expect("the role refines it")).collect()
+    });
     (reports.iter().map(|it| it.states).collect(), reports.into_iter().flat_map(|it| it.actions).collect())
 }
 
