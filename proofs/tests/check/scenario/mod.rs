@@ -2,6 +2,7 @@
 
 mod bounds;
 mod changed;
+mod classes;
 mod mistakes;
 mod smaller;
 mod start;
