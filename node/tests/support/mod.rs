@@ -35,7 +35,7 @@ pub struct TestServer {
 
 /// The line of the log after which a server serves clients.
 const READY: &str = "Ready to accept connections";
-/// The pause between two looks at a condition.
+/// The shortest pause between two looks at a condition.
 const POLL_PAUSE: Duration = Duration::from_millis(2);
 /// How many ports stay reserved. Each of them takes a file descriptor.
 const MAX_RESERVED: usize = 128;
@@ -220,10 +220,11 @@ impl Dice {
 
 /// Waits until `happened` returns true.
 pub fn wait_for(what: &str, mut happened: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let start = Instant::now();
     while !happened() {
-        assert!(Instant::now() < deadline, "waited in vain until {what}");
-        std::thread::park_timeout(POLL_PAUSE);
+        assert!(start.elapsed() < PATIENCE, "waited in vain until {what}");
+        // A long wait asks less often, and leaves the processors to other tests.
+        std::thread::park_timeout((start.elapsed() / 50).clamp(POLL_PAUSE, 10 * POLL_PAUSE));
     }
 }
 
