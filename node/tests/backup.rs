@@ -23,8 +23,12 @@ impl Taker {
         stream.write_all(b"REPLCONF capa eof rdb-only 1\r\n").expect("sent");
         stream.read_exact(&mut [0; 5]).expect("an answer");
         stream.write_all(b"SYNC\r\n").expect("sent");
-        let mut head = [0; 47];
-        stream.read_exact(&mut head).expect("a head");
+        // The server sends line feeds until the dump begins.
+        let mut head = [b'\n'; 47];
+        while head[0] == b'\n' {
+            stream.read_exact(&mut head[..1]).expect("a head");
+        }
+        stream.read_exact(&mut head[1..]).expect("a head");
         assert!(
             head.starts_with(b"$EOF:") && head.ends_with(b"\r\n"),
             "{:?}",

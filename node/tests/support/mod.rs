@@ -320,8 +320,11 @@ impl TestClient {
         line
     }
 
-    /// Reads the length of a bulk string that follows.
+    /// Reads the length of a bulk string that follows. A master sends line feeds until its dump begins.
     pub fn bulk_head(&mut self) -> usize {
+        while self.reader.fill_buf().expect("a length").starts_with(b"\n") {
+            self.reader.consume(1);
+        }
         let head = String::from_utf8_lossy(&self.line()).into_owned();
         head.strip_prefix('$').and_then(|len| len.parse().ok()).unwrap_or_else(|| panic!("a length: {head}"))
     }
