@@ -142,13 +142,18 @@ pub(super) struct Planning {
     plan_time: Duration,
 }
 
+/// Returns the plan that `--accept-crashes` and `--no-plan` ask for.
+pub(super) fn plan_first(accept_crashes: bool, no_plan: bool) -> PlanFirst {
+    match (accept_crashes, no_plan) {
+        (true, _) => PlanFirst::WithoutFaults,
+        (_, true) => PlanFirst::Nothing,
+        _ => PlanFirst::default(),
+    }
+}
+
 impl Planning {
     pub(super) fn options(&self, moves: &Moves) -> MigrationOptions {
-        let plan_first = match (self.accept_crashes, self.no_plan) {
-            (true, _) => PlanFirst::WithoutFaults,
-            (_, true) => PlanFirst::Nothing,
-            _ => PlanFirst::default(),
-        };
+        let plan_first = plan_first(self.accept_crashes, self.no_plan);
         let mut options = MigrationOptions::default();
         options.moves = MoveOptions { plan_first, plan_time: self.plan_time, ..moves.into() };
         options.stall_time = self.stall_time;

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use clap::Args;
-use slotproof::admin::manager::{Console, PlanFirst};
+use slotproof::admin::manager::Console;
 use slotproof::admin::operate::{self, ReplaceOptions};
 use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
@@ -47,11 +47,7 @@ pub(super) struct Replacing {
 impl Replace {
     pub(super) fn run(&self, console: &mut dyn Console, access: &Access) -> io::Result<()> {
         let (mut options, how) = (ReplaceOptions::default(), &self.how);
-        options.plan.plan_first = match (how.accept_crashes, how.no_plan) {
-            (true, _) => PlanFirst::WithoutFaults,
-            (_, true) => PlanFirst::Nothing,
-            _ => PlanFirst::default(),
-        };
+        options.plan.plan_first = super::changes::plan_first(how.accept_crashes, how.no_plan);
         (options.plan.plan_time, options.plan.yes) = (how.plan_time, how.yes);
         (options.pause_time, options.stall_time) = (how.pause_time, how.stall_time);
         options.compare = !how.no_compare;
