@@ -20,7 +20,7 @@ pub enum Method {
     RedisCli,
     /// Key by key, for servers that hold no reply for a replica. It begins and ends in a cluster that
     /// agrees, and keeps a journal. It changes no setting and pauses no client, so an operator that is
-    /// killed leaves only an open slot.
+    /// killed leaves only an open slot. Worlds explore it, and `slotproof cluster` does not execute it.
     Guarded,
 }
 
