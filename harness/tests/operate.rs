@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use crate::support::{
     Kinds, checked, done, key_of, mixed, operate, ours, refused, says, slotproof, started, theirs, tool,
 };
-use slotproof::lab::cluster::{Cluster, Node, Process, signal};
+use slotproof::lab::cluster::{Cluster, Node, Process, Program, signal};
 use slotproof::lab::ports::ReservedPort;
 use slotproof_model::key_slot;
 
@@ -237,7 +237,17 @@ fn grow_balance_and_shrink(kinds: &Kinds) -> io::Result<()> {
     refused(&["rebalance", entry, "--weight", "nobody=2"], "*** No such master node nobody");
     refused(&["del-node", entry, new], "is not empty! Reshard data away and try again.");
     // With a weight of 0 the node loses all slots.
-    done(&["rebalance", entry, "--cluster-threshold", "1", "--cluster-weight", &format!("{new}=0")])?;
+    let drain = ["rebalance", entry, "--cluster-threshold", "1", "--cluster-weight", &format!("{new}=0")];
+    let (before, out) = (owned(new)?, operate(&drain, "")?);
+    // Under the rules of Redis 7.0, a world with a crash can reach its bound. Such a plan permits nothing.
+    if kinds.iter().any(|kind| matches!(kind, Program::Redis))
+        && out.stdout.contains("UNKNOWN against one crash")
+    {
+        assert_eq!((out.status.code(), owned(new)?), (Some(1), before), "{}", out.text());
+        done(&[&drain[..], &["--accept-crashes"]].concat())?;
+    } else {
+        out.success()?;
+    }
     checked(&cluster, 40)?;
     assert_eq!(owned(new)?, 0);
     found(&cluster, &keys)?;

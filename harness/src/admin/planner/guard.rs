@@ -121,7 +121,7 @@ fn judge(
     if let Some(question) = report.unchecked.first() {
         return refuse(&format!("it is not known {question}"), "--no-plan");
     }
-    let mut open = answer.trials.iter().filter(|tried| !tried.is_finished());
+    let mut open = answer.trials.iter().filter(|tried| !tried.complete);
     if let Some(tried) = open.clone().find(|tried| tried.has_world() && tried.is_without_fault()) {
         return refuse(
             &format!("it is not known whether this is safe even if nothing fails: {}", why_open(tried)),
