@@ -308,7 +308,7 @@ fn replicas_are_told_whom_to_replicate() -> io::Result<()> {
 #[test]
 #[ignore = "needs redis-server 7.0"]
 fn redis_masters_get_replicas() -> io::Result<()> {
-    let mut cluster = Cluster::start(6, &slotproof::lab::cluster::Program::Redis, &[], false)?;
+    let mut cluster = Cluster::start(6, &Program::Redis, &[], false)?;
     let nodes = addresses(&cluster);
     let words: Vec<&str> =
         ["create", "--replicas", "1", "--yes"].into_iter().chain(nodes.iter().map(String::as_str)).collect();
@@ -316,7 +316,7 @@ fn redis_masters_get_replicas() -> io::Result<()> {
     says(&out, &[">>> Trying to optimize slaves allocation for anti-affinity", "   1 additional replica(s)"]);
     says(&done(&["info", &nodes[4]])?, &["| 1 slaves.", "in 3 masters."]);
     checked(&cluster, 0)?;
-    let seventh = cluster.add(&slotproof::lab::cluster::Program::Redis)?;
+    let seventh = cluster.add(&Program::Redis)?;
     let fresh = cluster.nodes[seventh].address();
     let master = cluster.nodes[1].id()?;
     let out = done(&["add-node", &fresh, &nodes[0], "--slave", "--master-id", &master])?;
