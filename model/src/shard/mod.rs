@@ -13,6 +13,7 @@
 //! | [`check_name`] | whether a server is the master whose data a replica wants |
 //! | [`confirmation`] | which replies wait for a replica, and what their time limit does |
 //! | [`conf`] | which nodes.conf counts at a start |
+//! | [`keeping`] | which data files may be destroyed |
 //!
 //! [`Lineage`] and [`Inquiry`] have a state, which only their functions `step` change. The other parts
 //! are plain functions.
@@ -43,6 +44,7 @@ pub mod confirmation;
 mod files;
 mod history;
 mod inquiry;
+pub mod keeping;
 mod lineage;
 mod name;
 mod origin;

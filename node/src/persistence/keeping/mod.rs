@@ -1,8 +1,7 @@
 //! Keeps the data files that a server must not destroy.
 //!
-//! A file is replaceable while the data in memory comes from it, or has gone into it. Any other file gets
-//! a second name before a save, a dump or a rewrite replaces it. So does a file that an operator has put
-//! in place. If that fails, the file is not replaced.
+//! This module tells [`fate`] where each file comes from, and what has become of its content. A file that is
+//! kept gets a second name before a save, a dump or a rewrite replaces it. If that fails, it is not replaced.
 
 mod names;
 mod register;
@@ -12,7 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub(super) use names::keep_end;
-use register::{Known, Register, Source, Stamp, has_content};
+use register::{Known, Register, Stamp, has_content};
+use slotproof_model::shard::keeping::{Content, Fate, Source, fate};
 
 use super::aof::{Directory, Manifest, reason};
 use crate::config::key;
@@ -69,7 +69,7 @@ impl Installer {
     /// Renames `new` to `path`, and keeps the file that has this name unless it is replaceable.
     pub(super) fn rename(&self, new: &Path, path: &Path) -> io::Result<()> {
         let path = std::path::absolute(path)?;
-        if has_content(&path) && !lock(&self.state).register.is_replaceable(&path) {
+        if has_content(&path) && lock(&self.state).register.fate(&path) != Fate::Replace {
             let kept =
                 names::keep_file(&path, &path).map_err(|e| io::Error::new(e.kind(), not_kept(&path, &e)))?;
             lock(&self.state).kept.push((path.clone(), kept));
@@ -86,7 +86,8 @@ impl Installer {
     /// Notes that this server has written a file. Returns the stored register.
     pub(super) fn note(&self, path: &Path) -> Option<std::fs::File> {
         let (stamp, source, register) = (Stamp::of(path)?, self.source?, &mut lock(&self.state).register);
-        register.note(Known { path: path.to_owned(), stamp, source, is_replaceable: true });
+        let fate = fate(Some(source), Content::InUse);
+        register.note(Known { path: path.to_owned(), stamp, source, fate });
         self.stores.then(|| register.store().ok())?
     }
 }
@@ -122,11 +123,8 @@ impl Control {
         let stamp = Stamp::of(&path)?;
         let source = lock(&self.saves.keeper.shared).register.source(stamp);
         let source = if self.stores_register() { source } else { Some(Source::Written) };
-        let is_replaceable = source.is_some();
-        Some((
-            Known { path, stamp, source: source.unwrap_or(Source::Found), is_replaceable },
-            source.is_none(),
-        ))
+        let fate = fate(source, Content::InUse);
+        Some((Known { path, stamp, source: source.unwrap_or(Source::Found), fate }, source.is_none()))
     }
 
     /// Looks at all data files at the start, before any is written. `log` is present if the server has
@@ -138,10 +136,10 @@ impl Control {
         if let Some((directory, manifest)) = log {
             let first = directory.first_file(manifest).and_then(|path| self.look_at(path));
             if let Some((snapshot, is_placed)) = std::mem::replace(&mut loaded, first) {
-                let is_replaceable = snapshot.source == Source::Logged && !manifest.is_empty();
+                let content = if manifest.is_empty() { Content::NotLoaded } else { Content::Hidden };
                 // If both were put in place, the append-only file is the backup.
                 let is_backup = loaded.as_ref().is_none_or(|(_, is_placed_too)| is_placed && !is_placed_too);
-                self.pass_over(Known { is_replaceable, ..snapshot }, is_backup);
+                self.pass_over(snapshot, content, is_backup);
             }
             if loaded.as_ref().is_none_or(|(file, _)| file.source == Source::Found) {
                 self.keep_unlisted(directory, manifest)?;
@@ -156,16 +154,16 @@ impl Control {
     }
 
     /// Notes a snapshot that is not loaded, because the append-only file is.
-    fn pass_over(&mut self, mut snapshot: Known, is_backup: bool) {
-        if !snapshot.is_replaceable {
+    fn pass_over(&mut self, mut snapshot: Known, content: Content, is_backup: bool) {
+        let is_backup = is_backup && snapshot.source != Source::Logged;
+        snapshot.note(content);
+        if snapshot.fate != Fate::Replace {
             self.log.warning(&format!(
                 "I do not load {}, because appendonly is yes. I keep that file. To use its keys, start me with \
                  appendonly no, and then send CONFIG SET appendonly yes",
                 snapshot.path.display()
             ));
-            self.saves.keeper.unused =
-                (is_backup && snapshot.source != Source::Logged).then(|| snapshot.clone());
-            snapshot.source = Source::Found;
+            self.saves.keeper.unused = is_backup.then(|| snapshot.clone());
         }
         self.note_file(snapshot);
     }
@@ -189,11 +187,11 @@ impl Control {
         // An operator may have replaced the manifest since it was read.
         let manifest = directory.read_manifest().unwrap_or_default();
         let Some(path) = directory.first_file(&manifest) else { return Ok(()) };
-        let is_replaceable = lock(&self.saves.keeper.shared).register.is_replaceable(&path);
-        let Some(stamp) = Stamp::of(&path).filter(|_| !is_replaceable) else { return Ok(()) };
+        let fate = lock(&self.saves.keeper.shared).register.fate(&path);
+        let Some(stamp) = Stamp::of(&path).filter(|_| fate != Fate::Replace) else { return Ok(()) };
         let kept = directory.files().and_then(|files| names::keep_files(directory.path(), &files));
         let kept = kept.map_err(|e| not_kept(directory.path(), &e))?;
-        self.note_file(Known { path, stamp, source: Source::Found, is_replaceable: true });
+        self.note_file(Known { path, stamp, source: Source::Found, fate: Fate::Replace });
         self.note_kept(directory.path(), &kept);
         Ok(())
     }
@@ -229,31 +227,32 @@ impl Control {
     pub(crate) fn note_old_files(&mut self) {
         let keeper = &mut self.saves.keeper;
         if keeper.had_keys && !std::mem::replace(&mut keeper.is_backup, true) {
-            self.protect_loaded(|_| true);
+            self.note_content(Content::Old);
         }
     }
 
-    /// Notes that keys are dropped at the word of another node. The files that this server has written
-    /// itself stay replaceable: the cluster has gone on from them.
+    /// Notes that keys are dropped at the word of another node.
     pub(crate) fn note_dropped_data(&mut self) {
-        self.protect_loaded(|file| file.source == Source::Found);
+        self.note_content(Content::Dropped);
     }
 
-    fn protect_loaded(&mut self, applies: impl Fn(&Known) -> bool) {
-        let loaded = self.saves.keeper.loaded.as_mut();
-        let Some(file) = loaded.filter(|file| file.is_replaceable && applies(file)) else { return };
-        (file.source, file.is_replaceable) = (Source::Found, false);
-        let file = file.clone();
-        self.note_file(file);
-        self.store_register();
+    /// Notes what has become of the content of the file that was loaded.
+    fn note_content(&mut self, content: Content) {
+        let Some(file) = &mut self.saves.keeper.loaded else { return };
+        let before = file.fate;
+        file.note(content);
+        if file.fate != before {
+            let file = file.clone();
+            self.note_file(file);
+            self.store_register();
+        }
     }
 
-    /// Prepares for a dump that replaces all data. A master that copies its replica always keeps its
-    /// files, because it cannot tell a crash from the wish to go back to its last snapshot.
+    /// Prepares for a dump that replaces all data.
     pub(crate) fn keep_files_before_dump(&mut self) -> Result<(), String> {
         self.note_dropped_data();
         if self.replication.master().is_none() && self.saves.keeper.had_keys {
-            self.protect_loaded(|_| true);
+            self.note_content(Content::Superseded);
         }
         match self.aof.is_on() {
             true => self.lock_aof().and_then(|directory| self.keep_aof(&directory)),

@@ -6,6 +6,8 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use slotproof_model::shard::keeping::{Content, Fate, Source, fate};
+
 use crate::persistence::version;
 
 /// The greatest number of files that are remembered. A forgotten file is kept.
@@ -29,26 +31,14 @@ pub(super) fn has_content(path: &Path) -> bool {
     Stamp::of(path).is_some_and(|Stamp(bytes, ..)| bytes > 0)
 }
 
-/// Where a file comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
-    /// It was there at a start, and is not known to be this server's work.
-    Found,
-    /// This server has written it.
-    Written,
-    /// This server has written it while the append-only file had all its data too.
-    Logged,
-}
-
-impl Source {
-    fn line(self, Stamp(bytes, seconds, nanos): Stamp) -> String {
-        let name = match self {
-            Self::Found => "found",
-            Self::Written => "written",
-            Self::Logged => "logged",
-        };
-        format!("{name} {bytes} {seconds}.{nanos:09}\n")
-    }
+/// Returns the line of a file in the stored part.
+fn line(source: Source, Stamp(bytes, seconds, nanos): Stamp) -> String {
+    let name = match source {
+        Source::Written => "written",
+        Source::Logged => "logged",
+        _ => "found",
+    };
+    format!("{name} {bytes} {seconds}.{nanos:09}\n")
 }
 
 /// A data file. The first file of an append-only directory stands for all files there.
@@ -57,10 +47,18 @@ pub(super) struct Known {
     pub(super) path: PathBuf,
     pub(super) stamp: Stamp,
     pub(super) source: Source,
-    pub(super) is_replaceable: bool,
+    pub(super) fate: Fate,
 }
 
 impl Known {
+    /// Notes what has become of its content. A file that has to be kept no longer counts as this server's.
+    pub(super) fn note(&mut self, content: Content) {
+        self.fate = self.fate.max(fate(Some(self.source), content));
+        if self.fate == Fate::Keep {
+            self.source = Source::Found;
+        }
+    }
+
     pub(super) fn is_there(&self) -> bool {
         Stamp::of(&self.path) == Some(self.stamp)
     }
@@ -90,7 +88,7 @@ impl Register {
         let Some(earlier) = &self.earlier else { return Some(Source::Found) };
         [Source::Found, Source::Written, Source::Logged]
             .into_iter()
-            .find(|it| earlier.contains(&it.line(stamp)))
+            .find(|it| earlier.contains(&line(*it, stamp)))
     }
 
     /// Adds a file, or changes what is known of it.
@@ -100,14 +98,16 @@ impl Register {
         self.files.push(file);
     }
 
-    /// Whether the file with this name may be destroyed.
-    pub(super) fn is_replaceable(&self, path: &Path) -> bool {
-        Stamp::of(path).is_none_or(|stamp| self.files.iter().any(|it| it.stamp == stamp && it.is_replaceable))
+    /// Returns what happens to the file with this name when it loses that name.
+    pub(super) fn fate(&self, path: &Path) -> Fate {
+        let Some(stamp) = Stamp::of(path) else { return Fate::Replace };
+        let known = self.files.iter().filter(|it| it.stamp == stamp).map(|it| it.fate).min();
+        known.unwrap_or(fate(None, Content::NotLoaded))
     }
 
     /// Writes the stored part, and returns its file. It is written in place, which works on a full disk.
     pub(super) fn store(&self) -> io::Result<File> {
-        let lines: String = self.files.iter().map(|it| it.source.line(it.stamp)).collect();
+        let lines: String = self.files.iter().map(|it| line(it.source, it.stamp)).collect();
         let text = format!("{}\n{lines}", version::line());
         let mut file = OpenOptions::new().write(true).create(true).truncate(false).open(&self.path)?;
         file.write_all(text.as_bytes())?;
