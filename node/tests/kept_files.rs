@@ -101,6 +101,51 @@ fn the_end_that_is_cut_off_an_append_only_file_is_kept() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn at_the_limit_nothing_is_replaced_until_a_kept_file_is_removed() {
+    let folder = Folder::empty();
+    let mut server = folder.start("");
+    (1..16).for_each(|n| folder.write(&format!("appendonlydir.kept-{n}/file"), "old"));
+    for (content, script) in [("first", "SAVE -> +OK\nSAVE -> +OK"), ("second", "SAVE -> -ERR")] {
+        folder.write("dump.rdb", content);
+        play(&server, script);
+    }
+    server.wait_for("the limit of 16 files");
+    assert_eq!((kept(&folder).len(), folder.read("dump.rdb")), (16, b"second".to_vec()));
+    std::fs::remove_dir_all(folder.path("appendonlydir.kept-7")).expect("removed");
+    play(&server, "SAVE -> +OK");
+    assert_eq!(folder.read("dump.rdb.kept-2"), b"second");
+}
+
+#[test]
+#[ignore = "slow"]
+fn at_the_limit_no_end_is_cut_off() {
+    let (folder, name) = (Folder::empty(), "appendonlydir/appendonly.aof.1.incr.aof");
+    drop(folder.start(AOF));
+    (2..=1000).for_each(|n| folder.write(&format!("appendonly.aof.{n}.incr.end.kept-1"), "*"));
+    folder.write(name, "*3\r\n");
+    drop(folder.start(AOF));
+    folder.write(name, "*3\r\n");
+    folder.refuses(AOF, "the limit of 1000 files");
+    assert_eq!(folder.read(name), b"*3\r\n");
+}
+
+/// Each server is killed after it has kept the directory, and before its rewrite ends.
+#[test]
+#[ignore = "slow"]
+fn a_restart_loop_keeps_a_directory_once() {
+    let folder = Folder::empty();
+    play(&folder.start(AOF), "SET backup 1 -> +OK");
+    for _ in 0..3 {
+        play(
+            &folder.start("--rdb-key-save-delay 100000000"),
+            "SET a 1 -> +OK\nSET b 1 -> +OK\nBGREWRITEAOF -> +Background append only file rewriting started",
+        );
+    }
+    assert_eq!(kept(&folder), ["appendonlydir.kept-1"]);
+}
+
+#[test]
 fn a_register_of_a_later_version_ends_the_start() {
     let folder = Folder::empty();
     folder.write("dump.rdb.own", "#slotproof-format 2\n");

@@ -49,6 +49,26 @@ fn a_backup_outlives_the_copy_of_an_empty_replica() -> io::Result<()> {
 
 #[test]
 #[ignore = "slow"]
+fn a_master_that_crashes_often_keeps_its_two_latest_snapshots() -> io::Result<()> {
+    let (mut cluster, replica) = without_failover(&slotproof(), &SNAPSHOTS)?;
+    let (dir, mut snapshots) = (cluster.nodes[0].dir.clone(), Vec::new());
+    for round in 1..=4 {
+        write(&cluster, "saved")?;
+        cluster.nodes[0].ask("SAVE")?;
+        snapshots.push(fs::read(dir.join("dump.rdb")).ok().filter(|_| round > 2));
+        replicate(&cluster, replica, &round.to_string())?;
+        cluster.nodes[0].restart()?;
+        logs(&cluster, 0, &format!("dump.rdb.superseded-{round}"))?;
+        cluster.wait_settled()?;
+        wait_for_replica(&cluster, replica)?;
+    }
+    assert!((1..=4).map(|n| fs::read(dir.join(format!("dump.rdb.superseded-{n}"))).ok()).eq(snapshots));
+    assert!(!dir.join("dump.rdb.kept-1").exists());
+    all_have(&cluster, "4")
+}
+
+#[test]
+#[ignore = "slow"]
 fn fix_names_a_snapshot_that_the_append_only_file_hides() -> io::Result<()> {
     let mut cluster = created_with(&APPEND_ONLY, &vec![slotproof(); 3])?;
     let (place, fix) = (cluster.nodes[1].dir.join("dump.rdb"), ["fix", &cluster.nodes[0].address(), "--yes"]);

@@ -1,5 +1,8 @@
 //! Whether a node may destroy a data file when a save, a dump or a rewrite needs its name.
 
+/// How many files of one name stay with [`Fate::KeepLatest`].
+pub const LATEST_FILES: usize = 2;
+
 /// Where a data file comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -36,6 +39,8 @@ pub enum Content {
 pub enum Fate {
     /// It is destroyed.
     Replace,
+    /// It gets another name, and is destroyed when [`LATEST_FILES`] later files have had this fate.
+    KeepLatest,
     /// It gets another name, and only an operator removes it.
     Keep,
 }
@@ -46,6 +51,8 @@ pub fn fate(source: Option<Source>, content: Content) -> Fate {
         (Some(_), Content::InUse) | (Some(Source::Logged), Content::Hidden) => Fate::Replace,
         // The cluster has gone on from these files.
         (Some(Source::Written | Source::Logged), Content::Dropped) => Fate::Replace,
+        // Each crash can leave such a file, but an operator may also have wanted to go back to it.
+        (Some(Source::Written | Source::Logged), Content::Superseded) => Fate::KeepLatest,
         _ => Fate::Keep,
     }
 }
@@ -64,7 +71,7 @@ mod tests {
             (Content::Hidden, [Keep, Keep, Keep, Replace]),
             (Content::Old, [Keep; 4]),
             (Content::Dropped, [Keep, Keep, Replace, Replace]),
-            (Content::Superseded, [Keep; 4]),
+            (Content::Superseded, [Keep, Keep, KeepLatest, KeepLatest]),
         ] {
             assert_eq!(sources.map(|source| fate(source, content)), fates, "{content:?}");
         }

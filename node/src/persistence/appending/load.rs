@@ -16,6 +16,7 @@ use super::rewrite::remove_history;
 use super::{Control, Server, State};
 use crate::config::key;
 use crate::data::Overdue;
+use crate::disk::is_full;
 use crate::engine::{Place, Shared, ShutdownRules};
 use crate::observe::Log;
 use crate::persistence::FileReader;
@@ -307,7 +308,10 @@ impl PartLoad<'_> {
         // A damaged length looks like an early end, and whole requests may follow it.
         log.warning(&match keep_end(self.path, len) {
             Ok(kept) => format!("I keep the end of {name} as {}", kept.display()),
-            Err(e) => format!("I can't keep the end of {name}: {}", reason(&e)),
+            Err(e) if is_full(&e) => format!("I can't keep the end of {name}: {}", reason(&e)),
+            Err(e) => {
+                return Err(format!("I can't keep the end of {name}, so I do not cut it: {}", reason(&e)));
+            }
         });
         let mark =
             if let Origin::At { id, offset } = origin { Origin::mark(id, *offset) } else { Vec::new() };

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub(super) use names::keep_end;
 use register::{Known, Register, Stamp, has_content};
-use slotproof_model::shard::keeping::{Content, Fate, Source, fate};
+use slotproof_model::shard::keeping::{Content, Fate, LATEST_FILES, Source, fate};
 
 use super::aof::{Directory, Manifest, reason};
 use crate::config::key;
@@ -37,7 +37,7 @@ pub(crate) struct Keeper {
 struct State {
     register: Register,
     /// The old and the new name of each kept file that is not in the log yet.
-    kept: Vec<(PathBuf, PathBuf)>,
+    kept: Vec<(PathBuf, PathBuf, Fate)>,
 }
 
 fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
@@ -69,10 +69,11 @@ impl Installer {
     /// Renames `new` to `path`, and keeps the file that has this name unless it is replaceable.
     pub(super) fn rename(&self, new: &Path, path: &Path) -> io::Result<()> {
         let path = std::path::absolute(path)?;
-        if has_content(&path) && lock(&self.state).register.fate(&path) != Fate::Replace {
-            let kept =
-                names::keep_file(&path, &path).map_err(|e| io::Error::new(e.kind(), not_kept(&path, &e)))?;
-            lock(&self.state).kept.push((path.clone(), kept));
+        let fate = lock(&self.state).register.fate(&path);
+        if has_content(&path) && fate != Fate::Replace {
+            let kept = names::keep_file(&path, &path, fate)
+                .map_err(|e| io::Error::new(e.kind(), not_kept(&path, &e)))?;
+            lock(&self.state).kept.push((path.clone(), kept, fate));
         }
         // After a crash at any moment the register has the file that is in place.
         if let Some(stored) = self.note(new) {
@@ -174,7 +175,7 @@ impl Control {
         let mut files = directory.unlisted(manifest).map_err(failed)?;
         files.retain(|file| has_content(file));
         if !files.is_empty() {
-            let kept = names::keep_files(directory.path(), &files).map_err(failed)?;
+            let kept = names::keep_files(directory.path(), &files, Fate::Keep).map_err(failed)?;
             files.iter().try_for_each(std::fs::remove_file).map_err(failed)?;
             let text = "I have not loaded the append-only files that no manifest names. I keep them in";
             self.log.warning(&format!("{text} {}", kept.display()));
@@ -189,29 +190,36 @@ impl Control {
         let Some(path) = directory.first_file(&manifest) else { return Ok(()) };
         let fate = lock(&self.saves.keeper.shared).register.fate(&path);
         let Some(stamp) = Stamp::of(&path).filter(|_| fate != Fate::Replace) else { return Ok(()) };
-        let kept = directory.files().and_then(|files| names::keep_files(directory.path(), &files));
+        let kept = directory.files().and_then(|files| names::keep_files(directory.path(), &files, fate));
         let kept = kept.map_err(|e| not_kept(directory.path(), &e))?;
-        self.note_file(Known { path, stamp, source: Source::Found, fate: Fate::Replace });
-        self.note_kept(directory.path(), &kept);
+        let source = if fate == Fate::Keep { Source::Found } else { Source::Logged };
+        self.note_file(Known { path, stamp, source, fate: Fate::Replace });
+        self.note_kept(directory.path(), &kept, fate);
         Ok(())
     }
 
     /// Keeps a journal that could not be loaded. Returns whether that has succeeded.
     pub(super) fn keep_journal(&mut self, path: &Path) -> bool {
-        let kept =
-            names::keep_file(path, &path.with_extension("journal")).map(|kept| self.note_kept(path, &kept));
+        let kept = names::keep_file(path, &path.with_extension("journal"), Fate::Keep)
+            .map(|kept| self.note_kept(path, &kept, Fate::Keep));
         kept.inspect_err(|e| self.log.warning(&not_kept(path, e))).is_ok()
     }
 
     /// Logs the files that an [`Installer`] has kept.
     pub(super) fn log_kept_files(&mut self) {
         let kept = std::mem::take(&mut lock(&self.saves.keeper.shared).kept);
-        kept.iter().for_each(|(old, new)| self.note_kept(old, new));
+        kept.iter().for_each(|(old, new, fate)| self.note_kept(old, new, *fate));
     }
 
-    fn note_kept(&mut self, old: &Path, new: &Path) {
+    fn note_kept(&mut self, old: &Path, new: &Path, fate: Fate) {
+        let advice = match fate {
+            Fate::KeepLatest => {
+                format!("Rename that if you need it: only the latest {LATEST_FILES} of these stay")
+            }
+            _ => "Remove that when you no longer need it".to_owned(),
+        };
         self.log.warning(&format!(
-            "{} may have data that I do not have, so I keep it as {}. Remove that when you no longer need it",
+            "{} may have data that I do not have, so I keep it as {}. {advice}",
             old.display(),
             new.display()
         ));

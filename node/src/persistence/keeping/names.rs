@@ -1,20 +1,102 @@
-//! Gives files a second name, `NAME.kept-N`, under which no server loads, writes or removes them.
+//! Gives files a second name, under which no server loads or writes them, and limits their number.
+//!
+//! No server removes a `NAME.kept-N`. A `NAME.superseded-N` makes room for later ones.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Seek, SeekFrom};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+
+use slotproof_model::shard::keeping::{Fate, LATEST_FILES};
 
 use crate::disk::sync_directory;
 
-/// Returns the first such name that is free.
-fn free_name(path: &Path) -> PathBuf {
-    let numbered = |number: u64| {
-        let mut name = path.as_os_str().to_owned();
-        name.push(format!(".kept-{number}"));
-        PathBuf::from(name)
-    };
-    let taken = (1..).take_while(|number| fs::symlink_metadata(numbered(*number)).is_ok()).count();
-    numbered(taken as u64 + 1)
+/// The greatest number of kept files in a directory. The ends of append-only files count apart, because
+/// each power failure can leave one, and it takes no more room than it had before.
+const MAX_KEPT: usize = 16;
+const MAX_ENDS: usize = 1000;
+const KEPT: &str = ".kept-";
+const SUPERSEDED: &str = ".superseded-";
+
+/// The second names that the files of one name have got for one fate.
+struct Series {
+    /// Such a name without its number.
+    start: OsString,
+    /// The numbers that are taken, in ascending order.
+    numbers: Vec<u32>,
+    fate: Fate,
+    /// The limit of the directory, if it is reached.
+    reached: Option<usize>,
+}
+
+impl Series {
+    fn read(stem: &Path, fate: Fate) -> io::Result<Self> {
+        let label = if fate == Fate::KeepLatest { SUPERSEDED } else { KEPT };
+        let mut start = std::path::absolute(stem)?.into_os_string();
+        start.push(label);
+        let is_end = |start: &[u8]| start.ends_with(b".end.kept-");
+        let (mut numbers, mut count) = (Vec::new(), 0);
+        for entry in fs::read_dir(Path::new(&start).parent().unwrap_or(stem))? {
+            let path = entry?.path();
+            let Some((its_start, number)) = split_number(&path) else { continue };
+            numbers.extend((its_start == start.as_bytes()).then_some(number));
+            if its_start.ends_with(KEPT.as_bytes()) && is_end(its_start) == is_end(start.as_bytes()) {
+                count += 1;
+            }
+        }
+        numbers.sort_unstable();
+        let limit = if is_end(start.as_bytes()) { MAX_ENDS } else { MAX_KEPT };
+        Ok(Self { start, numbers, fate, reached: (label == KEPT && count >= limit).then_some(limit) })
+    }
+
+    fn name(&self, number: u32) -> PathBuf {
+        let mut name = self.start.clone();
+        name.push(number.to_string());
+        name.into()
+    }
+
+    /// Returns the latest name if it `has_content`, as after an interrupted start. Otherwise it calls
+    /// `create` with the next name, and returns that.
+    fn add(
+        &self,
+        has_content: impl Fn(&Path) -> bool,
+        create: impl Fn(&Path) -> io::Result<()>,
+    ) -> io::Result<PathBuf> {
+        let latest = self.numbers.last().copied();
+        if let Some(name) = latest.map(|number| self.name(number)).filter(|name| has_content(name)) {
+            return sync_directory(&name).map(|()| name);
+        }
+        if let Some(limit) = self.reached {
+            return Err(io::Error::other(format!(
+                "the limit of {limit} files named *{KEPT}N is reached. Move some out of the directory"
+            )));
+        }
+        let name = self.name(latest.unwrap_or(0).saturating_add(1));
+        create(&name).and_then(|()| sync_directory(&name))?;
+        if self.fate == Fate::KeepLatest {
+            for old in self.numbers.iter().rev().skip(LATEST_FILES - 1).map(|number| self.name(*number)) {
+                // The next call tries again.
+                let _ = fs::remove_file(&old).or_else(|_| fs::remove_dir_all(&old));
+            }
+        }
+        Ok(name)
+    }
+}
+
+/// Splits a path that ends with a hyphen and a number.
+fn split_number(path: &Path) -> Option<(&[u8], u32)> {
+    let bytes = path.as_os_str().as_bytes();
+    let (start, digits) = bytes.split_at(bytes.iter().rposition(|byte| *byte == b'-')? + 1);
+    let number: u32 = std::str::from_utf8(digits).ok()?.parse().ok()?;
+    (number.to_string().as_bytes() == digits).then_some((start, number))
+}
+
+/// Whether two names are hard links of one file.
+fn is_one_file(a: &Path, b: &Path) -> bool {
+    let [a, b] = [a, b].map(|path| fs::symlink_metadata(path).ok().map(|it| (it.dev(), it.ino())));
+    a.is_some() && a == b
 }
 
 /// Copies a file from an offset on. After an error there is no copy.
@@ -31,30 +113,27 @@ fn copy(from: &Path, offset: u64, to: &Path) -> io::Result<()> {
 
 /// Makes a hard link, or a copy where the system refuses that.
 fn link(from: &Path, to: &Path) -> io::Result<()> {
-    fs::hard_link(from, to).or_else(|_| copy(from, 0, to))?;
-    sync_directory(to)
+    fs::hard_link(from, to).or_else(|_| copy(from, 0, to))
 }
 
 /// Keeps a file that is about to lose its name. Returns the new name, which begins with `stem`.
-pub(super) fn keep_file(path: &Path, stem: &Path) -> io::Result<PathBuf> {
-    let kept = free_name(stem);
-    link(path, &kept).map(|()| kept)
+pub(super) fn keep_file(path: &Path, stem: &Path, fate: Fate) -> io::Result<PathBuf> {
+    Series::read(stem, fate)?.add(|kept| is_one_file(path, kept), |kept| link(path, kept))
 }
 
 /// Keeps some files of a directory in a new directory beside it, and returns that.
-pub(super) fn keep_files(directory: &Path, files: &[PathBuf]) -> io::Result<PathBuf> {
-    let kept = free_name(directory);
-    fs::create_dir(&kept)?;
-    let linked =
-        files.iter().try_for_each(|file| link(file, &kept.join(file.file_name().unwrap_or_default())));
-    linked.and_then(|()| sync_directory(&kept)).inspect_err(|_| drop(fs::remove_dir_all(&kept)))?;
-    Ok(kept)
+pub(super) fn keep_files(directory: &Path, files: &[PathBuf], fate: Fate) -> io::Result<PathBuf> {
+    let within = |kept: &Path, file: &Path| kept.join(file.file_name().unwrap_or_default());
+    let has_all = |kept: &Path| files.iter().all(|file| is_one_file(file, &within(kept, file)));
+    Series::read(directory, fate)?.add(has_all, |kept| {
+        fs::create_dir(kept)?;
+        let linked = files.iter().try_for_each(|file| link(file, &within(kept, file)));
+        linked.and_then(|()| File::open(kept)?.sync_all()).inspect_err(|_| drop(fs::remove_dir_all(kept)))
+    })
 }
 
 /// Keeps the bytes of an append-only file from an offset on, beside its directory.
 pub(crate) fn keep_end(path: &Path, offset: u64) -> io::Result<PathBuf> {
     let beside = path.parent().unwrap_or(path).with_file_name(path.file_name().unwrap_or_default());
-    let kept = free_name(&beside.with_extension("end"));
-    copy(path, offset, &kept)?;
-    sync_directory(&kept).map(|()| kept)
+    Series::read(&beside.with_extension("end"), Fate::Keep)?.add(|_| false, |kept| copy(path, offset, kept))
 }
