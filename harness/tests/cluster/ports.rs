@@ -14,11 +14,11 @@ fn a_port_stays_reserved_after_its_server_has_ended() -> io::Result<()> {
         let address = (Ipv4Addr::LOCALHOST, port.number);
         assert_eq!(TcpStream::connect(address).unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
         drop(TcpListener::bind(address)?);
-        let other = Socket::new(Domain::IPV4, Type::STREAM, None)?;
-        assert_eq!(
-            other.bind(&SocketAddr::from(address).into()).unwrap_err().kind(),
-            io::ErrorKind::AddrInUse
-        );
+        for ip in [Ipv4Addr::LOCALHOST, Ipv4Addr::new(127, 0, 0, 7)] {
+            let other = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+            let bound = other.bind(&SocketAddr::from((ip, port.number)).into());
+            assert_eq!(bound.unwrap_err().kind(), io::ErrorKind::AddrInUse);
+        }
     }
     Ok(())
 }

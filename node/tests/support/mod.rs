@@ -9,12 +9,12 @@ pub mod peer;
 #[path = "../../../harness/src/lab/ports.rs"]
 mod ports;
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::Mutex;
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
@@ -37,18 +37,18 @@ pub struct TestServer {
 const READY: &str = "Ready to accept connections";
 /// The shortest pause between two looks at a condition.
 const POLL_PAUSE: Duration = Duration::from_millis(2);
-/// How many ports stay reserved. Each of them takes a file descriptor.
-const MAX_RESERVED: usize = 128;
+/// How many ports stay reserved for one test. Each of them takes a file descriptor.
+const MAX_RESERVED: usize = 64;
 
 /// Returns a port on which a server can listen. The system chooses it for no other socket, until the
-/// tests have asked for [`MAX_RESERVED`] further ports.
+/// calling thread ends or has asked for [`MAX_RESERVED`] further ports. The pace of other tests has no effect.
 pub fn free_port() -> u16 {
-    static RESERVED: Mutex<VecDeque<ReservedPort>> = Mutex::new(VecDeque::new());
-    let port = ReservedPort::any().expect("a free port");
-    let mut reserved = RESERVED.lock().expect("no test panics while it holds the ports");
-    reserved.truncate(MAX_RESERVED - 1);
-    reserved.push_front(port);
-    reserved[0].number
+    thread_local!(static RESERVED: RefCell<VecDeque<ReservedPort>> = RefCell::default());
+    RESERVED.with_borrow_mut(|reserved| {
+        reserved.truncate(MAX_RESERVED - 1);
+        reserved.push_front(ReservedPort::any().expect("a free port"));
+        reserved[0].number
+    })
 }
 
 /// Returns the command for a Slotproof process.
