@@ -51,7 +51,9 @@ fn an_incomplete_nodes_conf_is_refused_or_makes_a_node() {
     }
     assert!(refused > 30 && taken.len() > 3, "{refused} refused, {} taken", taken.len());
     for cut in [taken[0], taken[1], taken[taken.len() / 2], FILE] {
-        std::fs::write(&path, cut).expect("written");
+        // The durable copy of an earlier node would count instead of the file.
+        let dir = tempfile::tempdir().expect("a directory");
+        std::fs::write(dir.path().join("nodes.conf"), cut).expect("written");
         let (node, _) = TestServer::start_node(&["--dir", dir.path().to_str().expect("a path")]);
         let me = node.client().run("cluster myid");
         let known = me == "\"e7d1eecce10fd6bb5eb35b9f99a514335d9ba9ca\"";

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use crate::support::{TestServer, field, info, wait_for};
+use crate::support::{TestServer, info};
 
 /// No client sends a command while the keys are evicted.
 #[test]
@@ -65,16 +65,25 @@ fn clients_that_take_too_much_memory_are_closed() {
 fn the_requests_of_one_client_do_not_hold_up_others() {
     const REQUESTS: usize = 300;
     let server = TestServer::start(&["--enable-debug-command", "yes"]);
-    let (mut slow, mut other) = (server.client(), server.client());
-    slow.send_raw(&request(&["DEBUG", "SLEEP", "0.002"]).repeat(REQUESTS));
-    let mut calls = 0;
-    wait_for("one of the slow requests has run", || {
-        let stats = field(&mut other, "INFO commandstats", "cmdstat_debug");
-        calls = stats.strip_prefix("calls=").map_or(0, |n| n.parse().expect("a number"));
-        calls > 0
+    let mut slow = server.client();
+    assert_eq!(slow.run("PING"), "+PONG");
+    // All requests are sent while the server stands still, so the pace of the test has no effect. The other
+    // client is not accepted yet, and asks when one of the slow requests has run.
+    let mut other = server.while_stopped(|| {
+        let sleep = request(&["DEBUG", "SLEEP", "0.002"]);
+        slow.send_raw(
+            &[sleep.clone(), request(&["LPUSH", "begun", "1"]), sleep.repeat(REQUESTS - 1)].concat(),
+        );
+        let mut other = server.client();
+        other.send_raw(b"BLPOP begun 0\r\nINFO commandstats\r\n");
+        other
     });
+    assert_eq!(other.reply(), r#"["begun", "1"]"#);
+    let stats = other.reply();
+    let calls = stats.split_once("cmdstat_debug:calls=").and_then(|(_, rest)| rest.split(',').next());
+    let calls: usize = calls.and_then(|digits| digits.parse().ok()).expect("a number");
     assert!(calls < REQUESTS / 2, "{calls} requests ran before another client had its turn");
-    (0..REQUESTS).for_each(|_| assert_eq!(slow.reply(), "+OK"));
+    (0..=REQUESTS).for_each(|n| assert_eq!(slow.reply(), if n == 1 { ":1" } else { "+OK" }));
 }
 
 #[test]

@@ -5,8 +5,6 @@ use std::io;
 use std::net::Shutdown;
 use std::os::unix::process::CommandExt;
 
-use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
-
 use crate::aof::Home;
 use crate::aof_failures::{assert_has_no_reply, limit_files};
 use crate::blocking;
@@ -26,11 +24,8 @@ fn send_together(
         assert_eq!(client.run("PING"), "+PONG");
         client
     };
-    let (mut clients, pid): (Vec<_>, _) = ((0..count).map(connect).collect(), Pid::from_child(&server.child));
-    kill_process(pid, Signal::STOP).expect("a signal");
-    waitpid(Some(pid), WaitOptions::UNTRACED).expect("the server stops");
-    clients.iter_mut().enumerate().for_each(|(i, client)| send(i, client));
-    kill_process(pid, Signal::CONT).expect("a signal");
+    let mut clients: Vec<_> = (0..count).map(connect).collect();
+    server.while_stopped(|| clients.iter_mut().enumerate().for_each(|(i, client)| send(i, client)));
     clients
 }
 

@@ -18,6 +18,7 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use tempfile::TempDir;
 
 use launcher::{NotReady, PATIENCE, Process, on_port};
@@ -167,6 +168,16 @@ impl TestServer {
 
     pub fn client(&self) -> TestClient {
         TestClient::connect(self.port)
+    }
+
+    /// Calls `work` while the process stands still.
+    pub fn while_stopped<T>(&self, work: impl FnOnce() -> T) -> T {
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, Signal::STOP).expect("a signal");
+        waitpid(Some(pid), WaitOptions::UNTRACED).expect("the server stops");
+        let result = work();
+        kill_process(pid, Signal::CONT).expect("a signal");
+        result
     }
 
     /// Connects as a replica whose part the test plays, and returns when the server sends it writes.
