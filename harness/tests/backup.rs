@@ -110,6 +110,21 @@ fn keys_of_redis_8_come_back() -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "needs Redis 8.8"]
+fn a_backup_that_cannot_be_restored_fails_and_keeps_its_files() -> io::Result<()> {
+    let (mut cluster, directory) = (formed(&redis_8(), 1, &[])?, TempDir::new()?);
+    cluster.nodes[0].ask("ARSET numbers 0 one")?;
+    for (command, text) in [("backup", "cannot restore this backup"), ("restore", "nothing was changed")] {
+        let said = refused(&[command, &entry(&cluster), name(directory.path())], text).text();
+        assert!(said.contains("an array") && !said.contains("[OK]"), "{said}");
+    }
+    let node = &mut cluster.nodes[0];
+    fs::copy(directory.path().join("shard-1.rdb"), node.dir.join("dump.rdb"))?;
+    node.restart()?;
+    cluster.wait("it has the array", |c| Ok(c.nodes[0].ask("DBSIZE")? == Value::Int(1)))
+}
+
+#[test]
 #[ignore = "needs Valkey 9.1"]
 fn keys_of_valkey_come_back() -> io::Result<()> {
     there_and_back(&valkey(), &beside(&valkey(), "valkey-cli"), true)

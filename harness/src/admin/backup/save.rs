@@ -27,17 +27,25 @@ const DUMP_TIMEOUT: Duration = Duration::from_secs(60);
 ///
 /// # Errors
 /// When the directory has a backup already, a master does not give its data, or slots move. The
-/// directory has no file of this run then.
+/// directory has no file of this run then. Also when [`restore`](super::restore) cannot read a value,
+/// such as one of a module. The files stay then, because their own server can load them.
 pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory: &Path) -> io::Result<()> {
     let saved = Layout::at_rest(entry, access).and_then(|(survey, layout)| {
         let manifest = claim(directory).map_err(|e| at(directory, e))?;
-        save(console, &survey, &layout, directory, &manifest).inspect_err(|_| {
+        let unreadable = save(console, &survey, &layout, directory, &manifest).inspect_err(|_| {
             let _ = remove_dumps(directory).and_then(|()| fs::remove_file(directory.join(UNFINISHED)));
         })?;
         let finished = fs::rename(directory.join(UNFINISHED), directory.join(MANIFEST));
-        finished.and_then(|()| File::open(directory)?.sync_all()).map_err(|e| at(directory, e))
+        finished.and_then(|()| File::open(directory)?.sync_all()).map_err(|e| at(directory, e))?;
+        Ok(unreadable)
     });
-    saved.map_err(|e| failed(format!("no backup was made: {e}")))?;
+    if let Some(why) = saved.map_err(|e| failed(format!("no backup was made: {e}")))? {
+        return Err(failed(format!(
+            "cluster restore cannot restore this backup: {why}\nAll files are complete, and stay in {}. A server like \
+             the one that has sent a file loads it as its dump.rdb",
+            directory.display()
+        )));
+    }
     console.say(format_args!("[OK] The backup is in {}. No slot has moved meanwhile.", directory.display()));
     Ok(())
 }
@@ -82,13 +90,14 @@ fn claim(directory: &Path) -> io::Result<File> {
     Ok(manifest)
 }
 
+/// Writes all files, and returns the result of [`read_back`].
 fn save(
     console: &mut dyn Console,
     survey: &Survey,
     layout: &Layout,
     directory: &Path,
     mut manifest: &File,
-) -> io::Result<()> {
+) -> io::Result<Option<io::Error>> {
     let created = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut masters: Vec<&Member> = survey.masters().filter(|master| !master.slots.is_empty()).collect();
     masters.sort_by_key(|master| master.slots.iter().next());
@@ -101,9 +110,10 @@ fn save(
         Ok(Shard { file, node, address, slots, bytes, crc64: None, keys: None })
     };
     let mut shards = masters.iter().enumerate().map(shard).collect::<io::Result<Vec<_>>>()?;
-    read_back(console, directory, &mut shards)?;
+    let unreadable = read_back(console, directory, &mut shards)?;
     let text = manifest::text(created.as_secs(), shards)?;
-    manifest.write_all(text.as_bytes()).and_then(|()| manifest.sync_all()).map_err(|e| at(directory, e))
+    manifest.write_all(text.as_bytes()).and_then(|()| manifest.sync_all()).map_err(|e| at(directory, e))?;
+    Ok(unreadable)
 }
 
 /// Writes the dump of each master to its file. The first error ends all transfers.
@@ -176,9 +186,14 @@ fn ask_as_replica(peer: &mut Peer) -> io::Result<()> {
     peer.command(&["REPLCONF", "capa", "eof", "rdb-only", "1"])
 }
 
-/// Adds the checksum and the number of keys to each shard.
-fn read_back(console: &mut dyn Console, directory: &Path, shards: &mut [Shard]) -> io::Result<()> {
-    let (size, mut warnings) = (manifest::size(shards), Vec::new());
+/// Adds the checksum and the number of keys to each shard. Returns why a whole file cannot be read, if
+/// there is one.
+fn read_back(
+    console: &mut dyn Console,
+    directory: &Path,
+    shards: &mut [Shard],
+) -> io::Result<Option<io::Error>> {
+    let (size, mut warnings, mut unreadable) = (manifest::size(shards), Vec::new(), None);
     let mut meter = Meter::start(console, "Checking the checksums", size);
     let sums =
         shards.iter().map(|it| file::checksum(directory, it, &mut meter)).collect::<io::Result<Vec<_>>>()?;
@@ -191,11 +206,7 @@ fn read_back(console: &mut dyn Console, directory: &Path, shards: &mut [Shard]) 
                 warnings.extend(omissions(shard, &summary));
             }
             // The file is what the server has sent, and has something that Slotproof lacks.
-            Err(e) if is_confirmed => {
-                warnings.push(format!(
-                    "{e}. cluster restore refuses this backup, but a server like its own loads the file"
-                ));
-            }
+            Err(e) if is_confirmed => unreadable = unreadable.or(Some(e)),
             Err(e) => return Err(e),
         }
     }
@@ -207,5 +218,5 @@ fn read_back(console: &mut dyn Console, directory: &Path, shards: &mut [Shard]) 
             counted(shards.len(), "shard")
         ));
     }
-    Ok(())
+    Ok(unreadable)
 }
