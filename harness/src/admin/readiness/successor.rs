@@ -14,9 +14,9 @@ use super::formats::CORE_TYPES;
 use super::keys::{Budget, Keys, THOROUGH};
 use super::nodes::{Node, Nodes};
 use crate::admin::manager::Survey;
+use crate::admin::manager::jobs::refused_without_password;
 use crate::admin::manager::replacement::{Replacement, Stage};
-use crate::admin::reshard::{Access, Peer, short};
-use crate::admin::resp::Value;
+use crate::admin::reshard::{Peer, short};
 
 /// After this time the search for keys of unknown types ends.
 const SEARCH_LIMIT: Duration = Duration::from_secs(10);
@@ -162,11 +162,7 @@ impl Check<'_> {
         if self.survey.peer(&new.id)?.directive("masterauth")?.as_deref() != Some("") {
             return Ok(());
         }
-        let access = Access { user: None, password: None, ..self.survey.access.clone() };
-        let master = self.survey.peer(&source.id)?;
-        let reply = Peer::open(&master.host, master.port, &access)?.call(&["PING"])?;
-        if matches!(reply, Value::Error(e) if e.starts_with("NOAUTH")) {
-            let text = format!("{} wants a login, and {} has no masterauth", source.address, new.address);
+        if let Some(text) = refused_without_password(self.survey, &new.id, &source.id, "masterauth")? {
             self.answer.refuse(Lack::Route, new.id, text);
         }
         Ok(())

@@ -1,4 +1,5 @@
 //! Finds out whether logins, rights and replicas allow an atomic migration between servers that have it.
+//! The answer chooses the way of a move. It does not say whether the target is ready for clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -66,7 +67,7 @@ fn refused_login(
         Atomic::HandOver => ["masterauth", "masteruser"],
         _ => ["primaryauth", "primaryuser"],
     };
-    let (name, other, patience) = (survey.called(from), survey.called(to), survey.access.patience);
+    let (name, other) = (survey.called(from), survey.called(to));
     let source = survey.peer(from)?;
     // The node checks the right first, and then finds that this request names no slots.
     if let Value::Error(e) = source.call(&["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "none"])?
@@ -83,13 +84,12 @@ fn refused_login(
         Err(why) => return doubt(why),
     };
     let user = source.directive(user)?.filter(|user| !user.is_empty() && !password.is_empty());
-    let target = survey.peer(to)?;
-    if password.is_empty() {
-        let mut unnamed = Peer::open(&target.host, target.port, &Access { patience, ..Access::default() })?;
-        if matches!(unnamed.call(&["PING"])?, Value::Error(e) if e.starts_with("NOAUTH")) {
-            return Ok(Some(format!("{other} wants a login, and {name} has no {auth}")));
-        }
+    if password.is_empty()
+        && let Some(why) = refused_without_password(survey, from, to, auth)?
+    {
+        return Ok(Some(why));
     }
+    let target = survey.peer(to)?;
     let user = user.as_deref().unwrap_or("default");
     // A job also carries the writes of clients, whichever these are.
     let requests: [&[&str]; 4] = [
@@ -108,4 +108,19 @@ fn refused_login(
         return Ok(Some(format!("{name} logs in at {other} without the rights for a job ({why})")));
     }
     Ok(None)
+}
+
+/// Returns why `to` refuses `from`, whose directive `auth` is empty. Returns `None` if it needs no password.
+pub(crate) fn refused_without_password(
+    survey: &mut Survey,
+    from: &NodeId,
+    to: &NodeId,
+    auth: &str,
+) -> io::Result<Option<String>> {
+    let access = Access { user: None, password: None, ..survey.access.clone() };
+    let known = survey.peer(to)?;
+    let reply = Peer::open(&known.host, known.port, &access)?.call(&["PING"])?;
+    let is_refused = matches!(reply, Value::Error(e) if e.starts_with("NOAUTH"));
+    Ok(is_refused
+        .then(|| format!("{} wants a login, and {} has no {auth}", survey.called(to), survey.called(from))))
 }
