@@ -16,10 +16,8 @@ use super::moves::{step, stopped};
 use super::slots::SlotRepairs;
 use crate::admin::manager::info::Info;
 use crate::admin::manager::{Console, MoveOptions, Survey, accepted, counted, failed, not_explored, set_of};
-use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Size, Transport};
-
-/// The greatest number of keys of a slot from which its size is estimated.
-const MEASURED: usize = 10_000;
+use crate::admin::readiness;
+use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
 
 /// The decisions about the interrupted moves of one run of `fix`.
 pub(super) struct Halfway {
@@ -179,28 +177,7 @@ fn would_evict(operator: &mut Operator, slot: u16, holder: &NodeId, receiver: &N
         Err(e) if master.is_connected() => return Err(e),
         Err(_) => return Ok(false),
     };
-    let number = |info: &Info, name| info.field(name).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
-    let limit = number(&info, "maxmemory");
-    if limit == 0 || info.field("maxmemory_policy") == Some("noeviction") {
-        return Ok(false);
-    }
-    let used = number(&info, "used_memory").saturating_sub(number(&info, "mem_not_counted_for_evict"));
-    let holder = operator.master(holder)?;
-    let (count, own) = (holder.keys_in_slot(slot)? as u64, Info::read(holder)?);
-    let keys = holder.some_keys(slot, MEASURED)?;
-    let sizes = match own.field("slotproof_version") {
-        Some(_) => holder.sizes_by_length(&keys)?,
-        None => holder.sizes_by_usage(&keys)?,
-    };
-    let sum = sizes.iter().try_fold(0u64, |sum, size| match size {
-        Size::Bytes(bytes) => Some(sum.saturating_add(*bytes)),
-        Size::Gone => Some(sum),
-        Size::Unknown => None,
-    });
-    // Keys that are not measured take at most all memory of their holder.
-    let scaled = |sum: u64| sum.saturating_mul(count) / keys.len().max(1) as u64;
-    let needed = sum.map_or_else(|| number(&own, "used_memory"), scaled);
-    Ok(needed > 0 && used.saturating_add(needed) > limit)
+    Ok(readiness::may_evict(&info) && !readiness::slot_fits(&info, operator.master(holder)?, slot)?)
 }
 
 fn progress((done, all): (usize, usize)) -> String {

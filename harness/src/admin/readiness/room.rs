@@ -1,13 +1,16 @@
 //! Checks that the keys fit into the memory of the target and of its replicas.
 
+use std::io;
+
 use slotproof_model::NodeId;
 
 use super::answer::{Lack, Reason, Weight};
 use super::context::{Check, Transfer, bytes};
+use super::keys::{BRIEF, Budget, Keys};
 use super::nodes::Node;
 use crate::admin::manager::Survey;
 use crate::admin::manager::info::Info;
-use crate::admin::reshard::short;
+use crate::admin::reshard::{Peer, short};
 
 /// Sizes are estimates, and the tables of the target grow too. So this part is added: a tenth.
 const MARGIN: u64 = 10;
@@ -18,9 +21,9 @@ impl Check<'_> {
     /// Checks the target of these transfers.
     pub(super) fn target_has_room(&mut self, incoming: &[Transfer<'_>]) {
         let Some(first) = incoming.iter().find(|it| it.keys.count > 0) else { return };
-        // The keys of a source that does not measure them take at most all of its memory.
-        let size = |it: &Transfer<'_>| it.keys.bytes().or_else(|| it.source.info.number("used_memory"));
-        let sum = incoming.iter().try_fold(0u64, |sum, it| Some(sum.saturating_add(size(it)?)));
+        let sum = incoming
+            .iter()
+            .try_fold(0u64, |sum, it| Some(sum.saturating_add(size(&it.keys, &it.source.info)?)));
         let needed = sum.map(|sum| sum.saturating_add(sum / MARGIN));
         let is_measured = incoming.iter().all(|it| it.keys.bytes().is_some());
         for node in self.nodes.shard(first.target.id) {
@@ -74,13 +77,35 @@ impl Check<'_> {
 }
 
 /// Whether a node is known to have room for this number of bytes.
-pub(super) fn has_free(node: &Node, needed: u64) -> bool {
-    let limit = match node.info.number("maxmemory") {
-        Some(0) => node.info.number("total_system_memory").filter(|total| *total > 0).or(Some(u64::MAX)),
+pub(super) fn has_free(node: &Info, needed: u64) -> bool {
+    let limit = match node.number("maxmemory") {
+        Some(0) => node.number("total_system_memory").filter(|total| *total > 0).or(Some(u64::MAX)),
         other => other,
     };
     let needed = needed.saturating_add(needed / MARGIN);
-    node.info.counted_memory().zip(limit).is_some_and(|(used, limit)| used.saturating_add(needed) <= limit)
+    node.counted_memory().zip(limit).is_some_and(|(used, limit)| used.saturating_add(needed) <= limit)
+}
+
+/// Whether a master evicts keys when it is full.
+pub(crate) fn may_evict(node: &Info) -> bool {
+    node.number("maxmemory").is_some_and(|limit| limit > 0)
+        && node.field("maxmemory_policy") != Some("noeviction")
+}
+
+/// Whether a node is known to have room for the keys that `holder` has of a slot.
+///
+/// # Errors
+/// When the holder does not answer.
+pub(crate) fn slot_fits(node: &Info, holder: &mut Peer, slot: u16) -> io::Result<bool> {
+    let own = Info::read(holder)?;
+    let is_slotproof = own.field("slotproof_version").is_some();
+    let keys = Keys::examine(holder, is_slotproof, &[slot], &mut Budget::new(1, BRIEF))?;
+    Ok(size(&keys, &own).is_some_and(|needed| needed == 0 || has_free(node, needed)))
+}
+
+/// Returns the bytes of some keys. If their holder does not measure them, they take at most all of its memory.
+fn size(keys: &Keys, holder: &Info) -> Option<u64> {
+    keys.bytes().or_else(|| holder.number("used_memory"))
 }
 
 /// Follows the memory of the nodes with `maxmemory` while keys arrive. The source's estimate can be several

@@ -14,7 +14,8 @@ use super::ReplaceOptions;
 use super::digest::digests;
 use super::follow::catch_up;
 use crate::admin::manager::{Console, counted, failed};
-use crate::admin::reshard::{Peer, short};
+use crate::admin::readiness::key_name;
+use crate::admin::reshard::Peer;
 
 /// How often a key is tried again before writes are paused for it.
 const RETRIES: usize = 4;
@@ -175,7 +176,5 @@ impl Pair<'_> {
 
 /// Returns the names of the first keys for a message.
 fn names(keys: &[Vec<u8>]) -> String {
-    let name =
-        |key: &Vec<u8>| format!("\"{}\"", short(&key[..key.len().min(100)].escape_ascii().to_string()));
-    keys.iter().take(KEYS_OF_PAUSE).map(name).collect::<Vec<_>>().join(", ")
+    keys.iter().take(KEYS_OF_PAUSE).map(|key| key_name(key)).collect::<Vec<_>>().join(", ")
 }
