@@ -131,6 +131,56 @@ fn a_target_of_valkey_needs_the_users_and_functions_of_its_source() -> io::Resul
     clients_need_their_users_and_functions(&valkey())
 }
 
+/// The manual of b8132e00 gives the user of a reshard none of these rights, and that of `replace` has ACL USERS.
+#[test]
+#[ignore = "slow"]
+fn a_user_of_the_release_goes_on_unless_something_speaks_against_it() -> io::Result<()> {
+    let mut cluster = cluster(&slotproof(), 3, &[])?;
+    cluster.add(&slotproof())?;
+    let (source, target, new) = (&cluster.nodes[0], &cluster.nodes[1], &cluster.nodes[3]);
+    let grant =
+        |rules| cluster.live().try_for_each(|it| it.ask(&format!("ACL SETUSER default {rules}")).map(drop));
+    let code = "#!lua name=cart\nredis.register_function('one', function() return 1 end)";
+    let load = |node: &Node| node.connect()?.ask(&["FUNCTION", "LOAD", code]);
+    grant("-acl|list -acl|users -function|list -command|info")?;
+    load(source)?;
+    all_name(&cluster, &[RESHARD], "ACL SETUSER default +function|list")?;
+    load(target)?;
+    done(&["add-node", &new.address(), &source.address()])?;
+    let grow = RESHARD.replace("TO", &new.address());
+    all_name(&cluster, &[&grow], &format!("whether {} has the users", new.address()))?;
+    let out = tool_on(&cluster, &format!("{PLAN} --verbose"))?.success()?;
+    says(&out, &[", if the nodes have the same users", "+acl|list", "+command|info", "+function|list"]);
+    grant("+acl|users")?;
+    source.ask("ACL SETUSER shop on >secret")?;
+    all_name(&cluster, &[RESHARD], "lacks these users")?;
+    target.ask("ACL SETUSER shop on >secret")?;
+    grant("-acl|users")?;
+    tool_on(&cluster, RESHARD)?.success()?;
+    target.ask("GET {06S}").map(drop)
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_failed_replica_stops_a_move_only_if_the_target_has_no_other() -> io::Result<()> {
+    let mut cluster = cluster(&slotproof(), 4, &["--cluster-node-timeout", "3000"])?;
+    cluster.nodes[3].terminate()?;
+    cluster.wait("the replica is marked as failed", |c| {
+        c.all(|node| {
+            Ok(node.view()?.iter().any(|seen| seen.flags.contains("fail") && !seen.flags.contains("fail?")))
+        })
+    })?;
+    all_name(&cluster, &[PLAN, RESHARD], "remove it: slotproof cluster del-node")?;
+    let away = "cluster reshard FROM --to FROM --ranges 6000 --yes --accept-crashes";
+    all_name(&cluster, &[&format!("{away} --migration atomic")], "does not answer")?;
+    says(&tool_on(&cluster, away)?.success()?, &["has failed, and takes no part"]);
+    let other = cluster.add(&slotproof())?;
+    let (other, master) = (cluster.nodes[other].address(), cluster.nodes[1].id()?);
+    tool_on(&cluster, &format!("cluster add-node {other} FROM --master-id {master}"))?.success()?;
+    tool_on(&cluster, RESHARD)?.success()?;
+    cluster.nodes[1].ask("GET {06S}").map(drop)
+}
+
 #[test]
 fn a_command_in_use_must_exist_at_the_new_node() -> io::Result<()> {
     let cluster = cluster(&slotproof(), 3, &[])?;

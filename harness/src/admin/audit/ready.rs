@@ -52,7 +52,7 @@ pub(super) fn examine(survey: &Survey, findings: &mut Findings) -> Vec<String> {
 
 /// The user of a monitor need not see the users of the nodes, so most open questions are no findings.
 fn kind(reason: &Reason) -> Option<About> {
-    if reason.weight == Weight::Unknown {
+    if reason.lacks_answer() {
         return (reason.lack == Lack::Writes).then(|| Kind::RefusedRequest.into());
     }
     Some(match reason.lack {

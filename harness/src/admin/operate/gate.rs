@@ -9,7 +9,7 @@ use slotproof_model::{NodeId, Slot};
 
 use super::owners::node_timeout;
 use crate::admin::manager::{Console, Member, MoveOptions, PlanFirst, Survey, failed, jobs, set_of};
-use crate::admin::readiness::{self, Filling, Lack, Readiness, Reason, Weight};
+use crate::admin::readiness::{self, Filling, Lack, Readiness, Reason};
 use crate::admin::reshard::{Access, Move};
 
 /// The time limit for one reply. A node that stands still is asked again, so this can be short.
@@ -75,7 +75,10 @@ impl Gate {
         may_be_atomic: bool,
     ) -> io::Result<()> {
         let pairs: BTreeSet<[NodeId; 2]> = moves.iter().map(|it| [it.from, it.to]).collect();
-        let counts = |reason: &Reason| reason.is_transient() && reason.concerns(may_be_atomic);
+        // Beside a dead replica the plan takes another way than the hand-over.
+        let counts = |reason: &Reason| {
+            reason.is_transient() && reason.lack != Lack::Dead && reason.concerns(may_be_atomic)
+        };
         if self.scope == Scope::All && readiness::of_pairs(survey, &pairs).reasons.iter().any(counts) {
             self.pass(console, "No slot was moved", &counts, &mut |now| {
                 Ok(readiness::of_pairs(now, &pairs))
@@ -192,7 +195,7 @@ impl Gate {
             let mut survey = self.survey.take().map_or_else(|| self.look(), Ok)?;
             let (lack, why) = match ask(&mut survey) {
                 Ok(Readiness { mut reasons, .. }) => {
-                    reasons.retain(|reason| reason.weight != Weight::Warning && counts(reason));
+                    reasons.retain(|reason| reason.stops_change() && counts(reason));
                     if reasons.is_empty() {
                         self.survey = Some(survey);
                         return Ok(!told.is_empty());
@@ -231,7 +234,7 @@ impl Gate {
     fn limit(&self, survey: &mut Survey, lack: Lack) -> Duration {
         self.stall_time.min(match lack {
             Lack::Copying => self.stall_time,
-            Lack::Silent | Lack::Unsaved => node_timeout(survey),
+            Lack::Silent | Lack::Dead | Lack::Unsaved => node_timeout(survey),
             // A failover takes the node timeout, and an election. There may be a second election.
             Lack::NoMaster | Lack::Down => node_timeout(survey).saturating_mul(4) + LINK_LIMIT,
             _ => node_timeout(survey).max(LINK_LIMIT),

@@ -3,6 +3,7 @@
 
 use std::io;
 
+use super::evidence::add_new;
 use super::notes::Notes;
 use crate::admin::readiness::{Readiness, Reason, Weight, refuse_because};
 
@@ -17,6 +18,11 @@ pub(super) struct ByWay {
 /// that the atomic way has only hand-overs. Their theorem names the transient obstacles itself.
 pub(super) fn note(readiness: Readiness, hands_over: bool, notes: &mut Notes, by_way: &mut ByWay) {
     for reason in readiness.reasons {
+        if reason.weight == Weight::Assumed {
+            for notes in [&mut *notes, &mut by_way.atomic, &mut by_way.key_by_key] {
+                add_new(&mut notes.conditions, &["the nodes have the same users, commands and functions"]);
+            }
+        }
         let of_atomic = reason.concerns(true) && !(hands_over && reason.is_transient());
         match (of_atomic, reason.concerns(false)) {
             (true, true) => add(reason, notes),
@@ -36,6 +42,7 @@ fn add(reason: Reason, notes: &mut Notes) {
     match reason.weight {
         Weight::Obstacle => notes.obstacles.push(reason.text),
         Weight::Unknown => notes.unchecked.push(reason.text),
+        Weight::Assumed => add_new(&mut notes.warnings, &[format!("It is not known {}", reason.text)]),
         Weight::Warning => notes.warnings.push(reason.text),
     }
 }

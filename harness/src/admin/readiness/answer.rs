@@ -17,6 +17,8 @@ pub(crate) enum Lack {
     NoMaster,
     /// A replica does not answer.
     Silent,
+    /// A replica is dead and marked as failed, and only a hand-over needs it.
+    Dead,
     /// The nodes of a hand-over do not agree on the master of a replica.
     Disputed,
     /// A node of a hand-over's target has failed to write its data files.
@@ -62,6 +64,9 @@ pub(crate) enum Weight {
     Obstacle,
     /// An answer is missing. This stops a change like an obstacle.
     Unknown,
+    /// The user may not ask, and other answers suggest that the node is ready. The change can go on, and its
+    /// verdict names the condition.
+    Assumed,
     /// The change can go on.
     Warning,
 }
@@ -72,11 +77,11 @@ pub(crate) struct Reason {
     pub(crate) weight: Weight,
     pub(crate) lack: Lack,
     pub(crate) node: NodeId,
-    /// A sentence without its full stop. For [`Weight::Unknown`] it follows the words "it is not known".
+    /// A sentence without its full stop. If an answer is missing, it follows the words "it is not known".
     pub(crate) text: String,
 }
 
-/// Whether some nodes are ready. They are if all reasons are warnings.
+/// Whether some nodes are ready. They are if no reason stops a change.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Readiness {
     pub(crate) reasons: Vec<Reason>,
@@ -85,6 +90,14 @@ pub(crate) struct Readiness {
 }
 
 impl Reason {
+    pub(crate) fn stops_change(&self) -> bool {
+        matches!(self.weight, Weight::Obstacle | Weight::Unknown)
+    }
+
+    pub(crate) fn lacks_answer(&self) -> bool {
+        matches!(self.weight, Weight::Unknown | Weight::Assumed)
+    }
+
     /// Whether it is an obstacle that can end without an operator, so that a change waits for that.
     pub(crate) fn is_transient(&self) -> bool {
         let of_node = matches!(self.lack, Lack::Unfinished | Lack::Lagging | Lack::Down | Lack::Paused);
@@ -93,15 +106,15 @@ impl Reason {
 
     /// Whether the nodes would undo a hand-over for this reason.
     pub(crate) fn fails_hand_over(&self) -> bool {
-        use Lack::{Copying, Disputed, NoMaster, Silent, Unlinked, Unsaved};
+        use Lack::{Copying, Dead, Disputed, NoMaster, Silent, Unlinked, Unsaved};
         self.weight == Weight::Obstacle
-            && matches!(self.lack, NoMaster | Silent | Disputed | Unsaved | Unlinked | Copying)
+            && matches!(self.lack, NoMaster | Silent | Dead | Disputed | Unsaved | Unlinked | Copying)
     }
 
     /// Whether it holds for an atomic migration, or else for a move key by key.
     pub(crate) fn concerns(&self, is_atomic: bool) -> bool {
         match self.lack {
-            Lack::Disputed | Lack::Unsaved | Lack::Unfinished | Lack::SlowDeletion => is_atomic,
+            Lack::Dead | Lack::Disputed | Lack::Unsaved | Lack::Unfinished | Lack::SlowDeletion => is_atomic,
             Lack::LargeKey => !is_atomic,
             _ => true,
         }
@@ -110,7 +123,7 @@ impl Reason {
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let start = if self.weight == Weight::Unknown { "it is not known " } else { "" };
+        let start = if self.lacks_answer() { "it is not known " } else { "" };
         write!(f, "{start}{}", self.text)
     }
 }

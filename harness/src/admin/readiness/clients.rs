@@ -1,7 +1,7 @@
 //! Checks that the clients of one node find their users, commands and functions at another. No move of slots
 //! brings these along, and replication brings only the functions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::answer::{Lack, Weight};
@@ -21,15 +21,29 @@ const CATEGORIES: usize = 6;
 /// The only user of a server without ACL. This tool has logged in with its password.
 const ONLY_USER: &str = "user default on nopass ~* &* +@all";
 
+/// A list that is compared, and a request that needs the right to read it.
+struct List {
+    of: &'static str,
+    lack: Lack,
+    request: &'static [&'static str],
+}
+
+const USERS: List = List { of: "users", lack: Lack::Users, request: &["ACL", "LIST"] };
+const COMMANDS: List = List { of: "commands", lack: Lack::Commands, request: &["COMMAND", "INFO", "get"] };
+const FUNCTIONS: List = List { of: "functions", lack: Lack::Functions, request: &["FUNCTION", "LIST"] };
+
 impl Check<'_> {
     /// Checks the commands and the users. `weight` is that of a user who would miss something.
     pub(super) fn serves_clients(&mut self, owner: &Node, node: &Node, weight: Weight) -> io::Result<()> {
         let (from, name) = (&owner.address, node.name());
-        let (used, known) = self.commands(owner, node)?.unwrap_or_else(|why| {
-            let question = format!("whether {name} has the commands that clients of {from} use ({why})");
-            self.answer.doubt(Lack::Commands, node.id, question);
-            Default::default()
-        });
+        let (used, known) = match self.commands(owner, node)? {
+            Ok(both) => both,
+            Err(why) => {
+                let question = format!("whether {name} has the commands that clients of {from} use");
+                self.unanswered([owner, node], &COMMANDS, node.is_same_program(owner), [question, why])?;
+                Default::default()
+            }
+        };
         if let Some(names) = listed(used.keys().filter(|command| !known.contains_key(*command))) {
             let text = format!(
                 "{name} lacks these commands that clients of {from} have used: {}. If no client needs them any more, \
@@ -44,21 +58,17 @@ impl Check<'_> {
                 present.unwrap_or_else(|| User::parse(ONLY_USER).into_iter().collect()),
             ),
             (Err(why), _) | (_, Err(why)) => {
-                self.answer.doubt(
-                    Lack::Users,
-                    node.id,
-                    format!("whether {name} has the users of {from} ({why})"),
-                );
-                return Ok(());
+                let names = self.user_names(owner)?.zip(self.user_names(node)?);
+                if let Some((needed, present)) = &names {
+                    self.lacks_users([owner, node], weight, needed.difference(present));
+                }
+                let is_likely = names.is_some() || self.has_own_clients(owner, node);
+                let question = format!("whether {name} has the users of {from}");
+                return self.unanswered([owner, node], &USERS, is_likely, [question, why]);
             }
         };
         needed.retain(|_, user| user.is_on);
-        if let Some(names) = listed(needed.keys().filter(|user| !present.contains_key(*user))) {
-            let text = format!(
-                "{name} lacks these users of {from}: {names}. Their clients could not log in. Add them there"
-            );
-            self.answer.add(weight, Lack::Users, node.id, text);
-        }
+        self.lacks_users([owner, node], weight, needed.keys().filter(|user| !present.contains_key(*user)));
         let differences = needed.iter().filter_map(|(user, rights)| {
             let what = match rights.missing_at(present.get(user)?, &used, &known)? {
                 Missing::Login => "is off".into(),
@@ -93,11 +103,71 @@ impl Check<'_> {
                 }
             }
             (Err(why), _) | (_, Err(why)) => {
-                let question = format!("whether {name} has the functions of {from} ({why})");
-                self.answer.doubt(Lack::Functions, node.id, question);
+                let has_as_many = ["number_of_libraries", "number_of_functions"].iter().all(|field| {
+                    owner.info.number(field).is_some_and(|needed| node.info.number(field) >= Some(needed))
+                });
+                let question = format!("whether {name} has the functions of {from}");
+                self.unanswered([owner, node], &FUNCTIONS, has_as_many, [question, why])?;
             }
         }
         Ok(())
+    }
+
+    fn lacks_users<'a>(
+        &mut self,
+        [owner, node]: [&Node; 2],
+        weight: Weight,
+        users: impl Iterator<Item = &'a String>,
+    ) {
+        if let Some(names) = listed(users) {
+            let (from, name) = (&owner.address, node.name());
+            let text = format!(
+                "{name} lacks these users of {from}: {names}. Their clients could not log in. Add them there"
+            );
+            self.answer.add(weight, Lack::Users, node.id, text);
+        }
+    }
+
+    /// Notes a comparison without a result. It stops a change, unless both nodes deny the request to this user
+    /// and `is_likely` says that other answers show no difference. Users of release b8132e00 lack these rights.
+    fn unanswered(
+        &mut self,
+        nodes: [&Node; 2],
+        list: &List,
+        is_likely: bool,
+        [question, why]: [String; 2],
+    ) -> io::Result<()> {
+        let mut denials = 0;
+        for node in nodes {
+            denials += usize::from(self.survey.peer(&node.id)?.call(list.request)?.is_denied());
+        }
+        let user = self.survey.access.user.as_deref().unwrap_or("default");
+        let grant = format!(
+            "to allow it, send each node ACL SETUSER {user} +{}",
+            list.request[..2].join("|").to_lowercase()
+        );
+        let (weight, text) = match denials {
+            0 => (Weight::Unknown, format!("{question} ({why})")),
+            2 if is_likely => {
+                (Weight::Assumed, format!("whether the nodes have the same {} (NOPERM; {grant})", list.of))
+            }
+            _ => (Weight::Unknown, format!("{question} ({why}; {grant})")),
+        };
+        self.answer.add(weight, list.lack, nodes[1].id, text);
+        Ok(())
+    }
+
+    /// Whether the node is in another shard with slots, so that the clients of the cluster log in there already.
+    fn has_own_clients(&self, owner: &Node, node: &Node) -> bool {
+        let [theirs, own] = [owner, node].map(|it| it.master.unwrap_or(it.id));
+        own != theirs && self.survey.member(&own).is_some_and(|master| !master.slots.is_empty())
+    }
+
+    fn user_names(&mut self, node: &Node) -> io::Result<Option<BTreeSet<String>>> {
+        Ok(match self.survey.peer(&node.id)?.call(&["ACL", "USERS"])? {
+            Value::Array(names) => names.iter().map(Value::text).collect(),
+            _ => None,
+        })
     }
 
     /// Returns the commands that clients of the owner have used, and those of them that the node has.

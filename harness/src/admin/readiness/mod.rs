@@ -2,7 +2,7 @@
 //! their owner does now?
 //!
 //! **No check changes data, and none blocks a node for a time that grows with its data.** A request
-//! that a node refuses makes the result unknown, and never lets a check pass.
+//! that a node refuses makes the result unknown, or becomes a condition that the verdict names.
 
 mod answer;
 mod clients;

@@ -32,7 +32,20 @@ impl Check<'_> {
             for id in jobs::supposed_shard(survey, masters, master) {
                 let Some(node) = nodes.get(&id).filter(|_| own.contains(&id)) else {
                     if own.contains(&id) || survey.member(&id).is_none() {
-                        self.answer.refuse(Lack::Silent, id, jobs::silent_replica(survey, id, master));
+                        let text = jobs::silent_replica(survey, id, master);
+                        if !self.can_do_without(id, master, master == masters[1]) {
+                            self.answer.refuse(Lack::Silent, id, text);
+                            continue;
+                        }
+                        let name = jobs::called(survey, &id);
+                        self.answer.warn(
+                            Lack::Silent,
+                            id,
+                            format!("The replica {name} of {of} has failed, and takes no part in the move"),
+                        );
+                        if may_hand_over {
+                            self.answer.refuse(Lack::Dead, id, text);
+                        }
                     } else if may_hand_over {
                         let text = format!("{} says that it does not follow {of}", survey.called(&id));
                         self.answer.refuse(Lack::Disputed, id, text);
@@ -58,6 +71,17 @@ impl Check<'_> {
                 }
             }
         }
+    }
+
+    /// Whether slots can move although a replica does not answer. Its master must have marked it as failed and
+    /// have no link to it, so that no step waits for it. A target needs another replica for the keys.
+    fn can_do_without(&self, replica: NodeId, master: NodeId, is_target: bool) -> bool {
+        let seen = self.survey.member(&master).and_then(|master| master.seen(&replica));
+        let links = self.nodes.get(&master).and_then(|master| master.info.number("connected_slaves"));
+        let others = self.nodes.replicas_of(master).count() as u64;
+        seen.is_some_and(|seen| seen.flags.any(Flags::FAIL))
+            && links == Some(others)
+            && (others > 0 || !is_target)
     }
 
     /// Checks that a replica has met no write that it could not apply, and returns whether that is so.

@@ -71,6 +71,8 @@ impl Check<'_> {
                     let text = format!("{name} refuses writes (MISCONF): its last snapshot has failed");
                     self.answer.refuse(Lack::Writes, id, text);
                 }
+                _ if directive(self.survey.peer(&id)?, "stop-writes-on-bgsave-error")?.as_deref()
+                    == Ok("no") => {}
                 other => {
                     let why = refusal(&other);
                     let question =
