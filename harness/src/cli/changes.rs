@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use slotproof::admin::manager::{Add, MoveOptions, PlanFirst, Rebalance, Reshard, Way};
-use slotproof::admin::operate::MigrationOptions;
+use slotproof::admin::operate::{Fix, FixOptions, MigrationOptions};
 use slotproof::admin::planner::Strategy;
 use slotproof::report::check::limits;
 
@@ -52,6 +52,43 @@ pub(super) struct Rebalancing {
     pub(super) simulate: bool,
     #[command(flatten)]
     pub(super) moves: Moves,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Fixing {
+    /// Also repair slots that several masters own.
+    #[arg(long, alias = "cluster-search-multiple-owners")]
+    search_multiple_owners: bool,
+    /// Also repair slots while masters do not answer. Their slots are given to other masters,
+    /// and their keys are lost.
+    #[arg(long, alias = "cluster-fix-with-unreachable-masters")]
+    fix_with_unreachable_masters: bool,
+    /// If the owner of a slot and another node hold different values of a key, keep the other
+    /// node's value. The value that clients get is destroyed.
+    #[arg(long, conflicts_with = "replace")]
+    take_misplaced: bool,
+    /// Take interrupted moves back without trying to finish them, and cancel atomic migrations.
+    #[arg(long)]
+    take_back: bool,
+    /// The new address of a node that its peers know at another one. May be given several
+    /// times, or with commas.
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    node: Vec<String>,
+    #[command(flatten)]
+    moves: Moves,
+}
+
+impl Fixing {
+    pub(super) fn options(&self) -> (FixOptions, MoveOptions) {
+        let mut options = FixOptions::default();
+        options.take_back = self.take_back;
+        options.new_addresses.clone_from(&self.node);
+        options.wanted = Fix {
+            search_multiple_owners: self.search_multiple_owners,
+            with_unreachable_masters: self.fix_with_unreachable_masters,
+        };
+        (options, MoveOptions { take_misplaced: self.take_misplaced, ..(&self.moves).into() })
+    }
 }
 
 #[derive(Args, Debug)]
@@ -139,7 +176,7 @@ pub(super) struct Planning {
     no_plan: bool,
     /// Time limit for exploring the moves, for example 1m.
     #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = limits::duration)]
-    plan_time: Duration,
+    pub(super) plan_time: Duration,
 }
 
 /// Returns the plan that `--accept-crashes` and `--no-plan` ask for.

@@ -6,15 +6,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use slotproof::admin::manager::{self, Create, MoveOptions, NodeFilter, Rebalance};
-use slotproof::admin::operate::{self, Fix, FixOptions};
+use slotproof::admin::manager::{self, Create, NodeFilter, Rebalance, WayOn};
+use slotproof::admin::operate;
 
 use super::backup::{Backup, Restore};
-use super::changes::{Moves, Promotion, Rebalancing, Resharding, Role};
+use super::changes::{Fixing, Promotion, Rebalancing, Resharding, Role};
 use super::console::{INTERRUPTED, Terminal};
 use super::entry::{Entry, Login};
-use super::out;
 use super::replace::Replace;
+use super::{next, out};
 
 /// Time limit for one reply of a node, except for MIGRATE.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -95,26 +95,8 @@ enum Command {
     Fix {
         #[command(flatten)]
         at: Entry,
-        /// Also repair slots that several masters own.
-        #[arg(long, alias = "cluster-search-multiple-owners")]
-        search_multiple_owners: bool,
-        /// Also repair slots while masters do not answer. Their slots are given to other masters,
-        /// and their keys are lost.
-        #[arg(long, alias = "cluster-fix-with-unreachable-masters")]
-        fix_with_unreachable_masters: bool,
-        /// If the owner of a slot and another node hold different values of a key, keep the other
-        /// node's value. The value that clients get is destroyed.
-        #[arg(long, conflicts_with = "replace")]
-        take_misplaced: bool,
-        /// Take interrupted moves back without trying to finish them, and cancel atomic migrations.
-        #[arg(long)]
-        take_back: bool,
-        /// The new address of a node that its peers know at another one. May be given several
-        /// times, or with commas.
-        #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
-        node: Vec<String>,
         #[command(flatten)]
-        moves: Moves,
+        how: Fixing,
     },
     /// Let the given replica replace its master. No acknowledged write is lost, unless --force or
     /// --takeover is given.
@@ -150,11 +132,29 @@ enum Command {
     },
 }
 
+impl Cluster {
+    /// Returns the lines with the next command after a refusal.
+    fn next(&self, way: WayOn) -> Option<String> {
+        let (nodes, time) = match &self.command {
+            Command::Reshard { at, how: Resharding { plan, .. } }
+            | Command::Rebalance { at, how: Rebalancing { plan, .. } } => {
+                (vec![at.address()], plan.plan_time)
+            }
+            Command::Replace(Replace { old, new, how }) => (vec![old.clone(), new.clone()], how.plan_time),
+            _ => return None,
+        };
+        Some(next::after_refusal(way, &[nodes, self.login.implied()].concat(), time))
+    }
+}
+
 pub(crate) fn run(args: &Cluster) -> ExitCode {
     match Terminal::new().and_then(|mut terminal| work(&mut terminal, args)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
             out::mistake(&e);
+            if let Some(next) = WayOn::of(&e).and_then(|way| args.next(way)) {
+                out::aside(next);
+            }
             let stopped = e.kind() == io::ErrorKind::Interrupted;
             if stopped { ExitCode::from(INTERRUPTED) } else { ExitCode::FAILURE }
         }
@@ -194,23 +194,8 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
             let how = plan.options(moves);
             operate::rebalance_with(console, &at.address(), &access, &wanted, &how)
         }
-        Command::Fix {
-            at,
-            search_multiple_owners,
-            fix_with_unreachable_masters,
-            take_misplaced,
-            take_back,
-            node,
-            moves,
-        } => {
-            let mut options = FixOptions::default();
-            options.take_back = *take_back;
-            options.new_addresses.clone_from(node);
-            options.wanted = Fix {
-                search_multiple_owners: *search_multiple_owners,
-                with_unreachable_masters: *fix_with_unreachable_masters,
-            };
-            let how = MoveOptions { take_misplaced: *take_misplaced, ..moves.into() };
+        Command::Fix { at, how } => {
+            let (options, how) = how.options();
             operate::fix_with(console, &at.address(), &access, &options, &how)
         }
         Command::Failover { at, how } => manager::failover(console, &at.address(), how.way(), &access),

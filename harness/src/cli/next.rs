@@ -1,11 +1,12 @@
-//! The command that an operator runs after a plan. It repeats the options of this run, without a password.
+//! The command that an operator runs after a plan or a refusal. It repeats the options of this run, without a
+//! password.
 
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory};
-use slotproof::admin::manager::quote;
+use slotproof::admin::manager::{WayOn, quote};
 use slotproof::admin::planner::{Harm, Report, Tool};
 
 use super::entry;
@@ -39,7 +40,7 @@ impl Planned<'_> {
     /// Returns the last line of the answer.
     pub(super) fn next(&self) -> String {
         let (report, answer) = (self.report, &self.report.answer);
-        let longer = format!("{}s", self.time.as_secs().saturating_mul(5).max(60));
+        let longer = longer(self.time);
         let (when, tool, more): (_, _, &[&str]) = match (answer.safe, report.is_complete()) {
             _ if !report.cannot_tell.is_empty() => (", on the live cluster", "plan", &[]),
             (true, true) if self.by != Tool::Slotproof => {
@@ -57,28 +58,58 @@ impl Planned<'_> {
             }
             (false, _) => (", for the steps to each loss", "plan", &["--verbose"]),
         };
-        format!("Next{when}:\n  {}", self.command(tool, more).unwrap_or_default())
+        line(when, tool, &self.words, more)
     }
+}
 
-    /// Returns the planned change as a subcommand of `tool`, with each given option that it takes. `more`
-    /// is a further option with its value.
-    fn command(&self, tool: &str, more: &[&str]) -> Option<String> {
-        let (all, (change, given)) = (crate::Cli::command(), GIVEN.as_ref()?);
-        let parent = all.find_subcommand(tool)?;
-        let own = Vec::from_iter(parent.find_subcommand(change)?.get_arguments());
-        let inherited = parent.get_arguments().filter(|it| own.iter().all(|own| own.get_id() != it.get_id()));
-        let mut words = [["slotproof", tool, change].map(String::from).to_vec(), self.words.clone()].concat();
-        for option in own.iter().copied().chain(inherited) {
-            let Some(name) = option.get_long().map(|name| format!("--{name}")) else { continue };
-            let id = option.get_id().as_str();
-            if more.first() == Some(&name.as_str()) {
-                words.extend(more.iter().map(ToString::to_string));
-            } else if is_given(id) && !LEFT_OUT.contains(&id) {
-                words.push(name);
-                let values = given.get_raw(id).filter(|_| option.get_action().takes_values());
-                words.extend(values.into_iter().flatten().map(|value| value.to_string_lossy().into()));
+/// Returns the last line of a refused change with these arguments, whose plan had this time.
+pub(super) fn after_refusal(way: WayOn, words: &[String], time: Duration) -> String {
+    // A plan cannot repeat the answers to the questions of a reshard.
+    let has_asked = GIVEN.as_ref().is_some_and(|(change, _)| change == "reshard")
+        && !is_given("ranges")
+        && !["from", "to", "slots"].into_iter().all(is_given);
+    match way {
+        WayOn::MoreTime => line("", "cluster", words, &["--plan-time", &longer(time)]),
+        WayOn::AcceptCrashes => line(", if you accept the risks", "cluster", words, &["--accept-crashes"]),
+        WayOn::ReadPlan => {
+            line(", for the whole plan", if has_asked { "cluster" } else { "plan" }, words, &["--verbose"])
+        }
+        _ => line(", when the cause is removed", "cluster", words, &[]),
+    }
+}
+
+fn longer(time: Duration) -> String {
+    format!("{}s", time.as_secs().saturating_mul(5).max(60))
+}
+
+/// Returns a [`command`] under its heading.
+pub(super) fn line(when: &str, tool: &str, words: &[String], more: &[&str]) -> String {
+    format!("Next{when}:\n  {}", command(tool, words, more).unwrap_or_default())
+}
+
+/// Returns the change as a subcommand of `tool`, with these arguments and each given option that it takes.
+/// `more` is a further option with its value.
+fn command(tool: &str, words: &[String], more: &[&str]) -> Option<String> {
+    let (all, (change, given)) = (crate::Cli::command(), GIVEN.as_ref()?);
+    let parent = all.find_subcommand(tool)?;
+    let own = Vec::from_iter(parent.find_subcommand(change)?.get_arguments());
+    let inherited = parent.get_arguments().filter(|it| own.iter().all(|own| own.get_id() != it.get_id()));
+    let mut words = [["slotproof", tool, change].map(String::from).to_vec(), words.to_vec()].concat();
+    for option in own.iter().copied().chain(inherited) {
+        let Some(name) = option.get_long().map(|name| format!("--{name}")) else { continue };
+        let id = option.get_id().as_str();
+        if more.first() == Some(&name.as_str()) {
+            words.extend(more.iter().map(ToString::to_string));
+        } else if is_given(id) && !LEFT_OUT.contains(&id) {
+            words.push(name);
+            let values = given.get_raw(id).filter(|_| option.get_action().takes_values());
+            let values =
+                Vec::from_iter(values.into_iter().flatten().map(|it| it.to_string_lossy().into_owned()));
+            match option.get_value_delimiter() {
+                Some(delimiter) => words.push(values.join(&delimiter.to_string())),
+                None => words.extend(values),
             }
         }
-        Some(Vec::from_iter(words.iter().map(|word| quote(word))).join(" "))
     }
+    Some(Vec::from_iter(words.iter().map(|word| quote(word))).join(" "))
 }

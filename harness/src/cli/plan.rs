@@ -9,16 +9,16 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use slotproof::admin::manager::Reshard;
 use slotproof::admin::planner::{
-    Answer, By, Change, Faults, Limits, SavedCluster, Server, Strategy, Tool, carry_out, plan_repair,
+    Answer, By, Change, Faults, Limits, Repair, SavedCluster, Server, Strategy, Tool, carry_out, plan_repair,
     report_for, report_replacement, report_slots,
 };
 use slotproof::admin::reshard::Access;
 use slotproof::report::check::limits;
 
-use super::changes::{Promotion, Rebalancing, Resharding, Role};
+use super::changes::{Fixing, Promotion, Rebalancing, Resharding, Role};
 use super::console::Terminal;
 use super::entry::{Files, Login};
-use super::next::{Planned, is_given};
+use super::next::{self, Planned, is_given};
 use super::out;
 use super::replace::Replacing;
 
@@ -34,6 +34,18 @@ Exit status:
 
 /// The exit status if not everything was explored.
 const NOT_FINISHED: u8 = 3;
+
+/// The options of `cluster fix`, each with what it does that a planned repair does not.
+const OF_FIX: [(&str, Option<&str>); 8] = [
+    ("search_multiple_owners", None),
+    ("timeout", None),
+    ("pipeline", None),
+    ("take_back", Some("cancels jobs and takes moves back. Clients miss the moved keys until they are back")),
+    ("replace", Some("destroys the value that clients do not get, if a key has two")),
+    ("take_misplaced", Some("destroys the value that clients get, if a key has two")),
+    ("fix_with_unreachable_masters", Some("gives the slots of a silent master to others. Its keys are lost")),
+    ("node", Some("first introduces the nodes at their new addresses")),
+];
 
 /// Find out whether a change of a cluster can lose keys, before any command is sent.
 ///
@@ -132,12 +144,12 @@ enum What {
         how: Replacing,
     },
     /// Find the shortest list of commands that repairs the cluster without losing a key.
+    #[command(mut_arg("yes", |it| it.help("Send the commands, unless another option of `cluster fix` is given")))]
     Fix {
         #[command(flatten)]
         at: At,
-        /// Send the commands. Without this option they are printed for redis-cli.
-        #[arg(long, alias = "cluster-yes")]
-        yes: bool,
+        #[command(flatten)]
+        how: Fixing,
     },
     /// Let a replica replace its master.
     Failover {
@@ -244,7 +256,7 @@ fn work(args: &Plan) -> io::Result<ExitCode> {
         What::Fix { .. } | What::Replace { .. } if saved.is_some() => {
             Err(io::Error::other("saved views do not show the keys: plan this on the live cluster"))
         }
-        What::Fix { yes, .. } => return fix(args, &entry, &access, &limits, *yes),
+        What::Fix { how, .. } => return fix(args, &entry, &access, &limits, how.options().1.yes),
         What::Replace { .. } => report_replacement(&entry, node, &access, &limits),
         What::Reshard { how, .. } => match (how.named_slots(), &saved) {
             (Some(slots), Some(saved)) => saved.report_slots(slots, &limits, args.by, strategy),
@@ -293,15 +305,38 @@ fn show(args: &Plan, planned: &Planned<'_>) -> io::Result<ExitCode> {
 
 /// Prints the repair, or carries it out.
 fn fix(args: &Plan, entry: &str, access: &Access, limits: &Limits, yes: bool) -> io::Result<ExitCode> {
-    if yes {
+    let given = Vec::from_iter(OF_FIX.into_iter().filter(|(id, _)| is_given(id)));
+    // The planned commands could do the opposite of such an option, so they are not sent then.
+    if yes && given.is_empty() {
         carry_out(&mut Terminal::new()?, entry, access, limits, true)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let repair = plan_repair(entry, access, limits)?;
+    let repair = plan_repair(entry, access, limits);
+    let is_needed = !repair.as_ref().is_ok_and(Repair::is_healthy);
+    let mut last =
+        Vec::from_iter(yes.then(|| "Nothing was sent: only cluster fix applies these options.".to_string()));
+    for (id, effect) in given.iter().filter(|_| is_needed) {
+        let option = id.replace('_', "-");
+        last.extend(
+            effect.map(|it| format!("[WARNING] Not in this plan: with --{option}, cluster fix {it}.")),
+        );
+    }
+    let words = args.words(entry, "");
+    match &repair {
+        _ if !is_needed => {}
+        Err(_) if given.is_empty() => {}
+        Ok(it) if given.is_empty() && it.is_whole() => {
+            last.push(next::line(", to send these commands", "plan", &words, &["--yes"]))
+        }
+        _ => last.push(next::line("", "cluster", &words, &[])),
+    }
+    let repair = repair.map_err(|e| io::Error::other([&[e.to_string()], &last[..]].concat().join("\n")))?;
     if args.json {
         out::line(serde_json::to_string_pretty(&repair)?);
+        last.iter().filter(|_| !given.is_empty()).for_each(out::aside);
     } else {
         out::line(&repair);
+        last.iter().for_each(out::line);
     }
     Ok(if repair.is_healthy() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -12,11 +12,11 @@ use slotproof::report::check::limits;
 #[derive(Args, Debug)]
 pub(super) struct Replace {
     /// Address of the master or replica that leaves, host:port.
-    old: String,
+    pub(super) old: String,
     /// Address of the node that takes its place, host:port. It is empty, or a replica in the same shard.
-    new: String,
+    pub(super) new: String,
     #[command(flatten)]
-    how: Replacing,
+    pub(super) how: Replacing,
 }
 
 #[derive(Args, Debug)]

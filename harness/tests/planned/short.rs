@@ -80,8 +80,40 @@ fn a_search_that_was_cut_off_is_named_and_gets_more_time() -> io::Result<()> {
 }
 
 #[test]
+fn a_refused_change_ends_with_the_next_command() -> io::Result<()> {
+    const OLD: &str = "slotproof_version:0.1.0\r\nhandover_files:snapshot\r\n";
+    const BROKEN: &str = "redis_version:7.0.15\r\naof_last_write_status:err\r\n";
+    for (info, given, next) in
+        [(REDIS, "--plan-time 0s", "--plan-time 60s "), (OLD, "", "--accept-crashes "), (BROKEN, "", "")]
+    {
+        let change = format!("cluster reshard {} --to {} --ranges 0", described(3, &[], info)?, id(1));
+        let out = answer(&format!("{change} {given} --yes"))?;
+        assert!(out.stderr.ends_with(&format!(":\n  slotproof {change} {next}--yes\n")), "{}", out.text());
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_plan_with_options_of_fix_sends_nothing() -> io::Result<()> {
+    let cluster = started(&ours())?;
+    cluster.form(3)?;
+    let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
+    source.ask("SET {06S} value")?;
+    target.ask(&format!("CLUSTER SETSLOT 0 IMPORTING {}", source.id()?))?;
+    source.ask(&format!("CLUSTER SETSLOT 0 MIGRATING {}", target.id()?))?;
+    let plan = format!("plan fix {}", source.address());
+    let out = answer(&format!("{plan} --take-back --cluster-pipeline 5 --yes"))?;
+    says(&out, &["Nothing was sent", "Not in this plan: with --take-back"]);
+    assert_eq!(next(&answer(&plan)?), format!("{plan} --yes"));
+    assert!(next(&answer(&format!("{plan} --node a:1 --node b:2"))?).ends_with("--node 'a:1,b:2'"));
+    says(&answer(next(&out))?.success()?, &["Taking the move back"]);
+    source.ask("GET {06S}").map(drop)
+}
+
+#[test]
 fn a_plan_takes_each_option_of_its_command() -> io::Result<()> {
-    for change in ["reshard", "rebalance", "replace", "add-node", "del-node", "failover"] {
+    for change in ["reshard", "rebalance", "replace", "add-node", "del-node", "failover", "fix"] {
         let (made, planned) =
             (answer(&format!("cluster {change} -h"))?, answer(&format!("plan {change} -h"))?);
         let options = made.stdout.lines().filter_map(|line| line.split_whitespace().next());

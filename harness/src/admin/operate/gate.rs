@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use slotproof_model::{NodeId, Slot};
 
 use super::owners::node_timeout;
-use crate::admin::manager::{Console, Member, MoveOptions, PlanFirst, Survey, failed, jobs, set_of};
+use crate::admin::manager::{Console, Member, MoveOptions, PlanFirst, Survey, WayOn, failed, jobs, set_of};
 use crate::admin::readiness::{self, Filling, Lack, Readiness, Reason};
 use crate::admin::reshard::{Access, Move};
 
@@ -80,9 +80,8 @@ impl Gate {
             reason.is_transient() && reason.lack != Lack::Dead && reason.concerns(may_be_atomic)
         };
         if self.scope == Scope::All && readiness::of_pairs(survey, &pairs).reasons.iter().any(counts) {
-            self.pass(console, "No slot was moved", &counts, &mut |now| {
-                Ok(readiness::of_pairs(now, &pairs))
-            })?;
+            self.pass(console, "No slot was moved", &counts, &mut |now| Ok(readiness::of_pairs(now, &pairs)))
+                .map_err(|e| WayOn::Repeat.after(&e))?;
             *survey = survey.again()?;
         }
         Ok(())

@@ -10,7 +10,7 @@ use super::moves::{Choice, Moves};
 use super::tried::{Harm, Tried};
 use super::{By, Faults, Limits, Report, Strategy, Tool};
 use crate::admin::manager::replacement::Replacement;
-use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, accepted};
+use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, WayOn, accepted};
 use crate::admin::reshard::Move;
 use crate::report::check::limits::Limit;
 
@@ -54,7 +54,7 @@ pub(crate) fn choose(
             let text = format!(
                 "{e}\nNo slot was moved. With --no-plan the slots are moved without a plan and its checks"
             );
-            io::Error::new(e.kind(), text)
+            WayOn::Repeat.after(&io::Error::new(e.kind(), text))
         })
     })?;
     let words =
@@ -83,7 +83,7 @@ pub(crate) fn allow_replacement(
     let (report, ()) = with_processor_time(console, limits, plan).map_err(|e| {
         let text =
             format!("{e}\nNothing was changed. With --no-plan the node is replaced without these checks");
-        io::Error::new(e.kind(), text)
+        WayOn::Repeat.after(&io::Error::new(e.kind(), text))
     })?;
     let words =
         Words { nothing: "nothing was changed", done: "the node is replaced", question: "Replace the node" };
@@ -112,20 +112,21 @@ fn judge(
     console.say(format_args!("{text}"));
     console.detail(format_args!("{plan} shows the details, and has the options for other faults."));
     let answer = &report.answer;
-    let refuse = |why: &str, option: &str| {
-        Err(io::Error::other(format!("{why}, so {nothing}. With {option} {done} nevertheless")))
+    let refuse = |why: &str, option: &str, next: WayOn| {
+        Err(next.after(&io::Error::other(format!("{why}, so {nothing}. With {option} {done} nevertheless"))))
     };
     if answer.without_faults >= Harm::Unreachable {
-        return refuse("this would not be safe, even if nothing fails", "--no-plan");
+        return refuse("this would not be safe, even if nothing fails", "--no-plan", WayOn::ReadPlan);
     }
     if let Some(question) = report.unchecked.first() {
-        return refuse(&format!("it is not known {question}"), "--no-plan");
+        return refuse(&format!("it is not known {question}"), "--no-plan", WayOn::Repeat);
     }
     let mut open = answer.trials.iter().filter(|tried| !tried.complete);
     if let Some(tried) = open.clone().find(|tried| tried.has_world() && tried.is_without_fault()) {
         return refuse(
             &format!("it is not known whether this is safe even if nothing fails: {}", why_open(tried)),
             "--no-plan",
+            if tried.stopped_by == Some(Limit::Time) { WayOn::MoreTime } else { WayOn::ReadPlan },
         );
     }
     let risk = match open.next() {
@@ -141,7 +142,8 @@ fn judge(
     {
         return Ok(());
     }
-    refuse(&risk, "--accept-crashes")
+    let next = if answer.safe && report.needs_more_time() { WayOn::MoreTime } else { WayOn::AcceptCrashes };
+    refuse(&risk, "--accept-crashes", next)
 }
 
 /// Says why a part of a plan has no result.
