@@ -302,10 +302,8 @@ fn a_replica_whose_process_is_stopped_after_the_plan_stops_the_move() -> io::Res
 }
 
 /// The source keeps its sets as arrays of integers, and the target as tables, which take many times as much.
-#[test]
-#[ignore = "needs Valkey 9.1"]
-fn keys_that_grow_at_the_target_stop_the_move_before_it_evicts() -> io::Result<()> {
-    let cluster = cluster(&valkey(), 3, &[])?;
+fn with_keys_that_grow(program: &Program) -> io::Result<Cluster> {
+    let cluster = cluster(program, 3, &[])?;
     let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
     let script = "for k = 1, 1000 do for n = 1, 400 do redis.call('SADD', '{06S}' .. k, n) end end";
     source.connect()?.ask(&["EVAL", script, "1", "{06S}"])?;
@@ -313,7 +311,36 @@ fn keys_that_grow_at_the_target_stop_the_move_before_it_evicts() -> io::Result<(
     target.ask(&format!(
         "CONFIG SET set-max-intset-entries 0 maxmemory-policy allkeys-lru maxmemory {limit}"
     ))?;
+    Ok(cluster)
+}
+
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn a_job_whose_target_evicts_does_not_end_as_a_success() -> io::Result<()> {
+    let cluster = with_keys_that_grow(&redis_8())?;
+    all_name(&cluster, &[&format!("{RESHARD} --migration atomic")], "set-max-intset-entries differs")?;
+    // The sets of the source keep their encoding.
+    cluster.nodes[0].ask("CONFIG SET set-max-intset-entries 0")?;
+    let out = tool_on(&cluster, &format!("{RESHARD} --migration atomic"))?;
+    assert!(!out.status.success() && out.stderr.contains("has reached maxmemory"), "{}", out.text());
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn keys_that_grow_at_the_target_stop_the_move_before_it_evicts() -> io::Result<()> {
+    let cluster = with_keys_that_grow(&valkey())?;
+    let target = &cluster.nodes[1];
     let out = tool_on(&cluster, &format!("{RESHARD} --migration key-by-key"))?;
+    assert!(out.stderr.contains("further keys may not fit"), "{}", out.text());
+    assert!(tool_on(&cluster, "plan FROM fix --yes")?.stderr.contains("would evict keys"));
+    says(&tool_on(&cluster, "cluster fix FROM --yes")?.success()?, &["Taking the move back"]);
+    let source = &cluster.nodes[0];
+    assert_eq!(source.ask("DBSIZE")?, Value::Int(1001));
+    // Now the target has no key that shows the size.
+    target.ask(&format!("CLUSTER SETSLOT 0 IMPORTING {}", source.id()?))?;
+    source.ask(&format!("CLUSTER SETSLOT 0 MIGRATING {}", target.id()?))?;
+    let out = tool_on(&cluster, "cluster fix FROM --yes")?;
     assert!(out.stderr.contains("further keys may not fit"), "{}", out.text());
     assert_eq!(field(target, "evicted_keys")?, "0");
     Ok(())

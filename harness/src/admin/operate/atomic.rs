@@ -316,7 +316,10 @@ impl<'a> Migration<'a> {
             ));
         }
         self.console.detail(format_args!("[OK] All nodes that answer agree that {to} owns the {slots}."));
-        Ok(())
+        self.gate
+            .iter()
+            .filter(|_| may_lose && watch.keys > 0)
+            .try_for_each(|gate| gate.after_job(self.survey))
     }
 
     /// Returns the error for a job after which `owner`, a master of the source's shard, has the slots.

@@ -125,6 +125,13 @@ impl Gate {
         full.map_or(Ok(()), |reason| Err(failed(format!("the move was stopped, because {reason}"))))
     }
 
+    /// Returns an error if the keys of the last job did not fit into its target.
+    pub(super) fn after_job(&self, survey: &mut Survey) -> io::Result<()> {
+        self.filling
+            .overflow(survey)
+            .map_or(Ok(()), |why| Err(failed(format!("the slots have moved, but {why}"))))
+    }
+
     /// Checks the new node of a replacement, which has the data of `source` by now.
     pub(super) fn before_replacement(
         &mut self,

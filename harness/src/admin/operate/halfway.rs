@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::ControlFlow;
 
 use slotproof_model::recipe::{Course, SlotMove};
 use slotproof_model::{NodeId, Slot};
@@ -14,9 +15,8 @@ use slotproof_model::{NodeId, Slot};
 use super::misplaced;
 use super::moves::{step, stopped};
 use super::slots::SlotRepairs;
-use crate::admin::manager::info::Info;
 use crate::admin::manager::{Console, MoveOptions, Survey, accepted, counted, failed, not_explored, set_of};
-use crate::admin::readiness;
+use crate::admin::readiness::{Filling, Receiver};
 use crate::admin::reshard::{Gathered, Move, MoveStep, Operator, Transport};
 
 /// The decisions about the interrupted moves of one run of `fix`.
@@ -29,11 +29,19 @@ pub(super) struct Halfway {
     is_accepted: bool,
     /// Whether the operator has accepted that a target evicts keys.
     may_evict: bool,
+    /// Further connections, on which a target that can evict is measured while keys move.
+    watcher: Option<Survey>,
 }
 
 impl Halfway {
     pub(super) fn new(how: &MoveOptions, always_back: bool) -> Self {
-        Self { always_back, blocked: BTreeSet::new(), is_accepted: how.yes, may_evict: how.yes }
+        Self {
+            always_back,
+            blocked: BTreeSet::new(),
+            is_accepted: how.yes,
+            may_evict: how.yes,
+            watcher: None,
+        }
     }
 
     /// Finishes a move, or takes it back. `at` has the number of open slots that are repaired, and the
@@ -81,13 +89,37 @@ impl Halfway {
         if !slots.checked(console, it.slot, it.to).is_usual {
             return slots.gather(console, survey, operator, it.slot, at);
         }
-        let error =
-            match step(console, survey, it, at, &mut |observer| operator.move_slot(it, &mut 0, observer)) {
-                Ok(None) => return Ok(()),
-                Ok(Some(MoveStep::NodeAtOthers)) if at.0 + 1 == at.1 => return Ok(()),
-                Ok(Some(last)) => return Err(stopped(survey, it, &last, at)),
-                Err(e) => e,
-            };
+        // The estimate can be too low while few keys have arrived.
+        let mut filling = Filling::default();
+        if let (Course::Finish, Some(target)) = (course, evicting(operator, &it.to, &[])?)
+            && is_undecided(operator, it)?
+        {
+            filling = Filling::of_receiver(it.to, &target);
+            self.watcher = Some(self.watcher.take().map_or_else(|| survey.again(), Ok)?);
+        }
+        let mut full = None;
+        let ended = step(console, survey, it, at, &mut |observer| {
+            operator.move_slot(it, &mut 0, &mut |now, step| {
+                if let (MoveStep::Keys(_), Some(watcher), None) = (&step, &mut self.watcher, &full) {
+                    full = filling.measure(watcher);
+                }
+                observer(now, step)?;
+                if full.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            })
+        });
+        if let Some(reason) = full {
+            let slot = it.slot;
+            return Err(failed(format!(
+                "slot {slot} stays open, because {reason}, or run this command with --take-back. {}",
+                progress(at)
+            )));
+        }
+        let error = match ended {
+            Ok(None) => return Ok(()),
+            Ok(Some(MoveStep::NodeAtOthers)) if at.0 + 1 == at.1 => return Ok(()),
+            Ok(Some(last)) => return Err(stopped(survey, it, &last, at)),
+            Err(e) => e,
+        };
         // If a node does not answer these questions, the first error says more.
         if !is_undecided(operator, it).unwrap_or(false) {
             return Err(io::Error::new(error.kind(), format!("{error}\n{}", progress(at))));
@@ -170,14 +202,14 @@ fn is_undecided(operator: &mut Operator, it: &Move) -> io::Result<bool> {
 /// Whether `receiver` would evict keys to make room for those that `holder` has of a slot. A node that
 /// does not evict refuses them instead.
 fn would_evict(operator: &mut Operator, slot: u16, holder: &NodeId, receiver: &NodeId) -> io::Result<bool> {
+    evicting(operator, receiver, &[slot])?.map_or(Ok(false), |it| it.evicts_for(operator.master(holder)?))
+}
+
+/// Returns this master if it evicts keys when it is full.
+fn evicting<'a>(operator: &mut Operator, id: &NodeId, slots: &'a [u16]) -> io::Result<Option<Receiver<'a>>> {
     // A master that has ended gets no keys. The move waits for its replica.
-    let Ok(master) = operator.master(receiver) else { return Ok(false) };
-    let info = match Info::read(master) {
-        Ok(info) => info,
-        Err(e) if master.is_connected() => return Err(e),
-        Err(_) => return Ok(false),
-    };
-    Ok(readiness::may_evict(&info) && !readiness::slot_fits(&info, operator.master(holder)?, slot)?)
+    let Ok(master) = operator.master(id) else { return Ok(None) };
+    Receiver::read(master, slots).or_else(|e| if master.is_connected() { Err(e) } else { Ok(None) })
 }
 
 fn progress((done, all): (usize, usize)) -> String {

@@ -42,6 +42,8 @@ pub(crate) enum Lack {
     /// INFO lacks fields that the checks read.
     Fields,
     Room,
+    /// The keys of a job can take more memory at its target than at its source.
+    Growth,
     Users,
     Functions,
     Commands,
@@ -114,7 +116,12 @@ impl Reason {
     /// Whether it holds for an atomic migration, or else for a move key by key.
     pub(crate) fn concerns(&self, is_atomic: bool) -> bool {
         match self.lack {
-            Lack::Dead | Lack::Disputed | Lack::Unsaved | Lack::Unfinished | Lack::SlowDeletion => is_atomic,
+            Lack::Dead
+            | Lack::Disputed
+            | Lack::Unsaved
+            | Lack::Unfinished
+            | Lack::Growth
+            | Lack::SlowDeletion => is_atomic,
             Lack::LargeKey => !is_atomic,
             _ => true,
         }

@@ -135,13 +135,15 @@ impl Keys {
         self.large.truncate(MAX_LARGE);
     }
 
+    /// Returns the average bytes of the listed keys without the largest one, if there are several.
+    pub(super) fn average(&self) -> Option<u64> {
+        (self.measured_bytes - self.largest).checked_div((self.listed as u64).saturating_sub(1))
+    }
+
     /// Returns the estimated bytes of all keys, or `None` if the source has refused to measure some.
     /// Keys that were not listed count like the average of the others, without the largest one.
     pub(super) fn bytes(&self) -> Option<u64> {
-        let average = match self.listed as u64 {
-            0 | 1 => self.measured_bytes,
-            listed => (self.measured_bytes - self.largest) / (listed - 1),
-        };
+        let average = self.average().unwrap_or(self.measured_bytes);
         let others = average.saturating_mul((self.count - self.listed) as u64);
         (self.refused == 0).then(|| self.measured_bytes.saturating_add(others))
     }

@@ -25,6 +25,6 @@ pub(crate) use context::{bytes, key_name};
 pub(crate) use keys::{BRIEF, THOROUGH};
 pub(crate) use moves::{of_moves, of_next_move, of_pairs};
 pub(crate) use replicas::{applied, broken_replica, is_linked};
-pub(crate) use room::{Filling, may_evict, slot_fits};
+pub(crate) use room::{Filling, Receiver};
 pub(crate) use shard::of_shard;
 pub(crate) use successor::{of_replacement, of_successor};

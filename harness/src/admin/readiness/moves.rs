@@ -55,6 +55,7 @@ pub(crate) fn of_moves(
     for incoming in transfers.chunk_by(|a, b| a.target.id == b.target.id) {
         check.holds_no_write(incoming[0].target)?;
         check.target_has_room(incoming);
+        check.keys_keep_their_size(incoming)?;
     }
     let sum =
         |count: fn(&Keys) -> usize| transfers.iter().map(|it| count(&it.keys)).fold(0, usize::saturating_add);

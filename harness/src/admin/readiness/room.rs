@@ -8,16 +8,55 @@ use super::answer::{Lack, Reason, Weight};
 use super::context::{Check, Transfer, bytes};
 use super::keys::{BRIEF, Budget, Keys};
 use super::nodes::Node;
-use crate::admin::manager::Survey;
 use crate::admin::manager::info::Info;
+use crate::admin::manager::{Survey, counted};
 use crate::admin::reshard::{Peer, short};
 
 /// Sizes are estimates, and the tables of the target grow too. So this part is added: a tenth.
 const MARGIN: u64 = 10;
 /// A batch that takes more memory has a large key, and says nothing about the next batch.
 const MAX_BATCH: u64 = 16 << 20;
+/// How many times as much memory a key can take in another encoding: 2 bytes for a member of a set, or about 60.
+const MAX_GROWTH: u64 = 32;
+/// The directives that limit the compact encodings.
+const ENCODINGS: [&str; 8] = [
+    "hash-max-listpack-entries",
+    "hash-max-listpack-value",
+    "set-max-intset-entries",
+    "set-max-listpack-entries",
+    "set-max-listpack-value",
+    "zset-max-listpack-entries",
+    "zset-max-listpack-value",
+    "list-max-listpack-size",
+];
 
 impl Check<'_> {
+    /// Checks that the estimate holds at a target of Valkey or Redis that can evict. A job has no batches between
+    /// which the tool could stop.
+    pub(super) fn keys_keep_their_size(&mut self, incoming: &[Transfer<'_>]) -> io::Result<()> {
+        let sizes = incoming.iter().map(|it| size(&it.keys, &it.source.info).unwrap_or(u64::MAX));
+        let most = sizes.fold(0, u64::saturating_add).saturating_mul(MAX_GROWTH);
+        for Transfer { source, target, .. } in incoming.iter().filter(|it| it.keys.count > 0) {
+            if target.is_slotproof() || !may_evict(&target.info) || has_free(&target.info, most) {
+                break;
+            }
+            for name in ENCODINGS {
+                if self.survey.peer(&source.id)?.directive(name)?
+                    != self.survey.peer(&target.id)?.directive(name)?
+                {
+                    let (from, to) = (&source.address, &target.address);
+                    let question = format!(
+                        "whether {to} evicts keys during a job, because its {name} differs from that of {from} \
+                         (set the same value, or use --migration key-by-key)"
+                    );
+                    self.answer.doubt(Lack::Growth, target.id, question);
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Checks the target of these transfers.
     pub(super) fn target_has_room(&mut self, incoming: &[Transfer<'_>]) {
         let Some(first) = incoming.iter().find(|it| it.keys.count > 0) else { return };
@@ -87,20 +126,44 @@ pub(super) fn has_free(node: &Info, needed: u64) -> bool {
 }
 
 /// Whether a master evicts keys when it is full.
-pub(crate) fn may_evict(node: &Info) -> bool {
+fn may_evict(node: &Info) -> bool {
     node.number("maxmemory").is_some_and(|limit| limit > 0)
         && node.field("maxmemory_policy") != Some("noeviction")
 }
 
-/// Whether a node is known to have room for the keys that `holder` has of a slot.
-///
-/// # Errors
-/// When the holder does not answer.
-pub(crate) fn slot_fits(node: &Info, holder: &mut Peer, slot: u16) -> io::Result<bool> {
-    let own = Info::read(holder)?;
-    let is_slotproof = own.field("slotproof_version").is_some();
-    let keys = Keys::examine(holder, is_slotproof, &[slot], &mut Budget::new(1, BRIEF))?;
-    Ok(size(&keys, &own).is_some_and(|needed| needed == 0 || has_free(node, needed)))
+/// A master that evicts keys when it is full, and is to get the keys of some slots in a repair.
+pub(crate) struct Receiver<'a> {
+    info: Info,
+    slots: &'a [u16],
+    /// The keys of these slots that it has already. They show what a key takes with its encodings.
+    arrived: Keys,
+}
+
+impl<'a> Receiver<'a> {
+    /// Returns `None` for a master that does not evict. It refuses the keys instead.
+    ///
+    /// # Errors
+    /// When the master does not answer.
+    pub(crate) fn read(master: &mut Peer, slots: &'a [u16]) -> io::Result<Option<Self>> {
+        let info = Info::read(master)?;
+        let arrived = may_evict(&info).then(|| measured(master, &info, slots)).transpose()?;
+        Ok(arrived.map(|arrived| Self { info, slots, arrived }))
+    }
+
+    /// Whether it would evict keys to make room for those that `holder` has of the slots.
+    ///
+    /// # Errors
+    /// When the holder does not answer.
+    pub(crate) fn evicts_for(&self, holder: &mut Peer) -> io::Result<bool> {
+        let own = Info::read(holder)?;
+        let keys = measured(holder, &own, self.slots)?;
+        let here = self.arrived.average().unwrap_or(0).saturating_mul(keys.count as u64);
+        Ok(keys.count > 0 && !size(&keys, &own).is_some_and(|there| has_free(&self.info, there.max(here))))
+    }
+}
+
+fn measured(node: &mut Peer, info: &Info, slots: &[u16]) -> io::Result<Keys> {
+    Keys::examine(node, info.field("slotproof_version").is_some(), slots, &mut Budget::new(1, BRIEF))
 }
 
 /// Returns the bytes of some keys. If their holder does not measure them, they take at most all of its memory.
@@ -114,12 +177,34 @@ fn size(keys: &Keys, holder: &Info) -> Option<u64> {
 pub(crate) struct Filling {
     /// Each node, with the memory that it used last.
     used: Vec<(NodeId, u64)>,
+    /// The master, with the number of keys that it had evicted.
+    evicted: Option<(NodeId, u64)>,
 }
 
 impl Filling {
     pub(super) fn of<'a>(nodes: impl Iterator<Item = &'a Node>) -> Self {
-        let limited = nodes.filter(|node| !node.says("maxmemory", "0"));
-        Self { used: limited.filter_map(|node| Some((node.id, node.info.counted_memory()?))).collect() }
+        let limited = Vec::from_iter(nodes.filter(|node| !node.says("maxmemory", "0")));
+        let master = limited.iter().find(|node| node.is_master());
+        Self {
+            used: limited.iter().filter_map(|node| Some((node.id, node.info.counted_memory()?))).collect(),
+            evicted: master.and_then(|node| Some((node.id, node.info.number("evicted_keys")?))),
+        }
+    }
+
+    /// Follows only a master of a repair, whose ID is given.
+    pub(crate) fn of_receiver(id: NodeId, master: &Receiver<'_>) -> Self {
+        Self { used: Vec::from_iter(master.info.counted_memory().map(|used| (id, used))), evicted: None }
+    }
+
+    /// Measures the master after a job, which has no batches. Returns a sentence if the keys did not fit.
+    pub(crate) fn overflow(&self, survey: &mut Survey) -> Option<String> {
+        let (node, before) = self.evicted?;
+        let info = survey.peer(&node).and_then(Info::read).ok()?;
+        let evicted = info.number("evicted_keys")?.saturating_sub(before);
+        (evicted > 0 || !has_free(&info, 0)).then(|| {
+            let (name, keys) = (survey.called(&node), counted(evicted as usize, "key"));
+            format!("{name} has reached maxmemory, and has evicted {keys} since the job began. Raise maxmemory there")
+        })
     }
 
     /// Measures the nodes after a batch of keys. Returns an obstacle if the next batch may not fit. A node that

@@ -25,6 +25,7 @@ use crate::admin::manager::hidden::{self, Hidden};
 use crate::admin::manager::masterless::{self, Promotion};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{self, Console, Health, Survey, accepted, counted};
+use crate::admin::readiness::Receiver;
 use crate::admin::reshard::{Access, Gathered, Keep, Transport};
 pub(crate) use checked::{CheckedRepair, Checker};
 use search::{Executor, Found, NEEDED, Patient};
@@ -236,6 +237,7 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
         let found = patient.search(&mut laboratory, keep)?;
         let evidence = found.is_some().then_some(NEEDED);
         let Found { steps, states, may_stop, conditions } = found.unwrap_or_default();
+        evicts_nothing(&mut survey, &steps, &slots)?;
         let routes = shell::routes(&mut survey, &steps)?;
         repair.treatments.push(Treatment {
             slots: shown(&slots),
@@ -251,6 +253,25 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
         });
     }
     Ok((survey, repair))
+}
+
+/// Returns an error if a master would evict keys during these steps. No world has a limit of memory.
+fn evicts_nothing(survey: &mut Survey, steps: &[Step], slots: &SlotSet) -> io::Result<()> {
+    let numbers = Vec::from_iter(slots.iter().map(u16::from));
+    for (from, to) in steps.iter().filter_map(Step::keys) {
+        if let Some(receiver) = Receiver::read(survey.peer(&to)?, &numbers)?
+            && receiver.evicts_for(survey.peer(&from)?)?
+        {
+            return Err(io::Error::other(format!(
+                "{} would evict keys to make room for those of {}. Raise maxmemory there. A move can also be taken \
+                 back, by slotproof cluster fix {}",
+                survey.called(&to),
+                shown(slots),
+                quote(&survey.entry)
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Plans to introduce nodes that do not know each other. This comes before slots are examined,
