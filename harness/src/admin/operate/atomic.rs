@@ -82,6 +82,8 @@ impl<'a> Migration<'a> {
         let transfer = Transfer::new(self.survey, from, job.to, job.slots.clone());
         let mut watch = Watch::new(job.atomic, (from, job.to), &job.slots);
         (watch.id, self.done) = (Some(job.id.clone()), (0, job.slots.len()));
+        // From here on Ctrl-C gets an answer that says what becomes of the job.
+        self.console.stopped();
         // The numbers only serve the display of progress.
         let _ = self.count(&mut watch);
         match self.until_settled(&mut watch, &transfer)? {
