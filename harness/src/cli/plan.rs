@@ -328,6 +328,9 @@ fn fix(args: &Plan, entry: &str, access: &Access, limits: &Limits, yes: bool) ->
         Ok(it) if given.is_empty() && it.is_whole() => {
             last.push(next::line(", to send these commands", "plan", &words, &["--yes"]))
         }
+        _ if given.iter().any(|(_, effect)| effect.is_some()) => {
+            last.push(next::line(", if you accept that", "cluster", &words, &[]))
+        }
         _ => last.push(next::line("", "cluster", &words, &[])),
     }
     let repair = repair.map_err(|e| io::Error::other([&[e.to_string()], &last[..]].concat().join("\n")))?;
