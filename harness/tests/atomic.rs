@@ -72,7 +72,8 @@ impl Move {
             "--yes",
             "--no-plan",
         ];
-        [&words, more].concat()
+        let way: &[&str] = if more.contains(&"--migration") { &[] } else { &["--migration", "atomic"] };
+        [&words, way, more].concat()
     }
 
     /// Lets each job wait before its hand-over, or lets it go on.
@@ -283,7 +284,10 @@ fn what_a_job_of_valkey_needs_is_checked_first() -> io::Result<()> {
     assert_eq!(states(it.source())?, [""; 0], "no job was started");
 
     it.cluster.nodes.iter().try_for_each(|node| node.ask("CONFIG SET requirepass secret").map(drop))?;
-    says(&done(&it.words(&["-a", "secret"]))?, &["key by key", "has no primaryauth", "Moving slot 0 from"]);
+    says(
+        &done(&it.words(&["-a", "secret", "--migration", "auto"]))?,
+        &["key by key", "has no primaryauth", "Moving slot 0 from"],
+    );
     Ok(())
 }
 
@@ -332,6 +336,6 @@ fn an_atomic_migration_is_refused_where_it_is_not_possible() -> io::Result<()> {
         &it.words(&["--migration", "atomic", "--pipeline", "5"]),
         "--pipeline is one of the options of MIGRATE",
     );
-    assert!(!done(&it.words(&[]))?.stdout.contains("job"));
+    assert!(!done(&it.words(&["--migration", "auto"]))?.stdout.contains("job"));
     Ok(())
 }

@@ -15,6 +15,7 @@ mod conform;
 mod current_cli;
 mod failover;
 mod foreign_input;
+mod guarded;
 mod handover;
 mod hardened;
 mod installed;

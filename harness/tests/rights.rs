@@ -177,7 +177,7 @@ impl Stage {
     }
 
     fn try_key_by_key(&self) -> io::Result<()> {
-        let tasks = ["plan", "reshard key by key"];
+        let tasks = ["plan", if self.server == "slotproof" { "reshard key by key" } else { "guarded move" }];
         // These rights serve only to find out whether a job is possible.
         let tried = without(&without(&self.rights(&tasks, false), "+acl|dryrun"), "+cluster|migrateslots");
         self.try_rights(&tasks, &tried, &reshard("key-by-key"))

@@ -1,12 +1,12 @@
 //! Claim: the guarded move avoids each finding about a move key by key that needs no fault, and a key outlives its
 //! target. Each test writes its scripts from the recipe, and has the order of `redis-cli` as its control.
 
-use slotproof_model::NodeId;
 use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::questions::NeverSpec;
 use slotproof_model::check::scenario::{Expect, Scenario};
 use slotproof_model::check::world::World;
 use slotproof_model::recipe::{Attempt, Command, Method, Script, SlotMove, Stage, Step, Wait};
+use slotproof_model::{NodeId, Rules};
 use slotproof_proofs::{built_in, explore};
 
 const SERVERS: [&str; 3] = ["redis_7_0", "redis_8", "valkey_9_1"];
@@ -164,6 +164,26 @@ fn the_operator_may_be_killed_at_any_step() {
         world.nodes.iter_mut().for_each(|node| (node.migrating, node.importing) = Default::default());
         holds(Scenario { clients: 1, faults: Default::default(), ..world });
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_former_target_of_valkey_does_not_take_its_shard_back() {
+    let with = |rules: &str, former: &[NodeId]| {
+        let recipe =
+            recipe('A', 'R', "", Method::Guarded).after_targets(former.to_vec(), &Rules::valkey_9_1());
+        let replaced = "wait R.is_master && A.sees(R).is_master".to_string();
+        let script = [vec![replaced], lines(1, &recipe.steps(), Attempt::AfterReplacement)].concat();
+        let mut world = world("failover-moved-key", rules, script, &["S6m"]);
+        world.faults.absences = std::mem::take(&mut world.faults.deaths);
+        let options = &mut world.options;
+        (options.late_failures, options.late_retries, options.outdated_messages) = (true, true, false);
+        (options.early_answers, options.pauses_below_timeout) = (true, true);
+        world
+    };
+    violates(with("valkey_9_1", &[]), "S6m");
+    holds(with("valkey_9_1", &[id('B')]));
+    holds(with("redis_8", &[]));
 }
 
 /// The other way to outlive the target is to copy first, and to delete when its replicas have the copy. This

@@ -17,6 +17,7 @@ mod confirm;
 mod follow;
 mod gather;
 mod group;
+mod guard;
 pub(crate) mod info;
 mod keys;
 pub(crate) mod limits;
@@ -37,6 +38,7 @@ pub use slotproof_model::recipe::Keep;
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
 pub use self::gather::Gathered;
+pub(crate) use self::guard::has_saved_journals;
 pub use self::peer::{Access, Peer};
 pub(crate) use self::peer::{Origin, before_passwords, short};
 pub(crate) use self::repair::Transport;
@@ -129,8 +131,10 @@ pub struct Operator {
     /// The route from each source to each target.
     routes: BTreeMap<(NodeId, NodeId), Route>,
     pub(crate) checked: Checked,
+    guard: guard::Guard,
     access: Access,
-    /// The number of keys in one MIGRATE. `None` adapts it to the time that a MIGRATE takes.
+    /// The number of keys in one MIGRATE. `None` adapts it to the time that a MIGRATE takes, and means
+    /// ten between masters of Redis or Valkey with replicas.
     pub batch: Option<usize>,
     /// The number of keys in one MIGRATE, as adapted so far.
     adapted: usize,
@@ -207,6 +211,7 @@ impl Operator {
             with_failed_replicas: BTreeSet::new(),
             routes: BTreeMap::new(),
             checked: Checked::default(),
+            guard: guard::Guard::default(),
             access: access.clone(),
             batch: None,
             adapted: keys::FIRST_BATCH,
@@ -241,6 +246,7 @@ impl Operator {
     /// # Errors
     /// As [`Operator::open_slots`] and [`Operator::move_slots`].
     pub fn resume(&mut self, observer: Observer<'_>) -> io::Result<Moved> {
+        self.resume_journals(false)?;
         let open = self.open_slots()?;
         let moved = self.move_slots(&open, observer)?;
         Ok(Moved { resumed: moved.slots, slots: 0, ..moved })
@@ -284,7 +290,8 @@ impl Operator {
         keys: &mut usize,
         observer: Observer<'_>,
     ) -> io::Result<ControlFlow<()>> {
-        let ended = or_stopped(self.until_done(it, keys, observer));
+        let ended = self.until_done(it, keys, observer);
+        let ended = or_stopped(self.confirm_departure(it, ended.is_err(), observer).and(ended));
         ended.map_err(|e| io::Error::new(e.kind(), format!("moving slot {}: {e}", it.slot)))
     }
 

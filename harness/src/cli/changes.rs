@@ -162,7 +162,7 @@ impl From<&Moves> for MoveOptions {
 pub(super) struct Planning {
     /// How slots move: atomic, key-by-key, or auto. Atomic is the hand-over of Slotproof, or the migration
     /// of Valkey 9 or Redis 8.4. With auto, slots move by hand-over if all their nodes have it, and
-    /// otherwise in the way that the plan prefers. --timeout, --pipeline and --replace choose key-by-key.
+    /// between masters of Valkey or Redis key by key, with guards. --timeout, --pipeline and --replace choose key-by-key.
     #[arg(long, value_name = "WAY", default_value_t = Strategy::Auto)]
     migration: Strategy,
     /// Cancel a job of an atomic migration that makes no progress for this time.

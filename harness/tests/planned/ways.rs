@@ -50,9 +50,10 @@ fn any_has(worlds: &[String], text: &str) -> bool {
 fn the_safer_way_depends_on_the_faults() -> io::Result<()> {
     for (infos, command) in [(&[VALKEY; 3], "MIGRATESLOTS"), (&[REDIS_8; 3], "MIGRATION IMPORT")] {
         let entry = masters(infos, |_, _| None)?;
-        let (json, worlds) = planned(&entry, &NO_CRASH)?;
+        let (json, _) = planned(&entry, &NO_CRASH)?;
         let ways = &json["migration"];
-        assert!(ways["planned"] == "atomic" && ways["safer"] == "neither", "{json}");
+        assert!(ways["planned"] == "key-by-key" && ways["safer"] == "neither", "{json}");
+        let (json, worlds) = planned(&entry, &[NO_CRASH, ["--migration", "atomic"]].concat())?;
         assert!(json["safe"] == true && json["complete"] == true, "{json}");
         assert!(worlds.iter().all(|it| it.contains(command) && it.contains("[[reach]]")), "{worlds:?}");
         assert!(any_has(&worlds, "job_losses") && json["not_tried"].to_string().contains("H03"), "{json}");
@@ -83,7 +84,7 @@ fn writes_that_a_job_loses_make_the_atomic_way_unsafe() -> io::Result<()> {
         let ways = &json["migration"];
         assert_eq!(ways["safer"], safer, "{json}");
         if counters.is_some() {
-            assert_eq!(ways["planned"] == "atomic", safer == "neither", "{json}");
+            assert_eq!(ways["planned"], "key-by-key", "{json}");
         } else {
             // The commands in use are not known either, so a change takes neither way.
             assert!(ways["ways"][0]["complete"] == false && ways["ways"][1]["complete"] == false, "{json}");
@@ -103,7 +104,8 @@ fn other_programs_take_their_own_ways() -> io::Result<()> {
         (&redis, &["redis-cli", "--migration", "key-by-key"], "key-by-key", "redis-cli 7.0 to 8.8"),
         (&redis, &["valkey-cli"], "key-by-key", "valkey-cli"),
         (&older, &["redis-cli"], "key-by-key", "redis-cli 7.0 or later"),
-        (&older, &["slotproof"], "atomic", ""),
+        (&older, &["slotproof"], "key-by-key", ""),
+        (&older, &["slotproof", "--migration", "atomic"], "atomic", ""),
         (&valkey, &["redis-cli"], "key-by-key", "redis-cli 7.0 or later"),
         (&valkey, &["valkey-cli"], "key-by-key", "without --cluster-use-atomic-slot-migration"),
         (&valkey, &["valkey-cli", "--migration", "atomic"], "atomic", "with --cluster-use-atomic"),

@@ -44,6 +44,10 @@ impl Recorded {
         for ((listener, connection), number) in listeners.into_iter().zip('0'..) {
             let (ports, own) = (ports.clone(), listener.local_addr()?.port());
             scripted(listener, number, &heard, move |line, _| {
+                // All clients of this server share one connection to the node.
+                if line.starts_with("SUBSCRIBE") {
+                    return "-NOPERM no\r\n".into();
+                }
                 let words: Vec<&str> = line.split(' ').collect();
                 let reply = connection.lock().expect("unpoisoned").call(&words).expect("a reply");
                 let Some(view) = reply.text().filter(|_| line == "CLUSTER NODES") else {
@@ -75,7 +79,9 @@ impl Recorded {
                 [at, "MIGRATE", _, port, ..] => format!("node_{at} -> {}", name(port)),
                 [_, "CLUSTER", "INFO"] => EPOCHS.into(),
                 [at, "WAIT", ..] => format!("node_{at}: WAIT"),
-                [_, "INFO" | "CONFIG", ..]
+                [at, "EXEC"] => format!("node_{at}: EXEC"),
+                [_, "SUBSCRIBE", ..] => "barrier".into(),
+                [_, "INFO" | "CONFIG" | "MULTI" | "DUMP" | "PTTL", ..]
                 | [_, "CLUSTER", "NODES" | "GETKEYSINSLOT" | "COUNTKEYSINSLOT", ..] => continue,
                 _ => panic!("no recipe has {request}"),
             });
@@ -132,6 +138,14 @@ fn a_reshard_follows_its_plan(program: &Program) -> io::Result<()> {
 
         done(&[&["reshard", &recorded.entry, "--yes", "--accept-crashes"], &change[..]].concat())?;
         let mut sent = recorded.sent();
+        if matches!(program, Program::Redis) {
+            // A guarded move takes one slot after the other. Its journal is in the worlds with a replica.
+            let one = [&explored[..3], &["node_0: EXEC".into()], &explored[3..]].concat();
+            assert_eq!(sent.pop().as_deref(), Some("barrier"));
+            assert_eq!(sent, vec![one; slots.parse().expect("a number")].concat());
+            assert!(plan.stdout.contains("waits for agreement"), "{}", plan.text());
+            continue;
+        }
         // The plan names the two steps that its worlds do not have.
         assert_eq!([sent.remove(3), sent.remove(5)], ["node_0: WAIT", "node_1: WAIT"], "{sent:?}");
         let not_tried = plan.stdout.split_once("\nNot tried:\n");

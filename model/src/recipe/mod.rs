@@ -149,6 +149,8 @@ pub enum Wait {
         /// Its master.
         owner: NodeId,
     },
+    /// A former master runs as a replica, or is forgotten.
+    Demoted(NodeId),
 }
 
 impl Step {

@@ -93,6 +93,7 @@ impl<'a> Script<'a> {
             Wait::KnowsMaster { by, master } => {
                 format!("{0}.is_master && {1}.sees({0}).is_master", name(master), name(by))
             }
+            Wait::Demoted(master) => format!("{0}.up && !{0}.is_master", name(master)),
             Wait::Up(master) => format!("{}.cluster_ok", name(master)),
         })
     }

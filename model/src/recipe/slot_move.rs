@@ -5,6 +5,7 @@
 //! with the first step. The refusals that it meets show how far the move had come.
 
 use super::{Command, Refusal, Step, Wait};
+use crate::rules::Rules;
 use crate::state::Saved;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
@@ -20,7 +21,7 @@ pub enum Method {
     RedisCli,
     /// Key by key, for servers that hold no reply for a replica. It begins and ends in a cluster that
     /// agrees, and keeps a journal. It changes no setting and pauses no client, so an operator that is
-    /// killed leaves only an open slot. Worlds explore it, and `slotproof cluster` does not execute it.
+    /// killed leaves only an open slot.
     Guarded,
 }
 
@@ -74,12 +75,21 @@ pub struct SlotMove {
     pub method: Method,
     /// The replicas of the target. Only [`Method::Guarded`] needs them.
     pub replicas: Vec<NodeId>,
+    /// The former targets that must be replicas before the move goes on.
+    former: Vec<NodeId>,
 }
 
 impl SlotMove {
     /// Returns the move of `slotproof cluster`, without other masters.
     pub fn new(from: NodeId, to: NodeId) -> Self {
-        Self { from, to, others: Vec::new(), method: Method::default(), replicas: Vec::new() }
+        Self {
+            from,
+            to,
+            others: Vec::new(),
+            method: Method::default(),
+            replicas: Vec::new(),
+            former: Vec::new(),
+        }
     }
 
     /// Returns this move with other masters, which are told the new owner.
@@ -92,6 +102,13 @@ impl SlotMove {
     #[must_use]
     pub fn guarded(self, replicas: impl IntoIterator<Item = NodeId>) -> Self {
         Self { method: Method::Guarded, replicas: replicas.into_iter().collect(), ..self }
+    }
+
+    /// Returns this move after the target has replaced masters that imported the slot. Under some rules such a
+    /// master takes the slot when the source no longer claims it. Its new epoch then wins its old slots too.
+    #[must_use]
+    pub fn after_targets(self, former: impl IntoIterator<Item = NodeId>, rules: &Rules) -> Self {
+        Self { former: former.into_iter().filter(|_| rules.importer_takes_unclaimed_slot).collect(), ..self }
     }
 
     /// Returns the wait before the first slot that moves between these masters, and after the last one.
@@ -109,10 +126,11 @@ impl SlotMove {
     pub fn stages(&self) -> Vec<(Stage, Vec<Step>)> {
         let Self { from, to, .. } = *self;
         let send = |at, command, refusal| Step::Send { at, command, tolerated: Some(refusal) };
+        let demotions = self.former.iter().map(|&master| Step::Wait(Wait::Demoted(master)));
         let mut stages = vec![
             (Stage::Importing, vec![send(to, Command::Importing(from), Refusal::AlreadyOwner)]),
             (Stage::Migrating, vec![send(from, Command::Migrating(to), Refusal::NotOwner)]),
-            (Stage::Keys, vec![Step::MoveKeys { from, to }]),
+            (Stage::Keys, demotions.chain([Step::MoveKeys { from, to }]).collect()),
             (
                 Stage::NodeAtTarget,
                 vec![

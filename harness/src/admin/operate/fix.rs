@@ -9,7 +9,7 @@
 //! 2. Nodes that do not know each other. No command can name an unknown node.
 //! 3. Shards without a master. Only their replicas have the keys of their slots.
 //! 4. Slots without an owner. While there are any, the cluster is down and moves no keys.
-//! 5. Open slots.
+//! 5. Open slots, after the keys that a guarded move has left in its journal.
 //! 6. Differing views.
 //! 7. Keys in slots that their node does not own. Only now each slot has exactly one owner.
 //!
@@ -22,7 +22,7 @@ use slotproof_model::NodeId;
 
 use super::found_jobs;
 use super::misplaced::bring_home;
-use super::moves::look_again;
+use super::moves::{look_again, resume_journals};
 use super::slots::{SlotRepairs, is_up};
 use crate::admin::manager::health::{report, report_hidden, with_hidden};
 use crate::admin::manager::hidden::Hidden;
@@ -143,8 +143,16 @@ pub fn fix_with(
         slots.cover(console, &mut survey, &health, &hidden)?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
+    if resume_journals(console, &survey, options.take_back)? {
+        (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
+    }
     if !health.open.is_empty() {
-        slots.open_slots(console, &mut survey, &health, options.take_back)?;
+        slots.open_slots(
+            console,
+            &mut survey,
+            &health,
+            (options.take_back, wanted.with_unreachable_masters),
+        )?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if !health.disagreements.is_empty() {
@@ -154,6 +162,7 @@ pub fn fix_with(
     let strays = misplaced::find(&mut survey, &health.open, &hidden)?;
     if !strays.is_empty() {
         bring_home(console, &mut survey, &health, &mut slots, &strays)?;
+        resume_journals(console, &survey, true)?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     console.say(format_args!(">>> Checking the result."));

@@ -19,14 +19,17 @@ use crate::admin::manager::{
     accepted, counted, failed, jobs, ranges_text, set_of, wait_for_agreement,
 };
 use crate::admin::planner::{self, Choice, Strategy};
-use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator};
+use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator, has_saved_journals};
 use crate::text::list;
 
 /// The greatest number of pairs of masters that a short answer names.
 const MAX_LISTED_PAIRS: usize = 3;
+/// A guarded move can have one slot in each group. Readiness is asked again after this number of slots and
+/// batches, because the move waits for the replicas by itself.
+const STEPS_BETWEEN_CHECKS: usize = 64;
 
-/// `reshard`: moves slots to a node. Asks for missing parts of `wanted`. The plan chooses between an
-/// atomic migration and a move key by key.
+/// `reshard`: moves slots to a node. Asks for missing parts of `wanted`. They move in the way of
+/// [`Strategy::Auto`].
 ///
 /// # Errors
 /// When the cluster has faults, the plan is not accepted, or a move fails.
@@ -264,6 +267,9 @@ fn in_order(
     if found_jobs::wait_for(console, &mut survey, how.yes, options.stall_time)? {
         (survey, health) = look_again(&survey)?;
     }
+    if resume_journals(console, &survey, false)? {
+        (survey, health) = look_again(&survey)?;
+    }
     let unfinished: Vec<Move> = health.open.iter().filter_map(finishable).collect();
     if !unfinished.is_empty() && unfinished.len() == health.open.len() {
         console.say(format_args!(">>> {} open slots must be finished before {what}.", unfinished.len()));
@@ -284,6 +290,21 @@ fn in_order(
         ))),
         None => Ok(survey),
     }
+}
+
+/// Restores the keys that an earlier guarded move has left in its journal. Returns whether there were any.
+pub(super) fn resume_journals(console: &mut dyn Console, survey: &Survey, may_lag: bool) -> io::Result<bool> {
+    if !has_saved_journals() {
+        return Ok(false);
+    }
+    let mut operator = survey.operator()?;
+    let ended = operator.resume_journals(may_lag);
+    show_warnings(console, &mut operator);
+    ended
+}
+
+pub(super) fn show_warnings(console: &mut dyn Console, operator: &mut Operator) {
+    operator.take_warnings().iter().for_each(|text| console.say(format_args!("[WARNING] {text}.")));
 }
 
 /// Returns the interrupted move that explains an open slot.
@@ -311,11 +332,16 @@ fn run(
     let planned: BTreeMap<u16, &Move> = plan.iter().map(|it| (it.slot, it)).collect();
     // The slots that were begun and are not done.
     let mut begun: BTreeMap<u16, Told> = BTreeMap::new();
-    let (mut done, mut ready) = (0, Ok(()));
+    let (mut done, mut unchecked, mut ready) = (0, 0, Ok(()));
+    let is_guarded = plan.iter().all(|it| operator.guards(it).unwrap_or(false));
     let ended = operator.move_slots(plan, &mut |it, step| {
         // The survey does not know a master that has replaced another one since.
         let it = planned.get(&it.slot).copied().unwrap_or(it);
         let (is_done, is_batch) = (step == MoveStep::NodeAtOthers, matches!(step, MoveStep::Keys(_)));
+        if step == MoveStep::Waiting && !begun.contains_key(&it.slot) {
+            return if console.stopped() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
+        }
+        unchecked += usize::from(is_done || is_batch);
         let told = begun.entry(it.slot).or_insert_with(Told::nothing);
         let next = told.hear(console, survey, it, (done, plan.len()), step);
         if is_done {
@@ -323,14 +349,18 @@ fn run(
             done += 1;
         }
         if ready.is_ok() && next.is_continue() {
+            let goes_on = plan.get(done).is_some_and(|next| (next.from, next.to) == (it.from, it.to));
+            let is_due = !is_guarded || !goes_on || unchecked >= STEPS_BETWEEN_CHECKS;
             if is_batch {
                 ready = gate.after_batch();
-            } else if is_done && begun.is_empty() {
+            } else if is_done && begun.is_empty() && is_due {
+                unchecked = 0;
                 ready = gate.before_keys(console, plan.get(done..).unwrap_or_default());
             }
         }
         if ready.is_ok() { next } else { ControlFlow::Break(()) }
     });
+    show_warnings(console, &mut operator);
     match ready.and(ended) {
         Ok(moved) if moved.stopped && done < plan.len() => {
             Err(interrupted(survey, &left_open(survey, plan, &begun), (done, plan.len())))

@@ -11,7 +11,7 @@ use slotproof_model::{NodeId, SlotSet};
 
 use super::halfway::Halfway;
 use super::misplaced::left;
-use super::moves::{operator, step, stopped};
+use super::moves::{operator, show_warnings, step, stopped};
 use crate::admin::manager::hidden::Hidden;
 use crate::admin::manager::troubles::{Holders, holders, masters, troubles};
 use crate::admin::manager::{
@@ -173,16 +173,20 @@ impl<'a> SlotRepairs<'a> {
         if declined { Err(failed("some slots stay without an owner")) } else { Ok(()) }
     }
 
-    /// Finishes or closes the open slots. With `take_back`, no interrupted move is finished.
+    /// Finishes or closes the open slots. With `take_back`, no interrupted move is finished. With
+    /// `without_absent`, none waits for a master that does not answer.
     pub(super) fn open_slots(
         &mut self,
         console: &mut dyn Console,
         survey: &mut Survey,
         health: &Health,
-        take_back: bool,
+        (take_back, without_absent): (bool, bool),
     ) -> io::Result<()> {
         let keys = health.open.iter().map(|open| (open.slot, open.keys.clone())).collect();
         let mut operator = self.look(survey, health, keys)?;
+        if without_absent {
+            operator.give_up_absent_masters();
+        }
         // A master moves no keys while it considers the cluster down because of any slot.
         let mut was_told = self.closed_views(console, survey, &mut operator)?;
         let owned = health.open.iter().filter_map(|open| Some((open.slot, *open.owners.first()?)));
@@ -213,6 +217,7 @@ impl<'a> SlotRepairs<'a> {
                         &Move { slot, from, to },
                         (done, all),
                     )?;
+                    show_warnings(console, &mut operator);
                     continue;
                 }
                 // Its keys are misplaced keys then, about which a later step asks.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, failed, jobs};
 use crate::admin::planner::Strategy;
 use crate::admin::reshard::Move;
+use crate::admin::reshard::info::Info;
 
 /// All options of `reshard` and `rebalance`. Begin with the default, and set fields.
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +73,10 @@ impl MigrationOptions {
             doubts.iter().for_each(|doubt| console.say(format_args!("[WARNING] {doubt}.")));
         }
         match obstacle {
+            None if wanted == Strategy::Auto && needs_job(survey, moves)? => {
+                console.say(format_args!("[WARNING] The guarded move needs +cluster|setslot, so the slots move by atomic migration."));
+                Ok(Strategy::Atomic)
+            }
             None => Ok(wanted),
             Some(why) if wanted == Strategy::Atomic => {
                 Err(failed(format!("an atomic migration is not possible: {why}. No slot was moved")))
@@ -83,4 +88,13 @@ impl MigrationOptions {
             }
         }
     }
+}
+
+/// Whether the first source runs Redis or Valkey, and the user has only the rights for a job there.
+fn needs_job(survey: &mut Survey, moves: &[Move]) -> io::Result<bool> {
+    let Some(first) = moves.first() else { return Ok(false) };
+    let source = survey.peer(&first.from)?;
+    // No slot has this number, so the request changes nothing.
+    Ok(Info::ask(source, &["INFO"])?.is_ok_and(|info| info.version().is_some())
+        && source.call(&["CLUSTER", "SETSLOT", "-1", "STABLE"])?.is_denied())
 }

@@ -50,7 +50,7 @@ pub(crate) fn choose(
         if let (Err(e), Strategy::Atomic) = (&read, wanted) {
             return Err(io::Error::new(e.kind(), format!("{e}\nNo slot was moved")));
         }
-        read.and_then(|(moves, facts)| moves.plan(survey, &facts, limits)).map_err(|e| {
+        read.and_then(|(moves, facts)| moves.without_comparison().plan(survey, &facts, limits)).map_err(|e| {
             let text = format!(
                 "{e}\nNo slot was moved. With --no-plan the slots are moved without a plan and its checks"
             );

@@ -1,6 +1,7 @@
 //! Checks and explores moves of slots in each way that is possible, for `slotproof plan` and
 //! `slotproof cluster` alike.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Instant;
 
@@ -36,6 +37,8 @@ pub(super) struct Moves<'a> {
     /// The atomic migration that is possible, or the reason why none is.
     atomic: Result<Atomic, String>,
     notes: Notes,
+    /// Whether a way is explored that is not taken in any case.
+    compares: bool,
 }
 
 impl<'a> Moves<'a> {
@@ -71,11 +74,21 @@ impl<'a> Moves<'a> {
         if let (Err(why), Strategy::Atomic, [_, ..]) = (&atomic, wanted, moves) {
             return Err(io::Error::other(format!("these slots cannot move by atomic migration: {why}")));
         }
-        Ok(Self { entry: survey.entry.clone(), cluster, moves, tool, wanted, atomic, notes })
+        Ok(Self { entry: survey.entry.clone(), cluster, moves, tool, wanted, atomic, notes, compares: true })
+    }
+
+    /// Returns these moves for a plan that only has to permit them.
+    pub(super) fn without_comparison(self) -> Self {
+        Self { compares: false, ..self }
+    }
+
+    fn is_guarded(&self) -> bool {
+        let masters = BTreeSet::from_iter(self.moves.iter().flat_map(|it| [it.from, it.to]));
+        self.tool.guards(masters.iter().filter_map(|id| self.cluster.node(id)))
     }
 
     /// Returns the atomic migration that is used without a plan. Unless it is chosen by hand, it is not used
-    /// where clients may send writes that it loses.
+    /// in place of a guarded move, or where clients may send writes that it loses.
     ///
     /// # Errors
     /// When a source does not answer.
@@ -83,6 +96,9 @@ impl<'a> Moves<'a> {
         let Ok(atomic) = self.atomic else { return Ok(None) };
         if self.wanted == Strategy::Atomic {
             return Ok(Some(atomic));
+        }
+        if self.is_guarded() {
+            return Ok(None);
         }
         let notes = unforwarded::check(survey, &self.cluster, self.moves, atomic)?;
         Ok((notes.losses.is_empty() && notes.unchecked.is_empty()).then_some(atomic))
@@ -104,6 +120,9 @@ impl<'a> Moves<'a> {
         let effort = if only_hands_over { readiness::BRIEF } else { readiness::THOROUGH };
         let (ready, checked) = readiness::of_moves(survey, self.moves, effort)?;
         let mut by_way = ByWay::default();
+        if self.wanted != Strategy::Atomic {
+            by_way.key_by_key = unforwarded::unrouted(survey, &self.cluster, self.moves)?;
+        }
         if let (Ok(atomic), Strategy::Auto | Strategy::Atomic) = (&self.atomic, self.wanted) {
             by_way.atomic = unforwarded::check(survey, &self.cluster, self.moves, *atomic)?;
             handover::check(
@@ -158,6 +177,9 @@ impl<'a> Moves<'a> {
             (Ok(_), None, Some(why)) => {
                 Some((atomic, format!("key by key it would be refused, because {why}")))
             }
+            (Ok(_), None, None) if self.is_guarded() && !self.compares => {
+                Some((None, "the guarded move is the default on these servers".into()))
+            }
             (Ok(_), None, None) => None,
         };
         if let Some((atomic, reason)) = only {
@@ -165,6 +187,7 @@ impl<'a> Moves<'a> {
             let ways = vec![report.outcome(strategy(atomic))];
             return Ok((self.with_comparison(report, atomic, (Safer::NotCompared, reason), ways), atomic));
         }
+        let fixed = fixed.or(self.is_guarded().then_some(Strategy::KeyByKey));
         // The way that a program takes in any case comes first, and gets most of the time.
         let (first, second) = if fixed == Some(Strategy::KeyByKey) { (None, atomic) } else { (atomic, None) };
         let (begun, share) =

@@ -17,7 +17,8 @@ use crate::admin::reshard::Move;
 #[non_exhaustive]
 pub enum Strategy {
     /// The way that the program chooses by itself. `slotproof cluster` takes the hand-over if all nodes of
-    /// the move have it. It takes another atomic migration that they all have, unless the plan shows that key by key is safer.
+    /// the move have it. Between masters of Redis or Valkey it takes the guarded move, key by key. Between
+    /// different products it takes a common atomic migration, unless the plan shows that key by key is safer.
     #[default]
     Auto,
     /// The atomic migration of the server.
@@ -139,6 +140,11 @@ impl Tool {
             Self::RedisCli => Some(Strategy::Atomic),
             Self::ValkeyCli => Some(Strategy::KeyByKey),
         }
+    }
+
+    /// Whether the program guards a move key by key between these masters.
+    pub(super) fn guards<'a>(self, masters: impl IntoIterator<Item = &'a Node>) -> bool {
+        self == Self::Slotproof && masters.into_iter().all(|node| !node.server.is_slotproof())
     }
 
     /// Says which versions of the program take this way. `has_choice` is whether it has both ways here.

@@ -5,7 +5,7 @@ use slotproof_model::check::questions::Asks;
 use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
 use slotproof_model::check::world::{Judged, Standing};
 
-use super::crashes::Kind;
+use super::crashes::{End, Kind};
 use super::draft::{DESTROYED, GOAL, MISSED};
 use super::evidence::{Conditions, add_new};
 use super::trial::{Round, Trial};
@@ -207,7 +207,8 @@ impl Tried {
         let mut findings =
             Vec::from_iter(found.results.iter().filter_map(|it| Some((Finding::of(it, &trial.words)?, it))));
         findings.sort_by_key(|(f, _)| (std::cmp::Reverse(f.harm), f.steps.len()));
-        let story = findings.first().and_then(|(_, it)| it.story.as_ref()).filter(|_| trial.hazard.is_none());
+        let names_stage = trial.hazard.is_some() && matches!(trial.crashes[..], [(_, End::Death)]);
+        let story = findings.first().and_then(|(_, it)| it.story.as_ref()).filter(|_| !names_stage);
         let moment = story.and_then(|story| trial.words.before_fault(story));
         let findings = Vec::from_iter(findings.into_iter().map(|(finding, _)| finding));
         let is_loss = findings.first().is_some_and(|worst| worst.harm >= Harm::Unreachable);

@@ -1,4 +1,4 @@
-//! Finds commands that the source of an atomic migration acknowledges and does not send to the target.
+//! Finds commands that the source of a move acknowledges and does not send to the target.
 //! No world has such commands, so the counters of the real sources decide. `docs/findings.md` describes
 //! the faults.
 
@@ -85,6 +85,40 @@ pub(super) fn check(
     Ok(notes)
 }
 
+/// Returns the loss of a move key by key whose source runs Valkey, and has executed MSETEX. Valkey does not
+/// redirect this command, so no way of moving slots keeps such writes.
+///
+/// # Errors
+/// When a source does not answer.
+pub(super) fn unrouted(survey: &mut Survey, snapshot: &Snapshot, moves: &[Move]) -> io::Result<Notes> {
+    let (mut notes, [msetex, _]) = (Notes::default(), &UNFORWARDED);
+    let is_valkey = |id: &NodeId| {
+        snapshot
+            .node(id)
+            .is_some_and(|n| !n.server.is_slotproof() && n.server.atomic() == Some(Atomic::Valkey))
+    };
+    for source in BTreeSet::from_iter(moves.iter().map(|it| it.from)).into_iter().filter(is_valkey) {
+        // The check of readiness reports counters that a node does not show.
+        if Info::ask(survey.peer(&source)?, &["INFO", "commandstats"])?
+            .is_ok_and(|it| msetex.may_be_sent(&it))
+        {
+            let name = survey.called(&source);
+            let steps = vec![
+                format!("{name} gives a slot away"),
+                format!("{name} acknowledges MSETEX for a key of that slot, where no client finds it"),
+            ];
+            notes.losses.push(loss(
+                "a client sends MSETEX to the former owner".into(),
+                &name,
+                "msetex-not-routed",
+                steps,
+            ));
+            break;
+        }
+    }
+    Ok(notes)
+}
+
 impl Unforwarded {
     fn may_be_sent(&self, counters: &Info) -> bool {
         let was_called = |command: &&str| {
@@ -93,23 +127,23 @@ impl Unforwarded {
         self.commands.iter().all(|group| group.iter().any(was_called))
     }
 
-    /// Describes the loss like the result of a world. It has no scenario and no states.
     fn loss(&self, source: &str) -> Tried {
         let Self { request, page, .. } = self;
-        let finding = Finding {
-            harm: Harm::KeyLost,
-            property: "S6".into(),
-            complaint: format!(
-                "INFO commandstats shows that clients of {source} use such commands, and docs/findings/{page} repeats \
-                 the loss on a real server"
-            ),
-            steps: vec![
-                format!("{source} takes the snapshot of the slots"),
-                format!("{source} acknowledges {request}, and does not send it to the target"),
-                format!("the target takes the slots, and {source} deletes their keys"),
-            ],
-        };
-        let fault = format!("a client sends {request} while the job runs");
-        Tried { findings: vec![finding], round: Round::Delays, ..Tried::without_world(fault) }
+        let steps = vec![
+            format!("{source} takes the snapshot of the slots"),
+            format!("{source} acknowledges {request}, and does not send it to the target"),
+            format!("the target takes the slots, and {source} deletes their keys"),
+        ];
+        loss(format!("a client sends {request} while the job runs"), source, page, steps)
     }
+}
+
+/// Describes a loss like the result of a world. It has no scenario and no states.
+fn loss(fault: String, source: &str, page: &str, steps: Vec<String>) -> Tried {
+    let complaint = format!(
+        "INFO commandstats shows that clients of {source} use such commands, and docs/findings/{page} repeats \
+         the loss on a real server"
+    );
+    let finding = Finding { harm: Harm::KeyLost, property: "S6".into(), complaint, steps };
+    Tried { findings: vec![finding], round: Round::Delays, ..Tried::without_world(fault) }
 }

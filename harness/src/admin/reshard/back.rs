@@ -5,8 +5,9 @@
 use std::io;
 use std::ops::ControlFlow;
 
-use slotproof_model::recipe::Settlement;
+use slotproof_model::recipe::{Settlement, Stage, Step};
 
+use super::confirm::is_unconfirmed;
 use super::follow::unknown;
 use super::gather::settle;
 use super::info::Info;
@@ -39,7 +40,13 @@ impl Operator {
     /// # Errors
     /// When the source does not answer.
     pub(crate) fn lasting_obstacle(&mut self, it: &Move) -> io::Result<Option<String>> {
-        Ok(match self.trial(it)? {
+        let trial = match self.recipe(it)?.steps_of(&[Stage::Keys])[..] {
+            _ if self.guard.holds_batch() => Trial::Undecided,
+            [Step::MoveKeysWithJournal { .. }] => self.with_journal(it, |operator| operator.trial(it))?,
+            [Step::Wait(_), ..] => Trial::Undecided,
+            _ => self.trial(it)?,
+        };
+        Ok(match trial {
             Trial::Moved(_) | Trial::Undecided => None,
             Trial::Unreachable(why) | Trial::Refused(why) => Some(why),
         })
@@ -53,7 +60,7 @@ impl Operator {
         }
         let usual = self.migrate_timeout_ms;
         self.migrate_timeout_ms = usual.min(TRIAL_TIMEOUT_MS);
-        let sent = self.send(it, &keys, false);
+        let sent = self.send(it, &keys, false, &mut |_, _| ControlFlow::Continue(()));
         self.migrate_timeout_ms = usual;
         Ok(match sent {
             Ok(Ok(())) => Trial::Moved(keys.len()),
@@ -62,6 +69,7 @@ impl Operator {
                 Trial::Refused(short(&e))
             }
             Ok(Err(_)) => Trial::Undecided,
+            Err(e) if is_unconfirmed(&e) => Trial::Undecided,
             // Both nodes answer, so no address of the receiver was found.
             Err(e) if self.master(&it.from)?.is_connected() && self.master(&it.to)?.is_connected() => {
                 Trial::Unreachable(e.to_string())

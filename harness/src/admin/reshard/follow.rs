@@ -24,8 +24,11 @@ impl Operator {
         keys: &mut usize,
         observer: Observer<'_>,
     ) -> io::Result<Vec<Move>> {
-        let Some(first) = group.first() else { return Ok(group) };
-        let recipe = SlotMove::new(first.from, first.to).with_others(self.other_masters(first));
+        let Some(first) = group.first().cloned() else { return Ok(group) };
+        let recipe = self.recipe(&first)?.with_others(self.other_masters(&first));
+        if group.len() > 1 && self.guard.has_replicas() {
+            return Ok(group);
+        }
         let (mut refusals, mut left, mut next_stage) = (Vec::new(), Vec::new(), None);
         let keys_before = *keys;
         for (stage, steps) in recipe.stages() {
@@ -33,9 +36,15 @@ impl Operator {
                 continue;
             }
             next_stage = None;
+            if stage == Stage::Migrating {
+                self.close_journal(&first, observer)?;
+            }
             for step in steps {
                 match (step, &group[..]) {
                     _ if recipe.skips(&step, &refusals, *keys > keys_before) => {}
+                    (Step::MoveKeysWithJournal { .. }, [it]) => {
+                        stopped_if(self.with_journal(it, |operator| operator.all_keys(it, keys, observer))?)?;
+                    }
                     (Step::MoveKeys { .. }, [it]) => stopped_if(self.all_keys(it, keys, observer)?)?,
                     (Step::MoveKeys { from, .. }, _) => {
                         let held = self.keys_of_all(&group, &from, keys, observer)?;
@@ -55,6 +64,9 @@ impl Operator {
                         }
                     }
                 }
+            }
+            if stage == Stage::NodeAtTarget {
+                self.note_departure(&first);
             }
             reported(stage).map_or(Ok(()), |done| tell_all(&group, observer, &done))?;
         }
@@ -133,6 +145,10 @@ impl Operator {
             Wait::Epochs { from, to } => self.wait_epochs(&Move { slot: it.slot, from, to }, observer),
             Wait::Replica(master) => self.wait_for_replica(&master, it, observer),
             Wait::KnowsMaster { by, master } => self.wait_until_known(&master, &by, it, observer),
+            Wait::Demoted(master) => self.wait_until_demoted(master, it, observer),
+            Wait::Agreement => self.wait_for_agreement(it, observer),
+            Wait::AllReplicas(master) => self.wait_for_all_replicas(master, it, observer),
+            Wait::KnowsOwner { by, owner } => self.wait_until_owner_is_known((by, owner), it, observer),
             other => Err(unknown(&other)),
         }
     }

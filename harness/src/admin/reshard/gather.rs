@@ -13,7 +13,7 @@ use slotproof_model::recipe::{Command, Refusal, Settlement, Step};
 use super::follow::unknown;
 use super::keys::{Found, MAX_SAME, Migrated};
 use super::waits::or_stopped;
-use super::{Keep, Move, MoveStep, Observer, Operator, Transport};
+use super::{Keep, Move, MoveStep, Observer, Operator, Transport, short};
 use crate::admin::resp::Value;
 
 /// The greatest number of keys with two different values in a slot. If there are more, the operator
@@ -85,7 +85,7 @@ impl Operator {
         done: &mut Gathered,
         observer: Observer<'_>,
     ) -> io::Result<ControlFlow<()>> {
-        let (mut last, mut same) = (Vec::new(), 0);
+        let (mut last, mut same, are_old) = (Vec::new(), 0, self.has_old_copies(it)?);
         loop {
             let most = self.batch() + done.left.len();
             let source = self.master(&it.from)?;
@@ -100,8 +100,8 @@ impl Operator {
                 return Err(source.wrong("CLUSTER GETKEYSINSLOT", &problem));
             }
             let before = done.left.len();
-            if self.try_migrate(it, &found, observer)? == Migrated::SomeAreThere
-                && self.weigh(it, &found, keep, done, observer)?.is_break()
+            if (are_old || self.try_migrate(it, &found, observer)? == Migrated::SomeAreThere)
+                && self.weigh(it, (&found, are_old), keep, done, observer)?.is_break()
             {
                 return Ok(ControlFlow::Break(()));
             }
@@ -118,11 +118,12 @@ impl Operator {
         }
     }
 
-    /// Decides about keys of which some are at both nodes.
+    /// Decides about keys of which some are at both nodes. If they `are_old` copies, the owner has had all of
+    /// them, so its deletion of one counts as another value.
     fn weigh(
         &mut self,
         it: &Move,
-        keys: &[Vec<u8>],
+        (keys, are_old): (&[Vec<u8>], bool),
         keep: Keep,
         done: &mut Gathered,
         observer: Observer<'_>,
@@ -130,7 +131,16 @@ impl Operator {
         let (mut equal, mut texts) = (0, Vec::new());
         let (mut dropped, mut replacing) = (Vec::new(), Vec::new());
         for key in keys {
-            let found = self.compare(it, key)?;
+            let found = match self.compare(it, key)? {
+                Found::Alone if are_old => {
+                    let (key, holder) =
+                        (short(&key.escape_ascii().to_string()), self.master(&it.from)?.address());
+                    Found::Different(format!(
+                        "key \"{key}\": {holder} holds a copy from before the move, and the owner has no value"
+                    ))
+                }
+                found => found,
+            };
             let Some(settlement) = settle(found, key, keep, done, (&mut equal, &mut texts)) else { continue };
             match settlement {
                 Settlement::DeleteAtSender => dropped.push(key),

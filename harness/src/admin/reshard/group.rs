@@ -12,7 +12,7 @@ use slotproof_model::NodeId;
 
 use super::confirm::is_unconfirmed;
 use super::keys::Migrated;
-use super::waits::{is_stop, tell};
+use super::waits::{is_stop, or_stopped, stopped_if, tell};
 use super::{Move, MoveStep, Moved, Observer, Operator};
 
 /// The greatest number of slots in a group.
@@ -23,7 +23,7 @@ const MAX_KEYS: usize = 10_000;
 
 impl Operator {
     /// Moves these slots. Slots that follow each other with the same source and the same target form
-    /// groups.
+    /// groups, except between masters of Redis or Valkey with replicas.
     ///
     /// The observer hears of each slot of a group when a step is done for all of them. If it stops the
     /// operator, all slots of the group may be open.
@@ -37,14 +37,26 @@ impl Operator {
             done += usize::from(step == MoveStep::NodeAtOthers);
             observer(it, step)
         };
-        let mut rest = moves;
-        while !rest.is_empty() && !moved.stopped {
-            let (group, later) = rest.split_at(self.next_group(rest));
-            moved.stopped = self.move_group(group, &mut moved.keys, &mut counting)?.is_break();
-            rest = later;
-        }
+        moved.stopped = or_stopped(self.move_groups(moves, &mut moved.keys, &mut counting))?.is_break();
         moved.slots = done;
         Ok(moved)
+    }
+
+    fn move_groups(
+        &mut self,
+        mut rest: &[Move],
+        keys: &mut usize,
+        observer: Observer<'_>,
+    ) -> io::Result<ControlFlow<()>> {
+        while let Some(first) = rest.first() {
+            self.prepare(&self.as_it_is_now(first), observer)?;
+            // After a failover of Redis or Valkey, each open slot can lose writes.
+            let (group, later) =
+                rest.split_at(if self.guard.has_replicas() { 1 } else { self.next_group(rest) });
+            stopped_if(self.move_group(group, keys, observer)?)?;
+            rest = later;
+        }
+        self.conclude(observer).map(ControlFlow::Continue)
     }
 
     /// Returns how many of these moves the next group has.

@@ -52,7 +52,7 @@ pub(super) enum Found {
 impl Operator {
     /// Returns the number of keys for the next MIGRATE.
     pub(super) fn batch(&self) -> usize {
-        self.batch.unwrap_or(self.adapted).max(1)
+        self.batch.or(self.guarded_batch()).unwrap_or(self.adapted).max(1)
     }
 
     /// Moves keys until the source holds no more keys of the slot.
@@ -80,6 +80,7 @@ impl Operator {
                 return Ok(ControlFlow::Break(()));
             }
             *keys += found.len();
+            self.watch_source(it)?;
             if observer(it, MoveStep::Keys(found.len())).is_break() {
                 return Ok(ControlFlow::Break(()));
             }
@@ -130,7 +131,7 @@ impl Operator {
         let (mut retries, until) = (0, Instant::now() + DOWN_LIMIT);
         let (mut unconfirmed, mut replace) = (Retries::default(), false);
         loop {
-            let Err(reply) = self.send(it, keys, replace)? else { return Ok(Migrated::All) };
+            let Err(reply) = self.send(it, keys, replace, observer)? else { return Ok(Migrated::All) };
             match &reply {
                 Value::Error(e) if lacks_replica(e) => {
                     self.pause_for_replica(it, &mut unconfirmed, e, observer)?;
@@ -208,7 +209,7 @@ impl Operator {
     ) -> io::Result<()> {
         for part in self.parts(keys) {
             let mut unconfirmed = Retries::default();
-            while let Err(reply) = self.send(it, part, true)? {
+            while let Err(reply) = self.send(it, part, true, observer)? {
                 match &reply {
                     Value::Error(e) if lacks_replica(e) => {
                         self.pause_for_replica(it, &mut unconfirmed, e, observer)?;
@@ -252,10 +253,14 @@ impl Operator {
         it: &Move,
         keys: &[Vec<u8>],
         replace: bool,
+        observer: Observer<'_>,
     ) -> io::Result<Result<(), Value>> {
         let (route, login, timeout_ms) = (self.route(it)?, self.access.clone(), self.migrate_timeout_ms);
         let (option, begun) = (replace.then_some("REPLACE"), Instant::now());
-        let reply = self.master(&it.from)?.migrate(&route, &login, timeout_ms, option, keys)?;
+        let reply = match self.guard.is_recording {
+            true => self.migrate_with_journal(it, (&route, option), keys, observer)?,
+            false => self.master(&it.from)?.migrate(&route, &login, timeout_ms, option, keys)?,
+        };
         match reply {
             Value::Status(s) if s == "OK" || s == "NOKEY" => {
                 self.adapted = adapted(self.adapted, keys.len(), begun.elapsed());

@@ -171,11 +171,25 @@ impl Peer {
 
     /// Like [`Self::call`], for a request that may take longer than others by this duration.
     pub(super) fn call_slow<A: AsRef<[u8]>>(&mut self, words: &[A], longer: Duration) -> io::Result<Value> {
+        self.slowly(longer, |peer| peer.call(words))
+    }
+
+    /// Sends requests that may take longer than others by this duration.
+    pub(super) fn slowly<T>(
+        &mut self,
+        longer: Duration,
+        ask: impl FnOnce(&mut Self) -> io::Result<T>,
+    ) -> io::Result<T> {
         let patience = self.access.patience;
         self.connection()?.set_patience(patience.saturating_add(longer))?;
-        let reply = self.call(words)?;
+        let reply = ask(self)?;
         self.connection()?.set_patience(patience)?;
         Ok(reply)
+    }
+
+    /// Reads the next message of a subscription.
+    pub(super) fn next_message(&mut self) -> io::Result<Value> {
+        self.connection()?.read().map_err(|e| self.wrong("SUBSCRIBE", &patience(e)))
     }
 
     /// Sends SYNC, and passes the pieces of the dump to `take`.
@@ -463,8 +477,8 @@ fn patience(e: io::Error) -> io::Error {
 /// Returns a request for an error message, without passwords and without all keys of a MIGRATE.
 fn shown<A: AsRef<[u8]>>(words: &[A]) -> String {
     let word = |w: &A| String::from_utf8_lossy(w.as_ref()).into_owned();
-    let is_migrate = words.first().map(word).as_deref() == Some("MIGRATE");
-    let kept = before_passwords(words).min(if is_migrate { 3 } else { 5 });
+    let has_data = matches!(words.first().map(word).as_deref(), Some("MIGRATE" | "RESTORE"));
+    let kept = before_passwords(words).min(if has_data { 3 } else { 5 });
     let mut text = words.iter().take(kept).map(word).collect::<Vec<_>>().join(" ");
     if words.len() > kept {
         text.push_str(" ...");

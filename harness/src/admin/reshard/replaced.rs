@@ -28,7 +28,7 @@ impl Operator {
     }
 
     /// Returns the master that has replaced this one since the start, or this one.
-    fn successor(&self, mut id: NodeId) -> NodeId {
+    pub(super) fn successor(&self, mut id: NodeId) -> NodeId {
         // A new master may have been replaced itself, so the chain is followed to its end.
         for _ in 0..self.replaced.len() {
             id = self.replaced.get(&id).copied().unwrap_or(id);
@@ -191,9 +191,11 @@ impl Operator {
     /// Waits until a replica has replaced the source or the target, which has ended, or until this
     /// master runs again. Returns false if it has no replica.
     fn wait_for_successor(&mut self, ended: &NodeId, it: &Move, observer: Observer<'_>) -> io::Result<bool> {
-        let is_replica = |node: &SavedNode| node.master == Some(*ended);
         let (nodes, timeout) = self
             .ask_another(ended, |master| Ok((master.view()?.saved.nodes, master.node_timeout_or_usual())))?;
+        // The failover may be over already.
+        let is_replica =
+            |node: &SavedNode| node.master.or(self.guard.followed.get(&node.id).copied()) == Some(*ended);
         let replicas: Vec<NodeId> =
             nodes.iter().filter(|node| is_replica(node)).map(|node| node.id).collect();
         if replicas.is_empty() {
@@ -232,7 +234,11 @@ impl Operator {
     }
 
     /// Asks the masters in turn, but not this one, until one of them answers.
-    fn ask_another<T>(&mut self, not: &NodeId, ask: impl Fn(&mut Peer) -> io::Result<T>) -> io::Result<T> {
+    pub(super) fn ask_another<T>(
+        &mut self,
+        not: &NodeId,
+        ask: impl Fn(&mut Peer) -> io::Result<T>,
+    ) -> io::Result<T> {
         let mut failed = io::Error::other("no other master answers");
         for (_, master) in self.masters.iter_mut().filter(|(id, _)| *id != not) {
             match ask(master) {

@@ -103,22 +103,13 @@ impl Peer {
     /// Sends MIGRATE for these keys, and returns the reply. `option` is COPY or REPLACE.
     pub(super) fn migrate(
         &mut self,
-        (host, port): &Route,
+        route: &Route,
         login: &Access,
         timeout_ms: u64,
         option: Option<&str>,
         keys: &[Vec<u8>],
     ) -> io::Result<Value> {
-        let (port, timeout) = (port.to_string(), timeout_ms.to_string());
-        let mut words: Vec<&[u8]> =
-            vec![b"MIGRATE", host.as_bytes(), port.as_bytes(), b"", b"0", timeout.as_bytes()];
-        words.extend(option.map(str::as_bytes));
-        words.extend(login.for_migrate());
-        words.push(b"KEYS");
-        words.extend(keys.iter().map(Vec::as_slice));
-        // MIGRATE applies its timeout to connecting, writing and reading. It does all of this twice
-        // if it has used an old connection.
-        self.call_slow(&words, Duration::from_millis(timeout_ms.saturating_mul(6)))
+        self.call_slow(&migrate_words(route, login, timeout_ms, option, keys), migrate_time(timeout_ms))
     }
 
     /// Offers a copy of a key to a node that neither owns nor imports its slot. That node answers
@@ -132,6 +123,29 @@ impl Peer {
     ) -> io::Result<Reached> {
         Ok(reached(&self.migrate(route, login, timeout_ms, Some("COPY"), &[key.to_vec()])?))
     }
+}
+
+/// Returns the request of [`Peer::migrate`].
+pub(super) fn migrate_words(
+    (host, port): &Route,
+    login: &Access,
+    timeout_ms: u64,
+    option: Option<&str>,
+    keys: &[Vec<u8>],
+) -> Vec<Vec<u8>> {
+    let (port, timeout) = (port.to_string(), timeout_ms.to_string());
+    let mut words: Vec<&[u8]> =
+        vec![b"MIGRATE", host.as_bytes(), port.as_bytes(), b"", b"0", timeout.as_bytes()];
+    words.extend(option.map(str::as_bytes));
+    words.extend(login.for_migrate());
+    words.push(b"KEYS");
+    words.into_iter().map(Vec::from).chain(keys.iter().cloned()).collect()
+}
+
+/// Returns how long a MIGRATE can take. It applies its timeout to connecting, writing and reading. It does
+/// all of this twice if it has used an old connection.
+pub(super) fn migrate_time(timeout_ms: u64) -> Duration {
+    Duration::from_millis(timeout_ms.saturating_mul(6))
 }
 
 fn items(array: &Value) -> &[Value] {

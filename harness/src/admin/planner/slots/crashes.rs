@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use slotproof_model::NodeId;
 use slotproof_model::check::scenario::MAX_NODES;
-use slotproof_model::recipe::{Attempt, Epochs, Step, Wait};
+use slotproof_model::recipe::{Attempt, Epochs, Stage, Step, Wait};
 
 use super::pair::Pair;
 use crate::admin::planner::cast::{Cast, Opened};
@@ -249,7 +249,7 @@ impl<'a> Worlds<'a> {
             quiet.script.truncate(owns.map_or(0, |n| n + 1));
         }
         if self.way.tool == Tool::Slotproof {
-            quiet.recover = pair.commands(&cast).recoveries(&away, false);
+            quiet.recover = pair.commands(&cast).recoveries(self.way, &away, false);
         }
         let draft = quiet.with_noticed(crashes, &kept);
         let mut trials = Trial::of_crashes(crashes, &draft, &holders);
@@ -263,7 +263,7 @@ impl<'a> Worlds<'a> {
             trials.extend(self.by_stages(crashes, &draft, master));
         }
         if replaced.contains(&pair.from) && !crashes.has(End::Operator) {
-            let recover = pair.commands(&cast).recoveries(&away, true);
+            let recover = pair.commands(&cast).recoveries(self.way, &away, true);
             let open =
                 Draft { script: vec![NOT_FINISHED.into()], recover, clients: 1, ..self.opened(&draft) };
             let stage = self.at_stage(crashes, &open, "while clients change keys of an open slot", "H48");
@@ -319,6 +319,13 @@ impl<'a> Worlds<'a> {
             let slow: Vec<Trial> = trials.iter().zip([first, last]).map(slow).collect();
             trials.extend(slow);
         }
+        let commands = self.pair.commands(whole.cast);
+        let keys = commands.recipe(self.way, self.pair.from, self.pair.to).steps_of(&[Stage::Keys]);
+        if master == self.pair.to && matches!(keys[..], [Step::MoveKeysWithJournal { .. }]) {
+            let script = [commands.lines(&keys, Attempt::First), vec![NOT_FINISHED.into()]].concat();
+            let draft = self.reopened(Draft { script, clients: 1, ..self.opened(whole) });
+            trials.extend(self.at_stage(crashes, &draft, "while clients change keys of the journal", early));
+        }
         trials
     }
 
@@ -326,7 +333,7 @@ impl<'a> Worlds<'a> {
     /// It could repeat a MIGRATE to a paused node without end.
     fn reopened<'b>(&self, mut draft: Draft<'b>) -> Draft<'b> {
         if !draft.recover.is_empty() {
-            draft.recover = self.pair.commands(draft.cast).recoveries(&[self.pair.to], true);
+            draft.recover = self.pair.commands(draft.cast).recoveries(self.way, &[self.pair.to], true);
         }
         // Both nodes have a key until it is moved again.
         draft.properties.retain(|name| *name != "S7");

@@ -25,9 +25,10 @@ pub(super) use pair::{Pair, pairs};
 /// Returns what can happen in these moves, and no world has.
 pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way, faults: Faults) -> Vec<String> {
     let followed: BTreeSet<NodeId> = snapshot.nodes.iter().filter_map(|n| n.master).collect();
+    let is_guarded = |it: &Move| way.tool.guards([it.from, it.to].iter().filter_map(|id| snapshot.node(id)));
     let waits = |it: &Move| {
         let is_wait = |step: &Step| matches!(step, Step::Wait(Wait::Replica(id)) if followed.contains(id));
-        SlotMove::new(it.from, it.to).steps().iter().any(is_wait)
+        !is_guarded(it) && SlotMove::new(it.from, it.to).steps().iter().any(is_wait)
     };
     let pairs: Vec<&Move> =
         moves.chunk_by(|a, b| (a.from, a.to) == (b.from, b.to)).map(|it| &it[0]).collect();
@@ -35,7 +36,17 @@ pub(super) fn not_in_worlds(snapshot: &Cluster, moves: &[Move], way: &Way, fault
     if let Some(atomic) = way.atomic {
         return jobs::not_in_worlds(atomic, way.tool, faults, may_be_replaced);
     }
+    let keeps_notes = |it: &Move| {
+        let rules = snapshot.node(&it.to).map(|n| n.server.all_rules());
+        rules.is_some_and(|rules| rules.not_claiming && !rules.del_slot_clears_not_claiming)
+    };
     let all = [
+        (pairs.iter().any(|it| is_guarded(it) && keeps_notes(it)), harmful::OLD_NOTE),
+        (pairs.iter().any(|it| is_guarded(it) && followed.contains(&it.to)), harmful::MISSED_BATCH),
+        (
+            pairs.iter().any(|it| is_guarded(it)),
+            "the tool's waits for agreement and for replicas while no slot is open (a world goes on at once)",
+        ),
         (pairs.iter().any(|it| waits(it)), "the tool's wait for a replica (WAIT; a world goes on at once)"),
         (may_be_replaced, "a master that an operator replaces while slots move (CLUSTER FAILOVER)"),
         (

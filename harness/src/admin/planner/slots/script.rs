@@ -5,6 +5,7 @@ use slotproof_model::recipe::{Attempt, Method, Script, SlotMove, Step, Wait};
 
 use crate::admin::planner::cast::Cast;
 use crate::admin::planner::draft::NOT_FINISHED;
+use crate::admin::planner::snapshot::Node;
 use crate::admin::planner::{Tool, Way};
 
 /// The move of one slot of a small world.
@@ -17,16 +18,29 @@ pub(super) struct Commands<'a> {
 }
 
 impl Commands<'_> {
+    /// Returns the move key by key between two nodes of the world.
+    pub(super) fn recipe(&self, way: &Way, from: NodeId, to: NodeId) -> SlotMove {
+        let (nodes, mut recipe) = (|| self.cast.nodes.iter().copied(), SlotMove::new(from, to));
+        if way.rules.is_none() && way.tool.guards(nodes().filter(|n| n.id == from || n.id == to)) {
+            if let Some(former) = nodes().find(|n| n.id == self.to && n.id != to) {
+                recipe = recipe.after_targets([former.id], &former.server.all_rules());
+            }
+            // The other replicas of a target follow its successor.
+            let follows = |n: &&Node| n.master == Some(self.to) && n.id != to && !n.is_down;
+            return recipe.guarded(nodes().filter(follows).map(|n| n.id));
+        }
+        if way.tool != Tool::Slotproof {
+            recipe.method = Method::RedisCli;
+        }
+        recipe
+    }
+
     /// Returns all commands. With `again`, they follow an interrupted attempt, so a node may refuse
     /// steps that it has done already.
     pub(super) fn all(&self, way: &Way, again: bool) -> Vec<String> {
         let masters = || self.cast.nodes.iter().filter(|n| n.is_master() && n.id != self.to).map(|n| n.id);
-        let mut recipe =
-            SlotMove::new(self.from, self.to).with_others(masters().filter(|id| *id != self.from));
-        recipe.method = match way.tool {
-            Tool::Slotproof => Method::KeyByKey,
-            Tool::RedisCli | Tool::ValkeyCli => Method::RedisCli,
-        };
+        let recipe =
+            self.recipe(way, self.from, self.to).with_others(masters().filter(|id| *id != self.from));
         let mut script = Vec::new();
         if way.bump_first {
             let b = self.cast.name(&self.to);
@@ -74,7 +88,7 @@ impl Commands<'_> {
     /// that are `away`: it moves the slot again, between the masters that there are now.
     /// There are scripts for each such pair of masters. With `opens_only` the scripts end when the slot
     /// is open.
-    pub(super) fn recoveries(&self, away: &[NodeId], opens_only: bool) -> Vec<Vec<String>> {
+    pub(super) fn recoveries(&self, way: &Way, away: &[NodeId], opens_only: bool) -> Vec<Vec<String>> {
         let successors = |master: NodeId| {
             let replicas =
                 self.cast.nodes.iter().filter(|n| n.master == Some(master) && away.contains(&master));
@@ -85,11 +99,11 @@ impl Commands<'_> {
         };
         let targets = successors(self.to);
         let pairs = successors(self.from).into_iter().flat_map(|a| targets.iter().map(move |b| (a, *b)));
-        pairs.skip(1).flat_map(|(from, to)| self.recovery(from, to, opens_only)).collect()
+        pairs.skip(1).flat_map(|(from, to)| self.recovery(&self.recipe(way, from, to), opens_only)).collect()
     }
 
-    fn recovery(&self, from: NodeId, to: NodeId, opens_only: bool) -> Vec<Vec<String>> {
-        let (recipe, name) = (SlotMove::new(from, to), |id: &NodeId| self.cast.name(id));
+    fn recovery(&self, recipe: &SlotMove, opens_only: bool) -> Vec<Vec<String>> {
+        let (from, to, name) = (recipe.from, recipe.to, |id: &NodeId| self.cast.name(id));
         let script = Script::new(self.slot, &name, Attempt::AfterReplacement);
         // All nodes know from the start that a master which was not replaced is one.
         let is_needed = |wait: &Wait| !matches!(wait, Wait::KnowsMaster { master, .. } if [self.from, self.to].contains(master));
@@ -105,7 +119,7 @@ impl Commands<'_> {
         };
         let mut scripts = Vec::new();
         if from != self.from {
-            let is_wrong = script.needs_correction(&recipe);
+            let is_wrong = script.needs_correction(recipe);
             scripts.push(whole(format!("{wait} && {is_wrong}"), &[recipe.correction()], false));
             wait += &format!(" && !({is_wrong})");
         }

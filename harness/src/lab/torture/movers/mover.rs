@@ -61,7 +61,7 @@ impl Programs {
         let mut log = log(cluster)?;
         writeln!(log, "\n$ {} {line}", self.name(mover))?;
         let mut command = Command::new(program);
-        command.args(line.split_whitespace()).current_dir(cluster.dir());
+        command.args(line.split_whitespace()).current_dir(cluster.dir()).env("XDG_STATE_HOME", cluster.dir());
         command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
         let (begun, mut process) = (Instant::now(), Process::spawn(command)?);
         if let Some(mut input) = process.stdin.take() {

@@ -1,0 +1,158 @@
+//! The barrier of a guarded move: all nodes agree, and each older message between them has arrived.
+//!
+//! A node sends on its own connection to each peer, so its PUBLISH arrives after its older messages. On the
+//! connection of the peer it only answers pings, and CLUSTER NODES shows which of these are open.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::time::{Duration, Instant, SystemTime};
+
+use slotproof_model::recipe::Dissent;
+use slotproof_model::{Flags, NodeId, Saved, SavedNode};
+
+use super::{REPLY_TIMEOUT, connect};
+use crate::admin::reshard::peer::error_reply;
+use crate::admin::reshard::waits::pause;
+use crate::admin::reshard::{Move, Observer, Operator};
+use crate::admin::resp::Value;
+
+const CHANNEL: &str = "slotproof:barrier";
+/// How long the nodes may disagree, in addition to two node timeouts.
+const MARGIN: Duration = Duration::from_secs(15);
+const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+
+/// Pings without an answer: the sender, the receiver, and the time.
+type Pings = BTreeSet<(NodeId, NodeId, u64)>;
+/// The nodes that take part. A node that does not answer is removed.
+type Running = BTreeMap<NodeId, SavedNode>;
+
+impl Operator {
+    /// Passes the barrier.
+    ///
+    /// # Errors
+    /// When the nodes do not agree in time, or the observer stops the operator.
+    pub(in crate::admin::reshard) fn wait_for_agreement(
+        &mut self,
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<()> {
+        let (nodes, timeout) = self.ask_another(&it.from, |master| {
+            Ok((master.view()?.saved.nodes, master.node_timeout_or_usual()))
+        })?;
+        let runs = |node: &SavedNode| !node.flags.any(Flags::FAIL.with(Flags::NOADDR).with(Flags::HANDSHAKE));
+        let mut running: Running = nodes.into_iter().filter(runs).map(|node| (node.id, node)).collect();
+        for (id, master) in &self.masters {
+            if let Some(node) = running.get_mut(id) {
+                (node.address.ip, node.address.port) = (master.host.as_str().into(), master.port);
+            }
+        }
+        let (begun, limit) = (Instant::now(), timeout.saturating_mul(2).saturating_add(MARGIN));
+        let mut older: Option<Pings> = None;
+        loop {
+            let why = match (self.compare_views(&mut running), older.take()) {
+                (Ok(open), Some(before)) if open.is_disjoint(&before) => return Ok(()),
+                (Ok(_), before @ Some(_)) => {
+                    older = before;
+                    "a ping between two of them has no answer".to_string()
+                }
+                (Ok(open), None) => match self.flush_links(&mut running) {
+                    Err(e) if error_reply(&e).is_none() => e.to_string(),
+                    flushed => {
+                        if let Err(e) = flushed {
+                            self.guard.warn(format!(
+                                "It is not known whether old heartbeats were under way, which can cost a slot that \
+                                 moves again at once ({e}). Grant +publish +subscribe &{CHANNEL}"
+                            ));
+                        }
+                        older = Some(open);
+                        continue;
+                    }
+                },
+                (Err(why), _) => why,
+            };
+            if begun.elapsed() >= limit {
+                return Err(io::Error::other(format!(
+                    "the nodes have not come to agree within {} s: {why}. slotproof audit shows more",
+                    limit.as_secs()
+                )));
+            }
+            pause(it, observer, LONGEST_PAUSE.min(begun.elapsed() / 4))?;
+        }
+    }
+
+    /// Returns the open pings if all views agree, or else the first difference.
+    fn compare_views(&mut self, running: &mut Running) -> Result<Pings, String> {
+        let (ids, mut open) = (Vec::from_iter(running.keys().copied()), Pings::new());
+        let (mut first, mut difference): (Option<Saved>, _) = (None, None);
+        running.retain(|id, node| match self.guard.watch(node, &self.access).and_then(|peer| peer.view()) {
+            Ok(view) => {
+                let pings = view.beside.iter().filter(|(to, it)| it.ping_sent_ms != 0 && *to != id);
+                open.extend(pings.map(|(to, it)| (*id, *to, it.ping_sent_ms)));
+                let first = first.get_or_insert_with(|| view.saved.clone());
+                let found = || Some((first.me, *id, Dissent::between(first, &view.saved, &ids)?));
+                difference = difference.or_else(found);
+                true
+            }
+            Err(e) => {
+                self.guard.warn(left_out(&e));
+                false
+            }
+        });
+        open.retain(|(_, to, _)| running.contains_key(to));
+        let Some((one, other, (about, dissent))) = difference else { return Ok(open) };
+        let [one, other, about] = [one, other, about].map(|id| {
+            running
+                .get(&id)
+                .map_or(id.to_string(), |node| format!("{}:{}", node.address.ip, node.address.port))
+        });
+        Err(match dissent {
+            Dissent::Collision => format!("{about} has the config epoch of another master"),
+            Dissent::Membership => format!("{one} or {other} does not know {about}"),
+            Dissent::Role => format!("{one} and {other} differ in the role of {about}"),
+            Dissent::Epoch => format!("{one} and {other} differ in the config epoch of {about}"),
+            _ => format!("{one} and {other} differ in the slots of {about}"),
+        })
+    }
+
+    /// Lets each node publish a message, and waits until all nodes have all of these.
+    fn flush_links(&mut self, running: &mut Running) -> io::Result<()> {
+        let mut listeners = Vec::new();
+        for node in running.values() {
+            let (mut listener, words) = (connect(node, &self.access)?, ["SUBSCRIBE", CHANNEL]);
+            match listener.call(&words)? {
+                Value::Array(_) => listeners.push(listener),
+                other => return Err(listener.unexpected(&words, &other)),
+            }
+        }
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
+        let mut sent = BTreeSet::new();
+        for node in running.clone().values() {
+            let message = format!("{} {now}", node.id);
+            match self.guard.watch(node, &self.access)?.count(&["PUBLISH", CHANNEL, &message]) {
+                Ok(_) => drop(sent.insert(message)),
+                Err(e) if error_reply(&e).is_some() => return Err(e),
+                // A node whose writes are paused holds PUBLISH back.
+                Err(e) => {
+                    self.guard.warn(left_out(&e));
+                    running.remove(&node.id);
+                }
+            }
+        }
+        for mut listener in listeners {
+            let (mut missing, begun) = (sent.clone(), Instant::now());
+            while !missing.is_empty() {
+                if begun.elapsed() > REPLY_TIMEOUT {
+                    return Err(listener.wrong("SUBSCRIBE", &"the message of a peer does not arrive"));
+                }
+                if let Value::Array(parts) = listener.next_message()? {
+                    missing.remove(&parts.last().and_then(Value::text).unwrap_or_default());
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn left_out(error: &io::Error) -> String {
+    format!("The move has not waited for the agreement of one node: {error}")
+}

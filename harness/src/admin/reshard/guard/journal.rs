@@ -1,0 +1,124 @@
+//! The journal of a guarded move, and its file. The file is written only when a batch is late, so that
+//! `fix` can restore the keys after the operator has ended.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+use slotproof_model::NodeId;
+
+const MAGIC: &[u8] = b"slotproof journal 1\n";
+const EXTENSION: &str = "journal";
+
+/// The keys that have left a source, and that the replicas of the target may lack. A saved journal without keys
+/// is about the shard of the source instead: see `old_copies`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Journal {
+    pub(super) slot: u16,
+    /// The target, and then its replicas.
+    pub(super) shard: Vec<NodeId>,
+    /// The replication stream of the target, and an offset behind the keys if that is known.
+    pub(super) history: String,
+    pub(super) end: Option<u64>,
+    pub(super) entries: Vec<Entry>,
+    #[serde(skip)]
+    pub(super) file: Option<PathBuf>,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    pub(super) key: ByteBuf,
+    /// The result of DUMP, which has its own checksum.
+    pub(super) payload: ByteBuf,
+    /// By the clock of this program.
+    pub(super) expires_at_ms: Option<u64>,
+}
+
+pub(super) fn now_ms() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64)
+}
+
+pub(super) fn directory() -> io::Result<PathBuf> {
+    let named = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    let state = named.or_else(|| Some(std::env::home_dir()?.join(".local/state")));
+    state.map(|path| path.join("slotproof")).ok_or_else(|| io::Error::other("set XDG_STATE_HOME"))
+}
+
+/// Returns the files of journals, of any cluster.
+pub(super) fn saved() -> Vec<PathBuf> {
+    let entries = directory().and_then(std::fs::read_dir).into_iter().flatten().flatten();
+    entries.map(|it| it.path()).filter(|path| path.extension().is_some_and(|it| it == EXTENSION)).collect()
+}
+
+/// Whether an earlier run has left a journal, for any cluster.
+pub(crate) fn has_saved_journals() -> bool {
+    !saved().is_empty()
+}
+
+impl Journal {
+    pub(super) fn new(slot: u16, shard: Vec<NodeId>, history: String) -> Self {
+        Self { slot, shard, history, end: None, entries: Vec::new(), file: None }
+    }
+
+    pub(super) fn is_departure(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Writes the journal to a file that only this user can read, in the place of its older one.
+    pub(super) fn save(&mut self, directory: &Path) -> io::Result<()> {
+        std::fs::create_dir_all(directory)?;
+        let mut file = tempfile::NamedTempFile::new_in(directory)?;
+        file.write_all(&postcard::to_extend(self, MAGIC.to_vec()).map_err(io::Error::other)?)?;
+        file.as_file().sync_all()?;
+        let name = format!("slot-{}-{}-{}.{EXTENSION}", self.slot, now_ms(), std::process::id());
+        let path = self.file.clone().unwrap_or_else(|| directory.join(name));
+        file.persist(&path)?;
+        self.file = Some(path);
+        File::open(directory)?.sync_all()
+    }
+
+    pub(super) fn load(path: &Path) -> io::Result<Self> {
+        let bytes = std::fs::read(path)?;
+        let read = bytes.strip_prefix(MAGIC).and_then(|rest| postcard::from_bytes::<Self>(rest).ok());
+        let whole = read.filter(|it| it.slot < slotproof_model::SLOTS);
+        let journal = whole.ok_or_else(|| io::Error::other("it is damaged, or of a later version"))?;
+        Ok(Self { file: Some(path.into()), ..journal })
+    }
+
+    /// Forgets the keys.
+    pub(super) fn clear(&mut self) -> io::Result<()> {
+        (self.entries, self.end) = (Vec::new(), None);
+        match self.file.take().map(std::fs::remove_file) {
+            Some(Err(e)) if e.kind() != io::ErrorKind::NotFound => Err(e),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_whole_file_opens() -> io::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let entries =
+            vec![Entry { key: ByteBuf::from("k"), payload: ByteBuf::from("v"), expires_at_ms: Some(9) }];
+        let shard = vec![NodeId::from_seed(1)];
+        let mut journal = Journal { slot: 7, shard, history: "h".into(), end: Some(3), entries, file: None };
+        journal.save(dir.path())?;
+        let path = journal.file.clone().expect("it is saved");
+        assert_eq!(Journal::load(&path)?, journal);
+        let bytes = std::fs::read(&path)?;
+        for length in 0..bytes.len() {
+            std::fs::write(&path, &bytes[..length])?;
+            assert!(Journal::load(&path).is_err(), "{length}");
+        }
+        journal.clear()?;
+        assert!(!path.exists());
+        Ok(())
+    }
+}

@@ -1,0 +1,161 @@
+//! Executes the steps that only a [guarded move](slotproof_model::recipe::Method::Guarded) has. It is the
+//! move key by key between two masters of Redis or Valkey.
+
+mod agreement;
+mod batch;
+mod former;
+mod journal;
+mod old_copies;
+mod recovery;
+mod replicas;
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::io;
+use std::time::Duration;
+
+use slotproof_model::recipe::SlotMove;
+use slotproof_model::{NodeId, Rules, SavedNode, Slot};
+
+use super::confirm::is_unconfirmed;
+use super::info::Info;
+use super::waits::is_stop;
+use super::{Access, Move, Observer, Operator, Peer};
+use journal::Journal;
+pub(crate) use journal::has_saved_journals;
+
+/// The time limit for the reply of a node that is only watched.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What an operator remembers for its guards.
+#[derive(Debug, Default)]
+pub(super) struct Guard {
+    /// The rules of each master, if it runs Redis or Valkey.
+    unmodified: BTreeMap<NodeId, Option<Rules>>,
+    gives_up_absent: bool,
+    /// Connections to the nodes that are watched.
+    watched: BTreeMap<NodeId, Peer>,
+    /// The last move, if the barrier after it has not been passed.
+    unsettled: Option<Move>,
+    source: old_copies::Source,
+    /// The slot whose keys the replicas of its former owner may still have.
+    departure: Option<Journal>,
+    /// The replicas of the present target that were not marked as failed when the slot was opened.
+    replicas: Vec<SavedNode>,
+    /// The master that each node had when it was last seen as a replica.
+    pub(super) followed: BTreeMap<NodeId, NodeId>,
+    journal: Option<Journal>,
+    /// Whether each MIGRATE adds its keys to the journal.
+    pub(super) is_recording: bool,
+    warnings: Vec<String>,
+}
+
+impl Guard {
+    /// Whether the present move is guarded, and one of its masters has a replica.
+    pub(super) fn has_replicas(&self) -> bool {
+        !self.replicas.is_empty() || !self.source.replicas.is_empty()
+    }
+
+    /// Whether a move has failed while a batch was not replicated.
+    pub(super) fn holds_batch(&self) -> bool {
+        self.journal.is_some()
+    }
+
+    fn watch(&mut self, node: &SavedNode, access: &Access) -> io::Result<&mut Peer> {
+        Ok(match self.watched.entry(node.id) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(connect(node, access)?),
+        })
+    }
+
+    fn warn(&mut self, text: String) {
+        if !self.warnings.contains(&text) {
+            self.warnings.push(text);
+        }
+    }
+}
+
+fn connect(node: &SavedNode, access: &Access) -> io::Result<Peer> {
+    let access = Access { patience: access.patience.min(REPLY_TIMEOUT), ..access.clone() };
+    Peer::open(&node.address.ip, node.address.port, &access)
+}
+
+impl Operator {
+    /// Whether this move is a guarded one.
+    ///
+    /// # Errors
+    /// When a master does not answer.
+    pub(crate) fn guards(&mut self, it: &Move) -> io::Result<bool> {
+        for id in [it.from, it.to] {
+            if !self.guard.unmodified.contains_key(&id) {
+                let master = self.master(&id)?;
+                let (info, address) = (Info::ask(master, &["INFO"])?, master.address());
+                if let Err(why) = &info {
+                    self.guard.warn(format!(
+                        "The server of {address} is not known ({why}), so the move was not guarded"
+                    ));
+                }
+                let release = info.ok().and_then(|info| info.version());
+                self.guard
+                    .unmodified
+                    .insert(id, release.map(|(product, version)| Rules::of(product, version).rules));
+            }
+        }
+        Ok([it.from, it.to].iter().all(|id| self.guard.unmodified[id].is_some()))
+    }
+
+    /// Returns what the guards could not do, as sentences without their full stops.
+    pub(crate) fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.guard.warnings)
+    }
+
+    /// Returns the recipe for the present masters of a move, without other masters.
+    pub(super) fn recipe(&mut self, it: &Move) -> io::Result<SlotMove> {
+        let mut recipe = SlotMove::new(it.from, it.to);
+        if !self.guards(it)? {
+            (self.guard.replicas, self.guard.source) = Default::default();
+            return Ok(recipe);
+        }
+        let view = self.master(&it.to)?.view()?.saved;
+        if let Some(rules) = &self.guard.unmodified[&it.to] {
+            recipe = recipe.after_targets(self.former_targets(it, &view), rules);
+        }
+        let nodes = view.nodes;
+        self.guard.followed.extend(nodes.iter().filter_map(|node| Some((node.id, node.master?))));
+        self.guard.replicas = replicas::live(&nodes, it.to);
+        self.guard.source = old_copies::Source::new(replicas::live(&nodes, it.from));
+        Ok(recipe.guarded(self.guard.replicas.iter().map(|node| node.id)))
+    }
+
+    /// Does the waits before a slot is opened. If a master has ended, the steps of the move notice that.
+    ///
+    /// # Errors
+    /// When the nodes do not agree, a replica lags, a right is missing, or the observer stops the operator.
+    pub(super) fn prepare(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+        let Ok(recipe) = self.recipe(it) else { return Ok(()) };
+        let Some(barrier) = recipe.barrier() else { return self.conclude(observer) };
+        if self.guard.unsettled.as_ref().is_none_or(|last| (last.from, last.to) != (it.from, it.to)) {
+            if self.is_open(it).unwrap_or(true) {
+                return Ok(());
+            }
+            self.may_keep_journal(it)?;
+            self.wait(it, barrier, observer)?;
+        }
+        self.guard.unsettled = Some(it.clone());
+        match recipe.preparation().into_iter().try_for_each(|wait| self.wait(it, wait, observer)) {
+            Err(e) if is_stop(&e) || is_unconfirmed(&e) => Err(e),
+            _ => Ok(()),
+        }
+    }
+
+    /// Passes the barrier after the last guarded move.
+    pub(super) fn conclude(&mut self, observer: Observer<'_>) -> io::Result<()> {
+        self.guard.unsettled.take().map_or(Ok(()), |last| self.wait_for_agreement(&last, observer))
+    }
+
+    fn is_open(&mut self, it: &Move) -> io::Result<bool> {
+        let slot = Slot::new(it.slot);
+        Ok(self.master(&it.from)?.view()?.saved.migrating.contains_key(&slot)
+            || self.master(&it.to)?.view()?.saved.importing.contains_key(&slot))
+    }
+}

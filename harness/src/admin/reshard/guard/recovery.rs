@@ -1,0 +1,171 @@
+//! Empties the journal: it waits for the replicas of the target, and gives a missed batch to its successor.
+
+use std::io;
+use std::ops::ControlFlow;
+
+use slotproof_model::recipe::{Fate, Stage};
+use slotproof_model::{NodeId, Slot};
+
+use super::journal::{Entry, Journal, directory, now_ms, saved};
+use super::replicas::Position;
+use crate::admin::reshard::confirm::{RETRY_PAUSE, Retries, is_unconfirmed, lacks_replica};
+use crate::admin::reshard::waits::pause;
+use crate::admin::reshard::{Move, Observer, Operator, Peer};
+use crate::admin::resp::Value;
+
+impl Journal {
+    pub(super) fn fate(&self, master: &Position) -> Fate {
+        let former = master.former.as_ref().map(|(history, lacked)| (history.as_str(), *lacked));
+        Fate::of((&self.history, self.end), &master.history, former)
+    }
+}
+
+impl Operator {
+    /// Returns when the keys of the journal are replicated at the target, which imports their slot.
+    pub(in crate::admin::reshard) fn empty_journal(
+        &mut self,
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<()> {
+        let Some(mut journal) = self.guard.journal.take_if(|journal| !journal.entries.is_empty()) else {
+            return Ok(());
+        };
+        // An error has ended the move of another slot. Its file stays for `fix`.
+        if journal.slot != it.slot {
+            return Ok(());
+        }
+        let end = self.deliver(&mut journal, it, observer);
+        self.guard.journal = Some(journal);
+        let (end, replicas) = (end?, self.guard.replicas.clone());
+        self.replicas_reach(&end, (it.to, &replicas), it, observer)?;
+        self.guard.journal.as_mut().map_or(Ok(()), |journal| {
+            journal.history = end.history;
+            journal.clear()
+        })
+    }
+
+    /// Like [`Self::empty_journal`], for what an earlier attempt has left. No journal is kept afterwards.
+    pub(in crate::admin::reshard) fn close_journal(
+        &mut self,
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<()> {
+        self.empty_journal(it, observer).map(|()| self.guard.journal = None)
+    }
+
+    /// Restores the keys if the target has missed them. Returns a position of the target behind them.
+    fn deliver(&mut self, journal: &mut Journal, it: &Move, observer: Observer<'_>) -> io::Result<Position> {
+        let shard = self.target_shard(it);
+        let target = self.master(&it.to)?;
+        let (mut now, address) = (Position::of_master(target)?, target.address());
+        let keys = format!("the last {} keys of slot {}", journal.entries.len(), it.slot);
+        match journal.fate(&now) {
+            Fate::Received if now.history == journal.history => {
+                journal.end = journal.end.or(Some(now.offset))
+            }
+            Fate::Received => {}
+            Fate::Missed => {
+                journal.entries.iter().try_for_each(|entry| restore(target, entry, it, observer))?;
+                now = Position::of_master(target)?;
+                (journal.history, journal.end, journal.shard) =
+                    (now.history.clone(), Some(now.offset), shard);
+                self.guard
+                    .warn(format!("{address} has replaced the target, and has got {keys} from the journal"));
+                if journal.file.is_some() {
+                    journal.save(&directory()?)?;
+                }
+            }
+            _ => {
+                self.guard.warn(format!("{address} has restarted. It has {keys} only if its files had them"))
+            }
+        }
+        Ok(now)
+    }
+
+    pub(super) fn target_shard(&self, it: &Move) -> Vec<NodeId> {
+        [it.to].into_iter().chain(self.guard.replicas.iter().map(|node| node.id)).collect()
+    }
+
+    /// Empties the journals that earlier runs have saved for this cluster, and opens their slots between the
+    /// present masters. Returns whether there were any. With `may_lag`, a late replica is no error.
+    ///
+    /// # Errors
+    /// When a master refuses a step, or a replica lags. The file stays then.
+    pub(crate) fn resume_journals(&mut self, may_lag: bool) -> io::Result<bool> {
+        let mut has_resumed = false;
+        for path in saved() {
+            let mut journal = match Journal::load(&path) {
+                Ok(journal) => journal,
+                Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
+                Err(e) => {
+                    self.guard.warn(format!("The journal {path:?} cannot be read: {e}"));
+                    continue;
+                }
+            };
+            let Some(&to) = journal.shard.iter().find(|id| self.masters.contains_key(id)) else { continue };
+            if journal.is_departure() {
+                self.drop_if_obsolete(journal, to)?;
+            } else if let Some(from) = self.source_of(&journal)? {
+                let it = Move { slot: journal.slot, from, to };
+                (self.guard.journal, has_resumed) = (Some(journal), true);
+                match self.reopen(&it) {
+                    Err(e) if may_lag && is_unconfirmed(&e) => self.guard.journal = None,
+                    other => other?,
+                }
+            } else if journal.fate(&Position::of_master(self.master(&to)?)?) == Fate::Received {
+                journal.clear()?;
+            } else {
+                self.guard.warn(format!(
+                    "Slot {} may lack the keys in {path:?}. They were not restored, because the slot is closed, and \
+                     clients may have deleted them since",
+                    journal.slot
+                ));
+            }
+        }
+        Ok(has_resumed)
+    }
+
+    /// Returns the master that still migrates the slot of a journal to its shard.
+    fn source_of(&mut self, journal: &Journal) -> io::Result<Option<NodeId>> {
+        for (id, master) in &mut self.masters {
+            let migrating = master.view()?.saved.migrating;
+            if migrating.get(&Slot::new(journal.slot)).is_some_and(|to| journal.shard.contains(to)) {
+                return Ok(Some(*id));
+            }
+        }
+        Ok(None)
+    }
+
+    fn reopen(&mut self, it: &Move) -> io::Result<()> {
+        let (recipe, group) = (self.recipe(it)?, std::slice::from_ref(it));
+        let observer = &mut |_: &Move, _| ControlFlow::Continue(());
+        recipe.introductions().into_iter().try_for_each(|wait| self.wait(it, wait, observer))?;
+        for stage in [Stage::Importing, Stage::Migrating] {
+            recipe
+                .steps_of(&[stage])
+                .iter()
+                .try_for_each(|step| self.step(group, step, observer).map(drop))?;
+            self.close_journal(it, observer)?;
+        }
+        Ok(())
+    }
+}
+
+/// Restores a key unless it has expired, or the master has it.
+fn restore(master: &mut Peer, entry: &Entry, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+    let mut retries = Retries::default();
+    loop {
+        let life = match entry.expires_at_ms.map(|at| at.saturating_sub(now_ms())) {
+            Some(0) => return Ok(()),
+            ms => ms.unwrap_or(0).to_string(),
+        };
+        match master.call_asking(&[&b"RESTORE"[..], &entry.key, life.as_bytes(), &entry.payload])? {
+            Value::Error(e) if e.starts_with("BUSYKEY") => return Ok(()),
+            Value::Error(e) if e.starts_with("CLUSTERDOWN") || lacks_replica(&e) => {
+                retries.allow(master, "a key of the journal", &e)?;
+                pause(it, observer, RETRY_PAUSE)?;
+            }
+            reply => return master.is_ok(&["RESTORE"], &reply),
+        }
+    }
+}

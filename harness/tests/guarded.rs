@@ -1,0 +1,220 @@
+//! Tests of the guarded move on unmodified servers.
+
+use std::io;
+use std::process::{Command, Stdio};
+
+use slotproof::admin::resp::Value;
+use slotproof::lab::cluster::{Cluster, Node, Process, Program};
+
+use crate::support::{PLAN_LIMIT, done, redis_8, refused, says, tool, valkey};
+
+const KEYS: i64 = 35;
+const SOURCE: usize = 0;
+const TARGET: usize = 1;
+const REPLICA: usize = 3;
+
+/// Three masters and one replica. The source has keys in slot 0.
+struct Stage(Cluster);
+
+fn shows(node: &Node, request: &str, text: &str) -> io::Result<bool> {
+    Ok(node.ask(request)?.text().is_some_and(|reply| reply.contains(text)))
+}
+
+impl Stage {
+    fn new(program: &Program, followed: usize) -> io::Result<Self> {
+        let options = ["--repl-diskless-sync-delay", "0", "--enable-debug-command", "yes"];
+        let cluster = Cluster::start(4, program, &options, false)?;
+        cluster.form(3)?;
+        let nodes = &cluster.nodes;
+        nodes[REPLICA].ask(&format!("CLUSTER REPLICATE {}", nodes[followed].id()?))?;
+        (0..KEYS).try_for_each(|n| nodes[SOURCE].ask(&format!("SET {{06S}}{n} {n} EX 9000")).map(drop))?;
+        cluster.wait("the replica is known and follows", |c| {
+            Ok(shows(&nodes[REPLICA], "INFO", "link_status:up")?
+                && c.all(|it| shows(it, "CLUSTER NODES", "slave"))?)
+        })?;
+        Ok(Self(cluster))
+    }
+
+    fn reshard(&self, options: &str) -> String {
+        let [from, to] = [SOURCE, TARGET].map(|n| self.0.nodes[n].address());
+        format!("reshard {from} --to {to} --ranges 0 --yes {options}")
+    }
+
+    fn start(&self, line: &str) -> io::Result<Process> {
+        let mut command = Command::new(tool());
+        command.arg("cluster").args(words(line)).env("XDG_STATE_HOME", self.0.dir());
+        Ok(Process(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn()?))
+    }
+
+    fn journals(&self) -> usize {
+        let files = std::fs::read_dir(self.0.dir().join("slotproof")).into_iter().flatten().flatten();
+        files.filter(|file| file.path().extension().is_some_and(|it| it == "journal")).count()
+    }
+
+    /// Starts a move, and returns when keys have moved that the replica has not heard of.
+    fn stall(&self) -> io::Result<Process> {
+        let nodes = &self.0.nodes;
+        nodes[TARGET].ask("CONFIG SET min-replicas-to-write 2")?;
+        let mover = self.start(&self.reshard("--no-plan"))?;
+        self.0
+            .wait("a refused MIGRATE", |_| shows(&nodes[SOURCE], "INFO commandstats", "cmdstat_migrate:"))?;
+        nodes[REPLICA].ask("CLIENT PAUSE 600000 WRITE")?;
+        nodes[TARGET].ask("CONFIG SET min-replicas-to-write 0")?;
+        self.0.wait("a saved journal", |_| Ok(self.journals() == 1))?;
+        assert_ne!(nodes[SOURCE].ask("DBSIZE")?, Value::Int(KEYS));
+        Ok(mover)
+    }
+
+    fn replace(&mut self, master: usize) -> io::Result<()> {
+        self.0.nodes[master].kill();
+        let replica = &self.0.nodes[REPLICA];
+        replica.ask("CLIENT KILL TYPE master")?;
+        replica.ask("CLIENT UNPAUSE")?;
+        assert_eq!(shows(replica, "INFO keyspace", "keys=")?, master == SOURCE);
+        replica.ask("CLUSTER FAILOVER FORCE")?;
+        self.0.wait("the failover", |c| c.all(|it| Ok(!shows(it, "CLUSTER NODES", "slave")?)))
+    }
+
+    fn has_all_keys(&self, at: usize) -> io::Result<()> {
+        let owner = &self.0.nodes[at];
+        for n in 0..KEYS {
+            assert_eq!(owner.ask(&format!("GET {{06S}}{n}"))?.text(), Some(n.to_string()));
+            assert!(matches!(owner.ask(&format!("TTL {{06S}}{n}"))?, Value::Int(1..=9001)));
+        }
+        assert_eq!((owner.ask("DBSIZE")?, self.journals()), (Value::Int(KEYS), 0));
+        Ok(())
+    }
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+fn on_each_server(test: impl Fn(Stage) -> io::Result<()>) -> io::Result<()> {
+    [Program::Redis, redis_8(), valkey()].iter().try_for_each(|program| test(Stage::new(program, TARGET)?))
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0, Redis 8.8 and Valkey 9.1"]
+fn a_batch_outlives_its_target() -> io::Result<()> {
+    on_each_server(|mut stage| {
+        let mut mover = stage.stall()?;
+        stage.replace(TARGET)?;
+        if shows(&stage.0.nodes[SOURCE], "INFO", "valkey_version")? {
+            stage.0.wait("the restored batch", |_| Ok(stage.journals() == 0))?;
+            stage.0.nodes[TARGET].restart()?;
+        }
+        assert!(mover.0.wait()?.success());
+        stage.has_all_keys(REPLICA)
+    })
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0, Redis 8.8 and Valkey 9.1"]
+fn fix_restores_the_journal_of_a_killed_tool() -> io::Result<()> {
+    on_each_server(|mut stage| {
+        drop(stage.stall()?);
+        stage.replace(TARGET)?;
+        let line = format!("fix {} --yes --fix-with-unreachable-masters", stage.0.nodes[SOURCE].address());
+        assert!(stage.start(&line)?.0.wait()?.success());
+        stage.has_all_keys(REPLICA)
+    })
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0, Redis 8.8 and Valkey 9.1"]
+fn the_same_command_finishes_and_brings_no_deleted_key_back() -> io::Result<()> {
+    on_each_server(|stage| {
+        drop(stage.stall()?);
+        let target = &stage.0.nodes[TARGET];
+        let Value::Array(moved) = target.ask("CLUSTER GETKEYSINSLOT 0 1")? else { panic!("no list") };
+        let mut client = target.connect()?;
+        client.ask(&["ASKING"])?;
+        client.ask(&["DEL", &moved[0].text().expect("a key")])?;
+        stage.0.nodes[REPLICA].ask("CLIENT UNPAUSE")?;
+        assert!(stage.start(&stage.reshard("--no-plan"))?.0.wait()?.success());
+        assert_eq!((stage.0.nodes[REPLICA].ask("DBSIZE")?, stage.journals()), (Value::Int(KEYS - 1), 0));
+        Ok(())
+    })
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0, Redis 8.8 and Valkey 9.1"]
+fn the_default_move_passes_expired_keys_and_ends_in_agreement() -> io::Result<()> {
+    on_each_server(|stage| {
+        let source = &stage.0.nodes[SOURCE];
+        source.ask("DEBUG SET-ACTIVE-EXPIRE 0")?;
+        (0..15).try_for_each(|n| source.ask(&format!("SET {{06S}}old{n} v PX 1")).map(drop))?;
+        let out = done(&words(&stage.reshard("--no-plan")))?;
+        assert!(!out.stdout.contains("job") && !out.stdout.contains("WARNING"), "{}", out.text());
+        assert!(stage.0.all(|it| shows(it, "CLUSTER NODES", "connected 0 "))?);
+        assert!(stage.0.all(|it| shows(it, "INFO commandstats", "cmdstat_publish:"))?);
+        stage.has_all_keys(TARGET)
+    })
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn fix_does_not_bring_back_the_old_copies_of_a_promoted_replica() -> io::Result<()> {
+    let mut stage = Stage::new(&Program::Redis, SOURCE)?;
+    drop(stage.stall()?);
+    stage
+        .0
+        .wait("all nodes know the new owner", |c| c.all(|it| shows(it, "CLUSTER NODES", "connected 0 ")))?;
+    stage.replace(SOURCE)?;
+    let [target, successor] = [TARGET, REPLICA].map(|n| &stage.0.nodes[n]);
+    target.ask("DEL {06S}0")?;
+    for (option, left) in [("", 1), ("--replace", 0)] {
+        let line = format!("fix {} --yes --fix-with-unreachable-masters {option}", target.address());
+        assert_eq!(stage.start(&line)?.0.wait()?.success(), left == 0);
+        assert_eq!([target.ask("DBSIZE")?, successor.ask("DBSIZE")?], [KEYS - 1, left].map(Value::Int));
+    }
+    assert_eq!(stage.journals(), 0);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn a_slot_stays_open_until_its_former_target_is_removed() -> io::Result<()> {
+    let mut stage = Stage::new(&valkey(), TARGET)?;
+    let (former, entry) = (stage.0.nodes[TARGET].id()?, stage.0.nodes[SOURCE].address());
+    let mut mover = stage.stall()?;
+    stage.replace(TARGET)?;
+    assert!(!mover.0.wait()?.success() && shows(&stage.0.nodes[SOURCE], "CLUSTER NODES", "[0->-")?);
+    done(&["del-node", &entry, &former])?;
+    done(&["fix", &entry, "--yes"])?;
+    stage.has_all_keys(REPLICA)
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn a_missing_right_switches_no_guard_off_in_silence() -> io::Result<()> {
+    let stage = Stage::new(&valkey(), TARGET)?;
+    let line = stage.reshard("--no-plan");
+    let allow = |rule: &str| {
+        stage.0.live().try_for_each(|it| it.ask(&format!("ACL SETUSER default +@all {rule}")).map(drop))
+    };
+    for rule in ["-multi", "-exec", "-dump", "-pttl", "-asking", "-restore"] {
+        allow(rule)?;
+        let out = refused(&words(&line), "The journal of the move needs");
+        assert!(out.stderr.contains("0 of 1 slots are moved, and no slot is open"), "{}", out.text());
+    }
+    allow("-publish")?;
+    says(&done(&words(&line))?, &["Grant +publish"]);
+    allow("-cluster|setslot")?;
+    says(
+        &done(&words(&line.replace("--ranges 0", "--ranges 1")))?,
+        &["so the slots move by atomic migration"],
+    );
+    stage.has_all_keys(TARGET)
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn no_slot_moves_away_from_clients_that_valkey_does_not_redirect() -> io::Result<()> {
+    let stage = Stage::new(&valkey(), TARGET)?;
+    stage.0.nodes[SOURCE].ask("MSETEX 1 {06S}0 0 EX 9000")?;
+    let line = stage.reshard(&format!("--accept-crashes --plan-time {PLAN_LIMIT}"));
+    says(&refused(&words(&line), "even if nothing fails"), &["MSETEX"]);
+    stage.has_all_keys(SOURCE)
+}
