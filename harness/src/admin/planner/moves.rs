@@ -14,7 +14,7 @@ use super::preflight::ByWay;
 use super::report::Report;
 use super::snapshot::Facts;
 use super::strategy::{Strategy, Tool};
-use super::{Answer, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded};
+use super::{Answer, Faults, Limits, Part, Way, doubts, handover, preflight, slots, study, unforwarded};
 use crate::admin::manager::{Survey, jobs};
 use crate::admin::readiness;
 use crate::admin::reshard::{Checked, Move};
@@ -188,6 +188,9 @@ impl<'a> Moves<'a> {
             return Ok((self.with_comparison(report, atomic, (Safer::NotCompared, reason), ways), atomic));
         }
         let fixed = fixed.or(self.is_guarded().then_some(Strategy::KeyByKey));
+        // An operator that accepts a crash still gets the way in which it costs less.
+        let crashes = limits.faults.crashes.max(u8::from(fixed.is_none() && !self.compares));
+        let limits = &Limits { faults: Faults { crashes, ..limits.faults }, ..*limits };
         // The way that a program takes in any case comes first, and gets most of the time.
         let (first, second) = if fixed == Some(Strategy::KeyByKey) { (None, atomic) } else { (atomic, None) };
         let (begun, share) =
