@@ -124,6 +124,18 @@ fn a_slot_may_move_just_after_a_failover() {
     is_avoided("redis8-epoch-goes-back", &[('B', 'R', 1)], &[], &SERVERS);
 }
 
+#[test]
+fn a_verdict_names_the_barrier_as_an_assumption() {
+    for word in ["wait", "settle"] {
+        let mut world = built_in("atomic-valkey-onward");
+        world.operators[0].script.push(format!("{word} A.up"));
+        // This budget is checked against the steps, and a condition against the budgets.
+        world.faults.job_losses = built_in("failover-moved-key").faults.deaths;
+        assert_eq!(world.conditions().iter().any(|(_, text)| text.contains("`settle`")), word == "settle");
+        World::new(world).expect("a world");
+    }
+}
+
 /// Returns the world in which the target B dies while a key moves, and the operator opens the slot at R.
 fn target_dies(rules: &str, method: Method, clients: usize) -> Scenario {
     let keys = lines(1, &recipe('A', 'B', "R", method).steps_of(&[Stage::Keys]), Attempt::First);

@@ -135,10 +135,30 @@ impl Scenario {
         lines.iter().map(|line| self.script_step(line).map_err(|e| located(line, e))).collect()
     }
 
+    /// Returns the condition of a line with `wait` or `settle`.
+    pub(super) fn awaited<'a>(&self, line: &'a str) -> Option<&'a str> {
+        line.trim().strip_prefix("wait ").or_else(|| self.settled(line))
+    }
+
+    fn settled<'a>(&self, line: &'a str) -> Option<&'a str> {
+        line.trim().strip_prefix(SETTLE).filter(|_| self.position(SETTLE.trim()).is_err())
+    }
+
+    /// Whether a script has a line with `settle`.
+    pub(crate) fn settles(&self) -> bool {
+        self.all_lines().any(|line| self.settled(line).is_some())
+    }
+
+    pub(super) fn all_lines(&self) -> impl Iterator<Item = &String> {
+        self.operators
+            .iter()
+            .flat_map(|o| [&o.script].into_iter().chain(&o.resume).chain(&o.recover))
+            .flatten()
+    }
+
     fn script_step(&self, line: &str) -> Result<ScriptStep, ScenarioError> {
         let wrong = |why: String| Err(ScenarioError(why));
-        let settled = line.trim().strip_prefix(SETTLE).filter(|_| self.position(SETTLE.trim()).is_err());
-        if let Some(condition) = line.trim().strip_prefix("wait ").or(settled) {
+        if let Some(condition) = self.awaited(line) {
             let condition = Condition::read(self, condition.trim())?;
             condition.is_sound_in(self)?;
             return Ok(ScriptStep::Wait(condition));

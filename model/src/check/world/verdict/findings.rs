@@ -170,7 +170,9 @@ impl Scenario {
     }
 
     fn assumes(&self) -> Vec<String> {
-        self.option_rows().filter_map(|row| row.assumed).collect()
+        let settles =
+            self.settles().then(|| "an operator can wait until no message is under way (`settle`)".into());
+        self.option_rows().filter_map(|row| row.assumed).chain(settles).collect()
     }
 }
 
