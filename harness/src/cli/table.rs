@@ -153,6 +153,11 @@ fn text(name: &str, columns: &[Column]) -> String {
     }
     rows.push(row("states", &|c| c.run.findings.states.to_string()));
     rows.push(row("evidence", &|c| c.run.evidence_in_words()));
+    if columns.iter().any(|c| c.run.findings.has_untried_part) {
+        rows.push(row("all was tried", &|c| {
+            if c.run.findings.has_untried_part { "NO, see below" } else { "yes" }.into()
+        }));
+    }
     let width = |n: usize| rows.iter().map(|row| row[n].chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..=columns.len()).map(width).collect();
     let mut text = String::new();
