@@ -230,6 +230,14 @@ fn they_agree_with_the_partial_order_and_with_several_processes() -> io::Result<
 
 #[test]
 #[ignore = "slow"]
+fn a_comparison_shows_the_rules_that_refuse_the_move() -> io::Result<()> {
+    let table = check(&[&["atomic-valkey-onward", "--compare", "valkey_9_1,redis_7_0"]])?;
+    assert_eq!([1, 2].map(|n| of_column(&table, n)["all was tried"].clone()), ["yes", "NO, see below"]);
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
 fn the_table_of_worlds_agrees_with_the_tool() -> io::Result<()> {
     let (page, mut used) = (include_str!("../manual/worlds.md"), BTreeSet::new());
     for world in ["abort-during-ask", "hardened-late-claim", "hardened-old-import", "handover-chain"] {

@@ -180,11 +180,19 @@ impl Peer {
         longer: Duration,
         ask: impl FnOnce(&mut Self) -> io::Result<T>,
     ) -> io::Result<T> {
-        let patience = self.access.patience;
-        self.connection()?.set_patience(patience.saturating_add(longer))?;
-        let reply = ask(self)?;
-        self.connection()?.set_patience(patience)?;
-        Ok(reply)
+        self.connection()?;
+        self.within(self.access.patience.saturating_add(longer), ask)
+    }
+
+    /// Sends requests with this time limit for each reply. It opens no connection, which could take longer.
+    pub(super) fn within<T>(
+        &mut self,
+        limit: Duration,
+        ask: impl FnOnce(&mut Self) -> io::Result<T>,
+    ) -> io::Result<T> {
+        self.connection.as_ref().ok_or(io::ErrorKind::NotConnected)?.set_patience(limit)?;
+        let reply = ask(self);
+        self.connection.as_ref().map_or(Ok(()), |it| it.set_patience(self.access.patience)).and(reply)
     }
 
     /// Reads the next message of a subscription.
@@ -512,6 +520,18 @@ pub(crate) fn short(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_short_limit_holds_at_a_silent_node() -> io::Result<()> {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
+        let endless = Access { patience: Duration::from_secs(86_400), ..Access::default() };
+        let mut peer = Peer::open("127.0.0.1", silent.local_addr()?.port(), &endless)?;
+        let mut ping =
+            || peer.within(Duration::from_millis(1), |it| it.call(&["PING"])).expect_err("no reply");
+        assert!(ping().to_string().ends_with("no reply in time"));
+        assert_eq!(ping().kind(), io::ErrorKind::NotConnected);
+        Ok(())
+    }
 
     #[test]
     fn an_error_keeps_the_reply_of_the_node() {

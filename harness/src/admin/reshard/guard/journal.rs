@@ -80,6 +80,14 @@ impl Journal {
         File::open(directory)?.sync_all()
     }
 
+    /// Leaves the keys in a file that no run reads or deletes.
+    pub(super) fn keep(&mut self, directory: &Path) -> io::Result<PathBuf> {
+        self.save(directory)?;
+        let path = self.file.take().unwrap_or_default();
+        let kept = path.with_extension("kept");
+        std::fs::rename(&path, &kept).map(|()| kept)
+    }
+
     pub(super) fn load(path: &Path) -> io::Result<Self> {
         let bytes = std::fs::read(path)?;
         let read = bytes.strip_prefix(MAGIC).and_then(|rest| postcard::from_bytes::<Self>(rest).ok());

@@ -7,7 +7,7 @@ use slotproof_model::recipe::{Fate, Stage};
 use slotproof_model::{NodeId, Slot};
 
 use super::journal::{Entry, Journal, directory, now_ms, saved};
-use super::replicas::Position;
+use super::replicas::{LATE, Position};
 use crate::admin::reshard::confirm::{RETRY_PAUSE, Retries, is_unconfirmed, lacks_replica};
 use crate::admin::reshard::waits::pause;
 use crate::admin::reshard::{Move, Observer, Operator, Peer};
@@ -27,14 +27,18 @@ impl Operator {
         it: &Move,
         observer: Observer<'_>,
     ) -> io::Result<()> {
-        let Some(mut journal) = self.guard.journal.take_if(|journal| !journal.entries.is_empty()) else {
-            return Ok(());
-        };
-        // An error has ended the move of another slot. Its file stays for `fix`.
-        if journal.slot != it.slot {
+        if self.guard.journal.as_ref().is_none_or(|journal| journal.entries.is_empty()) {
             return Ok(());
         }
-        let end = self.deliver(&mut journal, it, observer);
+        let now = self.master(&it.to)?.within(LATE, Position::of_master).or_else(|_| {
+            self.save_journal();
+            Position::of_master(self.master(&it.to)?)
+        })?;
+        // If an error has ended the move of another slot, its file stays for `fix`.
+        let Some(mut journal) = self.guard.journal.take().filter(|journal| journal.slot == it.slot) else {
+            return Ok(());
+        };
+        let end = self.deliver(&mut journal, now, it, observer);
         self.guard.journal = Some(journal);
         let (end, replicas) = (end?, self.guard.replicas.clone());
         self.replicas_reach(&end, (it.to, &replicas), it, observer)?;
@@ -54,10 +58,16 @@ impl Operator {
     }
 
     /// Restores the keys if the target has missed them. Returns a position of the target behind them.
-    fn deliver(&mut self, journal: &mut Journal, it: &Move, observer: Observer<'_>) -> io::Result<Position> {
+    fn deliver(
+        &mut self,
+        journal: &mut Journal,
+        mut now: Position,
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<Position> {
         let shard = self.target_shard(it);
         let target = self.master(&it.to)?;
-        let (mut now, address) = (Position::of_master(target)?, target.address());
+        let (address, end_before) = (target.address(), journal.end);
         let keys = format!("the last {} keys of slot {}", journal.entries.len(), it.slot);
         match journal.fate(&now) {
             Fate::Received if now.history == journal.history => {
@@ -71,13 +81,16 @@ impl Operator {
                     (now.history.clone(), Some(now.offset), shard);
                 self.guard
                     .warn(format!("{address} has replaced the target, and has got {keys} from the journal"));
-                if journal.file.is_some() {
-                    journal.save(&directory()?)?;
-                }
             }
             _ => {
-                self.guard.warn(format!("{address} has restarted. It has {keys} only if its files had them"))
+                let file = journal.keep(&directory()?)?;
+                self.guard.warn(format!(
+                    "{address} has restarted, and has only the keys of its files. {file:?} keeps {keys}"
+                ));
             }
+        }
+        if journal.file.is_some() && journal.end != end_before {
+            journal.save(&directory()?)?;
         }
         Ok(now)
     }
@@ -115,11 +128,11 @@ impl Operator {
             } else if journal.fate(&Position::of_master(self.master(&to)?)?) == Fate::Received {
                 journal.clear()?;
             } else {
-                self.guard.warn(format!(
-                    "Slot {} may lack the keys in {path:?}. They were not restored, because the slot is closed, and \
-                     clients may have deleted them since",
+                return Err(io::Error::other(format!(
+                    "slot {} may lack the keys in {path:?}. They were not restored, because the slot is closed, and \
+                     clients may have deleted them since. Move that file away to go on",
                     journal.slot
-                ));
+                )));
             }
         }
         Ok(has_resumed)

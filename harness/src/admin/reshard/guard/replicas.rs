@@ -13,7 +13,7 @@ use crate::admin::reshard::waits::pause;
 use crate::admin::reshard::{Move, Observer, Operator, Peer};
 
 /// A replica is late after this time. It is also the longest pause between two requests.
-const LATE: Duration = Duration::from_millis(50);
+pub(super) const LATE: Duration = Duration::from_millis(50);
 
 /// The position of a node in its replication stream.
 #[derive(Debug)]
@@ -116,7 +116,12 @@ impl Operator {
         loop {
             let mut why = "all of them have failed".to_string();
             for (node, state) in replicas.iter().zip(&mut states).filter(|(_, it)| **it == (false, false)) {
-                match self.guard.watch(node, &self.access).and_then(has_it) {
+                let prompt =
+                    self.guard.watched.get_mut(&node.id).and_then(|peer| peer.within(LATE, has_it).ok());
+                if prompt.is_none() {
+                    self.save_journal();
+                }
+                match prompt.map_or_else(|| self.guard.watch(node, &self.access).and_then(has_it), Ok) {
                     Ok(true) => state.1 = true,
                     Ok(false) => why = format!("{}:{} lags", node.address.ip, node.address.port),
                     Err(e) => why = e.to_string(),
