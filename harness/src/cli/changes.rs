@@ -172,18 +172,18 @@ pub(super) struct Planning {
     #[arg(long)]
     accept_crashes: bool,
     /// Move the slots without checking the keys and exploring the moves in a model first.
-    #[arg(long, conflicts_with = "accept_crashes")]
+    #[arg(long)]
     no_plan: bool,
-    /// Time limit for exploring the moves, for example 1m.
-    #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = limits::duration)]
+    /// Time limit for exploring the moves, for example 5m.
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = limits::duration)]
     pub(super) plan_time: Duration,
 }
 
 /// Returns the plan that `--accept-crashes` and `--no-plan` ask for.
 pub(super) fn plan_first(accept_crashes: bool, no_plan: bool) -> PlanFirst {
     match (accept_crashes, no_plan) {
-        (true, _) => PlanFirst::WithoutFaults,
         (_, true) => PlanFirst::Nothing,
+        (true, _) => PlanFirst::WithoutFaults,
         _ => PlanFirst::default(),
     }
 }

@@ -34,10 +34,10 @@ pub(super) struct Replacing {
     #[arg(long)]
     accept_crashes: bool,
     /// Replace the node without checking the new one and exploring the steps in a model first.
-    #[arg(long, conflicts_with = "accept_crashes")]
+    #[arg(long)]
     no_plan: bool,
     /// Time limit for exploring the steps, for example 1m.
-    #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = limits::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = limits::duration)]
     pub(super) plan_time: Duration,
     /// Ask no question.
     #[arg(long, alias = "cluster-yes")]

@@ -180,7 +180,7 @@ impl Default for MoveOptions {
             take_misplaced: false,
             yes: false,
             plan_first: PlanFirst::default(),
-            plan_time: Duration::from_secs(20),
+            plan_time: Duration::from_secs(60),
         }
     }
 }
