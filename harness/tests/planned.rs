@@ -363,9 +363,14 @@ fn the_advice_names_the_replicas_of_all_masters_that_take_part() -> io::Result<(
 
 /// A reshard that can lose keys if something crashes is refused, until the operator accepts that. A
 /// replica that does not replace its master by itself does not help if that master ends for good.
-fn unsafe_moves_are_refused(program: &Program, advice: &str) -> io::Result<()> {
+fn unsafe_moves_are_refused(
+    program: &Program,
+    masters: [usize; 2],
+    harm: &str,
+    advice: &str,
+) -> io::Result<()> {
     let cluster = small(program)?;
-    let (target, replica, source) = (&cluster.nodes[0], &cluster.nodes[3], &cluster.nodes[1]);
+    let ([source, target], replica) = (masters.map(|n| &cluster.nodes[n]), &cluster.nodes[3]);
     let (entry, from, to) = (cluster.nodes[2].address(), source.id()?, target.id()?);
     let words = ["reshard", &entry, "--from", &from, "--to", &to, "--slots", "1", "--plan-time", PLAN_LIMIT];
     let slots = || Ok::<_, io::Error>(target.owners()?.iter().filter(|(_, id)| *id == to).count());
@@ -373,7 +378,7 @@ fn unsafe_moves_are_refused(program: &Program, advice: &str) -> io::Result<()> {
     let out =
         refused(&[&words[..], &["--yes"]].concat(), "With --accept-crashes the slots are moved nevertheless");
     let text = out.text();
-    assert!(text.contains("NOT SAFE against one crash: a key is lost that a client has written."), "{text}");
+    assert!(text.contains(&format!("NOT SAFE against one crash: {harm}.")), "{text}");
     assert!(text.contains(advice), "{text}");
     let out = operate(&words, "no\n")?;
     assert!(
@@ -386,7 +391,7 @@ fn unsafe_moves_are_refused(program: &Program, advice: &str) -> io::Result<()> {
     replica.ask("CONFIG SET cluster-replica-no-failover yes")?;
     let out = refused(
         &[&words[..], &["--yes"]].concat(),
-        "replaces it after CLUSTER FAILOVER FORCE: a key is lost",
+        &format!("replaces it after CLUSTER FAILOVER FORCE: {harm}"),
     );
     assert!(!out.stdout.contains("Set cluster-replica-no-failover"), "{}", out.text());
     Ok(())
@@ -395,13 +400,24 @@ fn unsafe_moves_are_refused(program: &Program, advice: &str) -> io::Result<()> {
 #[test]
 #[ignore = "slow"]
 fn moves_that_a_crash_makes_unsafe_are_refused() -> io::Result<()> {
-    unsafe_moves_are_refused(&with_rules_of_redis(), "Start the nodes with cluster-rules hardened")
+    unsafe_moves_are_refused(
+        &with_rules_of_redis(),
+        [1, 0],
+        "a key is lost that a client has written",
+        "Start the nodes with cluster-rules hardened",
+    )
 }
 
 #[test]
 #[ignore = "needs redis-server 7.0"]
 fn moves_of_redis_that_a_crash_makes_unsafe_are_refused() -> io::Result<()> {
-    unsafe_moves_are_refused(&Program::Redis, "Set cluster-replica-no-failover to yes at")
+    // The journal covers the end of the target, so here the source has the replica.
+    unsafe_moves_are_refused(
+        &Program::Redis,
+        [0, 1],
+        "clients do not find keys until the cluster is repaired",
+        "Set cluster-replica-no-failover to yes at",
+    )
 }
 
 /// Runs the commands that `plan fix` prints in a shell, with a password and with odd names of keys.

@@ -83,7 +83,7 @@ impl Stage {
 
     /// Returns the rights that these tasks always need, or also those that they need at times.
     fn rights(&self, tasks: &[&str], at_times: bool) -> Vec<&'static str> {
-        let labels = ["all", self.server, if at_times { "at times" } else { "all" }];
+        let labels = ["all", "journal", self.server, if at_times { "at times" } else { "all" }];
         let mut rights: Vec<_> = tasks.iter().flat_map(|task| listed(task, &labels)).collect();
         rights.sort_unstable();
         rights.dedup();
@@ -140,7 +140,7 @@ impl Stage {
             let denied = self.cluster.live().map(denied).collect::<io::Result<Vec<_>>>()?.concat();
             self.has_all_keys().map(|()| (out, denied))
         };
-        let (usual, _) = run_with(&["~*", "+@all"])?;
+        let (usual, _) = run_with(&["~*", "&*", "+@all"])?;
         assert!(matches!(usual.status.code(), Some(0 | NOT_FINISHED)), "{}", usual.text());
         let is_usual = |out: &Output| out.status == usual.status && complaints(out) == complaints(&usual);
         let needed = self.rights(tasks, false);
@@ -179,7 +179,10 @@ impl Stage {
     fn try_key_by_key(&self) -> io::Result<()> {
         let tasks = ["plan", if self.server == "slotproof" { "reshard key by key" } else { "guarded move" }];
         // These rights serve only to find out whether a job is possible.
-        let tried = without(&without(&self.rights(&tasks, false), "+acl|dryrun"), "+cluster|migrateslots");
+        let mut tried =
+            without(&without(&self.rights(&tasks, false), "+acl|dryrun"), "+cluster|migrateslots");
+        // Only one direction has a journal here. `guarded.rs` takes each of its rights away.
+        tried.retain(|right| !listed("guarded move", &["journal"]).contains(right));
         self.try_rights(&tasks, &tried, &reshard("key-by-key"))
     }
 
