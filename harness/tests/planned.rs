@@ -213,11 +213,13 @@ fn a_reshard_survives_the_end_of_its_target_only_with_hardened_rules() -> io::Re
         ],
     );
     for info in [REDIS, VALKEY] {
-        let out = planned(&[1], info, &["--migration", "key-by-key"])?;
+        let guarded = planned(&[1], info, &["--migration", "key-by-key"])?;
+        assert!(!guarded.status.success() && !guarded.stdout.contains("S6 H47"), "{}", guarded.text());
+        let out = planned(&[1], info, &["--by", "redis-cli"])?;
         assert!(out.stdout.contains("\n    Read: slotproof explain S6 H47\n"), "{}", out.text());
     }
-    let out = planned(&[1], VALKEY, &[])?;
-    says(&out, &["by atomic migration. Neither way is safer", "\n    Read: slotproof explain S6 H02\n"]);
+    let out = planned(&[1], VALKEY, &["--migration", "atomic"])?;
+    says(&out, &["by atomic migration.", "\n    Read: slotproof explain S6 H02\n"]);
     Ok(())
 }
 

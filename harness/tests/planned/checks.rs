@@ -283,7 +283,7 @@ fn the_answer_names_its_rules() -> io::Result<()> {
 #[test]
 #[ignore = "long: 30 s"]
 fn plan_and_reshard_print_the_same_verdict_and_limits() -> io::Result<()> {
-    for (replicas, info) in [(&[][..], VALKEY), (&[1][..], REDIS)] {
+    for (replicas, info) in [(&[][..], VALKEY), (&[0][..], REDIS)] {
         let (entry, from, to) = (described(3, replicas, info)?, id(0), id(1));
         let planned = plan(&[&[&entry, "reshard"][..], &moving(&from, &to)].concat())?;
         let asked = operate(
