@@ -331,7 +331,8 @@ fn a_job_whose_target_evicts_does_not_end_as_a_success() -> io::Result<()> {
 fn keys_that_grow_at_the_target_stop_the_move_before_it_evicts() -> io::Result<()> {
     let cluster = with_keys_that_grow(&valkey())?;
     let target = &cluster.nodes[1];
-    let out = tool_on(&cluster, &format!("{RESHARD} --migration key-by-key"))?;
+    // Such batches stop the move while the other keys would still fit by their size at the source.
+    let out = tool_on(&cluster, &format!("{RESHARD} --pipeline 60"))?;
     assert!(out.stderr.contains("further keys may not fit"), "{}", out.text());
     assert!(tool_on(&cluster, "plan FROM fix --yes")?.stderr.contains("would evict keys"));
     says(&tool_on(&cluster, "cluster fix FROM --yes")?.success()?, &["Taking the move back"]);

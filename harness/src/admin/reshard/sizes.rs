@@ -103,7 +103,14 @@ impl Peer {
             .collect();
         let mut replies = Vec::with_capacity(requests.len());
         for batch in requests.chunks(BATCH) {
-            replies.extend(self.call_all(batch)?);
+            let plain = self.call_all(batch)?;
+            if plain.iter().any(|reply| matches!(reply, Value::Error(e) if e.starts_with("MOVED "))) {
+                // A node that imports a slot shows its keys only after ASKING.
+                let asking = batch.iter().flat_map(|words| [vec![&b"ASKING"[..]], words.clone()]);
+                replies.extend(self.call_all(&Vec::from_iter(asking))?.into_iter().skip(1).step_by(2));
+            } else {
+                replies.extend(plain);
+            }
         }
         Ok(replies)
     }
