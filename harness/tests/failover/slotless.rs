@@ -28,6 +28,10 @@ fn a_replica_replaces_a_master_without_slots() -> io::Result<()> {
     let [source, target, replica] = [SOURCE, TARGET, REPLICA].map(|n| &cluster.nodes[n]);
     let (key, successor) = (key_of(0, 0), replica.id()?);
     ok(replica, &format!("CLUSTER REPLICATE {}", target.id()?))?;
+    // The target refuses a key that its replica does not confirm in time.
+    cluster.wait("the replica follows", |_| {
+        Ok(replica.ask("INFO replication")?.text().is_some_and(|it| it.contains("master_link_status:up")))
+    })?;
     ok(source, &format!("SET {key} moved"))?;
     ok(target, &format!("CLUSTER SETSLOT 0 IMPORTING {}", source.id()?))?;
     ok(source, &format!("CLUSTER SETSLOT 0 MIGRATING {}", target.id()?))?;
