@@ -163,7 +163,10 @@ const KEYS: &str = "
     OBJECT ENCODING d
     OBJECT REFCOUNT d
     OBJECT FREQ d
+    MULTI
+    TOUCH d
     OBJECT IDLETIME d
+    EXEC
     OBJECT IDLETIME missing
     OBJECT FOO d
     OBJECT ENCODING
