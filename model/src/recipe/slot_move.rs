@@ -7,6 +7,7 @@
 use super::{Command, Refusal, Step, Wait};
 use crate::rules::Rules;
 use crate::state::Saved;
+use crate::types::address::Flags;
 use crate::types::id::NodeId;
 use crate::types::slot::Slot;
 
@@ -109,6 +110,25 @@ impl SlotMove {
     #[must_use]
     pub fn after_targets(self, former: impl IntoIterator<Item = NodeId>, rules: &Rules) -> Self {
         Self { former: former.into_iter().filter(|_| rules.importer_takes_unclaimed_slot).collect(), ..self }
+    }
+
+    /// Returns the masters that may have imported a slot before the target, by the view of the target. A replica
+    /// of Valkey has each such mark before its master.
+    ///
+    /// `present` gives the master that now leads the shard of a node, if the operator has talked to that node.
+    /// CLUSTER NODES does not show the shard that a master had, so each other master without slots counts.
+    pub fn former_targets(
+        &self,
+        slot: Slot,
+        target: &Saved,
+        present: &dyn Fn(NodeId) -> Option<NodeId>,
+    ) -> Vec<NodeId> {
+        let is_open = target.importing.contains_key(&slot);
+        let others = target.nodes.iter().filter(|n| is_open && n.flags.any(Flags::MASTER) && n.id != self.to);
+        others
+            .filter(|n| present(n.id).map_or(n.slots.is_empty(), |it| it == self.to))
+            .map(|n| n.id)
+            .collect()
     }
 
     /// Returns the wait before the first slot that moves between these masters, and after the last one.

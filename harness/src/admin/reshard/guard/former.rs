@@ -4,7 +4,7 @@
 use std::io;
 use std::time::Instant;
 
-use slotproof_model::{Flags, NodeId, Saved, SavedNode, Slot};
+use slotproof_model::NodeId;
 
 use crate::admin::reshard::confirm::RETRY_PAUSE;
 use crate::admin::reshard::waits::pause;
@@ -17,19 +17,6 @@ impl Operator {
     /// Lets moves go on without former targets. The operator has said that absent masters stay away.
     pub(crate) fn give_up_absent_masters(&mut self) {
         self.guard.gives_up_absent = true;
-    }
-
-    /// Returns the masters that may have imported this slot before the target, by the view of the target. A
-    /// replica of Valkey has each such mark before its master.
-    pub(super) fn former_targets(&self, it: &Move, target: &Saved) -> Vec<NodeId> {
-        let was_target = |node: &&SavedNode| match self.replaced.contains_key(&node.id) {
-            true => self.successor(node.id) == it.to,
-            // CLUSTER NODES does not show the shard that a master had.
-            false => !self.masters.contains_key(&node.id) && node.slots.is_empty(),
-        };
-        let is_open = target.importing.contains_key(&Slot::new(it.slot));
-        let masters = target.nodes.iter().filter(|node| is_open && node.flags.any(Flags::MASTER));
-        masters.filter(was_target).map(|node| node.id).collect()
     }
 
     /// Waits until the target knows a former master as a replica, or has forgotten it.

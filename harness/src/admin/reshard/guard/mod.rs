@@ -118,7 +118,10 @@ impl Operator {
         }
         let view = self.master(&it.to)?.view()?.saved;
         if let Some(rules) = &self.guard.unmodified[&it.to] {
-            recipe = recipe.after_targets(self.former_targets(it, &view), rules);
+            let is_known = |id| self.masters.contains_key(&id) || self.replaced.contains_key(&id);
+            let present = |id| is_known(id).then(|| self.successor(id));
+            let former = recipe.former_targets(Slot::new(it.slot), &view, &present);
+            recipe = recipe.after_targets(former, rules);
         }
         let nodes = view.nodes;
         self.guard.followed.extend(nodes.iter().filter_map(|node| Some((node.id, node.master?))));
