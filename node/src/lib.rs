@@ -4,6 +4,7 @@
 //! [`commands`] on the [`data`], one at a time. The cluster is connected to it through
 //! [`engine::ClusterHook`].
 #![deny(unsafe_code)]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests prepare and damage files"))]
 
 mod acl;
 pub mod clients;

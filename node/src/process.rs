@@ -92,6 +92,7 @@ pub(crate) fn start_daemon(stdin: &[u8]) -> io::Result<()> {
 
 /// Writes the pid file, if the server has one. Returns its absolute path, because CONFIG SET may change
 /// the working directory.
+#[allow(clippy::disallowed_methods, reason = "no start reads the pid file")]
 pub(crate) fn write_pidfile(config: &Config, log: &Log) -> Option<PathBuf> {
     let path = match config.text(key::PIDFILE).into_owned() {
         path if !path.is_empty() => path,

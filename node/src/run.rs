@@ -204,6 +204,7 @@ async fn run_server(
     let mut loads = pin!(loads);
     let stop = Rc::clone(&shared.borrow().control.stop);
     let signalled = |name, rules| shared.borrow_mut().control.shut_down_by_signal(name, rules);
+    #[allow(clippy::disallowed_methods, reason = "no start reads the pid file")]
     let remove_pidfile = || pidfile.iter().for_each(|path| drop(std::fs::remove_file(path)));
     loop {
         tokio::select! {

@@ -192,6 +192,7 @@ impl TraceWriter {
         state: &NodeState,
     ) -> io::Result<Self> {
         let begun = Instant::now();
+        #[allow(clippy::disallowed_methods, reason = "no start reads a trace")]
         let file = BufWriter::with_capacity(64 << 10, File::create(path)?);
         let mut writer = Self { file, begun };
         let beginning = Beginning {

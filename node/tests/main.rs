@@ -1,5 +1,6 @@
 //! Tests of the server. Most of them start it as a process, and those of `in_process` run requests
 //! without sockets. All modules are in one binary, so that it is linked only once.
+#![allow(clippy::disallowed_methods, reason = "tests prepare and damage files")]
 
 mod acl;
 mod against_redis;

@@ -52,6 +52,7 @@ pub(crate) struct SocketFile(PathBuf);
 impl Drop for SocketFile {
     fn drop(&mut self) {
         // If this fails, the next start removes it.
+        #[allow(clippy::disallowed_methods, reason = "a socket has no data")]
         let _ = fs::remove_file(&self.0);
     }
 }
@@ -64,6 +65,7 @@ pub(crate) fn bind_unix(
 ) -> io::Result<(UnixListener, SocketFile)> {
     // A server that was killed has left its socket behind. Other files are not removed.
     if fs::symlink_metadata(path).is_ok_and(|old| old.file_type().is_socket()) {
+        #[allow(clippy::disallowed_methods, reason = "a socket has no data")]
         fs::remove_file(path)?;
     }
     let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;

@@ -14,6 +14,7 @@ use super::aof::AofReader;
 use super::{FileWriter, Replacement, Requests, version};
 use crate::config::{Config, key};
 use crate::data::Garbage;
+use crate::disk;
 use crate::engine::{Data, Place, Server};
 use crate::rdb::crc64;
 use crate::resp::{Args, OwnedArgs, Reply};
@@ -43,7 +44,7 @@ impl Journals {
                 |suffix: &str| JobName::parse(name.strip_prefix(&prefix)?.strip_suffix(suffix)?.as_bytes());
             files.extend(job("").map(|job| (job, entry.path())));
             if job(UNFINISHED).is_some() {
-                let _ = std::fs::remove_file(entry.path());
+                let _ = disk::remove_file(entry.path());
             }
         }
         Self { files, open: BTreeMap::new() }
@@ -92,7 +93,7 @@ impl Journals {
     pub(crate) fn retain(&mut self, is_needed: impl Fn(&JobName) -> bool) {
         for (_, path) in self.files.iter().filter(|(job, _)| !is_needed(job)) {
             let path = path.clone();
-            let _ = std::thread::Builder::new().spawn(move || std::fs::remove_file(&path));
+            let _ = std::thread::Builder::new().spawn(move || disk::remove_file(&path));
         }
         self.files.retain(|job, _| is_needed(job));
     }

@@ -9,6 +9,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 
 use crate::config::key;
+use crate::disk;
 use crate::engine::Control;
 
 /// Returns the name whose lock says that the temporary files of a process are in use.
@@ -63,7 +64,7 @@ impl Control {
                 && !configured.iter().any(|it| *it == name)
                 && entry.file_type().is_ok_and(|kind| kind.is_file())
             {
-                match std::fs::remove_file(entry.path()) {
+                match disk::remove_file(entry.path()) {
                     Ok(()) => self.log.notice(&format!("Removed {name}, which a killed process has left")),
                     Err(e) => self.log.warning(&format!("Can't remove the temporary file {name}: {e}")),
                 }

@@ -20,6 +20,7 @@ use super::keeping::Keeper;
 use super::rdb_load::delay;
 use super::{Dump, DumpStep, Waiter};
 use crate::config::key;
+use crate::disk;
 use crate::engine::{Control, Pause, Server, Shared};
 use crate::observe::unix_micros;
 use crate::persistence::{FileWriter, NameLocks, Replacement, WriteError};
@@ -375,7 +376,7 @@ impl Server<'_> {
     pub(crate) fn abandon_save(&mut self) {
         self.cancel_save();
         self.control.wait_for_writers();
-        let _ = std::fs::remove_file(temporary_file());
+        let _ = disk::remove_file(temporary_file());
     }
 
     /// Gives up the running save after FLUSHALL, because it saves data that is deleted now (db.c

@@ -3,7 +3,6 @@
 //! or the new one, and it is complete.
 
 use std::fmt;
-use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -14,7 +13,7 @@ use tokio::sync::Notify;
 
 use super::Account;
 use crate::data::{Garbage, SetAside};
-use crate::disk::sync_directory;
+use crate::disk::{self, File, sync_directory};
 
 /// With incremental fsync, the number of bytes between two calls of fsync, as in Redis.
 const BETWEEN_SYNCS: usize = 4 * 1024 * 1024;
@@ -81,7 +80,7 @@ struct Progress {
 impl FileWriter {
     /// Starts the thread, which reports its use of memory to `accounts`.
     pub fn start(replacement: Replacement, accounts: &Arc<Garbage>) -> io::Result<Self> {
-        Self::start_with(replacement, accounts, |new, path| std::fs::rename(new, path))
+        Self::start_with(replacement, accounts, disk::rename)
     }
 
     /// Like [`Self::start`]. The thread calls `rename` to put the new file in its place.
@@ -98,7 +97,7 @@ impl FileWriter {
             let mut account = Account::new(&garbage);
             let written = write(&replacement, &received, &seen, &mut account, &rename);
             if !matches!(written, Ok(true)) {
-                let _ = std::fs::remove_file(&replacement.temporary);
+                let _ = disk::remove_file(&replacement.temporary);
             }
             // This frees the bytes that have not been written.
             drop(received);

@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{Stage, with_server};
 use crate::config::key;
+use crate::disk;
 use crate::engine::{Close, Control, DumpContents, Place, Server, Shared};
 use crate::observe::random_hex;
 use crate::persistence::dump::{Dump, DumpStep};
@@ -171,7 +172,7 @@ impl Collector {
         self.writer.finish().await.map_err(|e| e.to_string())?;
         let garbage = Arc::clone(&shared.borrow().control.garbage);
         let opened = FileReader::open(&self.path, &garbage);
-        let _ = std::fs::remove_file(&self.path);
+        let _ = disk::remove_file(&self.path);
         opened.map_err(|e| e.to_string())
     }
 }

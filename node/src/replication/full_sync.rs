@@ -26,6 +26,7 @@ use super::link::{Ended, Wire, with_master};
 use super::{Link, with_server};
 use crate::config::key;
 use crate::data::{Keyspace, Overdue};
+use crate::disk;
 use crate::engine::{Control, Libraries, Server, Shared};
 use crate::observe::{Log, unix_micros};
 use crate::persistence::saving::run_save;
@@ -369,7 +370,7 @@ struct Temporary(PathBuf);
 
 impl Drop for Temporary {
     fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.0);
+        let _ = disk::remove_file(&self.0);
     }
 }
 

@@ -5,7 +5,6 @@
 //! A file beside the RDB file keeps the reason across a restart. It is removed only when the files from
 //! which the server would start are those of the new data.
 
-use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -15,6 +14,7 @@ use slotproof_model::shard::{Event, Outcome};
 
 use super::Replication;
 use crate::config::key;
+use crate::disk::{self, File};
 use crate::engine::{Control, Flag, Server};
 use crate::resp::Args;
 
@@ -135,7 +135,7 @@ impl Server<'_> {
         };
         self.control.replication.unapplied.file = match (file, reason) {
             (Record::Due, Some(reason)) => write_durably(path, reason).map(|()| Record::Written)?,
-            (Record::Obsolete(old), _) if are_files_new(old) => match std::fs::remove_file(path) {
+            (Record::Obsolete(old), _) if are_files_new(old) => match disk::remove_file(path) {
                 Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
                 _ => Record::Absent,
             },
@@ -149,7 +149,7 @@ fn write_durably(path: &Path, reason: &str) -> io::Result<()> {
     let mut file = File::create(path)?;
     file.write_all(reason.as_bytes())?;
     file.sync_all()?;
-    crate::disk::sync_directory(path)
+    disk::sync_directory(path)
 }
 
 /// Returns the start of a foreign text, in printable ASCII.

@@ -6,12 +6,12 @@
 //! is on the disk at any moment. The other two take saves in a burst that need not wait for the disk.
 //! The last bytes of the file name its version.
 
-use std::fs::{File, OpenOptions};
+use std::fs::OpenOptions;
 use std::io::{self, Write};
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::disk::sync_directory;
+use crate::disk::{self, File, sync_directory};
 use crate::persistence::version;
 use crate::rdb::crc64;
 
@@ -67,7 +67,7 @@ impl Durable {
     }
 
     fn read(&mut self) -> io::Result<Option<Kept>> {
-        let file = OpenOptions::new().read(true).write(true).open(&self.path)?;
+        let file = File::open_with(&self.path, OpenOptions::new().read(true).write(true))?;
         let len = file.metadata()?.len();
         if let Some(at) = len.checked_sub(TRAILER as u64) {
             let mut trailer = [0; TRAILER];
@@ -146,12 +146,12 @@ impl Durable {
         let mut temporary = self.path.clone().into_os_string();
         temporary.push(".tmp");
         let created = write_new(Path::new(&temporary), copy, PARTS * part).and_then(|file| {
-            std::fs::rename(&temporary, &self.path)?;
+            disk::rename(Path::new(&temporary), &self.path)?;
             sync_directory(&self.path)?;
             Ok(file)
         });
         if created.is_err() {
-            let _ = std::fs::remove_file(&temporary);
+            let _ = disk::remove_file(&temporary);
         }
         (self.file, self.part, self.next_durable) = (Some(created?), part, 1);
         Ok(())
@@ -164,13 +164,13 @@ impl Durable {
 
     /// Removes the file, because its content does not count any more.
     pub(crate) fn remove(&mut self) {
-        let _ = std::fs::remove_file(&self.path);
+        let _ = disk::remove_file(&self.path);
         self.file = None;
     }
 }
 
 fn write_new(path: &Path, start: &[u8], len: usize) -> io::Result<File> {
-    let mut file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
+    let mut file = File::create(path)?;
     let mut bytes = start.to_vec();
     bytes.resize(len - TRAILER, 0);
     bytes.extend(format!("{}\n", version::line()).bytes());
@@ -212,6 +212,8 @@ fn checksum(header: &[u8], content: &[u8]) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::FileExt;
+
     use super::*;
 
     fn last(path: &Path) -> Option<Kept> {

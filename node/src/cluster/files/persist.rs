@@ -9,7 +9,7 @@
 //! Replacing the file takes longer than writing that copy. While an operator moves one slot after
 //! another, saves therefore write only the copy, and the file follows ten times a second.
 
-use std::fs::{File, OpenOptions, TryLockError};
+use std::fs::{OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use slotproof_model::shard::conf::{Choice, Version, choose, owner};
 
 use super::durable::Durable;
-use crate::disk::sync_directory;
+use crate::disk::{self, File, sync_directory};
 use crate::rdb::crc64;
 
 /// A burst begins after this number of saves, if each follows the one before within [`GAP`].
@@ -57,8 +57,10 @@ impl NodesConf {
         let path = PathBuf::from(path);
         loop {
             let is_new = !path.exists();
-            let mut file =
-                OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path)?;
+            let mut file = File::open_with(
+                &path,
+                OpenOptions::new().read(true).write(true).create(true).truncate(false),
+            )?;
             match file.try_lock() {
                 Ok(()) => {}
                 Err(TryLockError::WouldBlock) => {
@@ -76,7 +78,7 @@ impl NodesConf {
                 if is_new {
                     // If an operator has removed nodes.conf, a new node is wanted. This also removes a
                     // copy that can't be read.
-                    let _ = std::fs::remove_file(&copy);
+                    let _ = disk::remove_file(&copy);
                 }
                 let (mut durable, mut kept) = Durable::open(copy)?;
                 let (stamp, checksum) = (stamp_of(&file)?, crc64(0, &bytes));
@@ -164,7 +166,7 @@ impl NodesConf {
         // If the state returns to one that the copy calls outdated, the copy has to change too.
         let written = self.write(&temporary, text, fsync || self.outdated == Some(checksum));
         if written.is_err() {
-            let _ = std::fs::remove_file(&temporary);
+            let _ = disk::remove_file(&temporary);
         } else {
             (self.is_behind, self.checksum) = (false, checksum);
         }
@@ -172,8 +174,7 @@ impl NodesConf {
     }
 
     fn write(&mut self, temporary: &Path, text: &str, fsync: bool) -> io::Result<()> {
-        let mut file =
-            OpenOptions::new().read(true).write(true).create(true).truncate(true).open(temporary)?;
+        let mut file = File::create(temporary)?;
         file.lock()?;
         file.write_all(text.as_bytes())?;
         let stamp = self.next_stamp();
@@ -186,13 +187,13 @@ impl NodesConf {
         // name: after a power failure, the older file would count as that of an operator.
         if is_exact && self.durable.has_copy() && self.owner == owner {
             if exchange(temporary, &self.path).is_err() {
-                std::fs::rename(temporary, &self.path)?;
+                disk::rename(temporary, &self.path)?;
             }
             (self.locked, self.stamp, self.is_durable, self.is_behind) = (file, stamp, false, false);
             return if fsync { self.keep(text.as_bytes()) } else { Ok(()) };
         }
         file.sync_all()?;
-        std::fs::rename(temporary, &self.path)?;
+        disk::rename(temporary, &self.path)?;
         (self.locked, self.stamp) = (file, stamp);
         sync_directory(&self.path)?;
         self.durable.remove();
@@ -225,19 +226,11 @@ impl NodesConf {
 /// Exchanges the new file and the old one, and removes the old one. A rename over the old file would
 /// do this in one call, but file systems then write the new file to disk at once. Not every file
 /// system supports the exchange.
-#[cfg(any(target_os = "linux", target_vendor = "apple"))]
 fn exchange(new: &Path, old: &Path) -> io::Result<()> {
-    use rustix::fs::{CWD, RenameFlags, renameat_with};
-
-    renameat_with(CWD, new, CWD, old, RenameFlags::EXCHANGE)?;
+    disk::exchange(new, old)?;
     // If this fails, the next save overwrites the file.
-    let _ = std::fs::remove_file(new);
+    let _ = disk::remove_file(new);
     Ok(())
-}
-
-#[cfg(not(any(target_os = "linux", target_vendor = "apple")))]
-fn exchange(_: &Path, _: &Path) -> io::Result<()> {
-    Err(io::ErrorKind::Unsupported.into())
 }
 
 fn stamp_of(file: &File) -> io::Result<u64> {
@@ -258,6 +251,8 @@ fn beside(path: &Path, suffix: &str) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::File;
+
     use super::*;
 
     #[test]

@@ -6,14 +6,15 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::io::Read;
+use std::path::PathBuf;
 
 use slotproof_model::wire::{self, PeerProgram, REPORT_VERSION};
 use slotproof_model::{FileReport, NodeId};
 use tokio::task::JoinHandle;
 
 use crate::cluster::Cluster;
+use crate::disk;
 use crate::engine::Server;
 use crate::persistence::version;
 use crate::rdb::crc64;
@@ -78,8 +79,11 @@ impl Reports {
     pub(crate) fn save(&mut self) {
         if self.writing.as_ref().is_none_or(JoinHandle::is_finished) && std::mem::take(&mut self.is_changed) {
             let (path, text) = (self.path.clone(), render(&self.kept));
+            // A temporary file would disturb programs that copy the directory. The checksums show
+            // lines that a crash has torn.
             // After a failure the next report tries again. A full disk is logged for nodes.conf.
-            self.writing = Some(tokio::task::spawn_blocking(move || drop(overwrite(&path, &text))));
+            self.writing =
+                Some(tokio::task::spawn_blocking(move || drop(disk::overwrite(&path, text.as_bytes()))));
         }
     }
 
@@ -208,14 +212,6 @@ impl Cluster {
         };
         self.reports.untold == 0 && witnesses.iter().all(is_sent) && !self.reports.is_unsaved()
     }
-}
-
-/// Replaces the content of a file in place, because a temporary file would disturb programs that copy
-/// the directory. The checksums show lines that a crash has torn.
-fn overwrite(path: &Path, text: &str) -> io::Result<()> {
-    let mut file = std::fs::OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
-    file.write_all(text.as_bytes())?;
-    file.set_len(text.len() as u64)
 }
 
 /// Returns the version, and a line for each peer: a checksum of the rest, its name, and its report.

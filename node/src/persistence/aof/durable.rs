@@ -34,6 +34,7 @@ pub(super) enum What<'a> {
 }
 
 /// Records the part of a file that is durable now.
+#[allow(clippy::disallowed_methods, reason = "only tests read the record")]
 pub(super) fn note(path: &Path, what: What<'_>) {
     let Some(record) = &*RECORD else { return };
     let name = path.file_name().unwrap_or_default().as_encoded_bytes().escape_ascii();

@@ -2,15 +2,15 @@
 //! crash at any moment.
 
 use std::ffi::OsStr;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use super::{BadManifest, Manifest, durable};
+use crate::disk::{self, File};
 use crate::persistence::{InUse, NameLocks};
 
 /// The directory with the files.
@@ -85,7 +85,7 @@ impl Directory {
 
     /// Creates the directory if it is missing.
     pub fn create(&self) -> Result<(), String> {
-        let created = match fs::create_dir(&self.path) {
+        let created = match disk::create_dir(&self.path) {
             // Otherwise the directory could be lost in a power failure.
             Ok(()) => self.path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all()),
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => match self.path.is_dir() {
@@ -133,11 +133,11 @@ impl Directory {
         let written = File::create(&temporary).and_then(|mut file| {
             file.write_all(&content)?;
             file.sync_all()?;
-            fs::rename(&temporary, self.path_of(&name))?;
+            disk::rename(&temporary, &self.path_of(&name))?;
             self.sync()
         });
         written.map_err(|e| {
-            let _ = fs::remove_file(&temporary);
+            let _ = disk::remove_file(&temporary);
             format!("Error trying to write the AOF manifest file {}: {}", name.escape_ascii(), reason(&e))
         })?;
         durable::note(&self.path_of(&name), durable::What::Content(&content));
@@ -176,7 +176,7 @@ impl Directory {
     /// Opens a file for requests. With `is_new`, an existing file is emptied.
     pub fn open(&self, name: &[u8], is_new: bool) -> Result<AppendedFile, String> {
         let path = self.path_of(name);
-        let opened = OpenOptions::new().write(true).create(true).truncate(is_new).open(&path);
+        let opened = File::open_with(&path, OpenOptions::new().write(true).create(true).truncate(is_new));
         let synced = opened.and_then(|file| {
             // The last process may have ended before its last fsync. Or the file was just emptied, and
             // its old content must not come back.
@@ -200,7 +200,7 @@ impl Directory {
         self.create()?;
         manifest.upgrade(&self.file);
         self.save(manifest)?;
-        let moved = fs::rename(&old, &new).and_then(|()| self.sync());
+        let moved = disk::rename(&old, &new).and_then(|()| self.sync());
         moved.map_err(|e| {
             let (file, dir) = (self.file.escape_ascii(), self.path.display());
             format!("Error trying to move the old AOF file {file} into dir {dir}: {}", reason(&e))

@@ -16,7 +16,7 @@ use super::rewrite::remove_history;
 use super::{Control, Server, State};
 use crate::config::key;
 use crate::data::Overdue;
-use crate::disk::is_full;
+use crate::disk::{File, is_full};
 use crate::engine::{Place, Shared, ShutdownRules};
 use crate::observe::Log;
 use crate::persistence::FileReader;
@@ -155,7 +155,7 @@ impl PartLoad<'_> {
             format!("Fatal error: can't open the append log file {name} for reading: {}", reason(e))
         };
         let mut head = Vec::new();
-        let opened = std::fs::File::open(self.path).and_then(|file| file.take(5).read_to_end(&mut head));
+        let opened = File::open(self.path).and_then(|file| file.take(5).read_to_end(&mut head));
         opened.map_err(|e| unreadable(&e))?;
         let garbage = Arc::clone(&self.shared.borrow().control.garbage);
         let mut file = FileReader::open(self.path, &garbage).map_err(|e| unreadable(&e))?;
@@ -315,10 +315,10 @@ impl PartLoad<'_> {
         });
         let mark =
             if let Origin::At { id, offset } = origin { Origin::mark(id, *offset) } else { Vec::new() };
-        let cut = OpenOptions::new().append(true).open(self.path).and_then(|mut file| {
+        let cut = File::open_with(self.path, OpenOptions::new().write(true)).and_then(|file| {
             file.set_len(len)?;
             // On a full disk the mark is left out. The server writes a new one when there is room.
-            if std::io::Write::write_all(&mut file, &mark).is_err() {
+            if file.write_all_at(&mark, len).is_err() {
                 file.set_len(len)?;
             }
             file.sync_all()?;
@@ -397,7 +397,7 @@ impl Server<'_> {
             let base = manifest.replace_base(&directory.file, as_rdb, 0);
             let (name, path) = (base.text(), directory.path_of(&base.name));
             let content = self.whole_dump(as_rdb);
-            let written = std::fs::File::create(&path).and_then(|mut file| {
+            let written = File::create(&path).and_then(|mut file| {
                 std::io::Write::write_all(&mut file, &content)?;
                 file.sync_all()
             });

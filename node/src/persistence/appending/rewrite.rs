@@ -14,6 +14,7 @@ use tokio::task::spawn_local;
 use super::groups::Target;
 use super::{Aof, Server, State};
 use crate::config::key;
+use crate::disk;
 use crate::engine::{Call, Shared};
 use crate::persistence::aof::{AppendedFile, Directory, Manifest};
 use crate::persistence::dump::{Dump, DumpStep};
@@ -226,7 +227,7 @@ impl Server<'_> {
         {
             let name = part.text();
             self.control.log.notice(&format!("Removing the temp incr aof file {name} in the background"));
-            let _ = std::fs::remove_file(directory.path_of(&part.name));
+            let _ = disk::remove_file(directory.path_of(&part.name));
         }
         aof.forget_writes();
     }
@@ -461,7 +462,7 @@ impl Server<'_> {
 pub(super) fn remove_history(directory: &Directory, manifest: &mut Manifest) -> Vec<String> {
     let history = std::mem::take(&mut manifest.history);
     for part in &history {
-        let _ = std::fs::remove_file(directory.path_of(&part.name));
+        let _ = disk::remove_file(directory.path_of(&part.name));
     }
     // If this fails, the next start tries it again.
     if !history.is_empty() && directory.save(manifest).is_err() {
@@ -509,7 +510,7 @@ async fn write(shared: &Shared, id: u64) -> Option<Result<(Manifest, Vec<String>
     let saved = tokio::task::spawn_blocking(move || {
         if let Err(why) = directory.save(&manifest) {
             if let Some(base) = &manifest.base {
-                let _ = std::fs::remove_file(directory.path_of(&base.name));
+                let _ = disk::remove_file(directory.path_of(&base.name));
             }
             return Err(why);
         }

@@ -16,6 +16,7 @@ use slotproof_model::shard::keeping::{Content, Fate, LATEST_FILES, Source, fate}
 
 use super::aof::{Directory, Manifest, reason};
 use crate::config::key;
+use crate::disk;
 use crate::engine::{Control, Server};
 
 /// What a server knows of its data files.
@@ -79,13 +80,13 @@ impl Installer {
         if let Some(stored) = self.note(new) {
             let _ = stored.sync_data();
         }
-        std::fs::rename(new, &path)?;
+        disk::rename(new, &path)?;
         self.note(&path);
         Ok(())
     }
 
     /// Notes that this server has written a file. Returns the stored register.
-    pub(super) fn note(&self, path: &Path) -> Option<std::fs::File> {
+    pub(super) fn note(&self, path: &Path) -> Option<disk::File> {
         let (stamp, source, register) = (Stamp::of(path)?, self.source?, &mut lock(&self.state).register);
         let fate = fate(Some(source), Content::InUse);
         register.note(Known { path: path.to_owned(), stamp, source, fate });
@@ -176,7 +177,7 @@ impl Control {
         files.retain(|file| has_content(file));
         if !files.is_empty() {
             let kept = names::keep_files(directory.path(), &files, Fate::Keep).map_err(failed)?;
-            files.iter().try_for_each(std::fs::remove_file).map_err(failed)?;
+            files.iter().try_for_each(disk::remove_file).map_err(failed)?;
             let text = "I have not loaded the append-only files that no manifest names. I keep them in";
             self.log.warning(&format!("{text} {}", kept.display()));
         }

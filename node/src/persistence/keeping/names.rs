@@ -3,7 +3,7 @@
 //! No server removes a `NAME.kept-N`. A `NAME.superseded-N` makes room for later ones.
 
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::{self, OpenOptions};
 use std::io::{self, Seek, SeekFrom};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use slotproof_model::shard::keeping::{Fate, LATEST_FILES};
 
-use crate::disk::sync_directory;
+use crate::disk::{self, File, sync_directory};
 
 /// The greatest number of kept files in a directory. The ends of append-only files count apart, because
 /// each power failure can leave one, and it takes no more room than it had before.
@@ -78,7 +78,7 @@ impl Series {
         if self.fate == Fate::KeepLatest {
             for old in self.numbers.iter().rev().skip(LATEST_FILES - 1).map(|number| self.name(*number)) {
                 // The next call tries again.
-                let _ = fs::remove_file(&old).or_else(|_| fs::remove_dir_all(&old));
+                let _ = disk::remove_file(&old).or_else(|_| disk::remove_dir_all(&old));
             }
         }
         Ok(name)
@@ -101,19 +101,20 @@ fn is_one_file(a: &Path, b: &Path) -> bool {
 
 /// Copies a file from an offset on. After an error there is no copy.
 fn copy(from: &Path, offset: u64, to: &Path) -> io::Result<()> {
-    let (mut source, mut target) = (File::open(from)?, File::create_new(to)?);
+    let mut source = fs::File::open(from)?;
+    let mut target = File::open_with(to, OpenOptions::new().write(true).create_new(true))?;
     let copied = (|| {
         target.set_permissions(source.metadata()?.permissions())?;
         source.seek(SeekFrom::Start(offset))?;
         io::copy(&mut source, &mut target)?;
         target.sync_all()
     })();
-    copied.inspect_err(|_| drop(fs::remove_file(to)))
+    copied.inspect_err(|_| drop(disk::remove_file(to)))
 }
 
 /// Makes a hard link, or a copy where the system refuses that.
 fn link(from: &Path, to: &Path) -> io::Result<()> {
-    fs::hard_link(from, to).or_else(|_| copy(from, 0, to))
+    disk::hard_link(from, to).or_else(|_| copy(from, 0, to))
 }
 
 /// Keeps a file that is about to lose its name. Returns the new name, which begins with `stem`.
@@ -126,9 +127,9 @@ pub(super) fn keep_files(directory: &Path, files: &[PathBuf], fate: Fate) -> io:
     let within = |kept: &Path, file: &Path| kept.join(file.file_name().unwrap_or_default());
     let has_all = |kept: &Path| files.iter().all(|file| is_one_file(file, &within(kept, file)));
     Series::read(directory, fate)?.add(has_all, |kept| {
-        fs::create_dir(kept)?;
+        disk::create_dir(kept)?;
         let linked = files.iter().try_for_each(|file| link(file, &within(kept, file)));
-        linked.and_then(|()| File::open(kept)?.sync_all()).inspect_err(|_| drop(fs::remove_dir_all(kept)))
+        linked.and_then(|()| File::open(kept)?.sync_all()).inspect_err(|_| drop(disk::remove_dir_all(kept)))
     })
 }
 

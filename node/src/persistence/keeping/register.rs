@@ -1,13 +1,14 @@
 //! Which data files a server may replace, and which of them it has written itself. The second part is
 //! stored, so that the next start can tell a file that an operator has put in place.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::fs;
+use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use slotproof_model::shard::keeping::{Content, Fate, Source, fate};
 
+use crate::disk::{self, File};
 use crate::persistence::version;
 
 /// The greatest number of files that are remembered. A forgotten file is kept.
@@ -109,9 +110,6 @@ impl Register {
     pub(super) fn store(&self) -> io::Result<File> {
         let lines: String = self.files.iter().map(|it| line(it.source, it.stamp)).collect();
         let text = format!("{}\n{lines}", version::line());
-        let mut file = OpenOptions::new().write(true).create(true).truncate(false).open(&self.path)?;
-        file.write_all(text.as_bytes())?;
-        file.set_len(text.len() as u64)?;
-        Ok(file)
+        disk::overwrite(&self.path, text.as_bytes())
     }
 }

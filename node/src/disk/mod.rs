@@ -1,0 +1,87 @@
+//! Every operation that changes a data file or a cluster file, or makes it survive a power failure.
+//!
+//! `clippy.toml` forbids these operations in all other modules. Those may read files.
+#![allow(clippy::disallowed_methods)]
+
+mod file;
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::path::Path;
+
+pub(crate) use file::File;
+
+/// Whether an error means that there is no room for a write.
+pub(crate) fn is_full(error: &io::Error) -> bool {
+    use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+    matches!(error.kind(), FileTooLarge | QuotaExceeded | StorageFull)
+}
+
+/// Makes the directory of a file durable: the names in it survive a power failure.
+pub(crate) fn sync_directory(file: &Path) -> io::Result<()> {
+    let directory = file.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    File::open(directory)?.sync_all()
+}
+
+/// Replaces a file as a whole, so that it is never seen half written. The new content is on disk
+/// before it replaces the old one. The file keeps its permissions.
+pub(crate) fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
+    let mut name = path.file_name().unwrap_or_default().to_os_string();
+    name.push(format!(".tmp-{}", std::process::id()));
+    let temporary = path.with_file_name(name);
+    let written = (|| {
+        let mut file = File::create(&temporary)?;
+        if let Ok(before) = fs::metadata(path) {
+            file.set_permissions(before.permissions())?;
+        }
+        file.write_all(content)?;
+        file.sync_all()?;
+        rename(&temporary, path)?;
+        sync_directory(path)
+    })();
+    if written.is_err() {
+        let _ = remove_file(&temporary);
+    }
+    written
+}
+
+/// Replaces the content of a file in place, which works on a full disk. A crash may tear it.
+pub(crate) fn overwrite(path: &Path, content: &[u8]) -> io::Result<File> {
+    let mut file = File::open_with(path, OpenOptions::new().write(true).create(true).truncate(false))?;
+    file.write_all(content)?;
+    file.set_len(content.len() as u64)?;
+    Ok(file)
+}
+
+pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)
+}
+
+/// Exchanges the names of two files. Not every file system supports this.
+#[cfg(any(target_os = "linux", target_vendor = "apple"))]
+pub(crate) fn exchange(a: &Path, b: &Path) -> io::Result<()> {
+    use rustix::fs::{CWD, RenameFlags, renameat_with};
+
+    Ok(renameat_with(CWD, a, CWD, b, RenameFlags::EXCHANGE)?)
+}
+
+#[cfg(not(any(target_os = "linux", target_vendor = "apple")))]
+pub(crate) fn exchange(_: &Path, _: &Path) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+pub(crate) fn hard_link(from: &Path, to: &Path) -> io::Result<()> {
+    fs::hard_link(from, to)
+}
+
+pub(crate) fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
+    fs::remove_file(path)
+}
+
+pub(crate) fn create_dir(path: &Path) -> io::Result<()> {
+    fs::create_dir(path)
+}
+
+pub(crate) fn remove_dir_all(path: &Path) -> io::Result<()> {
+    fs::remove_dir_all(path)
+}
