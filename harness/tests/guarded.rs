@@ -1,8 +1,10 @@
 //! Tests of the guarded move on unmodified servers.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::process::{Command, Stdio};
 
+use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Process, Program};
 
@@ -73,6 +75,41 @@ impl Stage {
         assert_eq!(shows(replica, "INFO keyspace", "keys=")?, master == SOURCE);
         replica.ask("CLUSTER FAILOVER FORCE")?;
         self.0.wait("the failover", |c| c.all(|it| Ok(!shows(it, "CLUSTER NODES", "slave")?)))
+    }
+
+    /// Moves the slot beside a stalled replica, which replaces the source after 20 keys. Then `clients` get the
+    /// target, the new source, and the moved keys. Returns these keys when the move is done.
+    fn lose_source(
+        &mut self,
+        clients: impl Fn(&Node, &Node, &[String]) -> io::Result<()>,
+    ) -> io::Result<Vec<String>> {
+        let mut operator = Operator::connect(&self.0.nodes[TARGET].address(), &Access::default())?;
+        operator.batch = Some(10);
+        let (to, mut moved) = (self.0.nodes[TARGET].id()?.parse().expect("an id"), Vec::new());
+        let mut strike = |step| -> io::Result<()> {
+            if step == MoveStep::Migrating && moved.is_empty() {
+                self.0.nodes[REPLICA].ask("CLIENT PAUSE 600000 WRITE")?;
+            }
+            if step == MoveStep::Keys(10) && moved.len() < 20 {
+                let Value::Array(keys) = self.0.nodes[TARGET].ask("CLUSTER GETKEYSINSLOT 0 99")? else {
+                    panic!()
+                };
+                moved = keys.iter().filter_map(Value::text).collect();
+                if moved.len() == 20 {
+                    // The target takes the writes of `clients` even if it still names the dead source (H43).
+                    self.0.nodes[TARGET].ask("CONFIG SET cluster-require-full-coverage no")?;
+                    self.replace(SOURCE)?;
+                    clients(&self.0.nodes[TARGET], &self.0.nodes[REPLICA], &moved)?;
+                }
+            }
+            Ok(())
+        };
+        let mut observer = |_: &Move, step| {
+            strike(step).expect("the fault");
+            ControlFlow::Continue(())
+        };
+        operator.bring(&[0], None, to, &mut observer)?;
+        Ok(moved)
     }
 
     fn has_all_keys(&self, at: usize) -> io::Result<()> {
@@ -170,6 +207,47 @@ fn fix_does_not_bring_back_the_old_copies_of_a_promoted_replica() -> io::Result<
         assert_eq!([target.ask("DBSIZE")?, successor.ask("DBSIZE")?], [KEYS - 1, left].map(Value::Int));
     }
     assert_eq!(stage.journals(), 0);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0, Redis 8.8 and Valkey 9.1"]
+fn an_old_copy_hides_no_write_and_a_new_one_stays() -> io::Result<()> {
+    for program in [Program::Redis, redis_8(), valkey()] {
+        let mut stage = Stage::new(&program, SOURCE)?;
+        let keys = stage.lose_source(|target, source, keys| {
+            let mut client = target.connect()?;
+            for request in [&["SET", &keys[0], "new"][..], &["DEL", &keys[1]], &["DEL", &keys[2]]] {
+                client.ask(&["ASKING"])?;
+                client.ask(request)?;
+            }
+            source.ask(&format!("SET {} {} KEEPTTL", keys[2], &keys[2][5..])).map(drop)
+        })?;
+        let target = &stage.0.nodes[TARGET];
+        for (key, value) in keys.iter().zip([Some("new"), None, Some(&keys[2][5..])]) {
+            assert_eq!(target.ask(&format!("GET {key}"))?.text().as_deref(), value, "{program:?}");
+        }
+        assert_eq!(target.ask("DBSIZE")?, Value::Int(KEYS - 1));
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn an_old_copy_stays_if_it_may_be_the_last_one_or_is_not_tracked() -> io::Result<()> {
+    for doubt in 0..3 {
+        let mut stage = Stage::new(&valkey(), SOURCE)?;
+        stage.lose_source(|target, source, keys| {
+            let mut client = target.connect()?;
+            client.ask(&["ASKING"])?;
+            client.ask(&["DEL", &keys[0]])?;
+            let (node, request) =
+                [(target, "FLUSHALL"), (target, "DEBUG CHANGE-REPL-ID"), (source, "CLIENT KILL TYPE pubsub")]
+                    [doubt];
+            node.ask(request).map(drop)
+        })?;
+        stage.has_all_keys(TARGET)?;
+    }
     Ok(())
 }
 

@@ -290,7 +290,9 @@ impl Operator {
         keys: &mut usize,
         observer: Observer<'_>,
     ) -> io::Result<ControlFlow<()>> {
+        self.guard.forget_departed();
         let ended = self.until_done(it, keys, observer);
+        self.guard.forget_departed();
         let ended = or_stopped(self.confirm_departure(it, ended.is_err(), observer).and(ended));
         ended.map_err(|e| io::Error::new(e.kind(), format!("moving slot {}: {e}", it.slot)))
     }
@@ -304,7 +306,7 @@ impl Operator {
         let mut last = String::new();
         for _ in 0..MAX_REPLACED {
             let now = self.as_it_is_now(it);
-            match self.follow(vec![now.clone()], keys, observer) {
+            match self.follow(vec![now.clone()], keys, observer).inspect_err(|_| self.track_old_copies()) {
                 Err(e) if is_stop(&e) || !self.finds_replacement_after(&e, &now, observer)? => return Err(e),
                 Err(e) => {
                     // A new master, or one that has restarted, may have old copies of moved keys.

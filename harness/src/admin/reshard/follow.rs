@@ -36,8 +36,10 @@ impl Operator {
                 continue;
             }
             next_stage = None;
-            if stage == Stage::Migrating {
-                self.close_journal(&first, observer)?;
+            match stage {
+                Stage::Migrating => self.close_journal(&first, observer)?,
+                Stage::Keys => self.delete_old_copies(&first, observer)?,
+                _ => {}
             }
             for step in steps {
                 match (step, &group[..]) {

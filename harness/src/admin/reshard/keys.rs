@@ -18,7 +18,7 @@ use crate::admin::resp::Value;
 const MAX_RETRIES: usize = 5;
 /// How long a node is asked again to move keys while it considers the cluster down, and the pause
 /// between two attempts.
-const DOWN_LIMIT: Duration = Duration::from_secs(5);
+pub(super) const DOWN_LIMIT: Duration = Duration::from_secs(5);
 const DOWN_PAUSE: Duration = Duration::from_millis(50);
 /// How often a node may list the same keys again after they were moved.
 pub(super) const MAX_SAME: usize = 3;
@@ -80,7 +80,7 @@ impl Operator {
                 return Ok(ControlFlow::Break(()));
             }
             *keys += found.len();
-            self.watch_source(it)?;
+            self.watch_source(it, &found)?;
             if observer(it, MoveStep::Keys(found.len())).is_break() {
                 return Ok(ControlFlow::Break(()));
             }

@@ -8,6 +8,7 @@ mod journal;
 mod old_copies;
 mod recovery;
 mod replicas;
+mod tracking;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -38,6 +39,7 @@ pub(super) struct Guard {
     /// The last move, if the barrier after it has not been passed.
     unsettled: Option<Move>,
     source: old_copies::Source,
+    departed: tracking::Departed,
     /// The slot whose keys the replicas of its former owner may still have.
     departure: Option<Journal>,
     /// The replicas of the present target that were not marked as failed when the slot was opened.
@@ -59,6 +61,11 @@ impl Guard {
     /// Whether a move has failed while a batch was not replicated.
     pub(super) fn holds_batch(&self) -> bool {
         self.journal.is_some()
+    }
+
+    /// Forgets the keys that have left the source of another slot.
+    pub(super) fn forget_departed(&mut self) {
+        self.departed = Default::default();
     }
 
     fn watch(&mut self, node: &SavedNode, access: &Access) -> io::Result<&mut Peer> {

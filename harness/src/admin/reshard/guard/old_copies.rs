@@ -47,14 +47,20 @@ impl Operator {
     }
 
     /// Notes the position of the source after a batch, and whether its replicas have the batch before it.
-    pub(in crate::admin::reshard) fn watch_source(&mut self, it: &Move) -> io::Result<()> {
+    pub(in crate::admin::reshard) fn watch_source(&mut self, it: &Move, batch: &[Vec<u8>]) -> io::Result<()> {
         let replicas = self.guard.source.replicas.clone();
         if replicas.is_empty() {
             return Ok(());
         }
+        self.guard.departed.keys.extend_from_slice(batch);
         let now = Position::of_master(self.master(&it.from)?)?;
         if let (Some(before), false) = (self.guard.source.end.replace(now), self.guard.source.is_late) {
             self.guard.source.is_late = !self.have_reached(&replicas, &before);
+        }
+        if self.guard.source.is_late {
+            self.track_old_copies();
+        } else {
+            self.guard.departed.keys = batch.to_vec();
         }
         Ok(())
     }

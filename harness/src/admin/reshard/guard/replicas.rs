@@ -26,7 +26,7 @@ pub(super) struct Position {
 }
 
 impl Position {
-    fn read(node: &mut Peer) -> io::Result<Self> {
+    pub(super) fn read(node: &mut Peer) -> io::Result<Self> {
         let info = Info::ask(node, &["INFO", "replication"])?.map_err(|why| node.wrong("INFO", &why))?;
         let is_master = info.field("role") == Some("master");
         let offset = info.number(if is_master { "master_repl_offset" } else { "slave_repl_offset" });

@@ -1,0 +1,193 @@
+//! Deletes the [old copies](OldCopies) at a replica that has replaced the source. CLIENT TRACKING reports each
+//! write to them. Equal values would not prove that there was none.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Instant;
+
+use slotproof_model::recipe::{Fate, OldCopies};
+use slotproof_model::{NodeId, SavedNode};
+
+use super::connect;
+use super::replicas::Position;
+use crate::admin::reshard::confirm::RETRY_PAUSE;
+use crate::admin::reshard::keys::DOWN_LIMIT;
+use crate::admin::reshard::waits::{is_stop, pause};
+use crate::admin::reshard::{Access, Move, Observer, Operator, Peer};
+use crate::admin::resp::Value;
+
+/// What is known about the keys that have left the source of the open slot. It is never saved, because only an
+/// open connection hears of all writes.
+#[derive(Debug, Default)]
+pub(super) struct Departed {
+    /// The keys that replicas may still have, and that are not tracked yet.
+    pub(super) keys: Vec<Vec<u8>>,
+    /// The replication stream of the target before the first key.
+    target_history: Option<String>,
+    /// The stream of the source that the keys have left.
+    source_history: String,
+    trackers: BTreeMap<NodeId, Result<Tracker, String>>,
+}
+
+/// Two connections to a replica. It must not be used after an error: a new connection would track nothing.
+#[derive(Debug)]
+struct Tracker {
+    reader: Peer,
+    listener: Peer,
+    copies: OldCopies,
+    is_full: bool,
+}
+
+impl Operator {
+    /// Tracks the departed keys at each replica of the source that answers.
+    pub(in crate::admin::reshard) fn track_old_copies(&mut self) {
+        let guard = &mut self.guard;
+        let keys = std::mem::take(&mut guard.departed.keys);
+        let answers = |node: &&SavedNode| guard.watched.get(&node.id).is_none_or(Peer::is_connected);
+        for node in guard.source.replicas.iter().filter(answers).filter(|_| !keys.is_empty()) {
+            let tracker = guard
+                .departed
+                .trackers
+                .entry(node.id)
+                .or_insert_with(|| Tracker::open(node, &self.access).map_err(|e| e.to_string()));
+            if let Ok(Err(e)) = tracker.as_mut().map(|it| it.add(&keys, &guard.departed.source_history)) {
+                *tracker = Err(e.to_string());
+            }
+        }
+    }
+
+    /// Deletes the old copies at the source, if it is a promoted replica. The slot is open at both masters.
+    pub(in crate::admin::reshard) fn delete_old_copies(
+        &mut self,
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<()> {
+        let tracker = self.guard.departed.trackers.remove(&it.from);
+        if tracker.is_none() && self.guard.source.replicas.is_empty() {
+            return Ok(());
+        }
+        self.guard.departed.source_history = Position::of_master(self.master(&it.from)?)?.history;
+        let now = Position::of_master(self.master(&it.to)?)?.history;
+        let before = self.guard.departed.target_history.get_or_insert_with(|| now.clone());
+        let fate = Fate::of((before, None), &now, None);
+        let Some(tracker) = tracker.map(|it| it.map_err(io::Error::other)) else { return Ok(()) };
+        let (source, slot) = (self.master(&it.from)?.address(), it.slot);
+        let warning = match tracker.and_then(|t| t.delete_all((self.master(&it.to)?, fate), it, observer)) {
+            Ok(0) => return Ok(()),
+            Ok(n) => format!(
+                "still had {n} moved keys of slot {slot}. These copies are deleted, but clients may have read them"
+            ),
+            Err(e) if is_stop(&e) => return Err(e),
+            Err(e) => format!(
+                "may have old copies of moved keys of slot {slot}, so a deleted key can come back ({e})"
+            ),
+        };
+        self.guard.warn(format!("{source} has replaced the source, and {warning}"));
+        Ok(())
+    }
+}
+
+impl Tracker {
+    fn open(node: &SavedNode, access: &Access) -> io::Result<Self> {
+        let (mut reader, mut listener) = (connect(node, access)?, connect(node, access)?);
+        let id = listener.count(&["CLIENT", "ID"])?.to_string();
+        listener.call(&["SUBSCRIBE", "__redis__:invalidate"])?.ok()?;
+        reader.command(&["CLIENT", "TRACKING", "ON", "REDIRECT", &id])?;
+        reader.command(&["READONLY"])?;
+        Ok(Self { reader, listener, copies: OldCopies::default(), is_full: false })
+    }
+
+    fn add(&mut self, keys: &[Vec<u8>], history: &str) -> io::Result<()> {
+        if self.is_full {
+            return Ok(());
+        }
+        let replies = self.reader.call_all(&Vec::from_iter(keys.iter().map(|key| pttl(key).to_vec())))?;
+        if let Some(refusal) = replies.iter().find(|reply| reply.is_denied()) {
+            return Err(self.reader.unexpected(&["PTTL"], refusal));
+        }
+        // A promotion begins another stream, in which clients may have written the keys already.
+        if Position::read(&mut self.reader)?.history == history {
+            let mut held = keys.iter().zip(&replies).filter(|(_, reply)| exists(reply));
+            self.is_full = !held.all(|(key, _)| self.copies.add(key));
+        }
+        self.read_reports()
+    }
+
+    /// Takes note of all writes so far. Their reports come before the reply to PING.
+    fn read_reports(&mut self) -> io::Result<()> {
+        let mut message = self.listener.call(&["PING"])?;
+        loop {
+            let Value::Array(parts) = &message else {
+                return Err(self.listener.unexpected(&["PING"], &message));
+            };
+            match &parts[..] {
+                [Value::Bulk(kind), _] if kind == b"pong" => return Ok(()),
+                [_, _, Value::Array(keys)] => keys.iter().for_each(|key| self.copies.written(bytes(key))),
+                _ => self.copies.written(None),
+            }
+            message = self.listener.next_message()?;
+        }
+    }
+
+    /// Returns the number of deleted keys.
+    fn delete_all(
+        mut self,
+        (target, fate): (&mut Peer, Fate),
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<usize> {
+        self.read_reports()?;
+        let keys = Vec::from_iter(self.copies.keys().map(<[u8]>::to_vec));
+        let (mut target_has_one, mut deleted) = (false, 0);
+        for key in &keys {
+            target_has_one = target_has_one || exists(&ask_when_up(target, pttl(key), it, observer)?);
+        }
+        for key in &keys {
+            // WATCH covers the time after the last report.
+            match ask_when_up(&mut self.reader, [b"WATCH", key], it, observer)? {
+                Value::Error(e) if e.starts_with("ASK ") || e.starts_with("MOVED ") => continue,
+                reply => self.reader.is_ok(&["WATCH"], &reply)?,
+            }
+            self.read_reports()?;
+            self.reader.command(&["MULTI"])?;
+            if self.copies.deletes(key, fate, target_has_one) {
+                match self.reader.call(&[&b"DEL"[..], key])? {
+                    Value::Error(e) if !e.starts_with("ASK ") => return Err(io::Error::other(e)),
+                    _ => {}
+                }
+            }
+            deleted += usize::from(self.reader.call(&["EXEC"])? == Value::Array(vec![Value::Int(1)]));
+        }
+        self.read_reports()?;
+        match (self.is_full, self.copies.keys().next()) {
+            (true, _) => Err(io::Error::other("they were too many to track")),
+            (_, Some(_)) => Err(io::Error::other("it is not certain that the target serves them")),
+            _ => Ok(deleted),
+        }
+    }
+}
+
+/// Sends a request after ASKING, and repeats it while the node considers the cluster down.
+fn ask_when_up(node: &mut Peer, words: [&[u8]; 2], it: &Move, observer: Observer<'_>) -> io::Result<Value> {
+    let until = Instant::now() + DOWN_LIMIT;
+    loop {
+        match node.call_asking(&words)? {
+            Value::Error(e) if e.starts_with("CLUSTERDOWN") && Instant::now() < until => {
+                pause(it, observer, RETRY_PAUSE)?
+            }
+            reply => return Ok(reply),
+        }
+    }
+}
+
+fn pttl(key: &[u8]) -> [&[u8]; 2] {
+    [b"PTTL", key]
+}
+
+fn exists(pttl: &Value) -> bool {
+    matches!(pttl, Value::Int(-1..))
+}
+
+fn bytes(value: &Value) -> Option<&[u8]> {
+    if let Value::Bulk(bytes) = value { Some(bytes) } else { None }
+}
