@@ -135,7 +135,8 @@ async fn run_server(
         log.warning(&format!("WARNING: {warning}"));
     }
     config.put_working_directory();
-    let tls = Tls::load(&config).map_err(|why| StartError(format!("Failed to configure TLS: {why}")))?;
+    let tls =
+        Tls::load(&config, &log).map_err(|why| StartError(format!("Failed to configure TLS: {why}")))?;
     let listeners = listen(&config, &log, &[])?;
     let (unix, _socket_file) = listen_unix(&config)?.unzip();
     let socket_path = unix.is_some().then(|| config.text(key::UNIXSOCKET).into_owned());

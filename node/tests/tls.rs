@@ -1,12 +1,13 @@
 //! Tests of TLS between a server and its clients. `tls/cluster.rs` has those between nodes.
 
 mod cluster;
+mod matrix;
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use rcgen::{ExtendedKeyUsagePurpose, SanType};
+use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, SanType};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -134,6 +135,64 @@ fn both_sides_name_a_certificate_that_is_refused() {
     let old = Certificates::of_authority("Old", expired);
     let (_server, port) = start(&old, "");
     assert_has(&ping(port, &old.for_client("client")), "\"CN=Old\" expired on 01 Jan 2020 00:00:00 UTC");
+}
+
+#[test]
+fn a_listed_certificate_keeps_its_limits_for_clients_and_on_the_bus() {
+    let pinned = Certificates::of_authority("Pinned", |it| it.is_ca = IsCa::ExplicitNoCa);
+    let root = Certificates::new();
+    let for_servers =
+        |it: &mut CertificateParams| it.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    let web = root.intermediate("Web", for_servers);
+    let last = root.intermediate("Last", |it| it.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)));
+    let below = last.intermediate("Below", |_| ());
+    let all = [&root, &pinned, &web, &last, &below].map(|it| std::fs::read(it.path("ca.crt")).unwrap());
+    std::fs::write(root.path("ca.crt"), all.concat()).unwrap();
+    let bus = free_port();
+    let options = format!("--cluster-enabled yes --tls-cluster yes --cluster-port {bus} --loglevel verbose");
+    let (mut server, port) = start(&root, &options);
+    let client = |of: &Certificates, name| {
+        let mut options = of.for_client(name);
+        options.insecure = true;
+        options
+    };
+    assert_eq!([ping(port, &client(&pinned, "ca")), ping(port, &client(&last, "client"))], ["+PONG"; 2]);
+    for (issuer, why) in [
+        (&pinned, "\"CN=Pinned\" may not issue certificates"),
+        (&web, "\"CN=Web\" does not have this use"),
+        (&below, "\"CN=Last\" allows 0 authorities below it"),
+    ] {
+        for port in [port, bus] {
+            assert_has(&ping(port, &client(issuer, "client")), "refuses the certificate");
+            server.wait_for(why);
+        }
+    }
+}
+
+#[test]
+fn the_ca_file_completes_a_chain_and_its_skipped_parts_are_logged() {
+    let root = Certificates::new();
+    let issuer = root.intermediate("Issuer", |_| ());
+    let (mut server, port) = start(&issuer, "");
+    let mut options = issuer.for_client("client");
+    options.cacert = Some(root.path("ca.crt").into());
+    assert_eq!(ping(port, &options), "+PONG");
+
+    let text = |of: &Certificates| std::fs::read_to_string(of.path("ca.crt")).unwrap();
+    let (other, file) = (text(&Certificates::of_authority("Other", |_| ())), issuer.path("all.crt"));
+    for (more, warning) in [
+        (String::new(), "\"CN=Issuer\" counts as a root"),
+        (other.clone(), "admits no peer, because its issuer \"CN=Test authority\" is missing"),
+        (format!(" {other}"), "BEGIN does not start its line, so entry 2 is skipped"),
+        (other[1..].to_owned(), "a section has no BEGIN line"),
+        (other[..100].to_owned(), "a section has no END line"),
+        (other.replacen("MII", "MIJ", 1), "the certificate is malformed"),
+        (other.replace("CERTIFICATE", "X509 CRL"), "a list of revoked certificates has no effect"),
+    ] {
+        std::fs::write(&file, text(&issuer) + &more).unwrap();
+        assert_eq!(server.client().run(&format!("CONFIG SET tls-ca-cert-file {file}")), "+OK");
+        server.wait_for(warning);
+    }
 }
 
 /// Our own client does not start with such a certificate, so this test uses rustls alone.

@@ -200,7 +200,7 @@ fn apply(call: &mut Call<'_>, changed: &[&'static str]) -> Result<(), (&'static 
     // The files are read again even if their names stay, which is how certificates are renewed.
     if let Some(name) = changed.iter().find(|name| name.starts_with("tls-")) {
         let failed = |why| (*name, format!("Unable to update TLS configuration: {why}"));
-        call.control.tls = Tls::load(&call.control.config).map_err(failed)?;
+        call.control.tls = Tls::load(&call.control.config, &call.control.log).map_err(failed)?;
         call.control.sockets = SocketCache::default();
     }
     if let Some(name) = changed.iter().find(|name| [key::PORT.name, key::TLS_PORT.name].contains(name)) {

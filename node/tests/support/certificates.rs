@@ -20,10 +20,17 @@ impl Certificates {
 
     /// Like [`Self::new`]. `change` may change the certificate of the authority.
     pub(crate) fn of_authority(name: &str, change: impl FnOnce(&mut CertificateParams)) -> Self {
-        let mut params = named(name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        change(&mut params);
-        let authority = CertifiedIssuer::self_signed(params, new_key()).expect("an authority");
+        Self::of(CertifiedIssuer::self_signed(authority(name, change), new_key()).expect("an authority"))
+    }
+
+    /// Like [`Self::of_authority`], for an authority that this one has signed.
+    #[allow(dead_code, reason = "the tests of the tool have no use for it")]
+    pub(crate) fn intermediate(&self, name: &str, change: impl FnOnce(&mut CertificateParams)) -> Self {
+        let signed = CertifiedIssuer::signed_by(authority(name, change), new_key(), &self.authority);
+        Self::of(signed.expect("an authority"))
+    }
+
+    fn of(authority: CertifiedIssuer<'static, KeyPair>) -> Self {
         let it = Self { dir: TempDir::new().expect("a directory"), authority };
         fs::write(it.path("ca.crt"), it.authority.pem()).expect("a file");
         fs::write(it.path("ca.key"), it.authority.key().serialize_pem()).expect("a file");
@@ -84,6 +91,13 @@ impl Certificates {
 /// Lets a certificate expire on 1 January 2020.
 pub(crate) fn expired(params: &mut CertificateParams) {
     params.not_after = date_time_ymd(2020, 1, 1);
+}
+
+fn authority(name: &str, change: impl FnOnce(&mut CertificateParams)) -> CertificateParams {
+    let mut params = named(name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    change(&mut params);
+    params
 }
 
 fn named(name: &str) -> CertificateParams {

@@ -10,14 +10,18 @@ use std::time::{Duration, Instant};
 use rustls::ServerConfig;
 use rustls::server::{NoServerSessionStorage, ServerSessionMemoryCache, StoresServerSessions};
 
-use super::files::{Identity, Named};
+use super::chain::{Authorities, Role};
+use super::files::{self, Identity, Named};
 use super::suites::Protocols;
-use super::verify::{Authorities, ClientCheck, ServerCheck};
+use super::verify::{ClientCheck, ServerCheck};
 use super::{Acceptor, Connector, Session};
 use crate::config::{Config, Key, key};
+use crate::observe::Log;
 
 /// The greatest number of sessions that are kept for clients that connect again.
 const MAX_SESSIONS: usize = 1 << 16;
+/// The greatest number of warnings about the files that one reading logs.
+const MAX_WARNINGS: usize = 32;
 
 /// The certificates of a node, and its rules for peers. By default there are none. A connection keeps
 /// the settings with which it began.
@@ -29,8 +33,9 @@ pub(crate) struct Tls {
 }
 
 impl Tls {
-    /// Reads the files that the directives name, if TLS is used for anything.
-    pub(crate) fn load(config: &Config) -> Result<Self, String> {
+    /// Reads the files that the directives name, if TLS is used for anything. The log names each part of
+    /// them that has no effect.
+    pub(crate) fn load(config: &Config, log: &Log) -> Result<Self, String> {
         let dials = config.yes(key::TLS_CLUSTER) || config.yes(key::TLS_REPLICATION);
         if !dials && config.int(key::TLS_PORT) == 0 {
             return Ok(Self::default());
@@ -46,15 +51,43 @@ impl Tls {
                 return Err(format!("{users} need tls-ca-cert-file or tls-ca-cert-dir"));
             }
             (None, None) => None,
-            (file, dir) => Some(Authorities::read(file, dir)?),
+            (file, dir) => Some(files::authorities(file, dir)?),
         };
+        let own = client.as_ref().unwrap_or(&server);
 
+        let mut warnings = server.warnings.clone();
+        warnings.extend(client.iter().flat_map(|it| it.warnings.clone()));
+        if let Some(trusted) = trusted.as_ref().filter(|_| dials || asks != b"no") {
+            // Peers have certificates like the node's own. If it cannot check those, it locks them out.
+            let is_needed = dials || asks == b"yes";
+            if is_needed {
+                trusted.check_keys()?;
+            }
+            for (identity, role) in [(&server, Role::Server), (own, Role::Client)] {
+                match identity.check(trusted, role) {
+                    Err(it) if it.is_unsupported && is_needed => return Err(it.why),
+                    Err(it) if it.is_unsupported || dials => warnings.push(it.why),
+                    _ => {}
+                }
+            }
+        }
+        warnings.extend(trusted.iter().flat_map(|it| it.warnings.clone()));
+        warnings.dedup();
+        warnings.iter().take(MAX_WARNINGS).for_each(|warning| log.warning(&format!("WARNING: {warning}")));
+        if warnings.len() > MAX_WARNINGS {
+            log.warning(&format!(
+                "WARNING: the files of TLS have {} more faults",
+                warnings.len() - MAX_WARNINGS
+            ));
+        }
+
+        let accept =
+            |check, sessions| acceptor(config, &protocols, &server, trusted.as_deref(), check, sessions);
         let check = |is_required| trusted.clone().map(|trusted| ClientCheck { trusted, is_required });
         let for_clients = check(asks == b"yes").filter(|_| asks != b"no");
-        let clients = acceptor(config, &protocols, &server, for_clients, sessions(config))?;
+        let clients = accept(for_clients, sessions(config))?;
         // As in Redis, the bus asks for a certificate whatever `tls-auth-clients` says.
-        let bus = check(true).map(|check| acceptor(config, &protocols, &server, Some(check), None));
-        let own = client.as_ref().unwrap_or(&server);
+        let bus = check(true).map(|check| accept(Some(check), None));
         let outgoing = trusted.map(|it| Connector::with(&protocols, ServerCheck::Authority(it), Some(own)));
         Ok(Self { clients: Some(clients), bus: bus.transpose()?, outgoing: outgoing.transpose()? })
     }
@@ -97,6 +130,7 @@ fn acceptor(
     config: &Config,
     protocols: &Protocols,
     identity: &Identity,
+    trusted: Option<&Authorities>,
     check: Option<ClientCheck>,
     sessions: Option<Sessions>,
 ) -> Result<Acceptor, String> {
@@ -107,7 +141,7 @@ fn acceptor(
         Some(check) => builder.with_client_cert_verifier(Arc::new(check)),
         None => builder.with_no_client_auth(),
     };
-    let mut server = builder.with_cert_resolver(identity.resolver());
+    let mut server = builder.with_cert_resolver(identity.resolver(trusted));
     server.ignore_client_order = config.yes(key::TLS_PREFER_SERVER_CIPHERS);
     server.send_tls13_tickets = usize::from(sessions.is_some());
     server.session_storage = match sessions {

@@ -1,17 +1,25 @@
 //! Reads certificates and keys from PEM files. Each error names the setting and the file.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustls::crypto::ring::sign::any_supported_type;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::pki_types::UnixTime;
+use rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
 
-use super::verify::outdated;
-use super::x509::Leaf;
+use super::certificate::Certificate;
+use super::chain::{Authorities, Refusal, Role};
+use super::pem;
+
+/// The files in which systems keep their authorities.
+const SYSTEM_FILES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
 
 /// The greatest size of a file, in bytes.
 const MAX_FILE: u64 = 4 << 20;
@@ -20,49 +28,64 @@ const MAX_FILE: u64 = 4 << 20;
 pub(super) type Named<'a> = (&'a str, &'a Path);
 
 /// Returns the setting and its path, for an error.
-pub(super) fn label((setting, path): Named<'_>) -> String {
+fn label((setting, path): Named<'_>) -> String {
     format!("{setting} {}", path.display())
 }
 
 /// A certificate with its chain and its private key.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Identity {
-    key: Arc<CertifiedKey>,
+    leaf: Certificate,
+    /// The other certificates of its file.
+    chain: Vec<Certificate>,
+    key: Arc<dyn SigningKey>,
     file: Arc<str>,
+    /// The parts of the file that were skipped.
+    pub(super) warnings: Vec<String>,
 }
 
 impl Identity {
     /// Reads a certificate that is valid now, and the key that belongs to it.
     pub(super) fn read(certificate: Named<'_>, key: Named<'_>) -> Result<Self, String> {
-        let (chain, name) = (certificates(certificate)?, label(certificate));
-        let leaf = chain.first().and_then(|der| Leaf::parse(der));
-        let leaf = leaf.ok_or_else(|| format!("{name}: the certificate is malformed"))?;
-        if let Some(why) = outdated(&leaf, UnixTime::now()) {
-            return Err(format!("{name}: {why}"));
-        }
-        let signer = any_supported_type(&private_key(key)?).map_err(|_| {
-            format!(
-                "{}: the key must be RSA of 2048 to 4096 bits, ECDSA P-256 or P-384, or Ed25519",
-                label(key)
-            )
-        })?;
-        match CertifiedKey::new(vec![leaf.normal.clone()], Arc::clone(&signer)).keys_match() {
-            Ok(()) => {}
-            Err(rustls::Error::InconsistentKeys(_)) => {
-                let subject = leaf.subject();
-                return Err(format!(
-                    "{}: this is not the key of the certificate {subject} in {name}",
-                    label(key)
-                ));
-            }
-            Err(e) => return Err(format!("{name}: {e}")),
-        }
-        Ok(Self { key: Arc::new(CertifiedKey::new(chain, signer)), file: name.into() })
+        Self::parse((&label(certificate), &read(certificate)?), (&label(key), &read(key)?))
     }
 
-    /// Returns what rustls asks for the certificate.
-    pub(super) fn resolver(&self) -> Arc<SingleCertAndKey> {
-        Arc::new(Arc::clone(&self.key).into())
+    fn parse((name, text): (&str, &[u8]), (key_name, key): (&str, &[u8])) -> Result<Self, String> {
+        let mut warnings = Vec::new();
+        let mut all = certificates(name, text, &mut warnings)?.into_iter();
+        let leaf = all.next().ok_or_else(|| warnings[0].clone())?;
+        let why = leaf.outdated(UnixTime::now()).or_else(|| leaf.unsupported_key());
+        if let Some(why) = why {
+            return Err(format!("{name}: the certificate {leaf} {why}"));
+        }
+        let key = pem::key_of(&leaf, key).map_err(|why| format!("{key_name}: {why}"))?;
+        let key = key.ok_or_else(|| {
+            let note = warnings.first().map_or(String::new(), |first| format!(" (note: {first})"));
+            format!("{key_name}: this is not the key of the certificate {leaf} in {name}{note}")
+        })?;
+        Ok(Self { leaf, chain: all.collect(), key, file: name.into(), warnings })
+    }
+
+    /// Returns what rustls asks for the certificate. As in OpenSSL, a certificate that is alone in its
+    /// file gets its chain from the authorities.
+    pub(super) fn resolver(&self, trusted: Option<&Authorities>) -> Arc<SingleCertAndKey> {
+        let mut sent = vec![self.leaf.der.clone()];
+        match trusted.filter(|_| self.chain.is_empty()) {
+            Some(trusted) => sent.extend(trusted.intermediates_of(&self.leaf)),
+            None => sent.extend(self.chain.iter().map(|it| it.der.clone())),
+        }
+        Arc::new(CertifiedKey::new(sent, Arc::clone(&self.key)).into())
+    }
+
+    /// Checks the certificate as a peer with these authorities would. The reason is a whole sentence.
+    pub(super) fn check(&self, trusted: &Authorities, role: Role) -> Result<(), Refusal> {
+        // A peer gets no trust settings.
+        let sent = [&self.leaf].into_iter().chain(&self.chain).flat_map(|it| Certificate::parse(&it.der));
+        let sent: Vec<_> = sent.collect();
+        trusted.check(&sent[0], &sent[1..], role, UnixTime::now()).map_err(|it| Refusal {
+            why: format!("{}: the certificate {} {}", self.file, self.leaf, it.why),
+            ..it
+        })
     }
 
     /// Returns the setting and the file of the certificate.
@@ -71,43 +94,85 @@ impl Identity {
     }
 }
 
-/// Returns the certificates of a file. There is at least one.
-pub(super) fn certificates(file: Named<'_>) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(file)?).collect();
-    let all = all.ok().filter(|all| !all.is_empty());
-    all.ok_or_else(|| format!("{}: the file has no certificate in the format PEM", label(file)))
+/// Reads a file of authorities, a directory of them, or both.
+pub(super) fn authorities(
+    file: Option<Named<'_>>,
+    dir: Option<Named<'_>>,
+) -> Result<Arc<Authorities>, String> {
+    let (mut all, mut warnings) = (Vec::new(), Vec::new());
+    if let Some(file) = file {
+        all = certificates(&label(file), &read(file)?, &mut warnings)?;
+    }
+    if let Some(dir) = dir {
+        add_directory(dir, &mut all, &mut warnings)?;
+    }
+    let source: Vec<String> = [file, dir].into_iter().flatten().map(label).collect();
+    Authorities::new(all, source.join(" or "), warnings).map(Arc::new)
 }
 
-/// Returns the certificates of a directory. Like OpenSSL, it reads only names such as `5ed36f99.0`.
-pub(super) fn certificates_in(dir: Named<'_>) -> Result<Vec<CertificateDer<'static>>, String> {
-    let failed = |e| format!("{}: {e}", label(dir));
-    let is_hashed = |name: &str| {
-        name.split_once('.').is_some_and(|(hash, number)| {
-            hash.len() == 8 && u32::from_str_radix(hash, 16).is_ok() && number.parse::<u32>().is_ok()
-        })
-    };
-    let mut all = Vec::new();
-    for entry in fs::read_dir(dir.1).map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        if entry.file_name().to_str().is_some_and(is_hashed) && entry.path().exists() {
-            all.extend(certificates((dir.0, &entry.path()))?);
+/// Reads the authorities of the system, or those that `SSL_CERT_FILE` names.
+pub(super) fn authorities_of_system() -> Result<Arc<Authorities>, String> {
+    if let Some(file) = std::env::var_os("SSL_CERT_FILE") {
+        return authorities(Some(("SSL_CERT_FILE", Path::new(&file))), None);
+    }
+    let file = SYSTEM_FILES.iter().map(Path::new).find(|file| file.exists());
+    let file = file.ok_or("this system has no file of authorities: use --cacert")?;
+    authorities(Some(("the system's file (there is no --cacert)", file)), None)
+}
+
+/// Like OpenSSL, this trusts only a file that is named after the hash of its subject: `5ed36f99.0`.
+fn add_directory(
+    dir: Named<'_>,
+    all: &mut Vec<Certificate>,
+    warnings: &mut Vec<String>,
+) -> Result<(), String> {
+    let paths = fs::read_dir(dir.1).and_then(|entries| entries.map(|it| Ok(it?.path())).collect());
+    let paths: BTreeSet<PathBuf> = paths.map_err(|e| format!("{}: {e}", label(dir)))?;
+    let mut skipped = Vec::new();
+    for path in &paths {
+        let (name, text) = (label((dir.0, path)), read((dir.0, path)));
+        let stem = hashed_stem(path);
+        let found = match stem {
+            Some(_) if !path.exists() => {
+                warnings.push(format!("{name}: the link leads to no file"));
+                continue;
+            }
+            Some(_) => certificates(&name, &text?, warnings)?,
+            None => pem::certificates(&text.unwrap_or_default()).into_iter().flatten().collect(),
+        };
+        match stem.is_some_and(|stem| found.iter().any(|it| it.subject.file_stem() == stem)) {
+            true => all.extend(found),
+            false => skipped.push((name, found)),
+        }
+    }
+    for (name, found) in skipped {
+        if found.iter().any(|it| all.iter().all(|listed| listed.der != it.der)) {
+            warnings.push(format!("{name}: the file is skipped, because `openssl rehash` has not linked it"));
+        }
+    }
+    Ok(())
+}
+
+fn hashed_stem(path: &Path) -> Option<&str> {
+    let (stem, number) = path.file_name()?.to_str()?.split_once('.')?;
+    (stem.len() == 8 && u32::from_str_radix(stem, 16).is_ok() && number.parse::<u32>().is_ok())
+        .then_some(stem)
+}
+
+/// Returns the certificates of a file, and adds a warning for each other section. There is at least
+/// one certificate or one warning.
+fn certificates(name: &str, text: &[u8], warnings: &mut Vec<String>) -> Result<Vec<Certificate>, String> {
+    let (sections, mut all) = (pem::certificates(text), Vec::new());
+    if sections.is_empty() {
+        return Err(format!("{name}: the file has no certificate in the format PEM"));
+    }
+    for (number, section) in (1..).zip(sections) {
+        match section {
+            Ok(certificate) => all.push(certificate),
+            Err(why) => warnings.push(format!("{name}: {why}, so entry {number} is skipped")),
         }
     }
     Ok(all)
-}
-
-/// The error does not quote the file, which is a secret.
-fn private_key(file: Named<'_>) -> Result<PrivateKeyDer<'static>, String> {
-    let text = read(file)?;
-    let is_encrypted = [&b"BEGIN ENCRYPTED"[..], b"Proc-Type: 4,ENCRYPTED"]
-        .iter()
-        .any(|mark| memchr::memmem::find(&text, mark).is_some());
-    if is_encrypted {
-        let why = "a key with a password is not supported: `openssl pkey` writes it without one";
-        return Err(format!("{}: {why}", label(file)));
-    }
-    PrivateKeyDer::from_pem_slice(&text)
-        .map_err(|_| format!("{}: the file has no private key in the format PEM", label(file)))
 }
 
 fn read(file: Named<'_>) -> Result<Vec<u8>, String> {

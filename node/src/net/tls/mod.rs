@@ -3,13 +3,16 @@
 //! A `Session` encrypts one connection, and has no socket of its own. So tasks, blocked threads and
 //! the code that runs during a script all use it. Its handshake is part of its first read or write.
 
+mod certificate;
+mod chain;
 mod directives;
 mod errors;
 mod files;
+mod names;
+mod pem;
 mod session;
 mod suites;
 mod verify;
-mod x509;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -28,7 +31,7 @@ pub use errors::{is_alert, is_tls_error};
 use files::Identity;
 pub(crate) use session::Session;
 use suites::Protocols;
-use verify::{Authorities, ServerCheck};
+use verify::ServerCheck;
 
 /// How long the handshake of a connection may take.
 pub(crate) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
@@ -79,8 +82,8 @@ impl Connector {
         };
         let check = match (options.cacert.as_deref(), options.cacertdir.as_deref()) {
             _ if options.insecure => ServerCheck::Nothing,
-            (None, None) => ServerCheck::AuthorityAndName(Authorities::of_system()?),
-            (file, dir) => ServerCheck::Authority(Authorities::read(
+            (None, None) => ServerCheck::AuthorityAndName(files::authorities_of_system()?),
+            (file, dir) => ServerCheck::Authority(files::authorities(
                 file.map(|file| ("--cacert", file)),
                 dir.map(|dir| ("--cacertdir", dir)),
             )?),
@@ -91,13 +94,14 @@ impl Connector {
     }
 
     fn with(protocols: &Protocols, check: ServerCheck, identity: Option<&Identity>) -> Result<Self, String> {
+        let resolver = identity.map(|it| it.resolver(check.trusted()));
         let builder = ClientConfig::builder_with_provider(Arc::clone(&protocols.provider))
             .with_protocol_versions(&protocols.versions)
             .map_err(|e| e.to_string())?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(check));
-        let mut config = match identity {
-            Some(identity) => builder.with_client_cert_resolver(identity.resolver()),
+        let mut config = match resolver {
+            Some(resolver) => builder.with_client_cert_resolver(resolver),
             None => builder.with_no_client_auth(),
         };
         // Each connection sees the certificate that its server has now.

@@ -1,8 +1,8 @@
 //! Chooses versions of TLS and cipher suites, from directives that have the names of OpenSSL.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring};
 use rustls::version::{TLS12, TLS13};
 use rustls::{CipherSuite, SupportedCipherSuite, SupportedProtocolVersion};
 
@@ -25,9 +25,13 @@ const CIPHERS: [(CipherSuite, &str); 6] = [
     (CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, "ECDHE-RSA-AES128-GCM-SHA256"),
 ];
 
+/// The algorithms whose signatures can be checked.
+pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> =
+    LazyLock::new(|| provider().signature_verification_algorithms);
+
 /// Returns all algorithms.
 #[allow(deprecated, reason = "ring has no post-quantum key exchange, and builds with a C compiler alone")]
-pub(super) fn provider() -> CryptoProvider {
+fn provider() -> CryptoProvider {
     ring::default_provider()
 }
 
