@@ -119,18 +119,38 @@ fn a_pause_lets_writers_wait() {
 }
 
 #[test]
+fn the_error_of_a_wrong_line_contains_no_secret() {
+    let args = ["-", "--requirepass", "two", "secrets"].map(String::from);
+    let mut file = &b"primaryauth \"secret\n"[..];
+    let error = slotproof_node::config::parse_invocation(&args, &mut file, &mut |_, _| Ok(())).unwrap_err().0;
+    assert!(!error.contains("secret") && error.matches("(redacted)").count() == 2, "{error}");
+}
+
+#[test]
 fn the_slow_log_contains_no_secrets() {
     let server = TestServer::start(&["--slowlog-log-slower-than", "0", "--latency-monitor-threshold", "1"]);
     let mut c = server.client();
     c.run("CONFIG SET requirepass secret");
     c.run("AUTH secret");
+    for name in [
+        "masterauth",
+        "PrimaryAuth",
+        "masteruser",
+        "primaryuser",
+        "tls-key-file-pass",
+        "tls-client-key-file-pass",
+    ] {
+        assert_eq!(c.run(&format!("CONFIG SET maxmemory 0 {name} secret")), "+OK");
+    }
+    c.run("HELLO 2 SETNAME auth AUTH default secret");
+    assert_eq!(c.run(&format!("MIGRATE 127.0.0.1 {} auth 0 1 AUTH secret", server.port)), "+NOKEY");
     let long = "x".repeat(300);
     c.run(&format!("SET k {long}"));
     let log = c.run("SLOWLOG GET 128");
     assert!(!log.contains("secret") && log.contains("(redacted)"), "{log}");
     assert!(log.contains("... (172 more bytes)"), "{log}");
     assert_eq!(c.run("SLOWLOG RESET"), "+OK");
-    assert!(c.run("INFO commandstats").contains("cmdstat_config|set:calls=1,"));
+    assert!(c.run("INFO commandstats").contains("cmdstat_config|set:calls=7,"));
     assert!(c.run("INFO latencystats").contains("latency_percentiles_usec_set:p50="));
     assert_eq!(c.run("MULTI"), "+OK");
     assert_eq!(c.run("EXEC"), "[]");

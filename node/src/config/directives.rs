@@ -50,6 +50,7 @@ const CHANGES: bool = true;
 const FIXED: bool = false;
 const USED: bool = true;
 const IDLE: bool = false;
+const SECRET: bool = true;
 
 /// The name of a directive in the code, with the type of its value: `config.int(key::MAXCLIENTS)`.
 /// Code with a wrong name or type does not compile.
@@ -85,9 +86,10 @@ macro_rules! value_of {
 }
 
 /// Each line has the key, the name, an older name, the kind and the default of a directive. Then it
-/// says whether CONFIG SET may change the directive, and whether it has an effect here.
+/// says whether CONFIG SET may change the directive, and whether it has an effect here. `SECRET` at
+/// its end keeps the value out of logs and errors.
 macro_rules! directives {
-    ($($key:ident $name:literal $alias:literal $kind:ident $(($($limits:tt)*))? $default:literal $mutable:ident $used:ident;)*) => {
+    ($($key:ident $name:literal $alias:literal $kind:ident $(($($limits:tt)*))? $default:literal $mutable:ident $used:ident $($secret:ident)?;)*) => {
         /// All directives, by name.
         pub static DIRECTIVES: &[Directive] = &[$(Directive {
             name: $name,
@@ -97,6 +99,12 @@ macro_rules! directives {
             mutable: $mutable,
             used: $used,
         }),*];
+
+        /// Whether the value of a directive is a secret. `name` is any of its names.
+        pub(crate) fn is_secret(name: &[u8]) -> bool {
+            const MARKS: &[(&str, bool)] = &[$($(($name, $secret),)?)*];
+            find(name).is_some_and(|it| MARKS.contains(&(it.name, SECRET)))
+        }
 
         /// The key of each directive.
         #[expect(missing_docs, reason = "a key is named like its directive")]
@@ -201,8 +209,8 @@ directives! {
     LOADING_PROCESS_EVENTS_INTERVAL_BYTES "loading-process-events-interval-bytes" "" Int(1024, i32::MAX as i64) "2097152" CHANGES IDLE;
     LOGFILE "logfile" "" Text "" FIXED USED;
     LOGLEVEL "loglevel" "" Word(&["debug", "verbose", "notice", "warning"]) "notice" CHANGES USED;
-    MASTERAUTH "masterauth" "" Text "" CHANGES USED;
-    MASTERUSER "masteruser" "" Text "" CHANGES USED;
+    MASTERAUTH "masterauth" "" Text "" CHANGES USED SECRET;
+    MASTERUSER "masteruser" "" Text "" CHANGES USED SECRET;
     MAXCLIENTS "maxclients" "" Int(1, u32::MAX as i64) "10000" CHANGES USED;
     MAXMEMORY "maxmemory" "" Memory(0, i64::MAX) "0" CHANGES USED;
     MAXMEMORY_CLIENTS "maxmemory-clients" "" Text "0" CHANGES USED;
@@ -245,7 +253,7 @@ directives! {
     REPLICA_READ_ONLY "replica-read-only" "slave-read-only" YesNo "yes" CHANGES USED;
     REPLICA_SERVE_STALE_DATA "replica-serve-stale-data" "slave-serve-stale-data" YesNo "yes" CHANGES USED;
     REPLICAOF "replicaof" "slaveof" List "" FIXED USED;
-    REQUIREPASS "requirepass" "" Text "" CHANGES USED;
+    REQUIREPASS "requirepass" "" Text "" CHANGES USED SECRET;
     SANITIZE_DUMP_PAYLOAD "sanitize-dump-payload" "" Word(&["no", "yes", "clients"]) "no" CHANGES IDLE;
     SAVE "save" "" List "3600 1 300 100 60 10000" CHANGES USED;
     SERVER_CPULIST "server_cpulist" "" Text "" FIXED IDLE;
@@ -275,12 +283,12 @@ directives! {
     TLS_CIPHERSUITES "tls-ciphersuites" "" Text "" CHANGES USED;
     TLS_CLIENT_CERT_FILE "tls-client-cert-file" "" Text "" CHANGES USED;
     TLS_CLIENT_KEY_FILE "tls-client-key-file" "" Text "" CHANGES USED;
-    TLS_CLIENT_KEY_FILE_PASS "tls-client-key-file-pass" "" Text "" CHANGES IDLE;
+    TLS_CLIENT_KEY_FILE_PASS "tls-client-key-file-pass" "" Text "" CHANGES IDLE SECRET;
     TRACE "trace" "" Text "" FIXED USED;
     TLS_CLUSTER "tls-cluster" "" YesNo "no" CHANGES USED;
     TLS_DH_PARAMS_FILE "tls-dh-params-file" "" Text "" CHANGES IDLE;
     TLS_KEY_FILE "tls-key-file" "" Text "" CHANGES USED;
-    TLS_KEY_FILE_PASS "tls-key-file-pass" "" Text "" CHANGES IDLE;
+    TLS_KEY_FILE_PASS "tls-key-file-pass" "" Text "" CHANGES IDLE SECRET;
     TLS_PORT "tls-port" "" Int(0, 65535) "0" CHANGES USED;
     TLS_PREFER_SERVER_CIPHERS "tls-prefer-server-ciphers" "" YesNo "no" CHANGES USED;
     TLS_PROTOCOLS "tls-protocols" "" Text "" CHANGES USED;

@@ -6,7 +6,7 @@ use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use super::{Config, find, key};
+use super::{Config, find, is_secret, key};
 use crate::data::glob_match;
 use crate::resp::{quote, split_quoted};
 
@@ -76,6 +76,14 @@ pub fn parse_invocation(
     Ok(Invocation::Serve(Box::new(loader.config), loader.warnings))
 }
 
+/// Returns a wrong line as its error shows it.
+fn without_secret(line: &[u8]) -> String {
+    match line.iter().position(u8::is_ascii_whitespace).map(|end| &line[..end]) {
+        Some(name) if is_secret(name) => format!("{} (redacted)", name.escape_ascii()),
+        _ => String::from_utf8_lossy(line).into_owned(),
+    }
+}
+
 /// Gives a command another name (`rename-command`). The error says why that is not possible.
 pub type Rename<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), &'static str> + 'a;
 
@@ -139,7 +147,7 @@ impl Loader<'_> {
                 continue;
             }
             let wrong = |why: &str| {
-                let line = String::from_utf8_lossy(line);
+                let line = without_secret(line);
                 StartError(format!(
                     "Reading the configuration file {source}, at line {}\n>>> '{line}'\n{why}",
                     i + 1
@@ -178,7 +186,7 @@ impl Loader<'_> {
                     shown.push(b' ');
                     quote(&mut shown, word);
                 }
-                let shown = String::from_utf8_lossy(&shown).into_owned();
+                let shown = without_secret(&shown);
                 self.note(StartError(format!("Reading the options of the command line\n>>> '{shown}'\n{e}")))
             })?;
         }

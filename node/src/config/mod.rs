@@ -14,6 +14,7 @@ use std::fmt;
 use crate::data::{Notices, glob_match};
 use crate::resp::{parse_f64, parse_i64};
 
+pub(crate) use directives::is_secret;
 pub use directives::{DIRECTIVES, Directive, HIDDEN, Key, Kind, find, key};
 pub use file::{Invocation, Rename, StartError, parse_invocation};
 pub use later::{LATER_DIRECTIVES, LATER_NAMES};

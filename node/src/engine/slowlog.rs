@@ -1,7 +1,7 @@
 //! The slow log notes commands that took long (slowlog.c).
 
 use super::{Command, Control, Place};
-use crate::config::key;
+use crate::config::{is_secret, key};
 use crate::observe::{Slow, unix_micros};
 use crate::resp::Args;
 
@@ -49,20 +49,14 @@ pub(super) fn note(
 
 /// Whether an argument is a secret, which no log may show.
 pub(super) fn redacted(command: &Command, args: Args<'_>, i: usize) -> bool {
-    let after = |word: &str, most: usize| {
-        let at = (1..i).find(|&at| args.is(at, word));
-        at.is_some_and(|at| i - at <= most)
-    };
+    // A key or a name may equal the word too, so each place of it counts.
+    let after = |word: &str, most: usize| (i.saturating_sub(most)..i).any(|at| args.is(at, word));
     match command.full_name {
         "auth" => i > 0,
         "acl|setuser" => i > 1,
         "hello" => after("auth", 2),
         "migrate" => i > 5 && (after("auth", 1) || after("auth2", 2)),
-        "config|set" => {
-            const SECRETS: [&str; 5] =
-                ["requirepass", "masterauth", "masteruser", "tls-key-file-pass", "tls-client-key-file-pass"];
-            i >= 3 && i % 2 == 1 && SECRETS.iter().any(|secret| args.is(i - 1, secret))
-        }
+        "config|set" => i >= 3 && is_secret(&args[i - 1]),
         _ => false,
     }
 }
