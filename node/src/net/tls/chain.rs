@@ -63,6 +63,8 @@ pub(super) struct Authorities {
     source: String,
     /// What the files have that has no effect.
     pub(super) warnings: Vec<String>,
+    /// The first warning that can explain an unknown issuer.
+    note: Option<String>,
 }
 
 impl Authorities {
@@ -78,7 +80,7 @@ impl Authorities {
         }
         let is_root = |it: &Certificate| it.is_own_issuer() || it.settings.trusted.is_some();
         let is_rootless = !listed.iter().any(|it| is_root(it) || it.subject == it.issuer);
-        let mut all = Self { listed, is_rootless, source, warnings };
+        let mut all = Self { listed, is_rootless, source, note: warnings.first().cloned(), warnings };
         for it in &all.listed {
             let link = || match all.issuer_of(&[it], UnixTime::now()) {
                 _ if is_root(it) => None,
@@ -89,6 +91,9 @@ impl Authorities {
             let why = it.flaw.clone().or_else(|| it.unsupported_key());
             if let Some(why) = why.or_else(|| it.outdated(UnixTime::now())).or_else(link) {
                 all.warnings.push(format!("{}: the certificate {it} {why}", all.source));
+                if all.note.is_none() && !is_root(it) {
+                    all.note = all.warnings.last().cloned();
+                }
             }
         }
         Ok(all)
@@ -180,7 +185,7 @@ impl Authorities {
                 format!("is issued by {}, and no authority in {} has signed it", leaf.issuer, self.source)
             }
         };
-        let note = self.warnings.first().map_or(String::new(), |first| format!(" (note: {first})"));
+        let note = self.note.as_ref().map_or(String::new(), |first| format!(" (note: {first})"));
         refusal(Kind::UnknownIssuer, why + &note)
     }
 }
