@@ -74,7 +74,7 @@ fn many_changed_seeds_are_taken_or_refused() {
 fn change_seeds(percent_of_rounds: usize) {
     let seed = crate::seeded::seed_or(20_261_126);
     for ((name, target), rounds) in
-        TARGETS.into_iter().zip([5_000, 4_000, 20_000, 5_000, 5_000, 1_000, 5_000])
+        TARGETS.into_iter().zip([5_000, 4_000, 20_000, 5_000, 5_000, 1_000, 5_000, 1_000, 500, 1_000])
     {
         let rounds = rounds * percent_of_rounds / 100;
         eprintln!("{name}: {rounds} changes of seed {seed}");

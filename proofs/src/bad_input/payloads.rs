@@ -11,7 +11,11 @@ const MOST_FOLDED: usize = 3_000;
 
 /// Adds the right version and checksum to a value, which makes it a payload.
 pub fn sealed(value: &[u8]) -> Vec<u8> {
-    let body = [value, &RDB_VERSION.to_le_bytes()].concat();
+    sealed_as(RDB_VERSION, value)
+}
+
+fn sealed_as(version: u16, value: &[u8]) -> Vec<u8> {
+    let body = [value, &version.to_le_bytes()].concat();
     let crc = crc64(0, &body);
     [body, crc.to_le_bytes().to_vec()].concat()
 }
@@ -33,7 +37,8 @@ pub fn payloads(data: &[u8]) {
     } else {
         assert_eq!(restore(data, &usual), Err(BadPayload::VersionOrChecksum));
     }
-    let payload = sealed(data);
+    // Only the version of Valkey 9 has type 22, its hash with expiring fields.
+    let payload = if data.first() == Some(&22) { sealed_as(80, data) } else { sealed(data) };
     check(&payload, &usual);
     let tight = EncodingLimits {
         hash_entries: 2,

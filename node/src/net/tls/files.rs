@@ -120,6 +120,19 @@ pub(super) fn authorities_of_system() -> Result<Arc<Authorities>, String> {
     authorities(Some(("the system's file (there is no --cacert)", file)), None)
 }
 
+/// For the fuzzer: reads the contents of three files, and returns the warnings about them.
+///
+/// # Errors
+/// If a file cannot be used, or if the authorities refuse a client with this certificate.
+pub fn judge_files(authorities: &[u8], certificate: &[u8], key: &[u8]) -> Result<Vec<String>, String> {
+    let mut warnings = Vec::new();
+    let listed = certificates("authorities", authorities, &mut warnings)?;
+    let trusted = Authorities::new(listed, "authorities".into(), warnings)?;
+    let identity = Identity::parse(("certificate", certificate), ("key", key))?;
+    identity.check(&trusted, Role::Client).map_err(|it| it.why)?;
+    Ok([trusted.warnings, identity.warnings].concat())
+}
+
 /// Like OpenSSL, this trusts only a file that is named after the hash of its subject: `5ed36f99.0`.
 fn add_directory(
     dir: Named<'_>,
