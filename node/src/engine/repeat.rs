@@ -6,7 +6,7 @@
 
 use super::{Place, Server, dispatch};
 use crate::data::Overdue;
-use crate::resp::Args;
+use crate::resp::{Args, parse_i64};
 
 impl Server<'_> {
     /// Adds an internal client that repeats writes. `peer` is where they come from.
@@ -32,6 +32,12 @@ impl Server<'_> {
         if self.control.cluster.is_some() && self.repeat_for_job(request) {
             return Ok(());
         }
+        // EXEC would go on after such a SELECT, in the wrong database.
+        if self.control.clients[client].multi.is_some()
+            && selected_by(request).is_some_and(|db| db >= self.data.dbs.len())
+        {
+            return Err("ERR DB index is out of range".to_owned());
+        }
         let mut reply = self.control.clients[client].outbox.lend();
         let mark = reply.mark();
         dispatch(self, client, &mut reply, request);
@@ -43,4 +49,11 @@ impl Server<'_> {
         self.control.clients[client].outbox.take_back(reply);
         refused
     }
+}
+
+/// Returns the database that a request selects, if it is SELECT. For an invalid number it returns a
+/// database that no server has.
+pub(crate) fn selected_by(request: Args<'_>) -> Option<usize> {
+    let number = || usize::try_from(parse_i64(request.get(1)?)?).ok();
+    request.is(0, "select").then(|| number().unwrap_or(i32::MAX as usize))
 }

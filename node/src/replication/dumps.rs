@@ -196,7 +196,7 @@ impl Server<'_> {
             return Vec::from_iter(mark.map(|mark| (Origin::FIELD, mark)));
         };
         let db = match &replication.master {
-            Some(master) => master.selected(self.control),
+            Some(master) => master.db,
             None => self.control.propagation.selected().unwrap_or(0),
         };
         vec![

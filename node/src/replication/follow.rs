@@ -68,7 +68,7 @@ pub struct Master {
     pub read: u64,
     /// The internal client that repeats the stream. Present while the connection is up.
     pub(super) client: Option<Place>,
-    /// The database that was selected in the stream when the connection was last up.
+    /// The database that the stream has selected, before any open transaction. This server may lack it.
     pub(super) db: usize,
     /// Whether the master has asked for the offset of this server.
     pub(super) ack_requested: bool,
@@ -82,11 +82,6 @@ pub struct Master {
 pub(crate) struct CurrentData(u64);
 
 impl Master {
-    /// The database that is selected in the stream.
-    pub(super) fn selected(&self, control: &Control) -> usize {
-        self.client.map_or(self.db, |client| control.clients[client].db)
-    }
-
     /// The offset up to which the stream has been received.
     pub fn read_offset(&self) -> i64 {
         i64::try_from(self.read).unwrap_or(i64::MAX)
@@ -298,7 +293,7 @@ impl Server<'_> {
     pub(super) fn link_up(&mut self, db: usize) -> Option<Place> {
         let peer = self.control.replication.master.as_ref().map(|m| format!("{}:{}", m.host, m.port))?;
         let client = self.register_repeater(peer);
-        self.control.clients[client].db = db;
+        self.select_in_stream(client, db);
         self.lineage_step(Event::LinkUp);
         let (now, replication) = (self.data.now_ms, &mut self.control.replication);
         let position = replication.position();
@@ -310,6 +305,16 @@ impl Server<'_> {
         Some(client)
     }
 
+    /// Notes that the next requests of the master's stream are for the database `db`.
+    pub(super) fn select_in_stream(&mut self, client: Place, db: usize) {
+        if db < self.data.dbs.len() {
+            self.control.clients[client].db = db;
+        }
+        if let Some(master) = &mut self.control.replication.master {
+            master.db = db;
+        }
+    }
+
     /// Notes that the connection with the master has ended. The stream can continue where it was.
     pub(super) fn link_down(&mut self) {
         let now = self.data.now_ms;
@@ -319,7 +324,6 @@ impl Server<'_> {
         let Some(client) = master.client.take() else { return };
         (master.link, master.down_since_ms) = (Link::Connect, Some(now));
         master.stream_heard_ms = Some(master.heard_ms);
-        master.db = self.control.clients[client].db;
         self.forget(client);
         self.control.clients_memory -= self.control.clients[client].weight;
         self.control.clients.remove(client);

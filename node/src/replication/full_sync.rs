@@ -286,7 +286,7 @@ pub(super) async fn receive_dump(
         server.keep_received_file(file);
     }
     log.notice("MASTER <-> REPLICA sync: Finished with success");
-    Ok(db.min(server.data.dbs.len() - 1))
+    Ok(db)
 }
 
 /// Returns when the server is not about to end. A step that replaces the data or begins a save would

@@ -290,7 +290,7 @@ impl Server<'_> {
         if self.lineage_step(event) == Outcome::Refused {
             return;
         }
-        let (db, replication) = (db.min(self.data.dbs.len() - 1), &mut self.control.replication);
+        let replication = &mut self.control.replication;
         match &mut replication.master {
             Some(master) => master.db = db,
             None => (replication.loaded_db, replication.alone_since_ms) = (db, self.data.now_ms),

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::shard::Event;
 
-use crate::engine::{Place, Server, is_write_of_job};
+use crate::engine::{Command, Flag, Place, Server, is_write_of_job, selected_by};
 use crate::resp::{Args, Limits, OwnedArgs, Parser};
 
 /// The longest string in the stream, in bytes. The local `proto-max-bulk-len` does not matter,
@@ -21,6 +21,8 @@ const SLOTS_OF_MASTER: &[u8] = b"slotproof-slots ";
 pub struct Repeater {
     client: Place,
     parser: Parser,
+    /// The database of the next request. It follows each SELECT, also one that fails or is aborted here.
+    db: usize,
     /// How many bytes of the input have been repeated but are not used up, because they belong to
     /// an open transaction.
     parsed: usize,
@@ -55,7 +57,7 @@ impl Repeater {
     /// server has no master.
     pub fn begin(server: &mut Server<'_>, db: usize) -> Option<Self> {
         let client = server.link_up(db)?;
-        Some(Self { client, parser: Parser::default(), parsed: 0, logged: (0, 0) })
+        Some(Self { client, parser: Parser::default(), db, parsed: 0, logged: (0, 0) })
     }
 
     /// The client that repeats the requests.
@@ -101,7 +103,7 @@ impl Repeater {
                 }
                 if let Some(slots) = reported_slots(&args) {
                     server.with_cluster(|cluster, server| cluster.handle_master_slots(server, slots));
-                } else if let Err(why) = server.repeat(self.client, args) {
+                } else if let Err(why) = repeat_in(&mut self.db, server, self.client, args) {
                     log_failed_request(server, &mut self.logged, &why, &args[0]);
                     server.note_failed_request(args, why.as_bytes());
                 }
@@ -110,6 +112,7 @@ impl Repeater {
             self.parsed += len;
             if server.control.clients[self.client].multi.is_none() {
                 *whole = self.parsed;
+                server.select_in_stream(self.client, self.db);
             }
             if count % BETWEEN_LOOKS == 0 && begun.elapsed() >= TURN {
                 return Ok(true);
@@ -117,6 +120,23 @@ impl Repeater {
         }
         Ok(false)
     }
+}
+
+/// Repeats a request, unless it is for a database that this server lacks. A SELECT changes `db`.
+fn repeat_in(
+    db: &mut usize,
+    server: &mut Server<'_>,
+    client: Place,
+    request: Args<'_>,
+) -> Result<(), String> {
+    let uses_db = |command: &Command| {
+        command.takes_keys() && !command.has(Flag::IsShardPubSub) || command.full_name == "flushdb"
+    };
+    *db = selected_by(request).unwrap_or(*db);
+    if *db >= server.data.dbs.len() && server.control.commands.lookup(request).is_some_and(uses_db) {
+        return Err(format!("ERR this server has no database {db}"));
+    }
+    server.repeat(client, request)
 }
 
 /// Whether a request of the master may change data.

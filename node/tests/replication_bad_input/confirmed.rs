@@ -51,7 +51,7 @@ fn a_replica_that_lacks_a_write_confirms_nothing_and_is_neither_promoted_nor_cop
         (&["ARSET secret 0 v"], "ARSET: ERR unknown command 'ARSET'"),
         (&["SET k new IFLATER old"], "SET: ERR syntax error"),
         (&["MULTI", "SET a 1", "SET k new IFLATER old", "EXEC"], "SET: ERR syntax error"),
-        (&["SELECT 99"], "SELECT: ERR DB index is out of range"),
+        (&["SELECT 99", "SELECT 0"], "SELECT: ERR DB index is out of range"),
         (&["\x1b[2J"], "?[2J: ERR unknown command '?[2J'"),
     ];
     for (writes, reason) in cases {
@@ -75,6 +75,45 @@ fn a_replica_that_lacks_a_write_confirms_nothing_and_is_neither_promoted_nor_cop
         assert_eq!(replica.run("CLIENT KILL TYPE master"), ":1");
         assert_eq!(connection.last_acknowledgement(), 0, "{reason}");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_write_reaches_another_database_than_its_own() {
+    let cases: [&[&str]; 4] = [
+        &["SELECT 99"],
+        &["SELECT x"],
+        &["MULTI", "SELECT 99", "DEL k", "EXEC"],
+        &["MULTI", "ARSET a 0 v", "SELECT 1", "EXEC"],
+    ];
+    for selects in cases {
+        let server = start(&[]);
+        let (mut replica, master, mut connection) = linked(&server);
+        // The connection ends within a transaction, so the last SELECT does not count.
+        connection.write(&[&["SET k 0"], selects, &["FLUSHDB", "SET k 1", "MULTI", "SELECT 0"]].concat());
+        wait_for("the stream is read", || replica.run("CLIENT LIST TYPE master").contains(" multi=1 "));
+        assert_eq!(replica.run("CLIENT KILL TYPE master"), ":1");
+        let (mut connection, _) = master.accept();
+        connection.send(b"+CONTINUE\r\n");
+        connection.write(&["SET k 2", "SELECT 0", "SET last 1"]);
+        wait_for("the stream goes on", || replica.run("GET last") == "\"1\"");
+        assert_eq!(replica.run("GET k"), "\"0\"", "{selects:?}");
+        assert_ne!(unapplied(&mut replica), "");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_dump_may_select_a_database_that_the_replica_lacks() {
+    let servers = [start(&[]), start(&[]), start(&["--databases", "1"])];
+    let [mut master, mut middle, mut last] = servers.each_ref().map(TestServer::client);
+    crate::replication::follow(&mut middle, &servers[0]);
+    let replies = ["SET k 0", "SELECT 5", "SET k 5", "DEL k", "WAIT 1 0"].map(|line| master.run(line));
+    assert_eq!(replies[4], ":1");
+    crate::replication::follow(&mut last, &servers[1]);
+    assert_eq!(master.run("SET k 5"), "+OK");
+    wait_for("the write is refused", || unapplied(&mut last) == "SET: ERR this server has no database 5");
+    assert_eq!(last.run("GET k"), "\"0\"");
 }
 
 #[test]
