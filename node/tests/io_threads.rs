@@ -90,6 +90,30 @@ fn a_client_that_has_sent_its_last_request_gets_its_replies() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn replies_that_wait_for_the_disk_outlast_the_end_of_the_requests() {
+    for threads in ["1", "2"] {
+        let server =
+            TestServer::start(&["--io-threads", threads, "--appendonly", "yes", "--appendfsync", "always"]);
+        for (requests, expected) in [
+            ("INCR n\r\n", ":1\r\n"),
+            ("SAVE\r\nINCR n\r\n", "+OK\r\n:2\r\n"),
+            ("INCR n\r\nBLPOP list 0\r\nINCR n\r\n", ":3\r\n"),
+            ("INCR n\r\nWAIT 1 0\r\n", ":4\r\n"),
+            ("RPUSH list a\r\nLLEN list\r\nINCR", ":1\r\n:1\r\n"),
+        ] {
+            let (mut client, mut replies) = (server.client(), String::new());
+            server.while_stopped(|| {
+                client.send_raw(requests.as_bytes());
+                client.stream.shutdown(Shutdown::Write).expect("half of the connection ends");
+            });
+            client.stream.read_to_string(&mut replies).expect("the replies and the end");
+            assert_eq!(replies, expected, "io-threads {threads}");
+        }
+    }
+}
+
+#[test]
 fn replies_are_sent_before_the_server_ends() {
     let server = TestServer::start(&["--io-threads", "2"]);
     let mut client = server.client();

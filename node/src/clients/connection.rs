@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 use super::input::Input;
 use super::turn::Turn;
-use crate::engine::{Close, Offer, Place, Server, Session, Shared, dispatch};
+use crate::engine::{Close, Offer, Place, Server, Session, Shared, Waiting, dispatch};
 use crate::io_threads::ClientStream;
 use crate::resp::{Args, Limits, Parser, Reply, keys_ahead};
 
@@ -331,6 +331,21 @@ impl Connection {
                 control.stats.input_bytes += n as u64;
                 control.stats.reads += 1;
                 Poll::Ready(Event::Progress)
+            }
+            // The client has sent its last byte, and may still read.
+            Poll::Ready(Ok(0)) if session.replica.is_none() && session.inflow.is_none() => {
+                self.input.give_back();
+                let has_more_replies = match &session.blocked {
+                    Some(blocked) => matches!(blocked.why, Waiting::Disk { .. }),
+                    None => unsent >= OUTPUT_LIMIT && !self.input.is_empty(),
+                };
+                if has_more_replies {
+                    return Poll::Pending;
+                }
+                // It may also be gone, so it must not take an element that it waits for.
+                session.close = Close::AfterReply;
+                engine.server().forget(self.client);
+                if unsent == 0 { Poll::Ready(Event::Ended) } else { Poll::Pending }
             }
             Poll::Ready(_) => Poll::Ready(Event::Ended),
             Poll::Pending => {
