@@ -3,7 +3,8 @@
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::replication::{follow, start, wait_until_equal, wait_until_read};
-use crate::support::{field, files_in, info, wait_for};
+use crate::support::folder::Folder;
+use crate::support::{TestServer, field, files_in, free_port, info, play, wait_for};
 
 #[test]
 fn dumps_for_replicas_leave_no_files_if_nobody_needs_them() {
@@ -102,4 +103,25 @@ fn expired_keys_stay_during_a_pause() {
     assert_eq!((client.run("DBSIZE").as_str(), info(&mut client, "expired_keys")), (":1", 0));
     assert_eq!(client.run("CLIENT UNPAUSE"), "+OK");
     assert_eq!((client.run("GET k").as_str(), client.run("DBSIZE").as_str()), ("(nil)", ":0"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_replica_in_a_cluster_answers_writes_with_loading_until_it_can_redirect() {
+    let (folder, me, master) = (Folder::empty(), "a".repeat(40), "b".repeat(40));
+    play(
+        &folder.start("--enable-debug-command yes"),
+        "DEBUG POPULATE 10000 -> +OK\nSAVE -> +OK",
+    );
+    let (bus, silent) = (free_port().to_string(), free_port());
+    let nodes = format!(
+        "{me} :0@0 myself,slave {master} 0 0 1 connected\n\
+         {master} 127.0.0.1:{silent}@{silent} master - 0 0 1 connected 0-16383\n\
+         vars currentEpoch 1 lastVoteEpoch 0\n"
+    );
+    folder.write("nodes.conf", nodes);
+    let options = ["--cluster-enabled", "yes", "--cluster-port", &bus, "--key-load-delay", "20000"];
+    let replica = TestServer::start_loading(&[&options[..], &["--dir", folder.name()]].concat());
+    let reply = replica.client().run("SET k v");
+    assert!(reply.starts_with("-LOADING"), "{reply}");
 }

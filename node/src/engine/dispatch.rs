@@ -1,5 +1,6 @@
 //! Checks a request, runs its command and counts it.
 
+use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use slotproof_model::migration::JobInput;
@@ -346,7 +347,10 @@ fn accept(
         && server.control.is_restricted(client)
         && let Some(text) = server.replication_refusal(client, command)
     {
-        return refuse(server, client, reply, Some(command), text);
+        // A cluster node can't redirect before it has joined. Clients try again after LOADING.
+        let has_no_routes = server.control.cluster.is_some() && server.control.routes.is_none();
+        let loading = loading_error(server, client, command, args).filter(|_| has_no_routes);
+        return refuse(server, client, reply, Some(command), loading.as_deref().unwrap_or(text));
     }
     if only_subscribes {
         let name = command.full_name;
@@ -358,8 +362,7 @@ fn accept(
     }
     if server.control.loading.is_some()
         && !repeats
-        && is_refused_while_loading(server, client, command)
-        && let Some(text) = server.control.error_while_loading(command, args)
+        && let Some(text) = loading_error(server, client, command, args)
     {
         return refuse(server, client, reply, Some(command), text.as_bytes());
     }
@@ -374,16 +377,23 @@ fn accept(
     Some(command)
 }
 
-/// Whether a command may not run while the data set is loaded. For EXEC this depends on the queued
-/// commands.
-fn is_refused_while_loading(server: &Server<'_>, client: Place, command: &Command) -> bool {
-    let is_async = server.control.loading.is_some_and(|loading| loading.is_async);
+/// Returns the error for a command that may not run because the data set is being loaded. For EXEC
+/// this depends on the queued commands.
+fn loading_error(
+    server: &Server<'_>,
+    client: Place,
+    command: &Command,
+    args: Args<'_>,
+) -> Option<Cow<'static, str>> {
+    let is_async = server.control.loading?.is_async;
     let refused = |command: &Command| match is_async {
         true => command.has(Flag::NoAsyncLoading),
         false => !command.has(Flag::Loading),
     };
     let queue = server.control.clients[client].multi.as_ref().filter(|_| command.has(Flag::IsExec));
-    refused(command) || queue.is_some_and(|multi| multi.queue.iter().any(|(command, _)| refused(command)))
+    let is_refused = refused(command)
+        || queue.is_some_and(|multi| multi.queue.iter().any(|(command, _)| refused(command)));
+    is_refused.then(|| server.control.error_while_loading(command, args))?
 }
 
 /// Refuses a request. If it belongs to a transaction, EXEC will refuse the whole transaction.
