@@ -16,7 +16,8 @@ fn log_in(server: &TestServer) -> TestClient {
 }
 
 /// Ends a master with all slots while a client writes, and checks that its replica has taken over.
-fn takes_over(program: Command, by_signal: bool) {
+/// `rights` are those of `masteruser`, beside replication.
+fn takes_over(program: Command, by_signal: bool, rights: &str) {
     // No failure is detected within this node timeout.
     let options = ["--cluster-node-timeout", "600000", "--shutdown-on-sigterm", "failover safe"];
     let (mut master, bus) = TestServer::start_node(&[&LOGIN[..], &options].concat());
@@ -26,6 +27,10 @@ fn takes_over(program: Command, by_signal: bool) {
     command.args(["--cluster-enabled", "yes", "--cluster-port", &free_port().to_string()]);
     let replica = TestServer::spawn(command, port);
     let (mut at_master, mut at_replica) = (log_in(&master), log_in(&replica));
+    for client in [&mut at_master, &mut at_replica] {
+        assert_eq!(client.run(&format!("ACL SETUSER copier on >pw +psync +replconf {rights}")), "+OK");
+        assert_eq!(client.run("CONFIG SET masteruser copier"), "+OK");
+    }
     assert_eq!(at_master.run("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
     assert_eq!(at_replica.run(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", master.port)), "+OK");
     let follow = format!("CLUSTER REPLICATE {}", at_master.run("CLUSTER MYID").trim_matches('"'));
@@ -64,20 +69,27 @@ impl TestClient {
 
 #[test]
 fn a_replica_takes_over_at_sigterm() {
-    takes_over(slotproof(), true);
+    takes_over(slotproof(), true, "+cluster");
 }
 
 #[test]
 fn a_replica_takes_over_at_shutdown_failover() {
-    takes_over(slotproof(), false);
+    takes_over(slotproof(), false, "+cluster");
 }
 
 #[test]
 #[ignore = "needs SLOTPROOF_VALKEY and SLOTPROOF_REDIS8"]
 fn replicas_of_other_kinds_take_over() {
     for variable in ["SLOTPROOF_VALKEY", "SLOTPROOF_REDIS8"] {
-        takes_over(Command::new(std::env::var(variable).expect(variable)), true);
+        takes_over(Command::new(std::env::var(variable).expect(variable)), true, "+cluster");
     }
+}
+
+#[test]
+#[ignore = "needs SLOTPROOF_VALKEY"]
+fn the_rights_of_replication_are_enough() {
+    takes_over(slotproof(), true, "+ping");
+    takes_over(Command::new(std::env::var("SLOTPROOF_VALKEY").expect("a server")), true, "+ping");
 }
 
 #[test]

@@ -4,10 +4,12 @@
 
 use std::time::{Duration, Instant};
 
+use slotproof_model::NodeId;
 use slotproof_model::shard::Event;
 
-use crate::engine::{Command, Flag, Place, Server, is_write_of_job, selected_by};
-use crate::resp::{Args, Limits, OwnedArgs, Parser};
+use super::shutdown_failover::asked_successor;
+use crate::engine::{Call, Command, Flag, Place, Server, is_write_of_job, selected_by};
+use crate::resp::{Args, Limits, OwnedArgs, Parser, Protocol, Reply};
 
 /// The longest string in the stream, in bytes. The local `proto-max-bulk-len` does not matter,
 /// because the master has accepted the string.
@@ -41,6 +43,24 @@ impl Server<'_> {
         self.control.replication.answers.reports += 1;
         let text = [SLOTS_OF_MASTER, slots().as_bytes()].concat();
         self.control.propagation.add_for_replicas(OwnedArgs::new([&b"ECHO"[..], &text]).args());
+    }
+
+    /// Runs CLUSTER FAILOVER for the master, if this node has that name.
+    fn take_over_if_named(&mut self, client: Place, name: NodeId) {
+        let (request, mut reply) = (OwnedArgs::new(["CLUSTER", "FAILOVER"]), Reply::new(Protocol::Resp2));
+        let is_named = self.control.cluster.as_ref().is_some_and(|cluster| cluster.name() == Some(name));
+        let args = request.args();
+        let Some(command) = self.control.commands.lookup(args).filter(|_| is_named) else { return };
+        (command.spec.run)(&mut Call {
+            args,
+            command,
+            data: self.data,
+            reply: &mut reply,
+            control: self.control,
+            client,
+        });
+        let answer = reply.pending().trim_ascii_end().escape_ascii();
+        self.control.log.notice(&format!("My master shuts down and asks for CLUSTER FAILOVER: {answer}"));
     }
 
     /// Notes that `unused` bytes of the master's stream have arrived and are not used up.
@@ -93,7 +113,8 @@ impl Repeater {
             let bytes = &input[self.parsed..];
             let Some(len) = self.parser.parse(bytes, &limits).map_err(|e| e.to_string())? else { break };
             let args = self.parser.args(bytes);
-            if is_write(&args) {
+            let successor = asked_successor(args);
+            if is_write(&args) && successor.is_none() {
                 let end = server.control.replication.position() + (self.parsed + len) as u64;
                 server.lineage_step(Event::Repeats(end));
             }
@@ -103,6 +124,8 @@ impl Repeater {
                 }
                 if let Some(slots) = reported_slots(&args) {
                     server.with_cluster(|cluster, server| cluster.handle_master_slots(server, slots));
+                } else if let Some(name) = successor {
+                    server.take_over_if_named(self.client, name);
                 } else if let Err(why) = repeat_in(&mut self.db, server, self.client, args) {
                     log_failed_request(server, &mut self.logged, &why, &args[0]);
                     server.note_failed_request(args, why.as_bytes());

@@ -1,7 +1,9 @@
 //! Gives the slots of a master to a replica before the master ends (SHUTDOWN FAILOVER).
 //!
 //! The master does what an operator would do: it sends CLUSTER FAILOVER to a replica. So this adds no
-//! rule to the protocol, loses no write, and works with replicas of any kind.
+//! rule to the protocol, loses no write, and works with replicas of any kind. If `masteruser` may not
+//! send that command, the request travels in the replication stream, as in Valkey. It gets no answer
+//! there, and Redis does not know it.
 
 use std::cmp::Reverse;
 use std::io;
@@ -10,8 +12,10 @@ use std::time::Duration;
 use slotproof_model::{NodeId, SLOTS, Slot};
 use tokio::time::{sleep, timeout};
 
+use super::with_server;
 use crate::engine::{Control, Shared};
 use crate::net::{Client, Dialer, Login};
+use crate::resp::{Args, OwnedArgs};
 
 /// How long a replica may take to accept the request.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -21,6 +25,8 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(6);
 const LOOK: Duration = Duration::from_millis(10);
 /// The longest reply in bytes.
 const MAX_REPLY: usize = 1024;
+/// The request in the stream. The name of the replica follows these words.
+const REQUEST: [&str; 3] = ["CLUSTER", "FAILOVER", "REPLICAID"];
 
 impl Control {
     /// Whether this server is a cluster node that owns slots.
@@ -57,9 +63,16 @@ pub(crate) async fn fail_over_before_shutdown(shared: &Shared) {
             return;
         }
         let asked = timeout(REPLY_TIMEOUT, ask(shared, name, &host, port)).await;
-        if let Err(e) = asked.unwrap_or_else(|late| Err(late.into())) {
-            log.warning(&format!("Replica {name} does not take over before the shutdown: {e}"));
-            continue;
+        match asked.unwrap_or_else(|late| Err(late.into())) {
+            Ok(()) => {}
+            Err(e) if e.kind() == io::ErrorKind::PermissionDenied && is_due() => {
+                log.notice(&format!("I ask replica {name} in the replication stream, because {e}"));
+                ask_in_stream(shared, name);
+            }
+            Err(e) => {
+                log.warning(&format!("Replica {name} does not take over before the shutdown: {e}"));
+                continue;
+            }
         }
         log.notice(&format!("Perform auto failover to replica {name} on shutdown."));
         let has_ended = async {
@@ -92,6 +105,26 @@ async fn ask(shared: &Shared, name: NodeId, host: &str, port: u16) -> io::Result
 async fn expect(client: &mut Client, request: &[&[u8]], wanted: &str) -> io::Result<()> {
     match client.ask(request, MAX_REPLY).await? {
         reply if reply == wanted.as_bytes() => Ok(()),
-        reply => Err(io::Error::other(format!("it answers {}", reply.escape_ascii()))),
+        reply => {
+            let kind = match reply.split(|&byte| byte == b' ').next() {
+                Some(b"-NOPERM" | b"-NOAUTH" | b"-WRONGPASS") => io::ErrorKind::PermissionDenied,
+                _ => io::ErrorKind::Other,
+            };
+            Err(io::Error::new(kind, format!("it answers {}", reply.escape_ascii())))
+        }
     }
+}
+
+fn ask_in_stream(shared: &Shared, name: NodeId) {
+    let request = OwnedArgs::new([&REQUEST[..], &[name.to_string().as_str()]].concat());
+    with_server(shared, |server| {
+        server.control.propagation.add_for_replicas(request.args());
+        server.hand_over();
+    });
+}
+
+/// Returns the replica that a request of the stream asks to take over, or `None` for any other request.
+pub(super) fn asked_successor(request: Args<'_>) -> Option<NodeId> {
+    let is_it = request.len() == 4 && request.iter().take(3).eq(REQUEST.map(str::as_bytes));
+    is_it.then(|| NodeId::parse(&request[3]).ok())?
 }
