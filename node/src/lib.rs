@@ -50,3 +50,6 @@ pub fn run_with_rule(args: &[String], rule: impl slotproof_model::OwnRule) -> st
     let follow = |core: &mut slotproof_model::NodeState| core.follow_own_rule(rule);
     run::run_with(args, Box::new(|shared| cluster::start(shared, Box::new(|_| ()), follow)))
 }
+
+/// The version of Valkey whose data and libraries a node takes.
+const VALKEY_VERSION: &str = "9.0.0";

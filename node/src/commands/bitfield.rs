@@ -52,7 +52,7 @@ fn bitfield_ro(call: &mut Call<'_>) {
 /// Runs BITFIELD. All operations are parsed before the first one runs.
 fn run(call: &mut Call<'_>, read_only: bool) {
     let args = call.args;
-    let operations = match parse(args, call.control.limits.max_bulk) {
+    let operations = match parse(args, call.max_string()) {
         Ok(operations) => operations,
         Err(e) => return call.reply.error(e),
     };

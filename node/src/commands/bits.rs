@@ -41,7 +41,7 @@ pub(super) fn offset(text: &[u8], most: i64) -> Option<u64> {
 
 fn getbit(call: &mut Call<'_>) {
     let args = call.args;
-    let Some(at) = offset(&args[2], call.control.limits.max_bulk) else {
+    let Some(at) = offset(&args[2], call.max_string()) else {
         return call.reply.error(BAD_OFFSET);
     };
     match as_string(call.data.read(&args[1])) {
@@ -56,7 +56,7 @@ fn bit(bytes: &[u8], at: u64) -> bool {
 
 fn setbit(call: &mut Call<'_>) {
     let args = call.args;
-    let Some(at) = offset(&args[2], call.control.limits.max_bulk) else {
+    let Some(at) = offset(&args[2], call.max_string()) else {
         return call.reply.error(BAD_OFFSET);
     };
     let on = match &args[3] {

@@ -7,7 +7,7 @@ use super::collections::{Outcome, Refusal, int};
 use super::{Spec, strings::as_string, text};
 use crate::data::{End, EventKind, Hash, Keyspace, List, Typed, ValueRef};
 use crate::engine::Call;
-use crate::resp::{Args, parse_f64};
+use crate::resp::{Args, parse_c_double};
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] = &[
@@ -196,7 +196,7 @@ fn sorted<'a>(
                 let by = pattern.map(|pattern| lookup(db, now, pattern, &element));
                 let weight = by.as_ref().map_or(Some(&*element), Option::as_deref);
                 // As in Redis, a missing or empty weight counts as zero.
-                let number = weight.filter(|w| !w.is_empty()).map_or(Some(0.0), parse_f64);
+                let number = weight.map_or(Some(0.0), parse_c_double);
                 items.push((number.ok_or("One or more scores can't be converted into double")?, element));
             }
             items.sort_unstable_by(|a, b| directed(a.partial_cmp(b).unwrap_or(Ordering::Equal)));

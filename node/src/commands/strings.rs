@@ -456,7 +456,7 @@ const TOO_LONG: &str = "string exceeds maximum allowed size (proto-max-bulk-len)
 
 fn append(call: &mut Call<'_>) {
     let args = call.args;
-    let (now, most) = (call.data.now_ms, call.control.limits.max_bulk);
+    let (now, most) = (call.data.now_ms, call.max_string());
     let db = call.data.db();
     match as_string(db.use_or_expire(&args[1], now)).map(|found| found.map(StrRef::len)) {
         Err(e) => call.reply.error(e),
@@ -561,7 +561,7 @@ fn setrange(call: &mut Call<'_>) {
     let Ok(offset) = usize::try_from(offset) else {
         return call.reply.error("offset is out of range");
     };
-    let (now, most) = (call.data.now_ms, call.control.limits.max_bulk);
+    let (now, most) = (call.data.now_ms, call.max_string());
     let (key, bytes) = (&args[1], &args[3]);
     let db = call.data.db();
     let old = match as_string(db.use_or_expire(key, now)) {

@@ -71,7 +71,7 @@ pub(crate) use needs::Needs;
 pub use outbox::Outbox;
 pub use propagate::{PropagatedWrites, Propagation};
 pub use pubsub::{PubSub, Topic};
-pub(crate) use repeat::selected_by;
+pub(crate) use repeat::{MAX_REPEATED_STRING, selected_by};
 pub use scripts::{Function, Libraries, Library, RestorePolicy, RunningFunction, Script, Scripts};
 pub use session::{Close, DumpContents, Handshake, ReplyMode, Session, Subscriptions, Watch};
 pub(crate) use session::{Inflow, is_localhost};

@@ -4,9 +4,22 @@
 //! because the writes have been accepted already. Keys do not expire meanwhile: the source of the
 //! writes also says when a key is deleted (see [`super::propagate`]).
 
-use super::{Place, Server, dispatch};
+use super::{Call, Place, Server, dispatch};
 use crate::data::Overdue;
 use crate::resp::{Args, parse_i64};
+
+/// The longest string of a repeated write, in bytes. A lower `proto-max-bulk-len` does not matter,
+/// because the master has accepted the string.
+pub(crate) const MAX_REPEATED_STRING: i64 = 4 << 30;
+
+impl Call<'_> {
+    /// Returns the length in bytes to which this command may let a string grow.
+    pub(crate) fn max_string(&self) -> i64 {
+        // An import may fail instead, because its source keeps the keys.
+        let must_apply = self.session().repeats && self.session().inflow.is_none();
+        self.control.limits.max_bulk.max(if must_apply { MAX_REPEATED_STRING } else { 0 })
+    }
+}
 
 impl Server<'_> {
     /// Adds an internal client that repeats writes. `peer` is where they come from.

@@ -121,9 +121,13 @@ fn add_common(lua: &Lua, table: &Table, state: &Rc<State>, version: &str) -> mlu
     for (value, (name, _)) in LEVELS.iter().enumerate() {
         table.raw_set(format!("LOG_{name}"), value)?;
     }
-    let number = version.split('.').fold(0, |all, part| all << 8 | part.parse::<u32>().unwrap_or(0));
-    table.raw_set("REDIS_VERSION", version)?;
-    table.raw_set("REDIS_VERSION_NUM", number)
+    // A library from Valkey could not be loaded if it read a name that is missing.
+    for (name, version) in [("REDIS_VERSION", version), ("VALKEY_VERSION", crate::VALKEY_VERSION)] {
+        let number = version.split('.').fold(0, |all, part| all << 8 | part.parse::<u32>().unwrap_or(0));
+        table.raw_set(name, version)?;
+        table.raw_set(format!("{name}_NUM"), number)?;
+    }
+    table.raw_set("SERVER_NAME", "slotproof")
 }
 
 fn wrong(text: &str) -> mlua::Error {

@@ -308,7 +308,7 @@ async fn shake_hands(
     let mut abilities = vec![&b"REPLCONF"[..], b"capa", b"eof", b"capa", b"psync2"];
     abilities.extend(me.iter().flat_map(|me| [&b"capa"[..], me.as_bytes()]));
     // Valkey sends hashes with expiring fields only to a replica of version 9 or later.
-    let version = [&b"REPLCONF"[..], b"version", b"9.0.0"];
+    let version = [&b"REPLCONF"[..], b"version", crate::VALKEY_VERSION.as_bytes()];
     for request in [&port[..], &ip, &abilities, &version] {
         if request[2].is_empty() {
             continue;

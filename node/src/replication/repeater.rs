@@ -8,12 +8,8 @@ use slotproof_model::NodeId;
 use slotproof_model::shard::Event;
 
 use super::shutdown_failover::asked_successor;
-use crate::engine::{Call, Command, Flag, Place, Server, is_write_of_job, selected_by};
+use crate::engine::{Call, Command, Flag, MAX_REPEATED_STRING, Place, Server, is_write_of_job, selected_by};
 use crate::resp::{Args, Limits, OwnedArgs, Parser, Protocol, Reply};
-
-/// The longest string in the stream, in bytes. The local `proto-max-bulk-len` does not matter,
-/// because the master has accepted the string.
-const MAX_BULK: i64 = 4 << 30;
 
 /// An ECHO that begins with this text tells replicas the slots of their master.
 const SLOTS_OF_MASTER: &[u8] = b"slotproof-slots ";
@@ -107,7 +103,7 @@ impl Repeater {
         /// The clock is read once for this number of requests.
         const BETWEEN_LOOKS: u32 = 16;
         const TURN: Duration = Duration::from_millis(1);
-        let limits = Limits { max_bulk: MAX_BULK, unauthenticated: false };
+        let limits = Limits { max_bulk: MAX_REPEATED_STRING, unauthenticated: false };
         let begun = Instant::now();
         for count in 1.. {
             let bytes = &input[self.parsed..];

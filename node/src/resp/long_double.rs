@@ -1,8 +1,10 @@
 //! Floating point numbers with 64 bits of precision. Redis uses them for INCRBYFLOAT and
-//! HINCRBYFLOAT (`long double` on x86). They are read from decimal text, added, and written with up
+//! HINCRBYFLOAT (`long double` on x86). They are read from text, added, and written with up
 //! to 17 digits after the point.
 
 use std::cmp::Ordering;
+
+use super::number::{Hexadecimal, split_sign};
 
 /// The longest text that is read, in bytes (`MAX_LONG_DOUBLE_CHARS`).
 const MAX_TEXT: usize = 5 * 1024 - 1;
@@ -41,17 +43,16 @@ impl LongDouble {
         if self.negative { -value } else { value }
     }
 
-    /// Parses a decimal number or `inf`, with or without a sign. Returns `None` if the number is
+    /// Parses a number or `inf`, with or without a sign. Returns `None` if the number is
     /// too large or too small.
     pub fn parse(text: &[u8]) -> Option<Self> {
         if text.len() > MAX_TEXT {
             return None;
         }
-        let (negative, text) = match text {
-            [b'-', rest @ ..] => (true, rest),
-            [b'+', rest @ ..] => (false, rest),
-            _ => (false, text),
-        };
+        if let Some(Hexadecimal { negative, mantissa, exponent }) = Hexadecimal::parse(text) {
+            return Self::rounded(negative, mantissa, false, exponent).in_range();
+        }
+        let (negative, text) = split_sign(text);
         if text.eq_ignore_ascii_case(b"inf") || text.eq_ignore_ascii_case(b"infinity") {
             return Some(Self { negative, infinite: true, ..Self::ZERO });
         }
@@ -99,9 +100,11 @@ impl LongDouble {
             if scale > 0 { &mut number } else { &mut divisor }.multiply_add(10, 0);
         }
         let (quotient, sticky, exponent) = number.divide(&divisor);
-        let value = Self::rounded(negative, quotient, sticky, exponent);
-        let top = value.exponent + 63;
-        (value.is_finite() && top >= MIN_EXPONENT).then_some(value)
+        Self::rounded(negative, quotient, sticky, exponent).in_range()
+    }
+
+    fn in_range(self) -> Option<Self> {
+        (self.is_finite() && self.exponent + 63 >= MIN_EXPONENT).then_some(self)
     }
 
     /// Returns whether the number is finite.
@@ -192,7 +195,7 @@ impl std::ops::Add for LongDouble {
 
 /// Returns `value` without its last `shift` bits, rounded to the nearest number, and halves to
 /// even.
-fn round_shift(value: u128, shift: u32, sticky: bool) -> u128 {
+pub(super) fn round_shift(value: u128, shift: u32, sticky: bool) -> u128 {
     let kept = value >> shift;
     let lost = value & ((1u128 << shift) - 1);
     let half = 1u128 << (shift - 1);

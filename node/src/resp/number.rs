@@ -28,7 +28,10 @@ pub fn parse_i64(text: &[u8]) -> Option<i64> {
 /// are too large or too small are errors.
 pub fn parse_f64(text: &[u8]) -> Option<f64> {
     let text = std::str::from_utf8(text).ok()?;
-    let value = text.parse::<f64>().ok()?;
+    let Ok(value) = text.parse::<f64>() else {
+        let exact = Hexadecimal::parse(text.as_bytes())?;
+        return Some(exact.to_f64()).filter(|v| v.is_finite() && (*v != 0.0 || exact.mantissa == 0));
+    };
     let infinite = || text.trim_start_matches(['+', '-']).starts_with(['i', 'I']);
     let zero = || !text.split(['e', 'E']).next().unwrap_or("").contains(|c: char| matches!(c, '1'..='9'));
     match value {
@@ -36,6 +39,79 @@ pub fn parse_f64(text: &[u8]) -> Option<f64> {
         v if v.is_infinite() => infinite().then_some(v),
         v if v == 0.0 => zero().then_some(v),
         v => Some(v),
+    }
+}
+
+/// Parses a floating point number as `strtod` does: an empty text is zero, blanks may stand before the
+/// number, and a number that is too large is infinite. NaN is an error.
+pub(crate) fn parse_c_double(text: &[u8]) -> Option<f64> {
+    if matches!(text, [] | [0, ..]) {
+        return Some(0.0);
+    }
+    let text = c_number(text);
+    let decimal = std::str::from_utf8(text).ok()?.parse::<f64>().ok();
+    decimal.or_else(|| Some(Hexadecimal::parse(text)?.to_f64())).filter(|value| !value.is_nan())
+}
+
+/// Returns the part of a text in which C looks for a number: after any blanks, and before a zero byte.
+pub(crate) fn c_number(text: &[u8]) -> &[u8] {
+    let blanks = text.iter().take_while(|byte| matches!(byte, b' ' | b'\t'..=b'\r')).count();
+    text[blanks..].split(|&byte| byte == 0).next().unwrap_or_default()
+}
+
+/// A number such as `-0x1.8p3`. Its value is `mantissa` times two to the power of `exponent`.
+#[derive(Clone, Copy)]
+pub(super) struct Hexadecimal {
+    pub(super) negative: bool,
+    /// It is below 2^100. Its last bit is set if further digits were not zero, so it rounds correctly.
+    pub(super) mantissa: u128,
+    pub(super) exponent: i32,
+}
+
+impl Hexadecimal {
+    pub(super) fn parse(text: &[u8]) -> Option<Self> {
+        let (negative, [b'0', b'x' | b'X', text @ ..]) = split_sign(text) else { return None };
+        let mut parts = text.splitn(2, |byte| matches!(byte, b'p' | b'P'));
+        let (digits, (is_small, power)) = (parts.next()?, split_sign(parts.next().unwrap_or(b"0")));
+        if matches!(digits, b"" | b".") || power.is_empty() || !power.iter().all(u8::is_ascii_digit) {
+            return None;
+        }
+        let power = power.iter().fold(0, |sum, digit| (sum * 10 + i64::from(digit - b'0')).min(1_i64 << 48));
+        let (mut mantissa, mut exponent, mut has_point) =
+            (0_u128, if is_small { -power } else { power }, false);
+        for &byte in digits {
+            if byte == b'.' && !std::mem::replace(&mut has_point, true) {
+                continue;
+            }
+            let (digit, is_full) = (u128::from(char::from(byte).to_digit(16)?), mantissa >> 96 != 0);
+            mantissa = if is_full { mantissa | digit.min(1) } else { mantissa * 16 + digit };
+            exponent += 4 * (i64::from(is_full) - i64::from(has_point));
+        }
+        let exponent = if mantissa == 0 { 0 } else { exponent.clamp(-99_999, 99_999) as i32 };
+        Some(Self { negative, mantissa, exponent })
+    }
+
+    fn to_f64(self) -> f64 {
+        // A double has 53 bits, and none below 2^-1074.
+        let surplus =
+            (128 - 53 - self.mantissa.leading_zeros() as i32).max(-1074 - self.exponent).clamp(0, 120);
+        let rounded = match surplus {
+            0 => self.mantissa,
+            _ => super::long_double::round_shift(self.mantissa, surplus as u32, false),
+        };
+        // One power alone can be too small although the result is not.
+        let exponent = self.exponent + surplus;
+        let value = rounded as f64 * 2f64.powi(exponent / 2) * 2f64.powi(exponent - exponent / 2);
+        if self.negative { -value } else { value }
+    }
+}
+
+/// Returns whether a text begins with a minus, and the text without its sign.
+pub(super) fn split_sign(text: &[u8]) -> (bool, &[u8]) {
+    match text {
+        [b'-', rest @ ..] => (true, rest),
+        [b'+', rest @ ..] => (false, rest),
+        _ => (false, text),
     }
 }
 

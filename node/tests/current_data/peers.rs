@@ -4,7 +4,7 @@ use super::{REDIS, VALKEY, hashes, start_peer, write_hashes};
 use crate::replication::{follow, start};
 use crate::seed::seed_or;
 use crate::support::folder::Folder;
-use crate::support::{Dice, TestClient, field};
+use crate::support::{Dice, TestClient, field, wait_for};
 
 /// Requests that both servers have. Each word in angle brackets is chosen by chance.
 const COMMON: &str = "HSET <h> <f> 1; HDEL <h> <f>; HPEXPIREAT <h> <time> <NX|XX|GT|LT|> FIELDS 2 <f> <f>; HLEN <h>
@@ -119,5 +119,63 @@ fn expiring_fields_migrate_to_both_servers_and_back() {
             "+OK"
         );
         assert!(hashes(&mut ours)[..4] == before[..4], "{variable}");
+    }
+}
+
+/// Writes with a number in place of `#`. Commas separate their words.
+const WITH_NUMBERS: &str = "ZADD,z,#,m ZINCRBY,z,#,a ZUNIONSTORE,o,1,z,WEIGHTS,# ZREMRANGEBYSCORE,z,#,inf GEOADD,o,#,#,m \
+    ZRANGESTORE,o,z,-inf,(#,BYSCORE INCRBYFLOAT,o,# SORT,l,STORE,o XDEL,x,# XDEL,x,1-# XTRIM,x,MINID,# XSETID,x,9-# \
+    SETRANGE,o,#,x SETBIT,o,#0,1 BITFIELD,o,SET,u8,#0,1";
+
+const NUMBERS: &str = "1,+1,01,-0, 1,\x0b1,1\0x,,1.,.5e1,1e400,1e-400,4e-324,infinity,2000000,0x10,-0X.8P+2,0x1.,0x0p99999999999, 0x1,\
+    0x1.00000000000008,0x1.00000000000018,0x1.00000000000008000000000000000001,0x1.8p-1074,0x1p-1080,0x1p1023,0x1p1024";
+
+#[test]
+#[ignore = "needs Redis 8.8 in SLOTPROOF_REDIS8 and Valkey 9.1 in SLOTPROOF_VALKEY"]
+fn a_replica_applies_whatever_its_master_accepts() {
+    for variable in [REDIS, VALKEY] {
+        let folder = Folder::empty();
+        let servers = [start_peer(variable, &folder, ""), start(&["--proto-max-bulk-len", "1mb"])];
+        let [mut master, mut replica] = servers.each_ref().map(|server| server.client());
+        follow(&mut replica, &servers[0]);
+        let names = "local all = '' for name in pairs(redis) do all = all .. ' ' .. name end return all";
+        let names = master.run_args(&[b"EVAL", names.as_bytes(), b"0"]);
+        assert!(names.contains(" REDIS_VERSION"), "{names}");
+        let library = "FUNCTION,LOAD,REPLACE,#!lua name=l\nlocal f = {} f.function_name = 'f' \
+                       f.callback = function() end redis.register_function(f) local value = redis.";
+        let libraries =
+            names.trim_matches('"').split_whitespace().map(|name| (format!("{library}{name}"), "1"));
+        let writes =
+            WITH_NUMBERS.split(' ').flat_map(|write| NUMBERS.split(',').map(|n| (write.replace('#', n), n)));
+        for (write, number) in libraries.chain(writes) {
+            let list = format!("RPUSH,l,2,{number},0.5");
+            for request in
+                ["DEL,z,o,l,x", "ZADD,z,1,a,20,b", "XADD,x,1-0,f,v", "XADD,x,1-1,f,v", &list, &write]
+            {
+                master.run_args(&request.split(',').map(str::as_bytes).collect::<Vec<_>>());
+            }
+            wait_for("the write is repeated", || {
+                field(&mut replica, "INFO replication", "master_repl_offset")
+                    == field(&mut master, "INFO replication", "master_repl_offset")
+            });
+            assert_eq!(
+                field(&mut replica, "INFO replication", "slave_unapplied_write"),
+                "",
+                "{variable}: {write:?} {number:?}"
+            );
+            for read in [
+                "ZRANGE z 0 -1 WITHSCORES",
+                "ZRANGE o 0 -1 WITHSCORES",
+                "LRANGE o 0 -1",
+                "STRLEN o",
+                "XLEN x",
+            ] {
+                // The servers write a score with different numbers of digits.
+                let word = |word: &str| word.parse::<f64>().map_err(|_| word.to_owned());
+                let [theirs, ours] = [&mut master, &mut replica]
+                    .map(|it| it.run(read).split('"').map(word).collect::<Vec<_>>());
+                assert_eq!(ours, theirs, "{variable}: {write:?} {number:?}");
+            }
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use slotproof_node::commands;
-use slotproof_node::config::{Config, key};
+use slotproof_node::config::Config;
 use slotproof_node::engine::Engine;
 use slotproof_node::observe::{Level, Log};
 use slotproof_node::replication::Repeater;
@@ -24,18 +24,25 @@ struct End {
 /// # Panics
 /// If one of these does not hold.
 pub fn stream(data: &[u8]) {
+    if may_make_long_string(data) {
+        return;
+    }
     let whole = repeat(data, data.len().max(1));
     assert!(whole.position <= data.len() as u64);
     let smallest = if data.len() <= 256 { 1 } else { data.len() / 32 };
     assert_eq!(repeat(data, smallest), whole, "in pieces of {smallest}");
 }
 
+/// Whether a few of these bytes may ask for a string of up to 4 GiB, which a replica has to make.
+fn may_make_long_string(data: &[u8]) -> bool {
+    let has = |name: &str| data.windows(name.len()).any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
+    ["setrange", "setbit", "bitfield"].into_iter().any(has)
+        && data.windows(7).any(|word| word.iter().all(u8::is_ascii_digit))
+}
+
 fn repeat(data: &[u8], step: usize) -> End {
     let log = Log::open("/dev/null", Level::Warning).expect("a log");
-    let mut config = Config::default();
-    // A request of a few bytes can make a string of this size.
-    config.put(key::PROTO_MAX_BULK_LEN, b"1048576");
-    let mut engine = Engine::new(config, Rc::new(log), commands::table());
+    let mut engine = Engine::new(Config::default(), Rc::new(log), commands::table());
     let mut server = engine.server();
     server.follow(Some(("master".into(), 1)));
     let mut repeater = Repeater::begin(&mut server, 0).expect("a replica");

@@ -87,11 +87,7 @@ impl Edge {
             [b'(', number @ ..] => (number, true),
             _ => (arg, false),
         };
-        // The number is read as in C: an empty text is zero, blanks may stand before the number,
-        // and a number that is too large is infinite.
-        let text = std::str::from_utf8(number).unwrap_or("nan");
-        let score = if text.is_empty() { Some(0.0) } else { text.trim_ascii_start().parse::<f64>().ok() };
-        let score = score.filter(|score| !score.is_nan());
+        let score = crate::resp::parse_c_double(number);
         score.map(|score| Self { score, excluded }).ok_or_else(|| "min or max is not a float".into())
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::commands::collections::Refusal;
 use crate::data::StreamId;
-use crate::resp::Args;
+use crate::resp::{Args, c_number, parse_i64};
 
 /// The id of a new entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,11 +38,22 @@ impl NewId {
 /// Parses `5-1`, or `5`, which gets the number `seq`.
 fn parse(arg: &[u8], seq: u64) -> Option<StreamId> {
     const LONGEST: usize = 127;
-    let text = std::str::from_utf8(arg).ok().filter(|text| text.len() <= LONGEST)?;
+    let text = std::str::from_utf8(c_number(arg)).ok().filter(|_| arg.len() <= LONGEST)?;
     Some(match text.split_once('-') {
-        Some((ms, seq)) => StreamId { ms: ms.parse().ok()?, seq: seq.parse().ok()? },
+        Some((ms, seq)) => StreamId { ms: ms.parse().ok()?, seq: sequence(seq)? },
         None => StreamId { ms: text.parse().ok()?, seq },
     })
+}
+
+/// Parses the second part of an id (util.c `string2ull`). A negative number is an error only in its
+/// usual spelling. Otherwise it counts back from 2^64.
+fn sequence(text: &str) -> Option<u64> {
+    let number = std::str::from_utf8(c_number(text.as_bytes())).ok()?;
+    match number.strip_prefix('-') {
+        Some(digits) if digits.starts_with('+') || parse_i64(text.as_bytes()).is_some() => None,
+        Some(digits) => digits.parse().ok().map(u64::wrapping_neg),
+        None => number.parse().ok(),
+    }
 }
 
 fn invalid() -> Refusal {
