@@ -37,7 +37,13 @@ fn commands_are_described_as_redis_describes_them() {
         }
         for what in ["INFO", "DOCS"] {
             let request = format!("COMMAND {what} {name}");
-            let (mine, redis) = (facts(ask(&mut ours, &request)), facts(ask(&mut theirs, &request)));
+            let (mine, mut redis) = (facts(ask(&mut ours, &request)), facts(ask(&mut theirs, &request)));
+            // WITHSCORE has changed the arity of these two.
+            if let ("zrank" | "zrevrank", Value::List(all)) = (name.as_str(), &mut redis)
+                && let Value::List(info) = &mut all[0]
+            {
+                info[1] = Value::Text(":-3".into());
+            }
             if mine != redis {
                 wrong.push(format!("{request}\n  {mine:?}\n  {redis:?}"));
             }

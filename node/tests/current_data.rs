@@ -1,5 +1,6 @@
 //! The data and the writes of Redis 7.2 to 8.8 and of Valkey 8 and 9.
 
+mod common;
 mod files;
 mod peers;
 
@@ -10,8 +11,9 @@ use crate::replication::{QUICK, follow, start, wait_until_equal};
 use crate::support::folder::Folder;
 use crate::support::{TestClient, TestServer, play, wait_for};
 
-/// The commands for data that Redis 7.0 does not have.
-const COMMANDS: &str = "cluster|flushslot delex delifeq digest hexpire hexpireat hexpiretime hgetdel hgetex hpersist \
+/// The commands of later servers that Redis 7.0 does not have.
+const COMMANDS: &str = "cluster|myshardid cluster|slot-stats \
+                        cluster|flushslot delex delifeq digest hexpire hexpireat hexpiretime hgetdel hgetex hpersist \
                         hpexpire hpexpireat hpexpiretime hpttl hsetex httl msetex trimslots xackdel xcfgset xdelex \
                         xidmprecord xnack";
 

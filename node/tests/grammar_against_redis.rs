@@ -16,7 +16,7 @@ const LEFT_OUT: &str = "time randomkey srandmember hrandfield zrandmember spop k
     save bgsave bgrewriteaof lastsave shutdown subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe migrate monitor reset quit wait auth hello role lolwut \
     sync psync replconf replicaof slaveof failover exec multi discard watch unwatch select asking readonly readwrite restore restore-asking flushall flushdb swapdb move client config \
     acl dbsize slowlog latency command cluster memory pubsub object|freq object|idletime object|refcount \
-    object|help pfselftest xadd xinfo xgroup|help script|help function|help script|debug zlexcount zrangebylex zrevrangebylex zremrangebylex";
+    module|help object|help pfselftest xadd xinfo xgroup|help script|help function|help script|debug zlexcount zrangebylex zrevrangebylex zremrangebylex";
 
 /// Commands whose replies have no order.
 const UNORDERED: &str = "smembers sinter sunion sdiff hkeys hvals hgetall";

@@ -109,10 +109,7 @@ fn expired_keys_stay_during_a_pause() {
 #[ignore = "slow"]
 fn a_replica_in_a_cluster_answers_writes_with_loading_until_it_can_redirect() {
     let (folder, me, master) = (Folder::empty(), "a".repeat(40), "b".repeat(40));
-    play(
-        &folder.start("--enable-debug-command yes"),
-        "DEBUG POPULATE 10000 -> +OK\nSAVE -> +OK",
-    );
+    play(&folder.start("--enable-debug-command yes"), "DEBUG POPULATE 10000 -> +OK\nSAVE -> +OK");
     let (bus, silent) = (free_port().to_string(), free_port());
     let nodes = format!(
         "{me} :0@0 myself,slave {master} 0 0 1 connected\n\

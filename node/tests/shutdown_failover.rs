@@ -39,6 +39,13 @@ fn takes_over(program: Command, by_signal: bool, rights: &str) {
     wait_for("the master knows its replica", || at_master.run("CLUSTER NODES").contains(" slave "));
     wait_for("the master serves", || at_master.run("SET n 0") == "+OK");
     assert_eq!(at_master.run("WAIT 1 0"), ":1");
+    if at_replica.run("INFO server").contains("slotproof_version") {
+        let name = at_master.run("CLUSTER MYID");
+        assert_eq!(
+            [&mut at_master, &mut at_replica].map(|it| it.run("CLUSTER MYSHARDID")),
+            [name.as_str(); 2]
+        );
+    }
 
     let mut operator = log_in(&master);
     match by_signal {

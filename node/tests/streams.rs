@@ -224,6 +224,8 @@ fn random_requests_are_answered_as_by_redis() {
         let (mut dice, mut history) = (Dice(seed), Vec::new());
         for step in 0..40_000 {
             let line = request(&mut dice, step);
+            // Redis 7.0 lacks this id of XREAD. `current_data` compares it with later servers.
+            let line = if line.starts_with("XREAD ") { line.replace(" +", " -") } else { line };
             let [mine, theirs] = [&mut a, &mut b].map(|client| comparable(&line, &client.run(&line)));
             history.push(line);
             let from = history.len().saturating_sub(30);

@@ -307,6 +307,8 @@ fn the_table_of_commands_is_that_of_redis() {
     for name in names {
         let ask = |client: &mut TestClient| client.run(&format!("COMMAND INFO {name}"));
         let (mine, theirs) = (ask(&mut a), ask(&mut b));
+        // WITHSCORE has changed the arity of ZRANK and ZREVRANK.
+        let theirs = theirs.replace("rank\", :3,", "rank\", :-3,");
         // Two commands have notes for people, which this server does not have.
         if theirs.contains("\"notes\"") {
             assert_eq!(mine.split(", [[").next(), theirs.split(", [[").next(), "{name}");

@@ -93,6 +93,7 @@ fn show(cluster: &Cluster, my_offset: u64, is_at_main_port: bool, reply: &mut Re
         }
         b"nodes" => reply.verbatim(view.nodes(&stamps)),
         b"myid" => reply.bulk(cluster.core.me().as_bytes()),
+        b"myshardid" => reply.bulk(cluster.core.myself().master.unwrap_or(cluster.core.me()).as_bytes()),
         b"slots" => slots(&view, reply),
         b"shards" => shards(&view, reply),
         b"slaves" | b"replicas" => match view.replicas_of(node, &stamps) {

@@ -313,6 +313,8 @@ struct Filter<'a> {
     local: Option<&'a [u8]>,
     user: Option<&'a [u8]>,
     kind: Option<Kind>,
+    /// The latest time at which a client has connected, as Unix time in milliseconds.
+    created_ms: Option<i64>,
     skip_me: bool,
 }
 
@@ -320,6 +322,7 @@ impl Filter<'_> {
     fn selects(&self, session: &Session, me: bool) -> bool {
         !(me && self.skip_me)
             && self.kind.is_none_or(|kind| kind == Kind::of(session))
+            && self.created_ms.is_none_or(|latest| session.created_ms <= latest)
             && self.id.is_none_or(|id| id == session.id)
             && self.user.is_none_or(|name| session.user.as_ref().is_some_and(|user| user.name == name))
             && self.peer.is_none_or(|a| a == session.peer.as_bytes())
@@ -344,6 +347,12 @@ fn kill(call: &mut Call<'_>) {
                 match parse_i64(value).and_then(|n| u64::try_from(n).ok()).filter(|&n| n > 0) {
                     Some(id) => filter.id = Some(id),
                     None => return call.reply.error("client-id should be greater than 0"),
+                }
+            } else if args.is(i, "maxage") {
+                match parse_i64(value) {
+                    Some(age @ 1..) => filter.created_ms = Some(call.data.now_ms - age.saturating_mul(1000)),
+                    Some(_) => return call.reply.error("maxage should be greater than 0"),
+                    None => return call.reply.error("maxage is not an integer or out of range"),
                 }
             } else if args.is(i, "addr") {
                 filter.peer = args.get(i + 1);

@@ -127,6 +127,11 @@ const CLUSTER_SUBS: &[Spec] = &[
         "Moves slots with their keys to other nodes, each group in one step. Redis does not have it.",
     ),
     Spec::new("myid", 2, "stale", "slow", hook).about("cluster", "3.0.0", "Answers the name of this node."),
+    Spec::new("myshardid", 2, "stale", "slow", hook).tips("nondeterministic_output").about(
+        "cluster",
+        "7.2.0",
+        "Answers the name of the master of this node's shard.",
+    ),
     Spec::new("nodes", 2, "stale", "slow", hook).tips("nondeterministic_output").about(
         "cluster",
         "3.0.0",
@@ -173,6 +178,7 @@ const CLUSTER_SUBS: &[Spec] = &[
     Spec::new("slaves", 3, "admin stale", "admin slow dangerous", hook)
         .tips("nondeterministic_output")
         .about("cluster", "3.0.0", "Lists the replicas of a master."),
+    super::slot_stats::SPEC,
     Spec::new("slots", 2, "stale", "slow", hook).tips("nondeterministic_output").about(
         "cluster",
         "3.0.0",

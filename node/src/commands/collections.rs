@@ -159,6 +159,8 @@ pub(super) struct ScanOptions<'a> {
     pub(super) count: usize,
     /// The type that a value must have.
     pub(super) kind: Option<&'a [u8]>,
+    /// Whether HSCAN answers only the fields.
+    pub(super) no_values: bool,
 }
 
 /// Parses a cursor like C parses an unsigned number. A number after `-` counts back from 2^64, an
@@ -177,10 +179,15 @@ pub(super) fn scan_cursor(args: Args<'_>, at: usize) -> Result<u64, Refusal> {
 }
 
 impl<'a> ScanOptions<'a> {
-    pub(super) fn parse(args: Args<'a>, first: usize, typed: bool) -> Result<Self, Refusal> {
-        let mut options = Self { pattern: None, count: 10, kind: None };
+    pub(super) fn parse(args: Args<'a>, first: usize, command: &str) -> Result<Self, Refusal> {
+        let mut options = Self { pattern: None, count: 10, kind: None, no_values: false };
         let mut i = first;
         while i < args.len() {
+            if command == "hscan" && args.is(i, "novalues") {
+                options.no_values = true;
+                i += 1;
+                continue;
+            }
             let value = args.get(i + 1).ok_or(text::SYNTAX)?;
             if args.is(i, "match") {
                 options.pattern = (value != b"*").then_some(value);
@@ -189,7 +196,7 @@ impl<'a> ScanOptions<'a> {
                     ..1 => return Err(text::SYNTAX.into()),
                     n => n as usize,
                 };
-            } else if typed && args.is(i, "type") {
+            } else if command == "scan" && args.is(i, "type") {
                 options.kind = Some(value);
             } else {
                 return Err(text::SYNTAX.into());
@@ -214,7 +221,7 @@ pub(super) fn scan_members<T: Typed>(
     let cursor = scan_cursor(args, 2)?;
     let mut words = Vec::new();
     let next = match call.data.find::<T>(&args[1])? {
-        Some(value) => scan(value, cursor, &ScanOptions::parse(args, 3, false)?, &mut words),
+        Some(value) => scan(value, cursor, &ScanOptions::parse(args, 3, call.command.full_name)?, &mut words),
         None => 0,
     };
     let reply = &mut *call.reply;

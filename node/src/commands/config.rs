@@ -56,6 +56,9 @@ fn get(call: &mut Call<'_>) {
 
 fn resetstat(call: &mut Call<'_>) {
     call.control.stats = Stats { peak_memory: call.control.used_memory(), ..Stats::default() };
+    call.control.denials.clear();
+    call.control.scripts.evicted = 0;
+    call.control.slot_loads.reset(|_| true);
     call.control.garbage.reset_stats();
     (call.data.hits, call.data.misses) = (0, 0);
     call.data.dbs.iter_mut().for_each(|db| db.reset_stats());

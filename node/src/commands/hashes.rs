@@ -351,7 +351,8 @@ fn hscan(call: &mut Call<'_>) -> Outcome {
     scan_members::<Hash>(call, |hash, cursor, options, words| {
         hash.scan(cursor, options.count, |field, value| {
             if options.matches(field) && !hash.is_due(field, clock) {
-                words.extend([field.to_vec(), value.to_vec()]);
+                words.push(field.to_vec());
+                words.extend((!options.no_values).then(|| value.to_vec()));
             }
         })
     })

@@ -1,5 +1,6 @@
 //! INFO (server.c `genRedisInfoString`).
 
+use std::collections::HashSet;
 use std::fmt::Write;
 
 use super::{Spec, introspect, replication};
@@ -97,10 +98,24 @@ fn server_section(call: &Call<'_>, out: &mut String) {
     if let Some(until) = call.control.shutdown_waits_until {
         lines!(out, "shutdown_in_milliseconds": until - call.data.now_ms);
     }
+    // The kinds of listeners have the numbers that they have in Redis.
+    let addresses = || call.control.listening.iter().filter_map(|it| it.address.as_ref());
+    for (number, name, port) in [(0, "tcp", call.control.port), (2, "tls", call.control.tls_port())] {
+        let hosts: Vec<&str> = addresses().filter(|it| it.1 == port).map(|it| it.0.as_str()).collect();
+        if !hosts.is_empty() {
+            let _ = write!(out, "listener{number}:name={name},bind={},port={port}\r\n", hosts.join(",bind="));
+        }
+    }
+    if addresses().count() < call.control.listening.len() {
+        let path = call.control.config.text(key::UNIXSOCKET).replace(char::is_control, "?");
+        lines!(out, "listener1": format_args!("name=unix,bind={path}"));
+    }
 }
 
 fn clients_section(call: &Call<'_>, out: &mut String) {
     let blocked = || call.control.clients.iter().filter_map(|session| session.blocked.as_ref());
+    let clients = || call.control.clients.iter();
+    let watched: HashSet<_> = clients().flat_map(|session| session.watching.keys()).collect();
     let timed = blocked().filter(|blocked| blocked.until_ms.is_some());
     let (most_input, most_output) = call.control.stats.waiting.most(call.data.now_ms / 1000);
     lines!(out,
@@ -112,6 +127,11 @@ fn clients_section(call: &Call<'_>, out: &mut String) {
         "blocked_clients": blocked().count(),
         "tracking_clients": call.control.tracking.clients(),
         "clients_in_timeout_table": timed.count(),
+        "pubsub_clients": clients().filter(|session| !session.subscriptions.is_empty()).count(),
+        "watching_clients": clients().filter(|session| !session.watching.is_empty()).count(),
+        "total_watched_keys": watched.len(),
+        "total_blocking_keys": call.control.queues.keys(false),
+        "total_blocking_keys_on_nokey": call.control.queues.keys(true),
     );
 }
 
@@ -262,6 +282,7 @@ fn loading_fields(loading: &Loading, out: &mut String) {
 
 fn stats_section(call: &Call<'_>, out: &mut String) {
     let stats = &call.control.stats;
+    let denied = |reason: &str| call.control.denials.get(reason).copied().unwrap_or(0);
     let threaded = !call.control.io_threads.is_empty();
     let [commands, input, output, from_master, to_replicas] = call.control.rates.per_second();
     let exceeded = stats.exceeded_since.map_or(0, |since| call.data.now_ms - since);
@@ -288,6 +309,7 @@ fn stats_section(call: &Call<'_>, out: &mut String) {
         "expire_cycle_cpu_milliseconds": stats.expiring.as_millis(),
         "evicted_keys": stats.evicted,
         "evicted_clients": stats.evicted_clients,
+        "evicted_scripts": call.control.scripts.evicted,
         "total_eviction_exceeded_time": stats.exceeded_ms + exceeded,
         "current_eviction_exceeded_time": exceeded,
         "keyspace_hits": call.data.hits,
@@ -319,6 +341,10 @@ fn stats_section(call: &Call<'_>, out: &mut String) {
         "client_output_buffer_limit_disconnections": stats.output_limit_disconnections,
         "reply_buffer_shrinks": 0,
         "reply_buffer_expands": 0,
+        "acl_access_denied_auth": denied("auth"),
+        "acl_access_denied_cmd": denied("command"),
+        "acl_access_denied_key": denied("key"),
+        "acl_access_denied_channel": denied("channel"),
     );
 }
 

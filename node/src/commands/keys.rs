@@ -141,7 +141,7 @@ fn keys(call: &mut Call<'_>) {
 
 fn scan(call: &mut Call<'_>) {
     let args = call.args;
-    let parsed = scan_cursor(args, 1).and_then(|cursor| Ok((cursor, ScanOptions::parse(args, 2, true)?)));
+    let parsed = scan_cursor(args, 1).and_then(|cursor| Ok((cursor, ScanOptions::parse(args, 2, "scan")?)));
     let (cursor, options) = match parsed {
         Ok(parsed) => parsed,
         Err(refusal) => return call.reply.error(refusal.text()),

@@ -40,6 +40,7 @@ mod scripting;
 mod server;
 mod set_algebra;
 mod sets;
+mod slot_stats;
 mod slowlog;
 mod sort;
 mod sorted_sets;

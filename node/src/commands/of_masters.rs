@@ -64,7 +64,7 @@ fn only_for_masters(call: &Call<'_>) -> Outcome {
         .ok_or_else(|| format!("only a master may send '{name}' to this server").into())
 }
 
-fn slot(word: &[u8]) -> Result<u16, Refusal> {
+pub(super) fn slot(word: &[u8]) -> Result<u16, Refusal> {
     let number = parse_i64(word).and_then(|number| u16::try_from(number).ok());
     number.filter(|number| *number < SLOTS).ok_or_else(|| "Invalid or out of range slot".into())
 }

@@ -16,6 +16,9 @@ pub(super) const SPECS: &[Spec] = &[
     Spec::new("flushdb", -1, "write", "keyspace write slow dangerous", flushdb)
         .tips("request_policy:all_shards response_policy:all_succeeded")
         .about("server", "1.0.0", "Drops all keys of the selected database."),
+    Spec::new("module", -2, "", "slow", module_help)
+        .about("server", "4.0.0", "Shows that there are no modules.")
+        .subs(MODULE_SUBS),
     Spec::new(
         "shutdown",
         -1,
@@ -40,6 +43,21 @@ pub(super) const SPECS: &[Spec] = &[
         "Answers the version, for no reason.",
     ),
 ];
+
+const MODULE_SUBS: &[Spec] = &[
+    Spec::new("help", 2, "loading stale", "slow", module_help).about(
+        "server",
+        "5.0.0",
+        "Lists the subcommands.",
+    ),
+    Spec::new("list", 2, "admin noscript", "admin slow dangerous", |call| call.reply.array(0))
+        .tips("nondeterministic_output_order")
+        .about("server", "4.0.0", "Answers an empty list."),
+];
+
+fn module_help(call: &mut Call<'_>) {
+    super::help(call, "module");
+}
 
 fn dbsize(call: &mut Call<'_>) {
     call.reply.len(call.data.db().visible_len());

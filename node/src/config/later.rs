@@ -4,7 +4,7 @@
 //! as Redis 7.0: CONFIG GET shows them only to a client that gives their full name.
 
 use super::Kind::{Address, Int, List, Memory, Text, Word, Words, YesNo};
-use super::{Directive, Kind, key};
+use super::{Config, Directive, Kind, key};
 
 const INT: i64 = i32::MAX as i64;
 const LONG: i64 = i64::MAX;
@@ -13,8 +13,22 @@ const fn idle(name: &'static str, kind: Kind, default: &'static str) -> Directiv
     Directive { name, alias: "", kind, default, mutable: true, used: false }
 }
 
-/// The directives that Redis 7.0 does not have, and those that it only tolerates in a file. None has an
-/// effect here.
+const SLOT_STATS: Directive = Directive {
+    used: true,
+    ..idle("cluster-slot-stats-enabled", Words(&["no", "yes", "cpu", "net", "mem"]), "no")
+};
+
+impl Config {
+    /// Whether the time and the bytes of commands are counted for each slot.
+    pub(crate) fn counts_slot_loads(&self) -> bool {
+        self.value(&SLOT_STATS)
+            .split(|&byte| byte == b' ')
+            .any(|word| matches!(word, b"yes" | b"cpu" | b"net"))
+    }
+}
+
+/// The directives that Redis 7.0 does not have, and those that it only tolerates in a file. Only
+/// `cluster-slot-stats-enabled` has an effect here.
 #[rustfmt::skip]
 pub static LATER_DIRECTIVES: &[Directive] = &[
     idle("active-defrag-cycle-us", Int(0, 100_000), "500"),
@@ -39,7 +53,7 @@ pub static LATER_DIRECTIVES: &[Directive] = &[
     idle("cluster-slot-migration-max-archived-tasks", Int(1, INT), "32"),
     idle("cluster-slot-migration-sync-buffer-drain-timeout", Int(0, LONG), "60000"),
     idle("cluster-slot-migration-write-pause-timeout", Int(0, LONG), "10000"),
-    idle("cluster-slot-stats-enabled", Words(&["no", "yes", "cpu", "net", "mem"]), "no"),
+    SLOT_STATS,
     idle("commandlog-large-reply-max-len", Int(0, LONG), "128"),
     idle("commandlog-large-request-max-len", Int(0, LONG), "128"),
     idle("commandlog-reply-larger-than", Int(-1, LONG), "1048576"),

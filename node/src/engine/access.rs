@@ -178,6 +178,7 @@ impl Server<'_> {
     fn log_denial(&mut self, client: Place, event: Event) {
         let (now, control) = (self.data.now_ms, &mut *self.control);
         let max_len = usize::try_from(control.config.int(key::ACLLOG_MAX_LEN)).unwrap_or(usize::MAX);
+        *control.denials.entry(event.reason).or_default() += 1;
         control.access.log.add(event, control.clients[client].describe(now).as_bytes(), now, max_len);
     }
 

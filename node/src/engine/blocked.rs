@@ -138,6 +138,12 @@ impl Queues {
         self.queues.is_empty()
     }
 
+    /// Counts the keys that clients wait for, or only those that consumers of groups wait for.
+    pub(crate) fn keys(&self, only_of_groups: bool) -> usize {
+        let names = self.queues.keys().filter(|name| !only_of_groups || name.group.is_some());
+        names.map(|name| (name.db, &name.key)).collect::<BTreeSet<_>>().len()
+    }
+
     /// Returns the queues of a key, one for each consumer group and one for other clients.
     fn of_key(&self, db: usize, awaited: Awaited, key: &[u8]) -> Vec<QueueName> {
         let first = QueueName { db, awaited, key: key.into(), group: None };
@@ -298,7 +304,9 @@ impl Server<'_> {
             self.propagate_command(command, args, before);
             self.control.propagation.group(first);
         }
-        note_end(self, client, &mut reply, command, args, begun.elapsed());
+        let took = begun.elapsed();
+        note_end(self, client, &mut reply, command, args, took);
+        self.control.slot_loads.add(command, args, took, reply.mark().saturating_sub(mark));
         self.hold_output(client, unsent, requests);
         self.give_reply(client, reply, mark);
         true

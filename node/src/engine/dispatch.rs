@@ -167,6 +167,7 @@ pub(crate) fn run(
         server.data.db().ignores_use = true;
     }
     let before = server.control.propagation.is_read().then(|| server.data.changes());
+    let mark = reply.mark();
     (command.spec.run)(&mut Call {
         args,
         command,
@@ -200,7 +201,13 @@ pub(crate) fn run(
     if !waits {
         note_end(server, client, reply, command, args, took);
     }
-    if server.control.limits.spike_ms > 0 {
+    if server.control.limits.measures {
+        // A script counts as a whole, and a repeated write sends no reply.
+        let session = &server.control.clients[client];
+        if !waits && !session.in_script && server.control.routes.is_some() {
+            let sent = if session.repeats { 0 } else { reply.mark().saturating_sub(mark) };
+            server.control.slot_loads.add(command, args, took, sent);
+        }
         let event = if command.has(Flag::Fast) { "fast-command" } else { "command" };
         server.spike(event, begun);
     }

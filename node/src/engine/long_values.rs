@@ -65,7 +65,7 @@ impl Control {
         }
     }
 
-    /// Whether nothing would hold back, remove or refuse a reply with a string of this length.
+    /// Whether nothing would hold back, count, remove or refuse a reply with a string of this length.
     fn may_send(&self, client: Place, len: usize) -> bool {
         /// The head and the end of a bulk string are shorter than this.
         const FRAME: usize = 32;
@@ -75,6 +75,7 @@ impl Control {
             && !(session.has_imported || session.is_sent_on || session.outbox.has_waits())
             && !(session.in_exec || session.replica.is_some() || session.inflow.is_some())
             && (session.close, session.reply_mode) == (Close::Open, ReplyMode::On)
+            && !self.slot_loads.is_on()
             && len + FRAME <= self.most_output(client)
     }
 

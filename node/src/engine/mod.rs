@@ -26,12 +26,14 @@ mod repeat;
 mod scripts;
 mod session;
 mod shutdown;
+mod slot_loads;
 mod slowlog;
 mod sweep;
 mod tracking;
 mod transaction;
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -85,6 +87,7 @@ use access::Access;
 use evict::Policy;
 use limits::OutputLimit;
 use moves::Moves;
+use slot_loads::SlotLoads;
 use tracking::Tracking;
 
 /// The version of Redis whose behaviour this server has. Clients choose features by it.
@@ -123,6 +126,10 @@ pub struct Control {
     pub aof: Aof,
     /// Counters for INFO.
     pub stats: Stats,
+    /// How many requests and logins were denied, for each reason of ACL LOG.
+    pub(crate) denials: BTreeMap<&'static str, u64>,
+    /// Counters for CLUSTER SLOT-STATS.
+    pub(crate) slot_loads: SlotLoads,
     /// Subscriptions.
     pub pubsub: PubSub,
     /// The keys that clients have cached.
@@ -439,6 +446,8 @@ pub(crate) struct CachedLimits {
     pub(crate) slow_micros: u64,
     /// A command that takes this number of milliseconds is a latency spike. 0 means that none is.
     pub(crate) spike_ms: u64,
+    /// Whether spikes or the loads of slots are noted. A command tests both at once.
+    pub(crate) measures: bool,
     pub(crate) track_times: bool,
     /// Which keyspace events are published, and in which form.
     pub(crate) notices: Notices,
@@ -462,6 +471,8 @@ impl Engine {
             propagation: Propagation::default(),
             aof: Aof::default(),
             stats: Stats::default(),
+            denials: BTreeMap::new(),
+            slot_loads: SlotLoads::default(),
             routes: None,
             cluster: None,
             moves: Moves::default(),
@@ -574,6 +585,7 @@ impl Server<'_> {
     /// Publishes which node serves which slot. Clients that wait for keys of another node are
     /// redirected, and shard subscriptions of its slots end.
     pub fn publish_routes(&mut self, routes: RouteTable) {
+        self.control.slot_loads.reset(|slot| !routes.serves_shard(slot));
         self.control.routes = Some(Rc::new(routes));
         self.control.drop_foreign_shards();
         self.invalidate_foreign_slots();
@@ -603,6 +615,8 @@ impl Server<'_> {
             0 => usize::MAX,
             limit => limit,
         };
+        let counts_slots = self.control.cluster_enabled() && self.control.config.counts_slot_loads();
+        self.control.slot_loads.switch(counts_slots);
         self.control.limits = CachedLimits {
             max_bulk: self.control.config.int(key::PROTO_MAX_BULK_LEN),
             stops_writes: self.control.config.yes(key::STOP_WRITES_ON_BGSAVE_ERROR)
@@ -624,6 +638,7 @@ impl Server<'_> {
             slow_micros: u64::try_from(self.control.config.int(key::SLOWLOG_LOG_SLOWER_THAN))
                 .unwrap_or(u64::MAX),
             spike_ms: u64::try_from(self.control.config.int(key::LATENCY_MONITOR_THRESHOLD)).unwrap_or(0),
+            measures: counts_slots || self.control.config.int(key::LATENCY_MONITOR_THRESHOLD) > 0,
             track_times: self.control.config.yes(key::LATENCY_TRACKING),
             lazy_del: self.control.config.yes(key::LAZYFREE_LAZY_USER_DEL),
             lazy_flush: self.control.config.yes(key::LAZYFREE_LAZY_USER_FLUSH),

@@ -213,7 +213,7 @@ fn slots_are_counted_and_listed() {
     assert_eq!(node.run("CLUSTER COUNTKEYSINSLOT x"), "-ERR value is not an integer or out of range");
     assert_eq!(node.run("CLUSTER NOSUCH"), "-ERR unknown subcommand 'NOSUCH'. Try CLUSTER HELP.");
     assert_eq!(node.run("CLUSTER KEYSLOT"), "-ERR wrong number of arguments for 'cluster|keyslot' command");
-    assert!(node.run("CLUSTER HELP").starts_with("*69\r\n+CLUSTER <subcommand>"));
+    assert!(node.run("CLUSTER HELP").starts_with("*73\r\n+CLUSTER <subcommand>"));
 }
 
 #[test]

@@ -37,10 +37,10 @@ pub(super) const SPECS: &[Spec] =
         Spec::new("zmscore", -3, "readonly fast", "read sortedset fast", checked!(zmscore))
             .keys(1, 1, 1, "RO access")
             .about("sorted-set", "6.2.0", "Answers the scores of several members."),
-        Spec::new("zrank", 3, "readonly fast", "read sortedset fast", checked!(zrank))
+        Spec::new("zrank", -3, "readonly fast", "read sortedset fast", checked!(zrank))
             .keys(1, 1, 1, "RO access")
             .about("sorted-set", "2.0.0", "Answers the rank of a member from the lowest score."),
-        Spec::new("zrevrank", 3, "readonly fast", "read sortedset fast", checked!(zrevrank))
+        Spec::new("zrevrank", -3, "readonly fast", "read sortedset fast", checked!(zrevrank))
             .keys(1, 1, 1, "RO access")
             .about("sorted-set", "2.0.0", "Answers the rank of a member from the highest score."),
         Spec::new("zpopmin", -2, "write fast", "write sortedset fast", checked!(zpopmin))
@@ -239,9 +239,22 @@ fn zmscore(call: &mut Call<'_>) -> Outcome {
 
 fn rank(call: &mut Call<'_>, down: bool) -> Outcome {
     let args = call.args;
+    let with_score = args.is(3, "withscore");
+    if args.len() != 3 + usize::from(with_score) {
+        return Err(format!("wrong number of arguments for '{}' command", call.command.full_name).into());
+    }
     let zset = call.data.find::<Zset>(&args[1])?;
+    let score = zset.filter(|_| with_score).and_then(|z| z.score(&args[2]));
     match zset.and_then(|z| z.rank(&args[2]).map(|rank| if down { z.len() - 1 - rank } else { rank })) {
-        Some(rank) => call.reply.len(rank),
+        Some(rank) => match score {
+            Some(score) => {
+                call.reply.array(2);
+                call.reply.len(rank);
+                call.reply.double(score);
+            }
+            None => call.reply.len(rank),
+        },
+        None if with_score => call.reply.null_array(),
         None => call.reply.null(),
     }
     Ok(())

@@ -113,6 +113,11 @@ impl<'a> Request<'a> {
             positions.push(match text {
                 b"$" if self.group.is_some() => return Err(NO_LAST.into()),
                 b"$" => stream.map(|stream| stream.entries.last_id()).unwrap_or_default(),
+                b"+" if self.group.is_none() => {
+                    let last = stream.and_then(|stream| stream.entries.last());
+                    let before = last.and_then(|entry| entry.id.predecessor());
+                    before.or(stream.map(|stream| stream.entries.last_id())).unwrap_or_default()
+                }
                 b">" if self.group.is_none() => return Err(NO_NEW.into()),
                 b">" => NEW,
                 _ => id(text)?,
@@ -242,9 +247,9 @@ pub(super) fn xread(call: &mut Call<'_>) -> Outcome {
     if found > 0 {
         call.reply.in_front(mark, |reply| head(reply, found));
     } else if request.waits && call.may_wait() {
-        // The streams grow while the client waits, so its request gets ids in place of `$`.
+        // The streams grow while the client waits, so its request gets ids in place of `$` and `+`.
         let ids = request.ids.iter().zip(positions).map(|(text, id)| match text {
-            b"$" => Cow::Owned(id.to_text().into_bytes()),
+            b"$" | b"+" => Cow::Owned(id.to_text().into_bytes()),
             _ => Cow::Borrowed(text),
         });
         let others = call.args.slice(0, call.args.len() - ids.len());

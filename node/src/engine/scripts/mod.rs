@@ -27,6 +27,8 @@ pub struct Scripts {
     /// Present once a script has been compiled.
     vm: Option<Rc<Vm>>,
     cache: Cache,
+    /// How many scripts the cache has dropped to make room.
+    pub(crate) evicted: usize,
     /// Whether any script of the cache may have declared what it does.
     has_declared: bool,
     /// The libraries of functions.
@@ -78,6 +80,7 @@ impl Default for Scripts {
         Self {
             vm: None,
             cache: Cache::default(),
+            evicted: 0,
             has_declared: false,
             libraries: Libraries::default(),
             run: None,
@@ -119,7 +122,9 @@ impl Scripts {
         let id = vm.compile(code).map_err(|e| format!("Error compiling script (new function): {e}"))?;
         let name = String::from_utf8_lossy(&sha1).into();
         let script = Script { compiled: Rc::new(Compiled { vm, id }), flags, name };
+        let before = self.cache.len();
         self.cache.add(sha1, script.clone());
+        self.evicted += before + 1 - self.cache.len();
         Ok(script)
     }
 
