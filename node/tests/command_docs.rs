@@ -7,7 +7,7 @@ use crate::support::{TestClient, TestServer, Value};
 const SENTENCES: [&str; 5] = ["summary", "complexity", "history", "replaced_by", "notes"];
 
 /// Commands that Redis 7.0 does not have.
-const NEWER: [&str; 8] = [
+const NEWER: [&str; 9] = [
     "client|setinfo",
     "client|no-touch",
     "cluster|cancelslotmigrations",
@@ -16,6 +16,7 @@ const NEWER: [&str; 8] = [
     "cluster|migrateslots",
     "cluster|setslotsrange",
     "cluster|syncslots",
+    "waitaof",
 ];
 
 #[test]

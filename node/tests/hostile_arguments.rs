@@ -144,7 +144,7 @@ const WORDS: [&str; 95] = [
 
 /// Commands that end or stop the server or this connection, send several replies, or wait for other
 /// clients.
-const NOT_HERE: [&str; 25] = [
+const NOT_HERE: [&str; 26] = [
     "shutdown",
     "debug",
     "quit",
@@ -159,6 +159,7 @@ const NOT_HERE: [&str; 25] = [
     "config",
     "migrate",
     "wait",
+    "waitaof",
     "cluster",
     "reset",
     "hello",

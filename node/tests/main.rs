@@ -59,6 +59,7 @@ mod support;
 mod todays_files;
 mod tracking;
 mod types_against_redis;
+mod waitaof;
 
 use slotproof_node::memory::Counting;
 

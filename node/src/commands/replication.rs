@@ -9,7 +9,7 @@ use super::{Spec, text};
 use crate::config::key;
 use crate::engine::{Call, DumpContents, ReplyMode};
 use crate::replication::Backlog;
-use crate::replication::{Link, Replication, Report, backlog_size, named_node};
+use crate::replication::{FileWait, Link, NO_AOF, Replication, Report, backlog_size, named_node};
 use crate::resp::parse_i64;
 
 /// The commands of this family.
@@ -43,6 +43,9 @@ pub(super) const SPECS: &[Spec] = &[
     Spec::new("wait", 3, "noscript", "slow connection", wait)
         .tips("request_policy:all_shards response_policy:agg_min")
         .about("generic", "3.0.0", "Waits for replicas to acknowledge writes."),
+    Spec::new("waitaof", 4, "blocking", "slow blocking connection", waitaof)
+        .tips("request_policy:all_shards response_policy:agg_min")
+        .about("generic", "7.2.0", "Waits until writes are durable in append-only files."),
 ];
 
 fn sync(call: &mut Call<'_>) {
@@ -151,7 +154,8 @@ fn replconf(call: &mut Call<'_>) {
                 // There is no reply, because it would become part of the stream.
                 let client = call.client;
                 if let Some(offset) = parse_i64(value) {
-                    call.server().acknowledge(client, offset, Report::parse(args.from(i + 2)));
+                    let durable = args.is(i + 2, "fack").then(|| parse_i64(&args[i + 3])).flatten();
+                    call.server().acknowledge(client, offset, durable, Report::parse(args.from(i + 2)));
                 }
                 return;
             }
@@ -309,13 +313,9 @@ fn wait(call: &mut Call<'_>) {
     let Some(wanted) = parse_i64(&args[1]) else {
         return call.reply.error(text::NOT_INT);
     };
-    let timeout = match parse_i64(&args[2]) {
-        None => return call.reply.error("timeout is not an integer or out of range"),
-        Some(..0) => return call.reply.error("timeout is negative"),
-        Some(ms) => ms,
-    };
-    let Some(until_ms) = call.data.now_ms.checked_add(timeout) else {
-        return call.reply.error("timeout is out of range");
+    let until_ms = match end_of_wait(&args[2], call.data.now_ms) {
+        Ok(until_ms) => until_ms,
+        Err(why) => return call.reply.error(why),
     };
     let client = call.client;
     let in_transaction = call.session().multi.is_some() || call.session().in_exec;
@@ -328,7 +328,54 @@ fn wait(call: &mut Call<'_>) {
     if count >= wanted || in_transaction {
         return call.reply.int(count);
     }
-    call.server().wait_for_replicas(client, wanted, offset, (timeout > 0).then_some(until_ms));
+    call.server().wait_for_replicas(client, wanted, offset, None, until_ms);
+}
+
+fn waitaof(call: &mut Call<'_>) {
+    let (args, client) = (call.args, call.client);
+    let local = match parse_i64(&args[1]) {
+        Some(local @ 0..=1) => local,
+        Some(_) => return call.reply.error("value is out of range, value must between 0 and 1"),
+        None => return call.reply.error(text::NOT_INT),
+    };
+    let Some(wanted @ 0..) = parse_i64(&args[2]) else {
+        return call.reply.error("value is out of range, must be positive");
+    };
+    let until_ms = match end_of_wait(&args[3], call.data.now_ms) {
+        Ok(until_ms) => until_ms,
+        Err(why) => return call.reply.error(why),
+    };
+    if call.control.master().is_some() {
+        return call.reply.error(
+            "WAITAOF cannot be used with replica instances. Please also note that writes to replicas are just local \
+             and are not propagated.",
+        );
+    }
+    if local > 0 && !call.control.aof.is_on() {
+        return call.reply.error(NO_AOF);
+    }
+    let may_wait = call.may_wait();
+    let (offset, group) = match call.control.turn_has_written() {
+        // No file has these writes yet, and a transaction is handed over only as a whole.
+        true if !may_wait => (i64::MAX, u64::MAX),
+        true => (call.server().last_write(client), call.control.aof.last_group()),
+        false => (call.server().last_write(client), call.session().last_group),
+    };
+    let files = Some(FileWait { group, local });
+    if !may_wait || call.control.has_copies(offset, files, wanted) {
+        return call.control.count_copies(offset, files, call.reply);
+    }
+    call.server().wait_for_replicas(client, wanted, offset, files, until_ms);
+}
+
+/// Reads a timeout in milliseconds. Returns when it ends, or `None` for 0.
+fn end_of_wait(timeout: &[u8], now_ms: i64) -> Result<Option<i64>, &'static str> {
+    match parse_i64(timeout) {
+        None => Err("timeout is not an integer or out of range"),
+        Some(..0) => Err("timeout is negative"),
+        Some(0) => Ok(None),
+        Some(ms) => now_ms.checked_add(ms).map(Some).ok_or("timeout is out of range"),
+    }
 }
 
 fn role(call: &mut Call<'_>) {

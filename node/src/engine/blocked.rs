@@ -56,7 +56,7 @@ pub enum Waiting {
         /// The offset after the report of these slots.
         offset: i64,
     },
-    /// The acknowledgements of replicas that WAIT asks for.
+    /// The acknowledgements of replicas that WAIT or WAITAOF asks for.
     Replicas {
         /// The offset after the client's last write.
         offset: i64,
@@ -355,18 +355,18 @@ impl Server<'_> {
 
     /// Ends the wait of a client for keys or replicas. Returns false if it does not wait for them.
     pub(crate) fn unblock(&mut self, client: Place, why: Unblocked<'_>) -> bool {
-        let acknowledged = match &self.control.clients[client].blocked {
-            Some(Blocked { why: Waiting::Replicas { offset, .. }, .. }) => {
-                Some(self.control.acknowledgements(*offset))
-            }
+        let offset = match &self.control.clients[client].blocked {
+            Some(Blocked { why: Waiting::Replicas { offset, .. }, .. }) => Some(*offset),
             Some(Blocked { why: Waiting::Keys(_), .. }) => None,
             _ => return false,
         };
         let mut reply = self.control.clients[client].outbox.lend();
         let mark = reply.mark();
-        match (why, acknowledged) {
+        match (why, offset) {
             (Unblocked::Refused(text), _) => reply.error(text),
-            (Unblocked::TimedOut, Some(acknowledged)) => reply.int(acknowledged),
+            (Unblocked::TimedOut, Some(offset)) => {
+                self.control.count_copies(offset, self.control.clients[client].file_wait, &mut reply);
+            }
             (Unblocked::TimedOut, None) => reply.null_array(),
         }
         let wait = self.end_key_wait(client);

@@ -197,7 +197,8 @@ pub(crate) fn run(
     let took = *server.control.command_end.insert(Instant::now()) - begun;
     let stats = server.control.stats.of(command.id);
     stats.calls += 1;
-    let waits = command.has(Flag::Blocks) && server.control.clients[client].blocked.is_some();
+    let waits = command.has(Flag::Blocks)
+        && matches!(server.control.clients[client].blocked, Some(Blocked { why: Waiting::Keys(_), .. }));
     if !waits {
         note_end(server, client, reply, command, args, took);
     }

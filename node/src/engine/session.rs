@@ -197,6 +197,10 @@ pub struct Session {
     pub(crate) inflow: Option<Box<Inflow>>,
     /// The offset in the replication stream after its last write. `None` if it has to be looked up.
     pub last_write: Option<i64>,
+    /// The group of the append-only file with the last write of its earlier turns.
+    pub(crate) last_group: u64,
+    /// Present if its last wait for replicas is that of WAITAOF.
+    pub(crate) file_wait: Option<crate::replication::FileWait>,
     /// Whether its last requests have imported keys from another node and are not answered yet.
     pub has_imported: bool,
     /// Whether the answer to one of its last requests is ASK, and is not sent yet.
@@ -267,6 +271,8 @@ impl Session {
             replica: None,
             inflow: None,
             last_write: Some(0),
+            last_group: 0,
+            file_wait: None,
             has_imported: false,
             is_sent_on: false,
             has_told_slots: false,

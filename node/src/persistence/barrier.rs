@@ -68,7 +68,7 @@ impl Server<'_> {
         let stall = Duration::from_secs(self.control.config.int(key::REPL_TIMEOUT).unsigned_abs());
         match self.control.data_files() {
             DataFiles::Aof => self
-                .reach_aof_barrier(&mut barrier.aof, stall)
+                .reach_aof_barrier(&barrier.aof, stall)
                 .map_err(|why| format!("The append-only file can't be written: {why}")),
             DataFiles::Snapshot => self
                 .reach_save(barrier.save, waiter, stall)

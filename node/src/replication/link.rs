@@ -15,6 +15,7 @@ use slotproof_model::shard::{self, Event, NameCheck, NameReply, Outcome};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::durable::DurableOffset;
 use super::full_sync::receive_dump;
 use super::report::NAME_CAPABILITY;
 use super::{Link, Master, Repeater, with_server};
@@ -460,7 +461,7 @@ async fn repeat_stream(
         let control = &shared.borrow().control;
         (Rc::clone(&control.log), Arc::clone(&control.clients[client].outbox.wake))
     };
-    let mut next_ack = Instant::now();
+    let (mut next_ack, mut durable) = (Instant::now(), DurableOffset::default());
     loop {
         while shared.borrow().control.loading.is_some() {
             // During DEBUG RELOAD the stream waits until all keys are there again.
@@ -511,11 +512,13 @@ async fn repeat_stream(
             log.notice("Caching the disconnected master state.");
             return Err(Ended::AtOnce);
         }
-        if ack_requested || next_ack <= Instant::now() {
+        let is_news = durable.advance(&shared.borrow().control.aof, offset);
+        if ack_requested || is_news || next_ack <= Instant::now() {
             next_ack = Instant::now() + Duration::from_secs(1);
             // An acknowledgement of any offset would count for `min-replicas-to-write`.
             if !shared.borrow().control.replication.lineage().lacks_write() {
-                let request = shared.borrow().control.replication.report.acknowledgement(offset);
+                let request =
+                    shared.borrow().control.replication.report.acknowledgement(offset, durable.reached);
                 wire.offer(&request);
             }
         }

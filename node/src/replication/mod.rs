@@ -10,6 +10,7 @@
 mod backlog;
 mod copy_from_replica;
 mod dumps;
+mod durable;
 mod failover;
 mod follow;
 mod full_sync;
@@ -23,7 +24,7 @@ mod shutdown;
 mod shutdown_failover;
 mod unapplied;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use slotproof_model::shard::{Event, FilePlace, Outcome};
 
@@ -35,6 +36,7 @@ use crate::resp::OwnedArgs;
 pub use crate::released::replication::*;
 pub use backlog::Backlog;
 pub(crate) use copy_from_replica::copy_from_replica;
+pub(crate) use durable::{FileWait, NO_AOF};
 pub(crate) use follow::CurrentData;
 pub use follow::{Link, Master};
 pub(crate) use held_replies::SetSlotStep;
@@ -87,8 +89,8 @@ pub struct Replication {
     /// Keys with an expiry that clients have written to this server although it is a replica. The
     /// master does not know of them.
     own_expiring: VecDeque<(usize, Box<[u8]>)>,
-    /// Clients that have called WAIT. For some of them the wait may have ended.
-    waiting: Vec<Place>,
+    /// Clients that have called WAIT or WAITAOF. For some of them the wait may have ended.
+    waiting: BTreeSet<Place>,
     answers: Answers,
     unapplied: Unapplied,
     /// Present while this node does not join its cluster.

@@ -6,10 +6,11 @@ use std::net::SocketAddr;
 use slotproof_model::shard::{FullSync, Mismatch};
 
 use super::dumps::SharedDump;
-use super::{Link, Replication, Report};
+use super::{FileWait, Link, NO_AOF, Replication, Report};
 use crate::config::key;
 use crate::engine::{Blocked, Close, Command, Control, Flag, Place, Server, Session, Unblocked, Waiting};
 use crate::replication::Backlog;
+use crate::resp::Reply;
 use crate::trace::ShardEvent;
 
 /// The stage of a replica's synchronization.
@@ -46,6 +47,8 @@ pub struct Replica {
     pub(super) position: u64,
     /// The offset that it has acknowledged.
     pub acknowledged: i64,
+    /// The offset up to which its append-only file is durable.
+    pub(super) durable: Option<i64>,
     /// When the server last heard from it, as Unix time in milliseconds.
     pub heard_ms: i64,
     /// When it last acknowledged more than before, or all that there is, as Unix time in milliseconds.
@@ -71,6 +74,7 @@ impl Replica {
             dump_taken: 0,
             position,
             acknowledged: 0,
+            durable: None,
             heard_ms: now_ms,
             advanced_ms: now_ms,
             report: Report::default(),
@@ -181,6 +185,26 @@ impl Control {
     pub fn acknowledgements(&self, offset: i64) -> i64 {
         let online = self.replicas().filter(|(_, replica)| replica.stage == Stage::Online);
         online.filter(|(_, replica)| replica.acknowledged >= offset).count() as i64
+    }
+
+    /// Whether WAIT, or with `files` WAITAOF, need not wait any longer.
+    pub(crate) fn has_copies(&self, offset: i64, files: Option<FileWait>, wanted: i64) -> bool {
+        let Some(files) = files else { return self.acknowledgements(offset) >= wanted };
+        let [local, replicas] = self.durable_copies(files, offset);
+        local >= files.local && replicas >= wanted
+    }
+
+    /// Writes the reply of WAIT, or with `files` that of WAITAOF.
+    pub(crate) fn count_copies(&self, offset: i64, files: Option<FileWait>, reply: &mut Reply) {
+        let Some(files) = files else { return reply.int(self.acknowledgements(offset)) };
+        reply.array(2);
+        self.durable_copies(files, offset).into_iter().for_each(|count| reply.int(count));
+    }
+
+    /// Whether the running turn of a client has written something.
+    pub(crate) fn turn_has_written(&self) -> bool {
+        let propagation = &self.propagation;
+        propagation.has_writes() || self.turn.is_some_and(|(_, before)| before != propagation.requests())
     }
 
     /// Returns how many replicas are not too far behind (`min-replicas-max-lag`), or `None` if no
@@ -340,7 +364,7 @@ impl Server<'_> {
     }
 
     /// Notes the offset that a replica acknowledges.
-    pub(crate) fn acknowledge(&mut self, client: Place, offset: i64, report: Report) {
+    pub(crate) fn acknowledge(&mut self, client: Place, offset: i64, durable: Option<i64>, report: Report) {
         let (now, end) = (self.data.now_ms, self.control.replication_offset());
         // It may have taken all of its dump a moment ago.
         self.end_taken_dumps();
@@ -349,7 +373,7 @@ impl Server<'_> {
         if offset > replica.acknowledged || offset >= end {
             replica.advanced_ms = now;
         }
-        replica.report = report;
+        (replica.report, replica.durable) = (report, durable);
         self.control.moves.wake_jobs();
         replica.acknowledged = replica.acknowledged.max(offset);
         replica.heard_ms = now;
@@ -368,15 +392,18 @@ impl Server<'_> {
         }
     }
 
-    /// Ends the wait of clients whose WAIT has enough acknowledgements.
-    fn serve_wait(&mut self) {
+    /// Ends the wait of clients whose WAIT or WAITAOF has enough acknowledgements.
+    pub(super) fn serve_wait(&mut self) {
         for client in std::mem::take(&mut self.control.replication.waiting) {
             let blocked = self.control.clients.get(client).and_then(|session| session.blocked.as_ref());
             let Some(&Blocked { why: Waiting::Replicas { offset, wanted }, .. }) = blocked else { continue };
-            if self.control.acknowledgements(offset) >= wanted {
+            let files = self.control.clients[client].file_wait;
+            if files.is_some_and(|it| it.local > 0) && !self.control.aof.is_on() {
+                self.unblock(client, Unblocked::Refused(NO_AOF));
+            } else if self.control.has_copies(offset, files, wanted) {
                 self.unblock(client, Unblocked::TimedOut);
             } else {
-                self.control.replication.waiting.push(client);
+                self.control.replication.waiting.insert(client);
             }
         }
     }
@@ -387,18 +414,19 @@ impl Server<'_> {
         client: Place,
         wanted: i64,
         offset: i64,
+        files: Option<FileWait>,
         until_ms: Option<i64>,
     ) {
+        self.control.clients[client].file_wait = files;
         let why = Waiting::Replicas { offset, wanted };
         self.control.clients[client].blocked = Some(Blocked { why, until_ms });
-        self.control.replication.waiting.push(client);
-        self.control.replication.asks = true;
+        self.control.replication.waiting.insert(client);
+        self.control.replication.asks |= wanted > 0;
     }
 
     /// Returns the offset after a client's last write.
     pub(crate) fn last_write(&mut self, client: Place) -> i64 {
-        if self.control.propagation.has_writes() {
-            // Writes that are not handed over yet come from this client.
+        if self.control.turn_has_written() {
             self.hand_over();
             self.control.clients[client].last_write = None;
         }

@@ -41,10 +41,12 @@ impl Report {
         report
     }
 
-    /// Returns the request that acknowledges an offset.
-    pub(super) fn acknowledgement(&self, offset: i64) -> Vec<u8> {
+    /// Returns the request that acknowledges an offset. Other servers expect the durable one right after it.
+    pub(super) fn acknowledgement(&self, offset: i64, durable: Option<i64>) -> Vec<u8> {
+        let durable = durable.map(|offset| offset.to_string());
         let (offset, mut request) = (offset.to_string(), Vec::new());
         let mut words = vec!["REPLCONF", "ACK", &offset];
+        words.extend(durable.iter().flat_map(|offset| ["FACK", offset]));
         words.extend(self.fault.iter().flat_map(|why| ["fault", why]));
         for (job, is_saved) in &self.imports {
             words.extend([if *is_saved { "saved" } else { "saving" }, job.as_str()]);

@@ -119,6 +119,11 @@ pub struct Aof {
     last_group: u64,
     /// Groups up to this are as safe as `appendfsync` asks for.
     kept: u64,
+    /// Groups up to the first number are durable. The running fsync beside the writes reaches the second.
+    synced_group: u64,
+    syncing_group: u64,
+    /// Whether it was switched on, and what was durable, when that was last announced.
+    announced: (bool, Option<u64>),
     /// Clients whose output is held back, each with the group that it waits for.
     waiting: VecDeque<(u64, Place)>,
     /// Groups that threads are writing, in order.
@@ -194,6 +199,9 @@ impl Default for Aof {
             group: 1,
             last_group: 0,
             kept: 0,
+            synced_group: 0,
+            syncing_group: 0,
+            announced: (false, None),
             waiting: VecDeque::new(),
             fsync_time: Duration::ZERO,
             released: None,
@@ -275,11 +283,15 @@ impl Aof {
         self.ring.notify_one();
     }
 
-    /// Returns how far the data goes that is written, and the data that is durable. Before the first
-    /// rewrite has succeeded, a start would load none of it. After a failed fsync the file may lack any.
+    /// Whether a start would load all that is written. Before the first rewrite has succeeded, it would
+    /// load nothing. After a failed fsync the file may lack any write.
+    fn is_whole(&self) -> bool {
+        self.state == State::On && self.fsync_failure.is_none()
+    }
+
+    /// Returns how far the data goes that is written, and the data that is durable.
     pub(crate) fn progress(&self) -> (Progress, Progress) {
-        let is_whole = self.state == State::On && self.fsync_failure.is_none();
-        let reached = if is_whole { self.reached } else { Reached::default() };
+        let reached = if self.is_whole() { self.reached } else { Reached::default() };
         (reached.written, reached.durable)
     }
 
@@ -308,6 +320,17 @@ impl Aof {
     /// Returns the last group of writes that may be acknowledged.
     pub(crate) fn kept(&self) -> u64 {
         self.kept
+    }
+
+    /// Returns the group to which the last writes belong.
+    pub(crate) fn last_group(&self) -> u64 {
+        self.last_group
+    }
+
+    /// Returns the last group that survives a power failure, with all data before it.
+    pub(crate) fn durable(&self) -> Option<u64> {
+        let target = self.target.as_ref().filter(|target| self.is_whole() && !target.file.lacks_writes())?;
+        Some(if target.synced >= target.len { self.kept } else { self.synced_group })
     }
 
     /// Returns how many bytes no thread has taken yet.
@@ -375,6 +398,7 @@ impl Server<'_> {
             // the group of the last writes.
             let group = if self.control.propagation.has_writes() { aof.group } else { aof.last_group };
             let session = &mut self.control.clients[client];
+            session.last_group = group;
             let waits = session.inflow.as_ref().is_none_or(|inflow| inflow.waits_for_file);
             if waits && group > aof.kept && session.outbox.hold(from, group) {
                 aof.waiting.push_back((group, client));

@@ -389,6 +389,7 @@ impl Server<'_> {
         if aof.state == State::Beginning && aof.target.is_some() {
             aof.state = State::On;
         }
+        aof.ring.notify_one();
     }
 
     fn rewrite_failed(&mut self) {

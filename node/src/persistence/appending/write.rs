@@ -215,6 +215,7 @@ impl Server<'_> {
                 match result {
                     Ok(()) if len > target.synced => {
                         (target.synced, aof.reached.durable) = (len, aof.reached.syncing);
+                        aof.synced_group = aof.syncing_group;
                     }
                     Ok(()) => {}
                     Err(e) => {
@@ -247,6 +248,10 @@ impl Server<'_> {
         }
         if before > self.control.aof.waiting.len() {
             self.control.aof.released = Some((before, Instant::now()));
+        }
+        let state = (self.control.aof.is_on(), self.control.aof.durable());
+        if std::mem::replace(&mut self.control.aof.announced, state) != state {
+            self.announce_durable();
         }
     }
 
@@ -302,7 +307,7 @@ impl Server<'_> {
         let Some(target) = aof.target.as_ref().filter(|target| target.synced < target.len) else { return };
         let (file, len) = (Arc::clone(&target.file), target.len);
         (aof.syncing, aof.synced) = (Some(now), Some(now));
-        aof.reached.syncing = aof.reached.written;
+        (aof.reached.syncing, aof.syncing_group) = (aof.reached.written, aof.kept);
         self.start_aof_work(move || {
             let result = file.sync(len);
             Done::Synced { file, len, result }
