@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use crate::power::{Fault, Recorder};
 use crate::support::folder::Folder;
 use crate::support::{TestClient, TestServer, field, files_in, info, wait_for};
 
@@ -35,9 +36,15 @@ impl Home {
     }
 
     pub(crate) fn start(&self) -> TestServer {
-        let (mut command, port) = self.command(env!("CARGO_BIN_EXE_slotproof-node"));
-        command.env("SLOTPROOF_DURABLE", self.dir.path("durable"));
+        let (command, port) = self.command(env!("CARGO_BIN_EXE_slotproof-node"));
         TestServer::spawn(command, port)
+    }
+
+    pub(crate) fn start_recorded(&self) -> (Recorder, TestServer) {
+        let (mut command, port) = self.command(env!("CARGO_BIN_EXE_slotproof-node"));
+        let recorder = Recorder::new(Fault::None);
+        command.envs([recorder.variable()]);
+        (recorder, TestServer::spawn(command, port))
     }
 
     /// Starts a server that must refuse the files. Returns its output.
@@ -64,11 +71,6 @@ impl Home {
             manifest.push_str(&format!("file {name} seq {} type i\n", i + 1));
         }
         fs::write(self.path("appendonly.aof.manifest"), manifest).expect("written");
-    }
-
-    /// Returns the record of what fsync has made durable.
-    pub(crate) fn durable(&self) -> String {
-        fs::read_to_string(self.dir.path("durable")).expect("a record")
     }
 }
 
@@ -328,20 +330,20 @@ fn files_of_an_earlier_process_count_until_the_first_rewrite_is_done() {
 #[test]
 fn no_fsync_is_called_during_a_rewrite_if_that_is_configured() {
     let home = Home::new(&["--appendfsync", "always", "--no-appendfsync-on-rewrite", "yes"]);
-    let mut server = home.start();
+    let (disk, mut server) = home.start_recorded();
     let mut client = server.client();
-    let before = home.durable();
+    let before = disk.record().fsyncs;
     assert_eq!(client.run("SET a 1"), "+OK");
-    assert_ne!(home.durable(), before);
+    assert_ne!(disk.record().fsyncs, before);
     assert_eq!(client.run(ENDLESS), "+OK");
     client.run("BGREWRITEAOF");
     server.wait_for("Creating AOF incr file appendonly.aof.2.incr.aof on background rewrite");
-    let before = home.durable();
+    let before = disk.record().fsyncs;
     assert_eq!(client.run("SET b 2"), "+OK");
-    assert_eq!(home.durable(), before);
+    assert_eq!(disk.record().fsyncs, before);
     assert_eq!(client.run("CONFIG SET appendonly no"), "+OK");
     wait_for("the file is durable at its end", || {
-        home.durable()[before.len()..].contains("length appendonly.aof.2.incr.aof ")
+        disk.durable_len(&home.path("appendonly.aof.2.incr.aof")) > 0
     });
 }
 

@@ -1,7 +1,6 @@
 //! Tests of the append-only file when the process, the power or the disk fails.
 
-use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,6 +9,7 @@ use std::time::Instant;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use crate::aof::{Home, requests, rewritten};
+use crate::power::Recorder;
 use crate::replication::{follow, wait_until_read};
 use crate::seed::seed_or;
 use crate::support::{Dice, TestClient, TestServer, field, info, wait_for};
@@ -24,29 +24,6 @@ impl Home {
             .arg(node.get_program())
             .args(node.get_args());
         TestServer::spawn(command, port)
-    }
-
-    /// Simulates a power failure: removes everything that fsync has not made durable.
-    fn power_failure(&self) {
-        let record = self.durable();
-        let (mut manifest, mut lengths) = ("", BTreeMap::<&str, u64>::new());
-        for line in record.lines().filter_map(|line| line.strip_suffix(';')) {
-            let words: Vec<&str> = line.splitn(3, ' ').collect();
-            let length = || words[2].parse().expect("a length");
-            match words[0] {
-                "content" => manifest = words[2],
-                "opened" => drop(lengths.insert(words[1], length())),
-                "length" => drop(lengths.insert(words[1], length().max(lengths[words[1]]))),
-                other => panic!("what is {other}?"),
-            }
-        }
-        fs::write(self.path("appendonly.aof.manifest"), manifest.replace("\\n", "\n")).expect("written");
-        for name in self.files().iter().filter(|name| name.ends_with(".incr.aof")) {
-            let durable = lengths.get(name.as_str()).copied().unwrap_or(0);
-            let file = OpenOptions::new().write(true).open(self.path(name)).expect("a file");
-            let len = file.metadata().expect("its size").len();
-            file.set_len(len.min(durable)).expect("cut");
-        }
     }
 }
 
@@ -182,8 +159,8 @@ struct Written {
 }
 
 /// Clients write until the server is killed. Then a server starts with its files, and must have all
-/// acknowledged writes. `ends` does something else to the files before that.
-fn kill_rounds(rounds: u64, first_seed: u64, fsync: &str, ends: impl Fn(&Home)) {
+/// acknowledged writes. If the power fails, it gets only what is durable.
+fn kill_rounds(rounds: u64, first_seed: u64, fsync: &str, power_fails: bool) {
     const CLIENTS: usize = 4;
     for seed in first_seed..first_seed + rounds {
         eprintln!("{fsync}: seed {seed}");
@@ -192,7 +169,8 @@ fn kill_rounds(rounds: u64, first_seed: u64, fsync: &str, ends: impl Fn(&Home)) 
         let home = Home::new(&["--appendfsync", fsync, "--aof-use-rdb-preamble", preamble]);
         let written: Vec<Written> = (0..CLIENTS).map(|_| Written::default()).collect();
         for _ in 0..1 + dice.below(3) {
-            let mut server = home.start();
+            let (disk, server) = power_fails.then(|| home.start_recorded()).unzip();
+            let mut server = server.unwrap_or_else(|| home.start());
             let port = server.port;
             check(port, &written);
             let (kill_after, rewrite_after) = (dice.below(300) as u64, dice.below(300) as u64);
@@ -214,7 +192,7 @@ fn kill_rounds(rounds: u64, first_seed: u64, fsync: &str, ends: impl Fn(&Home)) 
                 server.child.wait().expect("it ends");
                 is_over.store(true, Ordering::Relaxed);
             });
-            ends(&home);
+            disk.into_iter().for_each(Recorder::cut_power);
         }
         check(home.start().port, &written);
     }
@@ -258,34 +236,34 @@ fn check(port: u16, written: &[Written]) {
 
 #[test]
 fn no_acknowledged_write_is_lost_by_a_kill() {
-    kill_rounds(3, 1, "everysec", |_| {});
-    kill_rounds(2, 1, "always", |_| {});
+    kill_rounds(3, 1, "everysec", false);
+    kill_rounds(2, 1, "always", false);
 }
 
 #[test]
 fn with_always_no_acknowledged_write_is_lost_by_a_power_failure() {
-    kill_rounds(3, 100, "always", Home::power_failure);
+    kill_rounds(3, 100, "always", true);
 }
 
 #[test]
 #[ignore = "long: 60 s"]
 fn no_acknowledged_write_is_lost_by_hundreds_of_kills() {
-    kill_rounds(100, seed_or(1000), "everysec", |_| {});
-    kill_rounds(100, seed_or(2000), "always", Home::power_failure);
+    kill_rounds(100, seed_or(1000), "everysec", false);
+    kill_rounds(100, seed_or(2000), "always", true);
 }
 
 #[test]
 fn with_everysec_writes_become_durable_without_further_writes() {
     let home = Home::new(&[]);
-    let server = home.start();
+    let (disk, server) = home.start_recorded();
     let mut client = server.client();
     client.run("SET a 1");
-    let len = || fs::metadata(home.path("appendonly.aof.1.incr.aof")).expect("the file").len();
-    let line = format!("length appendonly.aof.1.incr.aof {};", len());
-    wait_for("an fsync has reached the write", || home.durable().contains(&line));
+    let file = home.path("appendonly.aof.1.incr.aof");
+    let len = fs::metadata(&file).expect("the file").len();
+    wait_for("an fsync has reached the write", || disk.durable_len(&file) == len);
     client.run("SET b 2");
     drop(server);
-    home.power_failure();
+    disk.cut_power();
     assert_eq!(home.start().client().run("GET a"), "\"1\"");
 }
 
@@ -295,19 +273,17 @@ fn with_everysec_writes_become_durable_without_further_writes() {
 fn with_everysec_writes_become_durable_while_further_ones_come() {
     let home = Home::new(&[]);
     for round in 0..3 {
-        let server = home.start();
+        let (disk, server) = home.start_recorded();
         let (mut client, begun) = (server.client(), Instant::now());
         client.run(&format!("SET k {round}"));
         let written = fs::metadata(home.path("appendonly.aof.1.incr.aof")).expect("the file").len();
         wait_for("an fsync has reached the write", || {
             client.run("INCR other");
-            let record = home.durable();
-            let lengths = record.split("length appendonly.aof.1.incr.aof ").skip(1);
-            lengths.filter_map(|rest| rest.split(';').next()?.parse::<u64>().ok()).any(|len| len >= written)
+            disk.durable_len(&home.path("appendonly.aof.1.incr.aof")) >= written
         });
         eprintln!("round {round}: the write was durable after {} ms", begun.elapsed().as_millis());
         drop(server);
-        home.power_failure();
+        disk.cut_power();
         assert_eq!(home.start().client().run("GET k"), format!("\"{round}\""));
     }
 }

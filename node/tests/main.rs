@@ -36,6 +36,7 @@ mod notifications;
 mod own_rule;
 mod payloads;
 mod plain;
+mod power;
 mod pressure;
 mod process;
 mod protection;

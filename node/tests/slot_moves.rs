@@ -6,7 +6,7 @@ mod files;
 mod journals;
 mod obstacles;
 mod pace;
-mod stage;
+pub(crate) mod stage;
 mod valkey;
 
 use stage::{A, JOB, KEYS, Node, Relay, blocked, content, fill, pair, say};

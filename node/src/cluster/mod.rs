@@ -31,7 +31,7 @@ use slotproof_model::{
 use tokio::sync::Notify;
 
 use crate::config::{StartError, key};
-use crate::disk::is_full;
+use crate::disk::{is_full, note_sent};
 use crate::engine::{Control, Server, Shared};
 use crate::net::tls::Tls;
 use crate::net::{Connection, Dialer, NewSocket, bind_listener, bind_names};
@@ -405,6 +405,7 @@ impl Cluster {
         }
         let mut bytes = wire::encode(&message);
         let frame = if self.trace.is_on() { frame_hash(&bytes) } else { 0 };
+        note_sent(&bytes);
         self.add_report(number, &mut bytes);
         if !self.links.send(number, bytes, self.link_limit) {
             return self.traced(|t| t.write(Event::Unsent));

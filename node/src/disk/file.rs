@@ -1,10 +1,12 @@
 //! An open file that may be changed.
 
 use std::fs::{self, Metadata, OpenOptions, Permissions, TryLockError};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::FileExt;
+use std::io::{self, Read, Seek, Write};
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::time::SystemTime;
+
+use super::{Operation, watched};
 
 /// Wraps [`fs::File`], and has its methods. It never gives the descriptor away.
 #[derive(Debug)]
@@ -22,27 +24,29 @@ impl File {
 
     /// Opens a file with any options but `append`: each write has a known offset.
     pub(crate) fn open_with(path: &Path, options: &OpenOptions) -> io::Result<Self> {
-        options.open(path).map(Self)
+        watched(&|| Operation::Create(path.into()), || options.open(path).map(Self))
     }
 
     pub(crate) fn write_all_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
-        self.0.write_all_at(bytes, at)
+        watched(&|| Operation::Write { inode: self.inode(), at, bytes: bytes.into() }, || {
+            self.0.write_all_at(bytes, at)
+        })
     }
 
     pub(crate) fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+        watched(&|| Operation::SetLen { inode: self.inode(), len }, || self.0.set_len(len))
     }
 
     pub(crate) fn set_modified(&self, time: SystemTime) -> io::Result<()> {
-        self.0.set_modified(time)
+        watched(&|| Operation::SetModified(self.inode()), || self.0.set_modified(time))
     }
 
     pub(crate) fn sync_all(&self) -> io::Result<()> {
-        self.0.sync_all()
+        watched(&|| Operation::Sync(self.inode()), || self.0.sync_all())
     }
 
     pub(crate) fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()
+        watched(&|| Operation::Sync(self.inode()), || self.0.sync_data())
     }
 
     pub(crate) fn set_permissions(&self, permissions: Permissions) -> io::Result<()> {
@@ -64,6 +68,10 @@ impl File {
     pub(crate) fn try_lock(&self) -> Result<(), TryLockError> {
         self.0.try_lock()
     }
+
+    fn inode(&self) -> u64 {
+        self.0.metadata().map_or(0, |about| about.ino())
+    }
 }
 
 impl Read for File {
@@ -74,7 +82,9 @@ impl Read for File {
 
 impl Write for File {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes)
+        let at = || (&self.0).stream_position().unwrap_or(0);
+        let describe = || Operation::Write { inode: self.inode(), at: at(), bytes: bytes.into() };
+        watched(&describe, || (&self.0).write_all(bytes)).map(|()| bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

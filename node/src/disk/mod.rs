@@ -4,12 +4,17 @@
 #![allow(clippy::disallowed_methods)]
 
 mod file;
+mod operation;
+mod watcher;
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
 
 pub(crate) use file::File;
+use operation::Operation;
+use watcher::watched;
+pub(crate) use watcher::{boot_number, note_sent};
 
 /// Whether an error means that there is no room for a write.
 pub(crate) fn is_full(error: &io::Error) -> bool {
@@ -54,7 +59,7 @@ pub(crate) fn overwrite(path: &Path, content: &[u8]) -> io::Result<File> {
 }
 
 pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    fs::rename(from, to)
+    watched(&|| Operation::Rename(from.into(), to.into()), || fs::rename(from, to))
 }
 
 /// Exchanges the names of two files. Not every file system supports this.
@@ -62,7 +67,9 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
 pub(crate) fn exchange(a: &Path, b: &Path) -> io::Result<()> {
     use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-    Ok(renameat_with(CWD, a, CWD, b, RenameFlags::EXCHANGE)?)
+    watched(&|| Operation::Exchange(a.into(), b.into()), || {
+        Ok(renameat_with(CWD, a, CWD, b, RenameFlags::EXCHANGE)?)
+    })
 }
 
 #[cfg(not(any(target_os = "linux", target_vendor = "apple")))]
@@ -71,17 +78,17 @@ pub(crate) fn exchange(_: &Path, _: &Path) -> io::Result<()> {
 }
 
 pub(crate) fn hard_link(from: &Path, to: &Path) -> io::Result<()> {
-    fs::hard_link(from, to)
+    watched(&|| Operation::Link(from.into(), to.into()), || fs::hard_link(from, to))
 }
 
 pub(crate) fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
-    fs::remove_file(path)
+    watched(&|| Operation::Remove(path.as_ref().into()), || fs::remove_file(&path))
 }
 
 pub(crate) fn create_dir(path: &Path) -> io::Result<()> {
-    fs::create_dir(path)
+    watched(&|| Operation::Create(path.into()), || fs::create_dir(path))
 }
 
 pub(crate) fn remove_dir_all(path: &Path) -> io::Result<()> {
-    fs::remove_dir_all(path)
+    watched(&|| Operation::Remove(path.into()), || fs::remove_dir_all(path))
 }

@@ -6,9 +6,9 @@ use slotproof_model::shard::{Event, Lineage, Origin, Outcome, Own, Seed, Stream,
 use slotproof_model::{FileReport, Progress};
 
 use super::{Backlog, History, Replication};
+use crate::disk::boot_number;
 use crate::engine::Server;
 use crate::observe::{random_hex, unix_micros};
-use crate::persistence::aof::boot_number;
 use crate::trace::{ShardEvent, Tracer};
 
 /// The lineage of this server. Only [`Server::lineage_step`] changes it.

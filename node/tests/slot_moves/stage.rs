@@ -13,19 +13,20 @@ use crate::support::{TestClient, TestServer, field, free_port, slotproof, wait_f
 /// The slot of the tag `{a}`, which the tests move, and that of `{b}`, which stays.
 pub(super) const A: u16 = 15495;
 pub(super) const JOB: &str = "0123456789012345678901234567890123456789";
+const NO_WORD: &str = "no stream has this text";
 
 /// A cluster node that can be started again.
-pub(super) struct Node {
-    pub(super) server: TestServer,
-    pub(super) id: String,
-    pub(super) dir: TempDir,
+pub(crate) struct Node {
+    pub(crate) server: TestServer,
+    pub(crate) id: String,
+    pub(crate) dir: TempDir,
     pub(super) bus: u16,
     program: std::ffi::OsString,
     options: Vec<String>,
 }
 
 impl Node {
-    pub(super) fn start(options: &str) -> Self {
+    pub(crate) fn start(options: &str) -> Self {
         Self::start_as(slotproof().get_program().into(), options)
     }
 
@@ -48,12 +49,12 @@ impl Node {
     }
 
     /// Kills the process and starts another one on its files.
-    pub(super) fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.kill();
         self.server = spawn(&self.program, &self.options, self.server.port);
     }
 
-    pub(super) fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         self.server.child.kill().expect("killed");
         self.server.child.wait().expect("ended");
     }
@@ -64,26 +65,26 @@ impl Node {
     }
 
     /// Waits until the node serves clients and has no record.
-    pub(super) fn has_settled(&self) {
+    pub(crate) fn has_settled(&self) {
         self.shows("INFO cluster", "handover_records:0");
         self.shows("CLUSTER INFO", "cluster_state:ok");
     }
 
     /// Sends one request on a new connection.
-    pub(super) fn run(&self, request: &str) -> String {
+    pub(crate) fn run(&self, request: &str) -> String {
         self.client().run(request)
     }
 
-    pub(super) fn client(&self) -> TestClient {
+    pub(crate) fn client(&self) -> TestClient {
         self.server.client()
     }
 
-    pub(super) fn ok(&self, request: &str) {
+    pub(crate) fn ok(&self, request: &str) {
         assert_eq!(self.run(request), "+OK", "{request}");
     }
 
     /// Waits until the reply to a request contains a text, and returns the reply.
-    pub(super) fn shows(&self, request: &str, text: &str) -> String {
+    pub(crate) fn shows(&self, request: &str, text: &str) -> String {
         let (mut client, mut reply) = (self.client(), String::new());
         wait_for(&format!("{request} shows {text}"), || {
             // The nodes need the processor more.
@@ -94,19 +95,19 @@ impl Node {
         reply
     }
 
-    pub(super) fn has_in_slot(&self, keys: usize) {
+    pub(crate) fn has_in_slot(&self, keys: usize) {
         let request = format!("CLUSTER COUNTKEYSINSLOT {A}");
         wait_for(&format!("the slot has {keys} keys"), || self.run(&request) == format!(":{keys}"));
     }
 
-    pub(super) fn meet(&self, other: &Self) {
+    pub(crate) fn meet(&self, other: &Self) {
         self.ok(&format!("CLUSTER MEET 127.0.0.1 {} {}", other.server.port, other.bus));
         self.shows("CLUSTER NODES", &other.id);
         other.shows("CLUSTER NODES", &self.id);
     }
 
     /// Makes this node a replica of `master`, and waits until the `other` master knows it too.
-    pub(super) fn follow(&self, master: &Self, other: &Self) {
+    pub(crate) fn follow(&self, master: &Self, other: &Self) {
         self.meet(master);
         self.meet(other);
         self.ok(&format!("CLUSTER REPLICATE {}", master.id));
@@ -121,12 +122,12 @@ impl Node {
     }
 
     /// Starts to move the slot of `{a}`.
-    pub(super) fn migrate(&self, to: &Self) {
+    pub(crate) fn migrate(&self, to: &Self) {
         self.ok(&format!("CLUSTER MIGRATESLOTS SLOTSRANGE {A} {A} NODE {}", to.id));
     }
 
     /// Waits until the newest job has ended. Returns its state, its protocol and its message.
-    pub(super) fn outcome(&self) -> [String; 3] {
+    pub(crate) fn outcome(&self) -> [String; 3] {
         let mut found = [const { String::new() }; 3];
         wait_for("the job has ended", || {
             std::thread::sleep(std::time::Duration::from_millis(2));
@@ -165,8 +166,11 @@ impl Node {
     }
 }
 
+/// An option like `SLOTPROOF_NAME=value` sets a variable of the environment.
 fn spawn(program: &std::ffi::OsStr, options: &[String], port: u16) -> TestServer {
     let mut command = Command::new(program);
+    let (variables, options): (Vec<_>, Vec<_>) = options.iter().partition(|it| it.starts_with("SLOTPROOF_"));
+    command.envs(variables.iter().filter_map(|it| it.split_once('=')));
     command.args(["--save", ""]).args(options);
     TestServer::spawn(command, port)
 }
@@ -177,7 +181,7 @@ pub(super) fn say(client: &mut TestClient, line: &str) {
 }
 
 /// Forms a cluster in which the target has only slot 0.
-pub(super) fn pair(source: Node, target: Node) -> (Node, Node) {
+pub(crate) fn pair(source: Node, target: Node) -> (Node, Node) {
     source.ok("CLUSTER SET-CONFIG-EPOCH 1");
     target.ok("CLUSTER SET-CONFIG-EPOCH 2");
     source.ok("CLUSTER ADDSLOTSRANGE 1 16383");
@@ -199,14 +203,14 @@ pub(super) fn blocked(node: &Node, clients: usize) {
 
 /// Carries the connections to a target, which announces the port of the relay. It can stop the first
 /// stream of a job.
-pub(super) struct Relay {
+pub(crate) struct Relay {
     stopped: Receiver<()>,
     next: Sender<&'static str>,
 }
 
 impl Relay {
     /// Starts a source and a target. The stream stops before it brings `word`.
-    pub(super) fn between(source: &str, target: &str, word: &'static str) -> (Node, Node, Self) {
+    pub(crate) fn between(source: &str, target: &str, word: &'static str) -> (Node, Node, Self) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = listener.local_addr().expect("its address").port();
         let target = Node::start(&format!("--cluster-announce-port {port} {target}"));
@@ -226,8 +230,17 @@ impl Relay {
         self.stopped.recv_timeout(std::time::Duration::from_secs(60)).expect("the stream reaches the word");
     }
 
+    /// Calls `work` when the stream has stopped or its job has failed, and lets the stream go on.
+    pub(crate) fn interrupt(&self, source: &Node, work: impl FnOnce()) {
+        wait_for("the stream has stopped", || {
+            self.stopped.try_recv().is_ok() || source.run("CLUSTER GETSLOTMIGRATIONS").contains("failed")
+        });
+        work();
+        let _ = self.next.send(NO_WORD);
+    }
+
     pub(super) fn go_on(&self) {
-        self.go_on_until("no stream has this text");
+        self.go_on_until(NO_WORD);
     }
 
     pub(super) fn go_on_until(&self, word: &'static str) {

@@ -67,7 +67,8 @@ impl Folder {
         self.command(slotproof()).0.args(options).stdin(Stdio::null()).output().expect("it ends")
     }
 
-    fn try_start(&self, limits: &str, options: &str) -> Result<TestServer, String> {
+    /// Starts a server after some commands of the shell. The error has the output of the server.
+    pub fn try_start(&self, limits: &str, options: &str) -> Result<TestServer, String> {
         let mut shell = Command::new("sh");
         shell.args([
             "-c",

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use slotproof_model::shard::Contact;
 use slotproof_model::{Address, NodeId, Progress, Saved};
 
-use crate::persistence::aof::boot_number;
+use crate::disk::boot_number;
 
 /// What all rounds of questions have shown.
 pub(super) struct Remarks {

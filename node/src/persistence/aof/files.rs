@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
-use super::{BadManifest, Manifest, durable};
+use super::{BadManifest, Manifest};
 use crate::disk::{self, File};
 use crate::persistence::{InUse, NameLocks};
 
@@ -139,19 +139,14 @@ impl Directory {
         written.map_err(|e| {
             let _ = disk::remove_file(&temporary);
             format!("Error trying to write the AOF manifest file {}: {}", name.escape_ascii(), reason(&e))
-        })?;
-        durable::note(&self.path_of(&name), durable::What::Content(&content));
-        Ok(())
+        })
     }
 
     /// Makes the manifest durable that is there already. This needs no free space. The process before
     /// may have ended between replacing it and its last fsync.
-    pub(crate) fn keep(&self, manifest: &Manifest) -> Result<(), String> {
+    pub(crate) fn keep(&self) -> Result<(), String> {
         self.sync()
-            .map_err(|e| format!("Fail to fsync AOF directory {}: {}", self.path.display(), reason(&e)))?;
-        let path = self.path_of(&[&self.file, &b".manifest"[..]].concat());
-        durable::note(&path, durable::What::Content(&manifest.render()));
-        Ok(())
+            .map_err(|e| format!("Fail to fsync AOF directory {}: {}", self.path.display(), reason(&e)))
     }
 
     /// Creates the directory if it is missing, and keeps other servers out of it.
@@ -228,7 +223,6 @@ impl AppendedFile {
     /// Takes a file that is durable.
     fn new(file: File, path: PathBuf) -> io::Result<Self> {
         let len = file.metadata()?.len();
-        durable::note(&path, durable::What::Opened(len));
         let (end, moved) = (Mutex::new(Some(len)), Condvar::new());
         Ok(Self { file, path, end, moved, lacks_writes: AtomicBool::new(false) })
     }
@@ -258,12 +252,12 @@ impl AppendedFile {
         drop(end);
         self.moved.notify_all();
         written?;
-        own.map_or(Ok(()), |own| self.make_durable(own, at + group.len() as u64))
+        own.map_or(Ok(()), |own| self.make_durable(own))
     }
 
-    /// Makes the file durable up to a length, in bytes.
-    pub fn sync(&self, length: u64) -> io::Result<()> {
-        self.make_durable(self.open_again(), length)
+    /// Makes the file durable, at least up to a length in bytes.
+    pub fn sync(&self, _length: u64) -> io::Result<()> {
+        self.make_durable(self.open_again())
     }
 
     /// Continues after a failure: the next group is written at this offset. No other thread may be
@@ -285,15 +279,13 @@ impl AppendedFile {
 
     /// Calls fsync for a descriptor of the caller. Somebody may have removed the file, and then there
     /// is none.
-    fn make_durable(&self, own: Option<File>, length: u64) -> io::Result<()> {
+    fn make_durable(&self, own: Option<File>) -> io::Result<()> {
         let synced = own.as_ref().unwrap_or(&self.file).sync_data();
         if synced.is_err() {
             // The system may have dropped this data.
             self.lacks_writes.store(true, Ordering::Relaxed);
         }
-        synced?;
-        durable::note(&self.path, durable::What::Length(length));
-        Ok(())
+        synced
     }
 
     fn end(&self) -> MutexGuard<'_, Option<u64>> {

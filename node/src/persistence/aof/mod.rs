@@ -3,7 +3,6 @@
 //! It has several parts in a directory of its own. A base holds the data set of one moment, and
 //! incremental files hold the writes since then. The manifest names the parts.
 
-mod durable;
 mod files;
 mod manifest;
 mod reader;
@@ -11,5 +10,3 @@ mod reader;
 pub use files::{AppendedFile, Directory, reason};
 pub use manifest::{BadManifest, Manifest, Part};
 pub use reader::{AofReader, Damage};
-
-pub(crate) use durable::boot_number;

@@ -418,7 +418,7 @@ impl Server<'_> {
             file.size().map_err(|e| format!("Can't read the size of the AOF file {name}: {}", reason(&e)))?;
         match doing == "Creating" {
             true => directory.save(&manifest)?,
-            false => directory.keep(&manifest)?,
+            false => directory.keep()?,
         }
         self.control.log.notice(&format!("{doing} AOF incr file {name} on server start"));
         for name in remove_history(&directory, &mut manifest) {
