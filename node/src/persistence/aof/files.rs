@@ -125,16 +125,21 @@ impl Directory {
         }
     }
 
-    /// Replaces the manifest durably. After an error the old one is still valid.
+    /// Replaces the manifest durably. After an error a start may find the old one or the new one.
     pub fn save(&self, manifest: &Manifest) -> Result<(), String> {
+        self.replace(manifest).and_then(|()| self.keep())
+    }
+
+    /// Replaces the manifest. A power failure may undo that until [`Self::keep`] has succeeded. After an
+    /// error the old one stays.
+    pub(crate) fn replace(&self, manifest: &Manifest) -> Result<(), String> {
         let name = [&self.file, &b".manifest"[..]].concat();
         let temporary = self.path_of(&[b"temp-", &name[..]].concat());
         let content = manifest.render();
         let written = File::create(&temporary).and_then(|mut file| {
             file.write_all(&content)?;
             file.sync_all()?;
-            disk::rename(&temporary, &self.path_of(&name))?;
-            self.sync()
+            disk::rename(&temporary, &self.path_of(&name))
         });
         written.map_err(|e| {
             let _ = disk::remove_file(&temporary);
@@ -176,6 +181,12 @@ impl Directory {
             // The last process may have ended before its last fsync. Or the file was just emptied, and
             // its old content must not come back.
             file.sync_all()?;
+            if is_new {
+                // Otherwise a manifest that names the file could reach the disk before that name.
+                self.sync()?;
+                // The fsync after the creation of the directory may have failed.
+                disk::sync_directory(&self.path)?;
+            }
             AppendedFile::new(file, path)
         });
         synced.map_err(|e| format!("Can't open the append-only file {}: {}", name.escape_ascii(), reason(&e)))

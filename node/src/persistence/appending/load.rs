@@ -91,7 +91,11 @@ pub(crate) async fn load_files(shared: &Shared) -> Result<(), String> {
         // The file has a DEL for each key that has expired.
         engine.data.dbs.iter_mut().map(|db| db.set_overdue(Overdue::Kept)).collect()
     };
-    let loaded = load_parts(shared, &directory, &manifest).await;
+    // A rewrite that could not begin may have left an empty file behind the one in use.
+    let last = sizes.iter().rposition(|size| *size > 0).unwrap_or(0);
+    // A base is never appended to, so it may end early only if it stands alone.
+    let last = last.max(usize::from(manifest.base.is_some() && sizes.len() > 1));
+    let loaded = load_parts(shared, &directory, &manifest, last).await;
     let mut engine = shared.borrow_mut();
     for (db, before) in engine.data.dbs.iter_mut().zip(before) {
         db.set_overdue(before);
@@ -122,9 +126,14 @@ fn read_manifest(directory: &Directory, log: &Log) -> Result<Manifest, String> {
 }
 
 /// Loads all files and returns their size. It is less than before if an incomplete end was cut off.
-async fn load_parts(shared: &Shared, directory: &Directory, manifest: &Manifest) -> Result<u64, String> {
+async fn load_parts(
+    shared: &Shared,
+    directory: &Directory,
+    manifest: &Manifest,
+    last: usize,
+) -> Result<u64, String> {
     let log = Rc::clone(&shared.borrow().control.log);
-    let (mut size, last) = (0, manifest.parts().count() - 1);
+    let mut size = 0;
     for (i, part) in manifest.parts().enumerate() {
         let (begun, name) = (Instant::now(), part.text());
         let load = PartLoad { shared, path: &directory.path_of(&part.name), name: &name, is_last: i == last };
@@ -141,7 +150,7 @@ struct PartLoad<'l> {
     shared: &'l Shared,
     path: &'l Path,
     name: &'l str,
-    /// Only the last file may end too early.
+    /// Only the last file with writes may end too early.
     is_last: bool,
 }
 

@@ -54,6 +54,17 @@ struct Step {
     pause: Duration,
 }
 
+/// A rewrite whose manifest is in place.
+struct Rewritten {
+    manifest: Manifest,
+    /// The names of the files that were deleted.
+    removed: Vec<String>,
+    /// The size of the base, in bytes.
+    size: u64,
+    /// Why the manifest may not be durable. The files of the old one stay then.
+    doubt: Option<String>,
+}
+
 /// Puts off automatic rewrites that fail again and again (aof.c `aofRewriteLimited`).
 #[derive(Debug, Default)]
 pub(super) struct Limit {
@@ -365,7 +376,7 @@ impl Server<'_> {
         Some((directory, manifest, gc))
     }
 
-    fn rewrite_succeeded(&mut self, manifest: Manifest, removed: &[String], size: u64) {
+    fn rewrite_succeeded(&mut self, Rewritten { manifest, removed, size, doubt }: Rewritten) {
         self.control.log_kept_files();
         let (aof, log) = (&mut self.control.aof, &self.control.log);
         removed
@@ -374,7 +385,10 @@ impl Server<'_> {
         aof.manifest = manifest;
         // The file that this rewrite has begun may lack writes too. Then another rewrite follows.
         let lacks_writes = aof.target.as_ref().is_some_and(|target| target.file.lacks_writes());
-        if !lacks_writes && aof.fsync_failure.take().is_some() {
+        if let Some(why) = doubt {
+            log.warning(&why);
+            (aof.fsync_failure, aof.scheduled) = (Some(why), true);
+        } else if !lacks_writes && aof.fsync_failure.take().is_some() {
             log.warning("AOF write error looks solved, the server can write again.");
         }
         aof.size = size + aof.target.as_ref().map_or(0, |target| target.len);
@@ -449,7 +463,7 @@ impl Server<'_> {
     /// Deletes files that a rewrite has replaced, after `aof-disable-auto-gc` was switched off.
     pub(crate) fn remove_history(&mut self) {
         let aof = &mut self.control.aof;
-        let is_busy = aof.rewrite.is_some() || aof.is_changing;
+        let is_busy = aof.rewrite.is_some() || aof.is_changing || aof.fsync_failure.is_some();
         if let Some(directory) = aof.directory.clone().filter(|_| !is_busy) {
             for name in remove_history(&directory, &mut aof.manifest) {
                 self.control.log.notice(&format!("Removing the history file {name} in the background"));
@@ -477,8 +491,8 @@ pub(super) fn remove_history(directory: &Directory, manifest: &mut Manifest) -> 
 async fn run(shared: Shared, id: u64) {
     match write(&shared, id).await {
         None => {}
-        Some(Ok((manifest, removed, size))) => {
-            shared.borrow_mut().server().rewrite_succeeded(manifest, &removed, size);
+        Some(Ok(rewritten)) => {
+            shared.borrow_mut().server().rewrite_succeeded(rewritten);
         }
         Some(Err(why)) => {
             let mut engine = shared.borrow_mut();
@@ -490,9 +504,8 @@ async fn run(shared: Shared, id: u64) {
     }
 }
 
-/// Writes the base and the manifest. Returns the new manifest, the files that were deleted, and the
-/// size of the base. Returns `None` if the rewrite has been stopped.
-async fn write(shared: &Shared, id: u64) -> Option<Result<(Manifest, Vec<String>, u64), String>> {
+/// Writes the base and the manifest. Returns `None` if the rewrite has been stopped.
+async fn write(shared: &Shared, id: u64) -> Option<Result<Rewritten, String>> {
     let (writer, mut size) = loop_over_dump(shared, id).await?;
     let Some(size) = size.take() else {
         return Some(Err("Too much was changed at once while the AOF was rewritten".to_owned()));
@@ -509,14 +522,16 @@ async fn write(shared: &Shared, id: u64) -> Option<Result<(Manifest, Vec<String>
     opened.notified().await;
     let (directory, mut manifest, gc) = shared.borrow_mut().server().finish_rewrite(id)?;
     let saved = tokio::task::spawn_blocking(move || {
-        if let Err(why) = directory.save(&manifest) {
+        if let Err(why) = directory.replace(&manifest) {
             if let Some(base) = &manifest.base {
                 let _ = disk::remove_file(directory.path_of(&base.name));
             }
             return Err(why);
         }
-        let removed = if gc { remove_history(&directory, &mut manifest) } else { Vec::new() };
-        Ok((manifest, removed, size))
+        let doubt = directory.keep().err();
+        let removed =
+            if gc && doubt.is_none() { remove_history(&directory, &mut manifest) } else { Vec::new() };
+        Ok(Rewritten { manifest, removed, size, doubt })
     });
     Some(
         saved
