@@ -554,7 +554,7 @@ impl Server<'_> {
             Err(_) => Err(std::io::ErrorKind::ResourceBusy.into()),
         };
         self.control.log_kept_files();
-        match renamed {
+        match renamed.and_then(|()| disk::sync_directory(Path::new(&path))) {
             Ok(()) => {
                 self.counts_as_saved();
                 self.control.saves.progress = Progress::default();

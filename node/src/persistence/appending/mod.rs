@@ -119,6 +119,8 @@ pub struct Aof {
     last_group: u64,
     /// Groups up to this are as safe as `appendfsync` asks for.
     kept: u64,
+    /// Present from the dump of a master until a rewrite has made it durable: the last group before the dump.
+    before_dump: Option<u64>,
     /// Groups up to the first number are durable. The running fsync beside the writes reaches the second.
     synced_group: u64,
     syncing_group: u64,
@@ -199,6 +201,7 @@ impl Default for Aof {
             group: 1,
             last_group: 0,
             kept: 0,
+            before_dump: None,
             synced_group: 0,
             syncing_group: 0,
             announced: (false, None),
@@ -319,7 +322,13 @@ impl Aof {
 
     /// Returns the last group of writes that may be acknowledged.
     pub(crate) fn kept(&self) -> u64 {
-        self.kept
+        self.held_after().unwrap_or(self.kept)
+    }
+
+    /// Returns the group after which `always` acknowledges nothing, because a start would still load the
+    /// files from before a dump.
+    fn held_after(&self) -> Option<u64> {
+        self.before_dump.filter(|_| self.fsync == Fsync::Always && self.is_on())
     }
 
     /// Returns the group to which the last writes belong.
@@ -380,7 +389,8 @@ impl Control {
     /// The error for a command that may not run because the append-only file cannot be written
     /// (server.c `writeCommandsDeniedByDiskError`).
     pub(crate) fn refused_by_aof(&self, client: Place, command: &Command) -> Option<String> {
-        let why = self.aof.failure()?;
+        let has_no_file = self.aof.held_after().is_some() && !self.aof.gathers() && self.link().is_none();
+        let why = self.aof.failure().or(has_no_file.then_some("it is not rewritten since the last dump"))?;
         let queued = || self.clients[client].multi.as_ref().is_some_and(|multi| multi.writes);
         let writes = command.has(Flag::Write) || command.has(Flag::IsExec) && queued();
         (writes || command.full_name == "ping")
@@ -400,7 +410,7 @@ impl Server<'_> {
             let session = &mut self.control.clients[client];
             session.last_group = group;
             let waits = session.inflow.as_ref().is_none_or(|inflow| inflow.waits_for_file);
-            if waits && group > aof.kept && session.outbox.hold(from, group) {
+            if waits && group > aof.kept() && session.outbox.hold(from, group) {
                 aof.waiting.push_back((group, client));
             }
         }

@@ -162,7 +162,7 @@ impl Server<'_> {
         }
         let is_saving = self.control.is_saving();
         let (aof, log) = (&mut self.control.aof, &self.control.log);
-        aof.fsync_failure = None;
+        (aof.fsync_failure, aof.before_dump) = (None, None);
         aof.state = State::Beginning;
         if aof.rewrite.is_some() {
             aof.scheduled = true;
@@ -217,6 +217,7 @@ impl Server<'_> {
         if self.control.aof.is_on() {
             self.stop_aof(false);
             self.begin_aof(false);
+            self.control.aof.before_dump = Some(self.control.aof.kept);
         }
     }
 
@@ -385,6 +386,7 @@ impl Server<'_> {
         aof.manifest = manifest;
         // The file that this rewrite has begun may lack writes too. Then another rewrite follows.
         let lacks_writes = aof.target.as_ref().is_some_and(|target| target.file.lacks_writes());
+        aof.before_dump.take_if(|_| doubt.is_none() && aof.target.is_some());
         if let Some(why) = doubt {
             log.warning(&why);
             (aof.fsync_failure, aof.scheduled) = (Some(why), true);

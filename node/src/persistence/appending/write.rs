@@ -241,7 +241,7 @@ impl Server<'_> {
     fn release(&mut self) {
         let before = self.control.aof.waiting.len();
         while let Some(&(group, client)) = self.control.aof.waiting.front()
-            && group <= self.control.aof.kept
+            && group <= self.control.aof.kept()
         {
             self.control.aof.waiting.pop_front();
             self.send_released(client);
