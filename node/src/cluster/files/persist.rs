@@ -115,6 +115,9 @@ impl NodesConf {
                         opened.overruled = kept.map(|kept| kept.content);
                     }
                 }
+                // The last process may have ended just before an fsync. This one repeats its answers.
+                opened.is_durable &= opened.durable.sync().is_ok();
+                sync_directory(&opened.path)?;
                 opened.owner = owner(&bytes).map(Into::into);
                 return Ok((opened, bytes));
             }
