@@ -78,7 +78,8 @@ pub fn owner(content: &[u8]) -> Option<&[u8]> {
     const FLAG: &[u8] = b"myself,";
     let flag = content.windows(FLAG.len()).position(|window| window == FLAG)?;
     let line = content[..flag].iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-    content[line..].get(..NODE_ID_LEN)
+    // A hole may have taken the name, or the end of the line before it.
+    content[line..].get(..NODE_ID_LEN).filter(|_| !content[line..flag].contains(&0))
 }
 
 /// Finds an epoch that is lower in nodes.conf than in the durable copy, and returns its name and both values.

@@ -33,7 +33,9 @@ fn a_file_that_ends_at_a_block_is_incomplete_without_its_last_line() {
 #[test]
 fn the_later_file_of_this_node_counts() {
     let [own, other] = ['a', 'b'].map(|letter| format!("{} :1@2 myself,master\n{VARS}", name(letter)));
+    let with_hole = other.replace(":1", "\0\0");
     for (file, stamp, replaces, expected) in [
+        (&with_hole, 4, None, Choice::Copy),
         (&own, 4, None, Choice::File),
         (&own, 5, Some(8), Choice::File),
         (&own, 6, None, Choice::Copy),
