@@ -19,6 +19,9 @@ use crate::support::{free_port, wait_for};
 const ALONE: &str = "--cluster-enabled yes --cluster-start-asks-peers no";
 const AOF: &str = "--appendonly yes --appendfsync always";
 
+/// The options for the data files, and whether the first ballot gets no majority in time.
+type Move = (&'static str, bool);
+
 /// Checks that the text of a nodes.conf has all that its node has said until the last of some moments.
 fn keeps_word(record: &Record, moments: &RangeInclusive<Moment>, id: &str, conf: &str) -> Result<(), String> {
     let variable = |name| conf.split_whitespace().skip_while(|word| *word != name).nth(1).unwrap_or("");
@@ -157,15 +160,16 @@ fn election(fault: Fault, size: usize) -> Verdict {
 
 /// Moves a slot with a write during the copy. There are a source, a target, their replicas and a witness.
 /// Each node starts alone from its images, and all start together after some of the `outages`.
-fn handover(fault: Fault, files: &str, size: usize, outages: usize) -> Verdict {
+fn handover(fault: Fault, (files, is_late): Move, size: usize, outages: usize) -> Verdict {
     // A source gives up if its machine is too busy.
-    let (mut record, mut nodes) = (0..5).find_map(|_| record_handover(fault, files)).expect("a move");
+    let (mut record, mut nodes) =
+        (0..5).find_map(|_| record_handover(fault, files, is_late)).expect("a move");
     check_nodes(&mut record, &mut nodes, files, size)?;
     check_outages(&mut record, &mut nodes, outages)
 }
 
 /// Returns `None` if the job has failed without the fault.
-fn record_handover(fault: Fault, files: &str) -> Option<(Record, [Node; 5])> {
+fn record_handover(fault: Fault, files: &str, is_late: bool) -> Option<(Record, [Node; 5])> {
     let recorder = Recorder::new(Fault::None);
     let options = watched(&recorder, files);
     // The stream stops at the first probe, which follows the snapshot of the target.
@@ -190,15 +194,33 @@ fn record_handover(fault: Fault, files: &str) -> Option<(Record, [Node; 5])> {
     recorder.confirm(1);
     recorder.begin(fault);
     nodes[0].migrate(&nodes[1]);
-    relay.interrupt(&nodes[0], || {
+    relay.interrupt(&nodes[0], is_late.then_some("FROZEN"), || {
         write(&mut client, 2);
         recorder.confirm(if files == AOF { 2 } else { 1 });
     });
+    if is_late {
+        let drop_calls = |drops| [0, 2, 4].into_iter().for_each(|at| nodes[at].drop_calls(drops));
+        relay.interrupt(&nodes[0], None, || drop_calls(true));
+        let has_promised = |node: &Node| {
+            recorder.record().sent.iter().any(|(_, it)| {
+                it.header.sender.as_str() == node.id
+                    && matches!(
+                        Call::from_body(&it.body),
+                        Some(Ok(Call::Prepare { .. } | Call::Promise { .. }))
+                    )
+            })
+        };
+        let has_failed = |node: &Node| node.run("CLUSTER GETSLOTMIGRATIONS").contains("failed");
+        wait_for("both shards are in later ballots", || {
+            nodes[..4].iter().all(has_promised) || nodes[..2].iter().any(has_failed)
+        });
+        drop_calls(false);
+    }
     let [state, _, why] = nodes[0].outcome();
     nodes.iter().for_each(Node::has_settled);
     let record = recorder.finish();
     eprintln!("{fault:?}: {state} {why}");
-    (state == "success" || record.has_struck).then_some((record, nodes))
+    (state == "success" || is_late || record.has_struck).then_some((record, nodes))
 }
 
 /// Starts all nodes with what was durable at one moment. One shard must end up with all keys.
@@ -273,33 +295,36 @@ fn an_election_survives_power_failures() {
 #[test]
 #[ignore = "slow"]
 fn a_handover_with_snapshots_survives_power_failures() {
-    passes(handover(Fault::None, "", 20, 3));
+    passes(handover(Fault::None, ("", false), 20, 3));
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_handover_with_aof_survives_power_failures() {
-    passes(handover(Fault::None, AOF, 20, 3));
+fn a_late_handover_with_aof_survives_power_failures() {
+    passes(handover(Fault::None, (AOF, true), 20, 3));
 }
 
 #[test]
-#[ignore = "long: 60 s"]
-fn long_an_election_survives_each_error() {
+#[ignore = "long: 20 s"]
+fn an_election_survives_each_error() {
     strike_each(1, &|at| election(Fault::Error(at), 0));
 }
 
 #[test]
 #[ignore = "long: 100 s"]
-fn long_a_handover_survives_each_outage() {
-    for files in ["", AOF] {
-        passes(handover(Fault::None, files, 100, ALL));
-    }
+fn a_handover_survives_each_outage() {
+    // Each outage waits two seconds for the masters to serve clients.
+    std::thread::scope(|scope| {
+        for kind in [("", false), ("", true), (AOF, false), (AOF, true)] {
+            scope.spawn(move || passes(handover(Fault::None, kind, 100, ALL)));
+        }
+    });
 }
 
 #[test]
 #[ignore = "long: 100 s"]
-fn long_a_handover_survives_errors() {
+fn a_handover_survives_errors() {
     for files in ["", AOF] {
-        strike_each(7, &|at| handover(Fault::Error(at), files, 0, 1));
+        strike_each(7, &|at| handover(Fault::Error(at), (files, false), 0, 1));
     }
 }

@@ -60,7 +60,7 @@ impl Node {
     }
 
     /// Drops the calls of hand-overs at this node, so that it gives no vote, or lets them pass again.
-    pub(super) fn drop_calls(&self, drops: bool) {
+    pub(crate) fn drop_calls(&self, drops: bool) {
         self.ok(&format!("DEBUG DROP-CLUSTER-PACKET-FILTER {}", if drops { 9 } else { -1 }));
     }
 
@@ -230,13 +230,13 @@ impl Relay {
         self.stopped.recv_timeout(std::time::Duration::from_secs(60)).expect("the stream reaches the word");
     }
 
-    /// Calls `work` when the stream has stopped or its job has failed, and lets the stream go on.
-    pub(crate) fn interrupt(&self, source: &Node, work: impl FnOnce()) {
+    /// Calls `work` when the stream has stopped or its job has failed, and lets the stream go on up to a word.
+    pub(crate) fn interrupt(&self, source: &Node, until: Option<&'static str>, work: impl FnOnce()) {
         wait_for("the stream has stopped", || {
             self.stopped.try_recv().is_ok() || source.run("CLUSTER GETSLOTMIGRATIONS").contains("failed")
         });
         work();
-        let _ = self.next.send(NO_WORD);
+        let _ = self.next.send(until.unwrap_or(NO_WORD));
     }
 
     pub(super) fn go_on(&self) {
