@@ -1,6 +1,7 @@
 //! Tests of a server without sockets, which runs requests in the process of the test.
 
 mod cluster_requests;
+mod collections;
 mod command_table;
 mod dumps;
 mod eviction;

@@ -1,8 +1,8 @@
 //! A table of members with an index by hash, for large hashes and sets.
 //!
-//! Members have places without gaps, so that any member can be picked with equal chance. Scans go
-//! from the last place down to the first. When a member is removed, the last one takes its place.
-//! So a member never moves to a place that a running scan has left behind before visiting it.
+//! Members have places without gaps, so that any member can be picked with equal chance. When a
+//! member is removed, the last one takes its place. Scans go by the hashes of the members, which are
+//! equal in all collections. So a scan misses nothing, even if its collection is stored again.
 
 use std::marker::PhantomData;
 use std::sync::LazyLock;
@@ -173,23 +173,11 @@ impl<E: Encoding> Dict<E> {
         kept
     }
 
-    /// Continues a scan at `cursor` (0 starts one). Visits at most `count` members and returns the
-    /// next cursor, or 0 at the end.
-    pub(crate) fn scan(&self, cursor: u64, count: usize, visit: impl FnMut(Entry<'_>)) -> u64 {
-        let (from, to) = scan_places(self.len(), cursor, count);
-        (to..from).rev().map(|at| self.entry(at)).for_each(visit);
-        to as u64
+    /// Continues a scan at `cursor` (0 starts one). Visits `count` members, and more if hashes are
+    /// equal. Returns the next cursor, or 0 at the end.
+    pub(crate) fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(Entry<'_>)) -> u64 {
+        self.index.scan(cursor as u32, count, |at| visit(self.entry(at as usize))).map_or(0, u64::from)
     }
-}
-
-/// Returns the places that one step of a scan visits: from below the first number down to the
-/// second.
-pub(crate) fn scan_places(len: usize, cursor: u64, count: usize) -> (usize, usize) {
-    let from = match usize::try_from(cursor) {
-        Ok(at @ 1..) => at.min(len),
-        _ => len,
-    };
-    (from, from.saturating_sub(count.max(1)))
 }
 
 #[cfg(test)]

@@ -1,12 +1,11 @@
 //! A large sorted set: its members, an index by member, and their order with ranks. Members are ordered
 //! by score and then by their bytes. All operations take O(log n), except walks over many members.
 //!
-//! Members have places without gaps, so that any member can be picked with equal chance. Scans go
-//! down from the last place (see `dict.rs`).
+//! Members have places without gaps, so that any member can be picked with equal chance.
 
 use std::cmp::Ordering;
 
-use super::dict::{hash, scan_places};
+use super::dict::hash;
 use super::index::Index;
 use super::packed_vec::PackedVec;
 use super::rank_tree::{Item, RankTree};
@@ -90,7 +89,6 @@ impl RankList {
     pub(crate) fn insert(&mut self, member: &[u8], score: f64) -> Option<f64> {
         let parts = [&score.to_le_bytes(), member];
         let (place, old) = match self.find(member) {
-            // The member keeps its place. A running scan, which goes down, would miss one that moved up.
             Some(place) => {
                 let old = self.unlink(place);
                 self.members.set(place as usize, &parts);
@@ -177,12 +175,11 @@ impl RankList {
 
     /// See [`super::dict::Dict::scan`].
     pub(crate) fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8], f64)) -> u64 {
-        let (from, to) = scan_places(self.len(), cursor, count);
-        (to..from)
-            .rev()
-            .map(|place| self.entry(place as u32))
-            .for_each(|(member, score)| visit(member, score));
-        to as u64
+        let next = self.index.scan(cursor as u32, count, |place| {
+            let (member, score) = self.entry(place);
+            visit(member, score);
+        });
+        next.map_or(0, u64::from)
     }
 }
 
