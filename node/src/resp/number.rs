@@ -118,7 +118,20 @@ pub(super) fn split_sign(text: &[u8]) -> (bool, &[u8]) {
 /// Returns a floating point number as text with up to 17 significant digits, like `%.17g`. Parsing
 /// the text returns the same number.
 pub fn double_text(value: f64) -> String {
-    rounded_text(value, 17)
+    if value == value.trunc() || !(0.001..1e16).contains(&value.abs()) {
+        return rounded_text(value, 17);
+    }
+    // A usual score is `mantissa / 2^shift`. Integers give its exact digits far faster than `format!`.
+    let bits = value.abs().to_bits();
+    let (mantissa, shift) = (u128::from(bits & ((1 << 52) - 1) | 1 << 52), 1075 - (bits >> 52));
+    let decimals = 19 - (((mantissa * 1000) >> shift) as u64).ilog10();
+    let one = 10u64.pow(decimals);
+    let scaled = mantissa * u128::from(one);
+    // A tie goes to the even digit.
+    let digits = ((scaled + (1 << (shift - 1)) - 1 + (scaled >> shift & 1)) >> shift) as u64;
+    let (mut whole, mut fraction) = (itoa::Buffer::new(), itoa::Buffer::new());
+    let fraction = fraction.format(one + digits % one)[1..].trim_end_matches('0');
+    [if value < 0.0 { "-" } else { "" }, whole.format(digits / one), ".", fraction].concat()
 }
 
 /// Returns a floating point number as text with at most this number of significant digits, which
@@ -177,6 +190,20 @@ pub fn to_i64(value: f64) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn usual_scores_have_the_digits_of_the_general_method() {
+        let state = std::cell::Cell::new(1);
+        let drawn = (0..20_000).map(|n| {
+            let mantissa = crate::data::next_random(&state) >> 12 & u64::MAX << (n % 53);
+            f64::from_bits((1010 + n % 70) << 52 | mantissa)
+        });
+        for value in drawn.chain((-4..17).map(|n| 10f64.powi(n))) {
+            for value in [value, -value.next_up(), value.next_down()] {
+                assert_eq!(double_text(value), rounded_text(value, 17));
+            }
+        }
+    }
 
     #[test]
     fn only_the_canonical_spelling_is_a_number() {
