@@ -42,6 +42,11 @@ pub(crate) const fn taken(size: usize) -> usize {
     if size < 32 { 32 } else { size }
 }
 
+/// Returns the memory of an array with room for `capacity` elements. An empty one has no allocation.
+pub(crate) const fn of_array<T>(capacity: usize) -> usize {
+    if capacity == 0 { 0 } else { taken(capacity * size_of::<T>()) }
+}
+
 /// Returns the memory that a shared list takes, without what its elements refer to.
 pub(crate) fn of_shared<T>(list: &Arc<Vec<T>>) -> usize {
     let counters = 2 * size_of::<usize>();

@@ -4,6 +4,78 @@ pub(crate) mod clients {
     pub use crate::net::{bind_listener, bind_names};
 }
 
+/// These functions return borrowed texts. A collection does not store those of numbers, so they take
+/// further memory.
+mod data {
+    use crate::data::{Element, End, Hash, List, Zset};
+
+    impl List {
+        /// Like [`List::elements`], but slow for numbers.
+        pub fn iter(&self) -> impl DoubleEndedIterator<Item = &[u8]> + ExactSizeIterator {
+            self.elements().map(Element::lend)
+        }
+
+        /// Like [`List::elements_in`], but slow for numbers.
+        pub fn range(&self, from: usize, to: usize) -> impl DoubleEndedIterator<Item = &[u8]> {
+            self.elements_in(from, to).map(Element::lend)
+        }
+
+        /// Like [`List::element`], but slow for numbers.
+        pub fn get(&self, index: i64) -> Option<&[u8]> {
+            self.element(index).map(Element::lend)
+        }
+
+        /// Like [`List::get`], for the element at one end.
+        pub fn peek(&self, end: End) -> Option<&[u8]> {
+            self.get(if end == End::Left { 0 } else { -1 })
+        }
+    }
+
+    impl Hash {
+        /// Like [`Hash::value`], but slow for numbers.
+        pub fn get(&self, field: &[u8]) -> Option<&[u8]> {
+            self.value(field).map(Element::lend)
+        }
+
+        /// Like [`Hash::field_at`], but slow for numbers.
+        pub fn at(&self, place: usize) -> Option<(&[u8], &[u8])> {
+            self.field_at(place).map(|(field, value)| (field.lend(), value.lend()))
+        }
+
+        /// Like [`Hash::fields_at`], but slow for numbers.
+        pub fn pick(&self, places: &[usize]) -> Vec<(&[u8], &[u8])> {
+            self.fields_at(places).map(|(field, value)| (field.lend(), value.lend())).collect()
+        }
+
+        /// Like [`Hash::fields`], but slow for numbers.
+        pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+            self.fields().map(|(field, value)| (field.lend(), value.lend()))
+        }
+    }
+
+    impl Zset {
+        /// Like [`Zset::member_at`], but slow for numbers.
+        pub fn at(&self, place: usize) -> Option<(&[u8], f64)> {
+            self.member_at(place).map(|(member, score)| (member.lend(), score))
+        }
+
+        /// Like [`Zset::members_in`], but slow for numbers.
+        pub fn range(
+            &self,
+            from: usize,
+            to: usize,
+            down: bool,
+        ) -> Box<dyn Iterator<Item = (&[u8], f64)> + '_> {
+            Box::new(self.members_in(from, to, down).map(|(member, score)| (member.lend(), score)))
+        }
+
+        /// Like [`Zset::members`], but slow for numbers.
+        pub fn iter(&self) -> Box<dyn Iterator<Item = (&[u8], f64)> + '_> {
+            self.range(0, self.len(), false)
+        }
+    }
+}
+
 pub(crate) mod engine {
     pub use crate::net::SocketCache;
     pub use crate::persistence::{

@@ -38,7 +38,7 @@ impl Digest {
             }
             ValueRef::List(list) => {
                 self.mix(&kind(1));
-                list.iter().for_each(|element| self.mix(element));
+                list.elements().for_each(|element| self.mix(&element));
             }
             ValueRef::Set(set) => {
                 self.mix(&kind(2));
@@ -46,13 +46,13 @@ impl Digest {
             }
             ValueRef::Zset(zset) => {
                 self.mix(&kind(3));
-                zset.iter()
-                    .for_each(|(member, score)| self.add(&of(&[member, double_text(score).as_bytes()])));
+                zset.members()
+                    .for_each(|(member, score)| self.add(&of(&[&member, double_text(score).as_bytes()])));
             }
             ValueRef::Hash(hash) => {
                 self.mix(&kind(4));
                 for (field, value, expiry) in hash.iter_with_expiry() {
-                    let mut one = Self(of(&[field, value]));
+                    let mut one = Self(of(&[&field, &value]));
                     if expiry.is_some() {
                         one.add(b"!!hexpire!!");
                     }

@@ -326,7 +326,7 @@ fn answer_values<'a>(
     for field in fields.iter() {
         let is_wanted = hash.and_then(|hash| hash.expiry(field)).is_some_and(&wants);
         let is_gone = is_wanted && !chosen.add(field) && deletes;
-        reply_value(call.reply, hash.and_then(|hash| hash.get(field)).filter(|_| !is_gone));
+        reply_value(call.reply, hash.and_then(|hash| hash.value(field)).filter(|_| !is_gone));
     }
     Ok(chosen.fields)
 }
@@ -373,7 +373,7 @@ fn hsetex(call: &mut Call<'_>) -> Outcome {
     // A master propagates the request only if its conditions hold. Its expired fields are missing there.
     let is_decided = call.session().repeats;
     let hash = call.data.find_to_change::<Hash>(key)?;
-    let has = |field: &[u8]| hash.is_some_and(|hash| hash.get(field).is_some());
+    let has = |field: &[u8]| hash.is_some_and(|hash| hash.value(field).is_some());
     let holds = key_exists.is_none_or(|exists| exists == hash.is_some())
         && fields_exist.is_none_or(|exists| fields.iter().all(|field| has(field) == exists));
     call.reply.int(i64::from(holds || is_decided));

@@ -1,10 +1,12 @@
 //! Hashes (t_hash.c). A command first deletes the expired fields that it uses. Where this server may
 //! not delete them, they count as missing.
 
-use super::collections::{Outcome, Picks, int, pair_head, pairs_head, scan_members};
+use std::collections::HashSet;
+
+use super::collections::{Outcome, Picks, Refusal, int, pair_head, pairs_head, scan_members};
 use super::field_expiry::propagate_expiry;
 use super::{Spec, text};
-use crate::data::{EventKind, Hash, WrongType, random_below};
+use crate::data::{Element, EventKind, Hash, WrongType, random_below};
 use crate::engine::{Call, Data};
 use crate::resp::{LongDouble, Reply, parse_i64};
 
@@ -90,12 +92,11 @@ fn read_all<'d>(data: &'d mut Data, key: &[u8]) -> Result<(Option<&'d Hash>, i64
 }
 
 /// Returns the number of fields that have not expired, and these fields with their values.
-fn unexpired(hash: Option<&Hash>, clock: i64) -> (usize, impl Iterator<Item = (&[u8], &[u8])>) {
-    let due = hash.map_or(0, |hash| hash.due(clock).count());
-    let all = hash.into_iter().flat_map(Hash::iter);
-    let fields =
-        all.filter(move |(field, _)| due == 0 || hash.is_some_and(|hash| !hash.is_due(field, clock)));
-    (hash.map_or(0, Hash::len) - due, fields)
+fn unexpired(hash: Option<&Hash>, clock: i64) -> (usize, impl Iterator<Item = (Element<'_>, Element<'_>)>) {
+    let due = hash.map_or(0, |hash| hash.due_len(clock));
+    let all = hash.into_iter().flat_map(Hash::iter_with_expiry);
+    let fields = all.filter(move |(.., expiry)| expiry.is_none_or(|when| when >= clock));
+    (hash.map_or(0, Hash::len) - due, fields.map(|(field, value, _)| (field, value)))
 }
 
 /// Deletes those of the fields of a write that have expired.
@@ -119,7 +120,7 @@ pub(super) fn change<T>(call: &mut Call<'_>, f: impl FnOnce(&mut Hash) -> T) -> 
 }
 
 /// Sets the fields of HSET and HMSET. Returns the number of new fields.
-fn set_all(call: &mut Call<'_>, name: &str) -> Result<usize, super::collections::Refusal> {
+fn set_all(call: &mut Call<'_>, name: &str) -> Result<usize, Refusal> {
     let args = call.args;
     if !args.len().is_multiple_of(2) {
         return Err(format!("wrong number of arguments for '{name}' command").into());
@@ -151,7 +152,7 @@ fn hsetnx(call: &mut Call<'_>) -> Outcome {
     let limits = call.data.encoding_limits;
     prepare_write(call, [&args[2]]);
     let old = call.data.find_to_change::<Hash>(&args[1])?;
-    let there = old.is_some_and(|h| h.get(&args[2]).is_some());
+    let there = old.is_some_and(|h| h.value(&args[2]).is_some());
     if !there {
         call.data.change_or_new::<Hash>(&args[1])?.set(&args[2], &args[3], &limits);
         call.data.note(EventKind::Hash, "hset", &args[1]);
@@ -160,7 +161,7 @@ fn hsetnx(call: &mut Call<'_>) -> Outcome {
     Ok(())
 }
 
-pub(super) fn reply_value(reply: &mut Reply, value: Option<&[u8]>) {
+pub(super) fn reply_value(reply: &mut Reply, value: Option<Element<'_>>) {
     match value {
         Some(value) => reply.bulk(value),
         None => reply.null(),
@@ -221,7 +222,7 @@ fn hdel(call: &mut Call<'_>) -> Outcome {
     let any = call
         .data
         .find_to_change::<Hash>(&args[1])?
-        .is_some_and(|h| fields.iter().any(|f| h.get(f).is_some()));
+        .is_some_and(|h| fields.iter().any(|f| h.value(f).is_some()));
     let mut gone = 0;
     if any {
         gone = change(call, |hash| fields.iter().filter(|field| hash.remove(field)).count())?;
@@ -251,7 +252,7 @@ fn hexists(call: &mut Call<'_>) -> Outcome {
 fn hstrlen(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let (hash, clock) = read(call.data, &args[1], [&args[2]])?;
-    call.reply.len(hash.and_then(|h| h.get_unexpired(&args[2], clock)).map_or(0, <[u8]>::len));
+    call.reply.len(hash.and_then(|h| h.get_unexpired(&args[2], clock)).map_or(0, |value| value.len()));
     Ok(())
 }
 
@@ -259,8 +260,8 @@ fn hincrby(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let by = int(&args[3])?;
     prepare_write(call, [&args[2]]);
-    let old = match call.data.find_to_change::<Hash>(&args[1])?.and_then(|h| h.get(&args[2])) {
-        Some(value) => parse_i64(value).ok_or("hash value is not an integer")?,
+    let old = match call.data.find_to_change::<Hash>(&args[1])?.and_then(|h| h.value(&args[2])) {
+        Some(value) => parse_i64(&value).ok_or("hash value is not an integer")?,
         None => 0,
     };
     let sum = old.checked_add(by).ok_or("increment or decrement would overflow")?;
@@ -279,8 +280,8 @@ fn hincrbyfloat(call: &mut Call<'_>) -> Outcome {
         return Err("value is NaN or Infinity".into());
     }
     prepare_write(call, [&args[2]]);
-    let old = match call.data.find_to_change::<Hash>(&args[1])?.and_then(|h| h.get(&args[2])) {
-        Some(value) => LongDouble::parse(value).ok_or("hash value is not a float")?,
+    let old = match call.data.find_to_change::<Hash>(&args[1])?.and_then(|h| h.value(&args[2])) {
+        Some(value) => LongDouble::parse(&value).ok_or("hash value is not a float")?,
         None => LongDouble::ZERO,
     };
     let sum = old + by;
@@ -299,25 +300,33 @@ fn hincrbyfloat(call: &mut Call<'_>) -> Outcome {
     Ok(())
 }
 
-/// Returns the fields at these places among those that have not expired.
-fn pick<'h>(hash: Option<&'h Hash>, clock: i64, places: &[usize]) -> Vec<(&'h [u8], &'h [u8])> {
-    match (hash, unexpired(hash, clock)) {
-        (Some(hash), (len, _)) if len == hash.len() => hash.pick(places),
-        (_, (_, fields)) => {
-            let all: Vec<_> = fields.collect();
-            places.iter().filter_map(|&place| all.get(place).copied()).collect()
-        }
+/// Returns random places of fields that have not expired.
+fn pick(hash: Option<&Hash>, clock: i64, picks: Picks) -> Result<Vec<usize>, Refusal> {
+    let Some(hash) = hash else { return Ok(Vec::new()) };
+    let left = hash.len() - hash.due_len(clock);
+    let places = picks.places(left)?;
+    if left == hash.len() || places.is_empty() {
+        return Ok(places);
     }
+    let is_left = |place: &usize| hash.field_at(*place).is_some_and(|(field, _)| !hash.is_due(&field, clock));
+    if places.len() > left / 2 {
+        let all: Vec<usize> = (0..hash.len()).filter(is_left).collect();
+        return Ok(places.into_iter().map(|nth| all[nth]).collect());
+    }
+    // Drawing again after an expired field takes fewer steps than a walk through the hash.
+    let mut seen = HashSet::new();
+    let drawn = std::iter::repeat_with(|| random_below(hash.len())).filter(is_left);
+    Ok(drawn
+        .filter(|place| matches!(picks, Picks::Repeated(_)) || seen.insert(*place))
+        .take(places.len())
+        .collect())
 }
 
 fn hrandfield(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let Some(count) = args.get(2) else {
         let (hash, clock) = read_all(call.data, &args[1])?;
-        let picked = match (hash, unexpired(hash, clock)) {
-            (Some(hash), (len, _)) if len == hash.len() => hash.at(random_below(len)),
-            (_, (len, mut fields)) => fields.nth(random_below(len.max(1))),
-        };
+        let picked = pick(hash, clock, Picks::Repeated(1))?.pop().and_then(|place| hash?.field_at(place));
         reply_value(call.reply, picked.map(|(field, _)| field));
         return Ok(());
     };
@@ -327,13 +336,13 @@ fn hrandfield(call: &mut Call<'_>) -> Outcome {
         return Err(text::SYNTAX.into());
     }
     let (hash, clock) = read_all(call.data, &args[1])?;
-    let places = picks.places(unexpired(hash, clock).0)?;
+    let places = pick(hash, clock, picks)?;
     let reply = &mut *call.reply;
     match values {
         true => pairs_head(reply, places.len()),
         false => reply.array(places.len()),
     }
-    for (field, value) in pick(hash, clock, &places) {
+    for (field, value) in hash.into_iter().flat_map(|hash| hash.fields_at(&places)) {
         if values {
             pair_head(reply);
         }

@@ -2,7 +2,7 @@
 
 use super::collections::{Outcome, Refusal, counted_keys, int, number, pop_count, span};
 use super::{Spec, text};
-use crate::data::{End, EventKind, List};
+use crate::data::{Element, End, EventKind, List};
 use crate::engine::Call;
 use crate::resp::Args;
 
@@ -175,7 +175,7 @@ fn llen(call: &mut Call<'_>) -> Outcome {
 fn lindex(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let found = match call.data.find::<List>(&args[1])? {
-        Some(list) => list.get(int(&args[2])?),
+        Some(list) => list.element(int(&args[2])?),
         None => None,
     };
     match found {
@@ -189,7 +189,7 @@ fn lset(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let list = call.data.find_to_change::<List>(&args[1])?.ok_or("no such key")?;
     let index = int(&args[2])?;
-    list.get(index).ok_or("index out of range")?;
+    list.element(index).ok_or("index out of range")?;
     if let Some(list) = call.data.change::<List>(&args[1])? {
         list.set(index, &args[3]);
     }
@@ -209,7 +209,7 @@ fn linsert(call: &mut Call<'_>) -> Outcome {
         call.reply.int(0);
         return Ok(());
     };
-    let Some(place) = list.iter().position(|e| *e == args[3]) else {
+    let Some(place) = list.elements().position(|e| *e == args[3]) else {
         call.reply.int(-1);
         return Ok(());
     };
@@ -227,7 +227,7 @@ fn lrange(call: &mut Call<'_>) -> Outcome {
     let list = call.data.find::<List>(&args[1])?;
     let (from, to) = span(start, end, list.map_or(0, List::len));
     call.reply.array(to - from);
-    list.iter().flat_map(|l| l.range(from, to)).for_each(|element| call.reply.bulk(element));
+    list.into_iter().flat_map(|l| l.elements_in(from, to)).for_each(|element| call.reply.bulk(element));
     Ok(())
 }
 
@@ -239,7 +239,8 @@ fn lrem(call: &mut Call<'_>) -> Outcome {
         ..0 => (End::Right, usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX)),
         _ => (End::Left, usize::try_from(count).unwrap_or(usize::MAX)),
     };
-    let any = call.data.find_to_change::<List>(&args[1])?.is_some_and(|l| l.iter().any(|e| *e == args[3]));
+    let any =
+        call.data.find_to_change::<List>(&args[1])?.is_some_and(|l| l.elements().any(|e| *e == args[3]));
     let mut gone = 0;
     if any && let Some(list) = call.data.change::<List>(&args[1])? {
         gone = list.remove_equal(&args[3], from, most);
@@ -299,12 +300,12 @@ fn lpos(call: &mut Call<'_>) -> Outcome {
     let skip = usize::try_from(rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
     let mut places: Vec<usize> = Vec::new();
     if let Some(list) = call.data.find::<List>(&args[1])? {
-        let is = |&(_, element): &(usize, &[u8])| *element == args[2];
+        let is = |(_, element): &(usize, Element<'_>)| **element == args[2];
         if rank > 0 {
-            let matches = list.iter().enumerate().take(looks).filter(is);
+            let matches = list.elements().enumerate().take(looks).filter(is);
             places.extend(matches.skip(skip).take(most).map(|(i, _)| i));
         } else {
-            let matches = list.iter().rev().enumerate().take(looks).filter(is);
+            let matches = list.elements().rev().enumerate().take(looks).filter(is);
             places.extend(matches.skip(skip).take(most).map(|(i, _)| list.len() - 1 - i));
         }
     }

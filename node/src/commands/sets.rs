@@ -83,7 +83,9 @@ fn smembers(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let set = call.data.find::<Set>(&args[1])?;
     call.reply.set(set.map_or(0, Set::len));
-    set.iter().flat_map(|s| s.iter()).for_each(|member| call.reply.bulk(member));
+    if let Some(set) = set {
+        set.for_each(|member| call.reply.bulk(member));
+    }
     Ok(())
 }
 

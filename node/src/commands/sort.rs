@@ -129,8 +129,8 @@ fn run(call: &mut Call<'_>, readonly: bool) -> Outcome {
     let value = db.get_even_expired(&args[1]).filter(|_| exists).map(|(value, _)| value);
     let (mut elements, ordered): (Vec<Element<'_>>, bool) = match value {
         None => (Vec::new(), true),
-        Some(ValueRef::List(list)) => (list.iter().map(Cow::Borrowed).collect(), true),
-        Some(ValueRef::Zset(zset)) => (zset.iter().map(|(m, _)| Cow::Borrowed(m)).collect(), true),
+        Some(ValueRef::List(list)) => (list.elements().map(Cow::from).collect(), true),
+        Some(ValueRef::Zset(zset)) => (zset.members().map(|(m, _)| m.into()).collect(), true),
         Some(ValueRef::Set(set)) => (set.iter().collect(), false),
         Some(ValueRef::Str(_) | ValueRef::Hash(_) | ValueRef::Stream(_)) => {
             return Err(text::WRONG_TYPE.into());
@@ -222,7 +222,7 @@ fn lookup(db: &Keyspace, now: i64, pattern: &[u8], element: &[u8]) -> Option<Vec
     };
     let value = db.get_unexpired(&[before, element, after].concat(), now)?;
     match field {
-        Some(field) => Hash::of(value)?.get_unexpired(field, db.field_clock(now)).map(<[u8]>::to_vec),
+        Some(field) => Hash::of(value)?.get_unexpired(field, db.field_clock(now)).map(|it| it.to_vec()),
         None => as_string(Some(value)).ok()?.map(|s| s.bytes().into_owned()),
     }
 }

@@ -4,13 +4,16 @@
 //! hides it until that HDEL arrives, and a repeated write sees it. The keyspace has a schedule of
 //! the hashes with such fields, so that other hashes cost nothing.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ahash::RandomState;
+use hashbrown::HashMap;
 use slotproof_model::{Slot, key_slot};
 
+use super::containers::ordered::Ordered;
 use super::{Cause, EventKind, Hash, Keyspace, Overdue, Typed, ValueRef};
+use crate::memory::taken;
 use crate::resp::OwnedArgs;
 
 /// A recorded HDEL names at most this number of fields.
@@ -30,7 +33,7 @@ pub(super) struct Schedule {
 #[derive(Debug, Default)]
 pub(super) struct SlotSchedule {
     times: HashMap<Arc<[u8]>, i64, RandomState>,
-    order: BTreeSet<(i64, Arc<[u8]>)>,
+    order: Ordered<(i64, Arc<[u8]>)>,
 }
 
 impl Schedule {
@@ -57,7 +60,17 @@ impl Schedule {
             self.not_before = self.not_before.min(next);
         } else if keys.times.is_empty() {
             self.slots.remove(&slot);
+        } else if keys.times.len() < keys.times.capacity() / 4 {
+            keys.times.shrink_to_fit();
         }
+    }
+
+    /// Returns the share that a key has in the memory of the schedule, in bytes.
+    pub(super) fn memory_for(&self, slot: Slot, key: &[u8]) -> usize {
+        let Some(keys) = self.slots.get(&slot).filter(|keys| keys.times.contains_key(key)) else { return 0 };
+        // The nodes of the tree of slots are about half full.
+        let shared = 2 * size_of::<SlotSchedule>() + keys.times.allocation_size() + keys.order.memory();
+        taken(2 * size_of::<usize>() + key.len()) + shared / keys.times.len()
     }
 
     /// Returns whether a field may have expired.
@@ -176,7 +189,7 @@ impl Keyspace {
             Overdue::Kept => false,
         };
         let hash = Hash::of(self.get_unexpired(key, now)?)?;
-        (may_delete && hash.due(now).next().is_some()).then_some(hash)
+        (may_delete && hash.next_expiry().is_some_and(|next| next < now)).then_some(hash)
     }
 
     /// Deletes fields that have expired, and the key if no field is left.
@@ -187,7 +200,7 @@ impl Keyspace {
         let Some((slot, key_hash, at)) = self.find_or_expire(key, now) else { return };
         self.preserve_value(slot, Some(at));
         let record = self.slots[slot.index()].record_mut(at);
-        let Some(hash) = record.and_then(|record| Hash::of_mut(record.value_mut())) else { return };
+        let Some(hash) = record.and_then(|record| record.typed_mut::<Hash>()) else { return };
         self.expired_fields += fields.iter().filter(|field| hash.remove(field)).count() as u64;
         let is_empty = hash.is_empty();
         self.schedule.set(slot, key, hash.next_expiry());

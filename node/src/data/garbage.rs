@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn the_pieces_of_a_list_are_its_chunks() {
         let mut list = List::default();
-        (0..100_000).for_each(|_| list.push(End::Right, b"12345"));
+        (0..100_000).for_each(|_| list.push(End::Right, b"abcde"));
         assert!((100_000 / 600..100_000 / 500).contains(&list.into_value().pieces()));
     }
 

@@ -36,6 +36,7 @@ use std::sync::Arc;
 use ahash::RandomState;
 use slotproof_model::{SLOTS, Slot, SlotSet, key_slot};
 
+pub use containers::element::Element;
 pub use events::{EventKind, Notices};
 pub use eviction::{Candidates, Draw, Pick};
 pub use garbage::{Garbage, Lazy};
@@ -78,6 +79,16 @@ pub enum Expiry {
     Keep,
     /// The key expires at this Unix time in milliseconds.
     At(i64),
+}
+
+/// How a command changes a collection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Change {
+    Existing,
+    /// A missing key gets an empty collection.
+    OrNew,
+    /// The clients that watch the key are not notified.
+    Silently,
 }
 
 /// What happens to an expired key.
@@ -262,27 +273,16 @@ impl Keyspace {
         record.is_due(now) && self.overdue != Overdue::Kept
     }
 
-    /// Returns the memory that a key takes with its value, in bytes. It estimates nothing: what
-    /// cannot count its own memory is copied and measured.
+    /// Returns the memory that a key takes with its value, in bytes. That includes its share of the
+    /// tables of its slot.
     pub fn size(&self, key: &[u8], now: i64) -> Option<usize> {
         let record = self.record(key).filter(|r| !self.is_expired(r, now))?;
-        let before = memory::balance();
-        let (copy, shared) = match record.value() {
-            // The copy shares the entries, because a stream can be very long.
-            ValueRef::Stream(stream) => {
-                let content = Content::Value(stream.share().into_value());
-                (Record::new(record.key(), content, record.expiry(), record.used()), stream.shared())
-            }
-            ValueRef::Hash(hash) if !hash.is_packed() => {
-                let content = Content::Value(Hash::default().into_value());
-                (Record::new(record.key(), content, record.expiry(), record.used()), hash.table_memory()?)
-            }
-            _ => (record.clone(), 0),
-        };
-        let size = usize::try_from(memory::balance() - before).unwrap_or(0);
-        drop(copy);
-        // The map of the slot stores a pointer to the record and one byte of the key's hash.
-        Some(size + shared + size_of::<Record>() + 1)
+        let slot = key_slot(key);
+        Some(
+            record.memory()
+                + self.slots[slot.index()].memory_for(record)
+                + self.schedule.memory_for(slot, key),
+        )
     }
 
     /// Returns the value and the expiry of a key, even if it has expired. Does not record a use.
@@ -401,6 +401,28 @@ impl Keyspace {
     /// Like [`Keyspace::get_mut`], for a value that should be of type `T`.
     pub fn typed_mut<T: Typed>(&mut self, key: &[u8], now: i64) -> Result<Option<&mut T>, WrongType> {
         self.get_mut(key, now).map(|value| T::of_mut(value).ok_or(WrongType)).transpose()
+    }
+
+    /// Finds a collection that the caller changes. A value of another type is not touched.
+    pub(crate) fn change<T: Typed>(
+        &mut self,
+        key: &[u8],
+        how: Change,
+        now: i64,
+    ) -> Result<Option<&mut T>, WrongType> {
+        let mut found = self.find_and_use(key, now);
+        if let Some((slot, at)) = found {
+            typed::<T>(self.slots[slot.index()].record(at).map(Record::value))?;
+            self.preserve_value(slot, Some(at));
+            if how != Change::Silently {
+                self.changed(key);
+            }
+        } else if how == Change::OrNew {
+            // This counts as the one change, so the caller's addition must not count again.
+            self.set(key, T::default().into_value(), Expiry::Never, now);
+            found = self.find_and_use(key, now);
+        }
+        Ok(found.and_then(|(slot, at)| self.slots[slot.index()].record_mut(at)?.typed_mut()))
     }
 
     /// Returns when a key expires: `None` if it is missing, `Some(None)` if it never expires.

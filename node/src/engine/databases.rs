@@ -4,7 +4,7 @@
 //! `lookupKey`). These look-ups count as hits or misses. A command that is about to change a key
 //! calls [`Data::find_to_change`], which counts as neither.
 
-use crate::data::{EncodingLimits, EventKind, Expiry, Keyspace, Typed, ValueRef, WrongType, typed};
+use crate::data::{Change, EncodingLimits, EventKind, Expiry, Keyspace, Typed, ValueRef, WrongType, typed};
 
 /// The databases and what commands need to work on them.
 ///
@@ -91,30 +91,21 @@ impl Data {
     /// Finds a value that the caller changes now. A value of another type is not touched.
     pub fn change<T: Typed>(&mut self, key: &[u8]) -> Result<Option<&mut T>, WrongType> {
         let now = self.now_ms;
-        self.db().typed::<T>(key, now)?;
-        self.db().typed_mut(key, now)
+        self.db().change(key, Change::Existing, now)
     }
 
     /// Finds a value like [`Data::change`], but does not notify the clients that watch the key. If
     /// the caller changes the value, it calls [`Keyspace::changed`] or [`Keyspace::count_change`].
     pub fn change_silently<T: Typed>(&mut self, key: &[u8]) -> Result<Option<&mut T>, WrongType> {
         let now = self.now_ms;
-        self.db().typed::<T>(key, now)?;
-        Ok(self.db().get_mut_silently(key, now).and_then(T::of_mut))
+        self.db().change(key, Change::Silently, now)
     }
 
     /// Finds a value like [`Data::change`]. A missing key gets an empty value, to which the caller
     /// adds something.
     pub fn change_or_new<T: Typed>(&mut self, key: &[u8]) -> Result<&mut T, WrongType> {
-        let (now, db) = (self.now_ms, &mut self.dbs[self.selected]);
-        let value = if db.typed::<T>(key, now)?.is_none() {
-            // This counts as the one change, so the caller's addition must not count again.
-            db.set(key, T::default().into_value(), Expiry::Never, now);
-            db.get_mut_silently(key, now)
-        } else {
-            db.get_mut(key, now)
-        };
-        value.and_then(T::of_mut).ok_or(WrongType)
+        let now = self.now_ms;
+        self.db().change(key, Change::OrNew, now)?.ok_or(WrongType)
     }
 
     /// Removes a key whose last member has gone.

@@ -4,7 +4,8 @@ use super::read::{ELEMENT, LIST_ELEMENT};
 use super::{Dialect, UNFOLDED, kind, lzf, opcode, ziplist};
 use crate::data::containers::listpack::Writer;
 use crate::data::{
-    EncodingLimits, Hash, List, Outline, Set, StrRef, Stream, StreamId, StreamPart, ValuePart, ValueRef, Zset,
+    Element, EncodingLimits, Hash, List, Outline, Set, StrRef, Stream, StreamId, StreamPart, ValuePart,
+    ValueRef, Zset,
 };
 use crate::resp::{parse_i64, score_text};
 
@@ -36,7 +37,7 @@ pub(super) struct Output<'a> {
 }
 
 /// Returns the memory that the reader counts for these elements.
-fn charge<'a>(elements: impl Iterator<Item = &'a [u8]>) -> usize {
+fn charge<'a>(elements: impl Iterator<Item = Element<'a>>) -> usize {
     elements.map(|e| e.len() + ELEMENT).sum()
 }
 
@@ -73,7 +74,7 @@ impl Output<'_> {
         let Some(earliest) = hash.next_expiry() else { return self.plain_hash(hash) };
         self.start_expiring_hash(hash.len(), earliest);
         for (field, value, expiry) in hash.iter_with_expiry() {
-            self.expiring_field(field, value, expiry, earliest);
+            self.expiring_field(&field, &value, expiry, earliest);
         }
     }
 
@@ -102,16 +103,16 @@ impl Output<'_> {
 
     /// Writes a hash without the expiry of its fields.
     pub(super) fn plain_hash(&mut self, hash: &Hash) {
-        if hash.is_packed() && fits_listpack(hash.iter().map(|(f, v)| f.len() + v.len())) {
+        if hash.is_packed() && fits_listpack(hash.fields().map(|(f, v)| f.len() + v.len())) {
             self.kind(kind::HASH_LISTPACK);
-            let elements = || hash.iter().flat_map(|(f, v)| [f, v]);
+            let elements = || hash.fields().flat_map(|(f, v)| [f, v]);
             let mut writer = Writer::new();
-            elements().for_each(|e| writer.push(e));
+            elements().for_each(|e| writer.push(&e));
             let charge = charge(elements());
             return self.packed(&writer.finish(), charge, charge);
         }
         self.start(Outline::Hash(hash.len()));
-        hash.iter().for_each(|(field, value)| self.part(ValuePart::Field(field, value)));
+        hash.fields().for_each(|(field, value)| self.part(ValuePart::Field(&field, &value)));
     }
 
     fn set(&mut self, set: &Set) {
@@ -127,20 +128,20 @@ impl Output<'_> {
     /// Writes a sorted set. A large one is written from the highest score down, as in Redis, which
     /// reads this order faster.
     fn zset(&mut self, zset: &Zset) {
-        if zset.is_packed() && fits_listpack(zset.iter().map(|(m, _)| m.len())) {
+        if zset.is_packed() && fits_listpack(zset.members().map(|(m, _)| m.len())) {
             self.kind(kind::ZSET_LISTPACK);
             let (mut writer, mut charge) = (Writer::new(), 0);
-            for (member, score) in zset.iter() {
+            for (member, score) in zset.members() {
                 let score = score_text(score);
-                writer.push(member);
+                writer.push(&member);
                 writer.push(score.as_bytes());
                 charge += member.len() + score.len() + 2 * ELEMENT;
             }
             return self.packed(&writer.finish(), charge, charge);
         }
         self.start(Outline::Zset(zset.len()));
-        for (member, score) in zset.range(0, zset.len(), true) {
-            self.part(ValuePart::Scored(member, score));
+        for (member, score) in zset.members_in(0, zset.len(), true) {
+            self.part(ValuePart::Scored(&member, score));
         }
     }
 
@@ -165,8 +166,8 @@ impl Output<'_> {
             ValuePart::Bytes(bytes) => self.bytes.extend_from_slice(bytes),
             ValuePart::Elements(list) => {
                 let mut node = Writer::new();
-                list.iter().for_each(|element| node.push(element));
-                let charge = list.iter().map(|element| element.len() + LIST_ELEMENT).sum();
+                list.elements().for_each(|element| node.push(&element));
+                let charge = list.elements().map(|element| element.len() + LIST_ELEMENT).sum();
                 self.len(kind::NODE_PACKED as usize);
                 self.packed(&node.finish(), charge, charge);
             }
@@ -234,12 +235,12 @@ impl Output<'_> {
         self.kind(kind::LIST_QUICKLIST_2);
         let mut nodes: Vec<(Vec<u8>, usize)> = Vec::new();
         let (mut node, mut charge) = (Writer::new(), 0);
-        for element in list.iter() {
+        for element in list.elements() {
             if node.count() > 0 && !self.fits(&node, element.len()) {
                 let full = std::mem::replace(&mut node, Writer::new());
                 nodes.push((full.finish(), std::mem::take(&mut charge)));
             }
-            node.push(element);
+            node.push(&element);
             charge += element.len() + LIST_ELEMENT;
         }
         nodes.push((node.finish(), charge));

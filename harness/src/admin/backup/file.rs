@@ -41,10 +41,10 @@ impl Entry {
         add(&key);
         match ValueRef::from(&value) {
             ValueRef::Str(text) => add(&text.bytes()),
-            ValueRef::List(list) => list.iter().for_each(add),
+            ValueRef::List(list) => list.elements().for_each(|element| add(&element)),
             ValueRef::Set(set) => set.iter().for_each(|member| add(&member)),
-            ValueRef::Hash(hash) => hash.iter().flat_map(<[_; 2]>::from).for_each(add),
-            ValueRef::Zset(zset) => zset.iter().for_each(|(member, _)| add(member)),
+            ValueRef::Hash(hash) => hash.fields().flat_map(<[_; 2]>::from).for_each(|it| add(&it)),
+            ValueRef::Zset(zset) => zset.members().for_each(|(member, _)| add(&member)),
             ValueRef::Stream(stream) => {
                 let mut parts = stream.parts();
                 let mut add = |part: StreamPart<'_>| match part {

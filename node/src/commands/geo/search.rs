@@ -7,7 +7,7 @@ use super::sort::sort_first;
 use super::{position, position_of, reply_distance, reply_position, unit};
 use crate::commands::collections::{Outcome, Refusal, float, int};
 use crate::commands::text;
-use crate::data::{EventKind, Zset};
+use crate::data::{Element, EventKind, Zset};
 use crate::engine::Call;
 use crate::resp::{Args, Reply, to_i64};
 
@@ -54,7 +54,7 @@ struct Request<'a> {
 
 /// A member that was found.
 struct Found<'z> {
-    member: &'z [u8],
+    member: Element<'z>,
     score: f64,
     position: Position,
     /// The distance from the centre in metres.
@@ -265,7 +265,8 @@ fn members_in<'z>(area: &Area, polygon: Option<&Polygon>, zset: &'z Zset, most: 
     for cell in area.cells() {
         let (from, to) = cell.scores();
         let first = zset.partition_point(|_, score| score < from);
-        for (member, score) in zset.range(first, zset.len(), false).take_while(|(_, score)| *score < to) {
+        for (member, score) in zset.members_in(first, zset.len(), false).take_while(|(_, score)| *score < to)
+        {
             let position = Position::from_score(score);
             if let Some(distance) =
                 area.distance(position).filter(|_| polygon.is_none_or(|it| it.has(position)))
@@ -297,7 +298,7 @@ fn search(call: &mut Call<'_>, form: Form, stores: bool) -> Outcome {
     let mut result = Zset::default();
     for one in &found {
         let score = if request.stores_distances { one.distance / unit } else { one.score };
-        result.insert(one.member, score, &limits);
+        result.insert(&one.member, score, &limits);
     }
     call.reply.len(found.len());
     let event = if form == Form::Options { "geosearchstore" } else { "georadiusstore" };

@@ -120,7 +120,7 @@ impl<'a> Source<'a> {
         match self {
             Self::Missing => Box::new(std::iter::empty()),
             Self::Set(set) => Box::new(set.iter().map(|m| (m, 1.0))),
-            Self::Zset(zset) => Box::new(zset.iter().map(|(m, s)| (Cow::Borrowed(m), s))),
+            Self::Zset(zset) => Box::new(zset.members().map(|(m, s)| (m.into(), s))),
         }
     }
 }

@@ -278,7 +278,7 @@ fn take(
     let Some(zset) = call.data.change::<Zset>(key)? else { return Ok(Vec::new()) };
     let len = zset.len();
     let (from, to) = if highest { (len - count.min(len), len) } else { (0, count.min(len)) };
-    let taken = zset.range(from, to, highest).map(|(m, s)| (m.to_vec(), s)).collect();
+    let taken = zset.members_in(from, to, highest).map(|(m, s)| (m.to_vec(), s)).collect();
     zset.remove_range(from, to);
     call.data.note(EventKind::Zset, if highest { "zpopmax" } else { "zpopmin" }, key);
     call.data.drop_if_empty(key);
@@ -378,7 +378,7 @@ fn zmpop(call: &mut Call<'_>) -> Outcome {
 fn zrandmember(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
     let Some(count) = args.get(2) else {
-        match call.data.find::<Zset>(&args[1])?.and_then(|z| z.at(random_below(z.len()))) {
+        match call.data.find::<Zset>(&args[1])?.and_then(|z| z.member_at(random_below(z.len()))) {
             Some((member, _)) => call.reply.bulk(member),
             None => call.reply.null(),
         }
@@ -391,16 +391,16 @@ fn zrandmember(call: &mut Call<'_>) -> Outcome {
     }
     let zset = call.data.find::<Zset>(&args[1])?;
     let places = picks.places(zset.map_or(0, Zset::len))?;
-    let picked = zset.iter().flat_map(|z| places.iter().filter_map(|&i| z.at(i)));
+    let picked = zset.iter().flat_map(|z| places.iter().filter_map(|&i| z.member_at(i)));
     reply_members(call.reply, places.len(), picked, scores);
     Ok(())
 }
 
 /// Writes members, with their scores if `scores` is true.
-fn reply_members<'a>(
+fn reply_members(
     reply: &mut Reply,
     count: usize,
-    members: impl Iterator<Item = (&'a [u8], f64)>,
+    members: impl Iterator<Item = (impl AsRef<[u8]>, f64)>,
     scores: bool,
 ) {
     match scores {

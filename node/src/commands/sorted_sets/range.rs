@@ -232,7 +232,7 @@ fn answer(call: &mut Call<'_>, by: Option<By>, down: Option<bool>) -> Outcome {
     let request = Request::parse(args, 1, Fixed { by, down, store: false })?;
     let zset = call.data.find::<Zset>(&args[1])?;
     let (from, to) = zset.map_or((0, 0), |z| request.ranks(z));
-    let members = zset.into_iter().flat_map(|z| z.range(from, to, request.down));
+    let members = zset.into_iter().flat_map(|z| z.members_in(from, to, request.down));
     reply_members(call.reply, to - from, members, request.scores);
     Ok(())
 }
@@ -271,8 +271,8 @@ fn zrangestore(call: &mut Call<'_>) -> Outcome {
         if matches!(request.range, Range::Rank(..)) && to - from > limits.zset_entries {
             result.convert_to_hashtable();
         }
-        for (member, score) in zset.range(from, to, false) {
-            result.insert(member, score, &limits);
+        for (member, score) in zset.members_in(from, to, false) {
+            result.insert(&member, score, &limits);
         }
     }
     call.reply.len(result.len());

@@ -12,6 +12,9 @@ use super::packed_vec::PackedVec;
 use crate::data::snapshot::rest::Rests;
 use ahash::RandomState;
 
+/// A hash or a set stays in a row up to this size in bytes, even if its members are long.
+pub(crate) const ROW_BYTES: usize = 4096;
+
 /// The hash function of all collections. It has random keys, so that no client can choose members
 /// with equal hashes.
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
@@ -103,7 +106,19 @@ impl<E: Encoding> Dict<E> {
         self.entries.memory() + self.index.memory()
     }
 
-    fn entry(&self, at: usize) -> Entry<'_> {
+    /// Returns whether the table has shrunk so far that a row should replace it.
+    pub(crate) fn is_tiny(&self) -> bool {
+        let bytes = (0..self.len()).map(|at| self.entries.at(at).len());
+        self.len() <= 12 && self.rests.is_empty() && bytes.sum::<usize>() <= ROW_BYTES * 3 / 4
+    }
+
+    /// Returns the place of a member.
+    pub(crate) fn place(&self, member: &[u8]) -> Option<usize> {
+        self.find(hash(member), member)
+    }
+
+    /// Returns the entry at a place below [`Self::len`].
+    pub(crate) fn entry(&self, at: usize) -> Entry<'_> {
         E::decode(self.entries.at(at))
     }
 
@@ -113,7 +128,7 @@ impl<E: Encoding> Dict<E> {
 
     /// Returns the entry of a member.
     pub(crate) fn get(&self, member: &[u8]) -> Option<Entry<'_>> {
-        self.find(hash(member), member).map(|at| self.entry(at))
+        self.place(member).map(|at| self.entry(at))
     }
 
     /// Returns the entry at a place.
@@ -149,7 +164,7 @@ impl<E: Encoding> Dict<E> {
 
     /// Removes a member. Returns its expiry, if the table had the member.
     pub(crate) fn remove(&mut self, member: &[u8]) -> Option<Option<i64>> {
-        let at = self.find(hash(member), member)?;
+        let at = self.place(member)?;
         Some(self.remove_at(at, |entry| entry.expiry))
     }
 

@@ -98,8 +98,10 @@ impl Index {
 
     /// Removes a place.
     pub(crate) fn remove(&mut self, hash: u32, at: u32) {
-        let Ok(found) = self.table_mut(hash).find_entry(spread(hash), |entry| entry.at == at) else { return };
+        let table = self.table_mut(hash);
+        let Ok(found) = table.find_entry(spread(hash), |entry| entry.at == at) else { return };
         found.remove();
+        fit(table);
         self.len -= 1;
         if self.len < self.tables.len() * MEAN * 2 / 3 {
             self.merge();
@@ -118,6 +120,7 @@ impl Index {
     pub(crate) fn renumber(&mut self, new_place: impl Fn(u32) -> Option<u32>) {
         for table in &mut self.tables {
             table.retain(|entry| new_place(entry.at).map(|at| entry.at = at).is_some());
+            fit(table);
         }
         self.len = self.tables.iter().map(HashTable::len).sum();
         while self.tables.len() > 1 && self.len < self.tables.len() * MEAN * 2 / 3 {
@@ -176,6 +179,13 @@ impl Index {
         if self.tables.capacity() > self.tables.len() * 4 {
             self.tables.shrink_to(self.tables.len() * 2);
         }
+    }
+}
+
+/// Shrinks a table of which less than a third is in use.
+fn fit(table: &mut HashTable<Entry>) {
+    if table.len() * 3 < table.num_buckets() {
+        table.shrink_to(table.len() + 1, |entry| spread(entry.hash));
     }
 }
 

@@ -1,9 +1,11 @@
 //! Sorted integers. All of them have the width that the widest one so far needs (intset.c).
 
+use super::bytes::Bytes;
+
 /// Different integers, ascending. The first byte is the width of each: 2, 4 or 8 bytes. The width
 /// never shrinks, because DUMP shows it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Ints(Box<[u8]>);
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Ints(Bytes);
 
 /// Returns the number of bytes that an integer needs.
 fn width_of(n: i64) -> u8 {
@@ -19,7 +21,7 @@ impl Ints {
     pub(crate) fn new(ints: &[i64], width: u8) -> Self {
         let width = ints.iter().map(|&n| width_of(n)).fold(width, u8::max);
         let numbers = ints.iter().flat_map(|n| n.to_le_bytes().into_iter().take(width.into()));
-        Self([width].into_iter().chain(numbers).collect())
+        Self([width].into_iter().chain(numbers).collect::<Vec<_>>().into())
     }
 
     pub(crate) fn width(&self) -> u8 {
@@ -65,21 +67,17 @@ impl Ints {
         }
         let width = usize::from(self.width());
         let at = 1 + place * width;
-        let mut bytes = std::mem::take(&mut self.0).into_vec();
-        let end = bytes.len();
-        bytes.reserve_exact(width);
-        bytes.resize(end + width, 0);
-        bytes.copy_within(at..end, at + width);
-        bytes[at..at + width].copy_from_slice(&n.to_le_bytes()[..width]);
-        self.0 = bytes.into_boxed_slice();
+        self.0.splice(at..at, width).copy_from_slice(&n.to_le_bytes()[..width]);
     }
 
     /// Removes the integer at a place.
     pub(crate) fn remove(&mut self, place: usize) {
         let width = usize::from(self.width());
-        let mut bytes = std::mem::take(&mut self.0).into_vec();
-        bytes.drain(1 + place * width..1 + (place + 1) * width);
-        self.0 = bytes.into_boxed_slice();
+        self.0.splice(1 + place * width..1 + (place + 1) * width, 0);
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        self.0.memory()
     }
 }
 

@@ -5,6 +5,7 @@
 //!
 //! Streams are stored in this form. Small collections have it only in files and payloads.
 
+use super::element::signed;
 use crate::data::StrRef;
 use crate::resp::parse_i64;
 
@@ -162,13 +163,6 @@ fn decode(bytes: &[u8]) -> Option<(StrRef<'_>, usize)> {
         _ => return None,
     };
     Some((StrRef::Fixed(bytes.get(start..)?.get(..len)?), start + len))
-}
-
-/// Reads a signed number of up to 8 bytes.
-fn signed(bytes: &[u8]) -> i64 {
-    let unsigned = bytes.iter().rev().fold(0u64, |n, &b| n << 8 | u64::from(b));
-    let unused = 64 - 8 * bytes.len() as u32;
-    (unsigned << unused) as i64 >> unused
 }
 
 /// Returns the elements of a listpack in their encoded form. Returns `None` if its size or its end

@@ -1,13 +1,17 @@
 //! The structures that hold keys and members in memory.
 
+pub(super) mod bytes;
 pub(super) mod chunk;
+pub(super) mod chunks;
 pub(super) mod dict;
+pub(super) mod element;
 pub(super) mod index;
 pub(super) mod ints;
 pub(crate) mod listpack;
+pub(super) mod ordered;
 mod packed_vec;
 pub(super) mod rank_list;
-mod rank_tree;
+pub(super) mod rank_tree;
 pub(super) mod record;
 pub(super) mod row;
 pub(super) mod slot_map;

@@ -6,14 +6,16 @@
 
 use std::ops::Range;
 
-use crate::memory::taken;
+use crate::memory::{of_array, taken};
 
 /// The number of places in a block.
 const BLOCK: usize = 16;
 /// A longer string has an allocation of its own, in bytes.
 const SHORT: usize = 255;
-/// A block keeps at most this much unused room after a change, in bytes.
+/// A block keeps at most this much unused room after a change, in bytes, or an eighth of its size.
 const SLACK: usize = 32;
+/// From this number of strings on, the last block has room for those that it still lacks.
+const MANY: usize = 16 * BLOCK;
 
 /// Byte strings at places without gaps.
 #[derive(Clone, Debug, Default)]
@@ -41,7 +43,7 @@ impl PackedVec {
     }
 
     pub(crate) fn reserve(&mut self, strings: usize) {
-        self.blocks.reserve(strings.div_ceil(BLOCK));
+        self.blocks.reserve_exact(strings.div_ceil(BLOCK));
     }
 
     /// Returns the string at a place below [`Self::len`].
@@ -59,11 +61,14 @@ impl PackedVec {
     pub(crate) fn push(&mut self, parts: &[&[u8]]) {
         let (place, len) = (self.len, total_len(parts));
         if place.is_multiple_of(BLOCK) {
+            if self.blocks.len() == self.blocks.capacity() {
+                self.blocks.reserve_exact(self.blocks.len() / 4 + 1);
+            }
             self.blocks.push(Block::default());
         }
         self.len += 1;
         let (block, i) = (&mut self.blocks[place / BLOCK], place % BLOCK);
-        if len <= SHORT && block.spare() < len {
+        if place >= MANY && len <= SHORT && block.spare() < len {
             // The next strings probably have a similar length.
             block.bytes.reserve_exact(len * (BLOCK - i));
         }
@@ -91,6 +96,9 @@ impl PackedVec {
         short.copy_from_slice(&block.bytes[range]);
         let long = block.take_long(i);
         block.set(i, &[]);
+        if self.len < MANY {
+            block.trim();
+        }
         if place < self.len {
             self.set(place, &[short]);
             if let Some(long) = long {
@@ -98,14 +106,14 @@ impl PackedVec {
             }
         }
         self.blocks.truncate(self.len.div_ceil(BLOCK));
-        if self.blocks.capacity() > 64 && self.blocks.len() < self.blocks.capacity() / 8 {
-            self.blocks.shrink_to(self.blocks.len() * 2);
+        if self.blocks.capacity() > self.blocks.len() * 3 / 2 + 1 {
+            self.blocks.shrink_to_fit();
         }
     }
 
     /// Returns the memory that the vector has allocated, in bytes.
     pub(crate) fn memory(&self) -> usize {
-        let allocated = |size| if size == 0 { 0 } else { taken(size) };
+        let allocated = of_array::<u8>;
         let mut memory = allocated(self.blocks.capacity() * size_of::<Block>());
         for block in &self.blocks {
             memory += allocated(block.bytes.capacity());
@@ -184,7 +192,7 @@ impl Block {
     }
 
     fn trim(&mut self) {
-        if self.spare() > SLACK {
+        if self.spare() > SLACK.max(self.bytes.len() / 8) {
             // A block that shrank in place would leave a gap which is too small for other blocks.
             self.bytes = self.bytes.clone();
         }

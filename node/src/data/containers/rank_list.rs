@@ -1,9 +1,8 @@
 //! A large sorted set: its members, an index by member, and their order with ranks. Members are ordered
 //! by score and then by their bytes. All operations take O(log n), except walks over many members.
 //!
-//! Members have places without gaps, so that any member can be picked with equal chance.
-
-use std::cmp::Ordering;
+//! A removed member leaves a gap for the next new one. Moving another member there takes a second
+//! search, so that happens only while there are more gaps than members.
 
 use super::dict::hash;
 use super::index::Index;
@@ -13,18 +12,16 @@ use crate::data::snapshot::rest::Rests;
 
 const NONE: u32 = u32::MAX;
 
-/// Compares two members in the order of a sorted set.
-pub(crate) fn order(a: (f64, &[u8]), b: (f64, &[u8])) -> Ordering {
-    a.0.partial_cmp(&b.0).unwrap_or(Ordering::Equal).then_with(|| a.1.cmp(b.1))
-}
-
 /// Members with scores.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RankList {
     /// At each place the 8 bytes of a score, and then the member.
     members: PackedVec,
     index: Index,
-    tree: RankTree,
+    tree: RankTree<f64>,
+    len: usize,
+    /// The places that hold the empty string, and former gaps beyond the last place.
+    gaps: Vec<u32>,
     /// What snapshots have not handed over yet. Places are ranks there.
     pub(crate) rests: Rests,
 }
@@ -40,16 +37,17 @@ impl RankList {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.members.len()
+        self.len
+    }
+
+    /// Returns the memory that the list has allocated, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        let gaps = crate::memory::of_array::<u32>(self.gaps.capacity());
+        self.members.memory() + self.index.memory() + self.tree.memory() + gaps
     }
 
     pub(crate) fn score(&self, member: &[u8]) -> Option<f64> {
         self.find(member).map(|place| self.entry(place).1)
-    }
-
-    /// Returns the member at a place, with its score. Places have no order.
-    pub(crate) fn at(&self, place: usize) -> Option<(&[u8], f64)> {
-        self.members.get(place).map(decode)
     }
 
     #[inline]
@@ -90,14 +88,24 @@ impl RankList {
         let parts = [&score.to_le_bytes(), member];
         let (place, old) = match self.find(member) {
             Some(place) => {
-                let old = self.unlink(place);
+                let (rank, old) = (self.rank_of(place), self.entry(place).1);
+                self.note_leaving(place, rank);
                 self.members.set(place as usize, &parts);
+                if self.tree.rescore_or_remove(rank, score) {
+                    self.rests.each(|rest| rest.enter(rank, member));
+                    return Some(old);
+                }
                 (place, Some(old))
             }
             None => {
                 assert!(self.len() < NONE as usize, "a sorted set holds less than 2^32 members");
-                let place = self.len() as u32;
-                self.members.push(&parts);
+                let gap = self.take_gap();
+                let place = gap.unwrap_or(self.members.len() as u32);
+                match gap {
+                    Some(gap) => self.members.set(gap as usize, &parts),
+                    None => self.members.push(&parts),
+                }
+                self.len += 1;
                 self.index.insert(hash(member), place);
                 (place, None)
             }
@@ -112,26 +120,24 @@ impl RankList {
     pub(crate) fn remove(&mut self, member: &[u8]) -> Option<f64> {
         let place = self.find(member)?;
         let score = self.unlink(place);
-        self.delete(place);
+        self.delete(&[place]);
         Some(score)
     }
 
     /// Removes the members with ranks `from..to`. All of these ranks must exist.
     pub(crate) fn remove_range(&mut self, from: usize, to: usize) {
         /// Visiting all members takes about as long as deleting one in this number individually.
-        const ALONE: usize = 100;
-        let mut gone: Vec<u32> = self.tree.walk(from, false).take(to - from).map(|item| item.place).collect();
+        const ALONE: usize = 16;
+        let gone: Vec<u32> = self.tree.walk(from, false).take(to - from).map(|item| item.place).collect();
         if !self.rests.is_empty() {
             // Each member has this rank once those before it have gone.
             gone.iter().for_each(|&place| self.note_leaving(place, from));
         }
         self.tree.remove(from, to - from);
-        // In this order, a member that fills a gap is always one that stays.
-        gone.sort_unstable_by(|a, b| b.cmp(a));
-        if gone.len() < self.len() / ALONE {
-            gone.into_iter().for_each(|place| self.delete(place));
+        if gone.len() <= self.len() / ALONE + 1 {
+            self.delete(&gone);
         } else {
-            self.delete_many(&gone);
+            self.delete_many(gone);
         }
     }
 
@@ -149,22 +155,43 @@ impl RankList {
         self.rests.each(|rest| rest.leave(rank, member, &score.to_le_bytes()));
     }
 
-    /// Deletes a member that is not in the tree. The last member takes its place.
-    fn delete(&mut self, place: u32) {
-        let last = self.len() as u32 - 1;
-        self.index.remove(hash(self.entry(place).0), place);
-        if place != last {
-            self.tree.relocate(self.rank_of(last), place);
-            self.index.relocate(hash(self.entry(last).0), last, place);
-        }
-        self.members.swap_remove(place as usize);
+    fn take_gap(&mut self) -> Option<u32> {
+        std::iter::from_fn(|| self.gaps.pop()).find(|gap| (*gap as usize) < self.members.len())
     }
 
-    /// Does [`Self::delete`] for these falling places, with one pass over the index and the tree.
-    fn delete_many(&mut self, gone: &[u32]) {
-        let mut new_places = vec![NONE; self.len()];
-        let mut old_places: Vec<u32> = (0..self.len() as u32).collect();
+    /// Deletes members that are not in the tree.
+    fn delete(&mut self, gone: &[u32]) {
         for &place in gone {
+            self.index.remove(hash(self.entry(place).0), place);
+            self.members.set(place as usize, &[]);
+        }
+        self.gaps.extend(gone);
+        self.len -= gone.len();
+        while self.members.len() > 2 * self.len {
+            let last = self.members.len() as u32 - 1;
+            let gap = if self.members.at(last as usize).is_empty() { None } else { self.take_gap() };
+            if let Some(gap) = gap {
+                self.tree.relocate(self.rank_of(last), gap);
+                self.index.relocate(hash(self.entry(last).0), last, gap);
+            }
+            self.members.swap_remove(gap.unwrap_or(last) as usize);
+        }
+        if self.gaps.capacity() > 3 * self.len + 8 {
+            self.gaps.retain(|gap| (*gap as usize) < self.members.len());
+            self.gaps.shrink_to_fit();
+        }
+    }
+
+    /// Does [`Self::delete`] with one pass over the index and the tree, and closes all gaps.
+    fn delete_many(&mut self, mut gone: Vec<u32>) {
+        let places = self.members.len();
+        self.len -= gone.len();
+        gone.extend(std::mem::take(&mut self.gaps).into_iter().filter(|gap| (*gap as usize) < places));
+        // In this order, a member that fills a gap is always one that stays.
+        gone.sort_unstable_by(|a, b| b.cmp(a));
+        let mut new_places = vec![NONE; places];
+        let mut old_places: Vec<u32> = (0..places as u32).collect();
+        for place in gone {
             self.members.swap_remove(place as usize);
             old_places.swap_remove(place as usize);
         }
@@ -187,6 +214,10 @@ impl RankList {
 mod tests {
     use super::*;
 
+    fn order(a: (f64, &[u8]), b: (f64, &[u8])) -> std::cmp::Ordering {
+        a.partial_cmp(&b).expect("no NaN")
+    }
+
     /// Checks what must hold between the tree, the ranks, the index and the places.
     fn check(list: &RankList) {
         let up: Vec<_> = list.walk(0, false).collect();
@@ -200,6 +231,8 @@ mod tests {
             assert_eq!(list.score(member), Some(*score));
             assert_eq!(list.walk(rank, false).next(), Some((*member, *score)));
         }
+        let gaps = list.gaps.iter().filter_map(|gap| list.members.get(*gap as usize));
+        assert!(gaps.eq(vec![b""; list.members.len() - list.len()]) && list.members.len() <= 2 * list.len());
         list.tree.check();
     }
 

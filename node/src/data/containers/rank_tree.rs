@@ -1,9 +1,10 @@
-//! The order of a large sorted set: a B+ tree whose branches count their items.
+//! The order of a large sorted set, or of the expiries of a hash: a B+ tree whose branches count
+//! their items.
 //!
-//! An item holds its score, so a search reads a member only if scores are equal. The tree compares
-//! nothing itself: the caller finds a rank with [`RankTree::partition_point`], and changes go by rank.
+//! An item holds its score, so a search reads a member only if scores are equal. The caller finds a
+//! rank with [`RankTree::partition_point`], and changes go by rank.
 
-use crate::memory::prefetch_all;
+use crate::memory::{of_array, prefetch_all};
 
 /// The most items of a leaf, and the most children of a branch. Unit tests get deep trees from few
 /// items.
@@ -14,36 +15,36 @@ const LEAST: usize = WIDTH / 4;
 /// The score of a member, and the place where the member is stored.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[repr(C, packed(4))]
-pub(super) struct Item {
-    pub(super) score: f64,
-    pub(super) place: u32,
+pub(crate) struct Item<S: Copy> {
+    pub(crate) score: S,
+    pub(crate) place: u32,
 }
 
 /// A sequence of less than 2^32 items. All leaves have equal depth.
 #[derive(Clone, Debug)]
-pub(super) enum RankTree {
-    Leaf(Vec<Item>),
-    Branch(Vec<Child>),
+pub(crate) enum RankTree<S: Copy> {
+    Leaf(Vec<Item<S>>),
+    Branch(Vec<Child<S>>),
 }
 
 /// A subtree that is not empty, with its first item and the number of its items.
 #[derive(Clone, Debug)]
-pub(super) struct Child {
-    first: Item,
+pub(crate) struct Child<S: Copy> {
+    first: Item<S>,
     len: u32,
-    tree: RankTree,
+    tree: RankTree<S>,
 }
 
-impl Default for RankTree {
+impl<S: Copy> Default for RankTree<S> {
     fn default() -> Self {
         Self::Leaf(Vec::new())
     }
 }
 
-impl RankTree {
+impl<S: Copy> RankTree<S> {
     /// Returns the number of items, from the first on, for which `ahead` holds. It must hold for no item
     /// after them.
-    pub(super) fn partition_point(&self, mut ahead: impl FnMut(Item) -> bool) -> usize {
+    pub(crate) fn partition_point(&self, mut ahead: impl FnMut(Item<S>) -> bool) -> usize {
         let (mut tree, mut rank) = (self, 0);
         loop {
             match tree {
@@ -62,8 +63,8 @@ impl RankTree {
     }
 
     /// Returns the items from a rank on, upwards or downwards.
-    pub(super) fn walk(&self, mut rank: usize, down: bool) -> impl Iterator<Item = Item> {
-        let (mut leaf, mut i): (&[Item], usize) = (&[], 0);
+    pub(crate) fn walk(&self, mut rank: usize, down: bool) -> impl Iterator<Item = Item<S>> {
+        let (mut leaf, mut i): (&[Item<S>], usize) = (&[], 0);
         let step = if down { -1 } else { 1 };
         std::iter::from_fn(move || {
             if i >= leaf.len() {
@@ -76,7 +77,7 @@ impl RankTree {
     }
 
     /// Returns the leaf of a rank, and the position in it. A rank beyond the end is beyond its leaf.
-    fn leaf(&self, rank: usize) -> (&[Item], usize) {
+    fn leaf(&self, rank: usize) -> (&[Item<S>], usize) {
         match self {
             Self::Leaf(items) => (items, rank),
             Self::Branch(children) => {
@@ -87,7 +88,7 @@ impl RankTree {
     }
 
     /// Inserts an item, so that it has this rank.
-    pub(super) fn insert(&mut self, rank: usize, item: Item) {
+    pub(crate) fn insert(&mut self, rank: usize, item: Item<S>) {
         self.edit(rank, |items, i| {
             if items.len() == items.capacity() {
                 items.reserve_exact(LEAST);
@@ -97,22 +98,45 @@ impl RankTree {
     }
 
     /// Changes the place in the item with this rank.
-    pub(super) fn relocate(&mut self, rank: usize, place: u32) {
+    pub(crate) fn relocate(&mut self, rank: usize, place: u32) {
         self.edit(rank, |items, i| items[i].place = place);
     }
 
+    /// Gives the item with this rank another score if that surely keeps its rank, and else removes it.
+    /// Returns whether it has stayed.
+    pub(crate) fn rescore_or_remove(&mut self, rank: usize, score: S) -> bool
+    where
+        S: PartialOrd,
+    {
+        let mut stays = false;
+        self.edit(rank, |items, i| {
+            let of = |i: usize| items.get(i).map(|item| item.score);
+            stays =
+                of(i.wrapping_sub(1)).is_some_and(|it| it < score) && of(i + 1).is_some_and(|it| score < it);
+            if stays {
+                items[i].score = score;
+            } else {
+                items.remove(i);
+            }
+        });
+        stays
+    }
+
     /// Removes `count` items from a rank on. All of them must exist.
-    pub(super) fn remove(&mut self, rank: usize, mut count: usize) {
+    pub(crate) fn remove(&mut self, rank: usize, mut count: usize) {
         while count > 0 {
             self.edit(rank, |items, i| {
                 assert!(i < items.len(), "the rank exists");
                 count -= items.drain(i..items.len().min(i + count)).len();
+                if items.capacity() > items.len() + 2 * LEAST {
+                    items.shrink_to_fit();
+                }
             });
         }
     }
 
     /// Changes the place in each item.
-    pub(super) fn renumber(&mut self, new_place: &impl Fn(u32) -> u32) {
+    pub(crate) fn renumber(&mut self, new_place: &impl Fn(u32) -> u32) {
         match self {
             Self::Leaf(items) => items.iter_mut().for_each(|item| item.place = new_place(item.place)),
             Self::Branch(children) => children.iter_mut().for_each(|child| {
@@ -124,7 +148,7 @@ impl RankTree {
 
     /// Calls `change` with the leaf of a rank and the position in it, and then balances the tree.
     /// `change` may add one item at most.
-    fn edit(&mut self, rank: usize, change: impl FnOnce(&mut Vec<Item>, usize)) {
+    fn edit(&mut self, rank: usize, change: impl FnOnce(&mut Vec<Item<S>>, usize)) {
         self.edit_below(rank, change);
         if self.width() > WIDTH {
             let upper = self.split();
@@ -138,7 +162,7 @@ impl RankTree {
 
     /// Like [`Self::edit`], but this node may become too wide or too narrow. Returns by how much the
     /// number of items has grown.
-    fn edit_below(&mut self, rank: usize, change: impl FnOnce(&mut Vec<Item>, usize)) -> i32 {
+    fn edit_below(&mut self, rank: usize, change: impl FnOnce(&mut Vec<Item<S>>, usize)) -> i32 {
         let children = match self {
             Self::Leaf(items) => {
                 let before = items.len() as i32;
@@ -158,6 +182,23 @@ impl RankTree {
         growth
     }
 
+    /// Returns the first item, unless the tree is empty.
+    #[inline]
+    pub(crate) fn lowest(&self) -> Option<Item<S>> {
+        (self.width() > 0).then(|| self.first())
+    }
+
+    /// Returns the memory that the tree has allocated, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        match self {
+            Self::Leaf(items) => of_array::<Item<S>>(items.capacity()),
+            Self::Branch(children) => {
+                let below: usize = children.iter().map(|child| child.tree.memory()).sum();
+                of_array::<Child<S>>(children.capacity()) + below
+            }
+        }
+    }
+
     fn width(&self) -> usize {
         match self {
             Self::Leaf(items) => items.len(),
@@ -165,7 +206,7 @@ impl RankTree {
         }
     }
 
-    fn first(&self) -> Item {
+    fn first(&self) -> Item<S> {
         match self {
             Self::Leaf(items) => items[0],
             Self::Branch(children) => children[0].first,
@@ -195,8 +236,8 @@ impl RankTree {
     }
 }
 
-impl Child {
-    fn new(tree: RankTree) -> Self {
+impl<S: Copy> Child<S> {
+    fn new(tree: RankTree<S>) -> Self {
         let len = match &tree {
             RankTree::Leaf(items) => items.len(),
             RankTree::Branch(children) => count(children),
@@ -206,7 +247,7 @@ impl Child {
 }
 
 /// Joins a child that is too narrow with a neighbour, and splits one that is too wide.
-fn rebalance(children: &mut Vec<Child>, mut i: usize) {
+fn rebalance<S: Copy>(children: &mut Vec<Child<S>>, mut i: usize) {
     if children[i].tree.width() < LEAST {
         i = i.saturating_sub(1);
         let next = children.remove(i + 1);
@@ -219,12 +260,12 @@ fn rebalance(children: &mut Vec<Child>, mut i: usize) {
     children[i] = Child::new(tree);
 }
 
-fn count(children: &[Child]) -> usize {
+fn count<S: Copy>(children: &[Child<S>]) -> usize {
     children.iter().map(|child| child.len as usize).sum()
 }
 
 /// Returns the child that has a rank, and the rank within it. The last child has all ranks beyond the end.
-fn locate(children: &[Child], mut rank: usize) -> (usize, usize) {
+fn locate<S: Copy>(children: &[Child<S>], mut rank: usize) -> (usize, usize) {
     let mut i = 0;
     while i + 1 < children.len() && rank >= children[i].len as usize {
         rank -= children[i].len as usize;
@@ -234,9 +275,9 @@ fn locate(children: &[Child], mut rank: usize) -> (usize, usize) {
 }
 
 #[cfg(test)]
-impl RankTree {
+impl RankTree<f64> {
     /// Checks the widths, the counts and the first items of all nodes. Returns the depth.
-    pub(super) fn check(&self) -> usize {
+    pub(crate) fn check(&self) -> usize {
         assert!(self.width() <= WIDTH);
         let Self::Branch(children) = self else { return 0 };
         assert!(children.len() >= 2);

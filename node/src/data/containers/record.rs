@@ -2,8 +2,8 @@
 //! pointer.
 //!
 //! A short string is stored in the record itself, so that a look-up reads memory only once after it
-//! has found the pointer. A new value of similar length is written over the old one. All other
-//! values are stored as a [`Value`].
+//! has found the pointer. A new value of similar length is written over the old one. A
+//! collection is stored as its own type, which is smaller than a [`Value`].
 //!
 //! No library offers this. `Box<str>` and similar types are two words wide. Thin vectors have a
 //! header of two words, which would be a quarter of the memory of a small key.
@@ -11,12 +11,13 @@
 #![allow(unsafe_code)]
 
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
+use std::any::Any;
 use std::fmt;
-use std::mem::ManuallyDrop;
 use std::ptr::NonNull;
 
-use crate::data::types::value::{Str, StrRef, Value, ValueRef};
-use crate::memory::prefetch;
+use crate::data::types::value::{Str, StrRef, Typed, Value, ValueRef};
+use crate::data::{Hash, List, Set, Stream, Zset};
+use crate::memory::{of_array, prefetch, taken};
 
 /// The expiry of a key that never expires.
 pub(crate) const NEVER: i64 = i64::MAX;
@@ -27,7 +28,7 @@ pub(crate) const NEVER: i64 = i64::MAX;
 struct Head {
     used: u32,
     /// In a short record, `key` and `value` are the lengths of the key and of the value, in bytes.
-    /// In a wide record they are the lower and the upper bits of the length of the key.
+    /// In a wide record `value` is the [`kind`] of the value.
     key: u16,
     value: u8,
     form: Form,
@@ -45,32 +46,78 @@ enum Form {
     BytesUntil,
     /// The expiry, the key and the eight bytes of a number.
     IntUntil,
-    /// The other fields of [`Wide`], and the key.
+    /// A [`Wide`] and the key.
     Wide,
+    /// The expiry, a [`Wide`] and the key.
+    WideUntil,
 }
 
-/// A record whose value is not a short string, or whose key is very long. The key follows it in
-/// memory.
-#[repr(C)]
-struct Wide {
-    head: Head,
-    expiry: i64,
-    value: Value,
+/// A value that is not a short string, or whose key is very long.
+trait Wide: Any {
+    /// Returns the number by which [`Record::body`] finds this type.
+    fn kind(&self) -> u8;
+
+    fn value(&self) -> ValueRef<'_>;
+
+    /// Returns the value, and leaves an empty one.
+    fn take(&mut self) -> Value;
 }
 
-/// The head has room for the length of a shorter key. The length of any other key stands before the
-/// key.
-const LONG_KEY: usize = (1 << 24) - 1;
+/// The numbers of the types that implement [`Wide`].
+mod kind {
+    pub(super) const VALUE: u8 = 0;
+    pub(super) const HASH: u8 = 1;
+    pub(super) const LIST: u8 = 2;
+    pub(super) const SET: u8 = 3;
+    pub(super) const ZSET: u8 = 4;
+    pub(super) const STREAM: u8 = 5;
+}
 
-impl Wide {
-    /// Returns the layout of a record with a key of this length, and the offset of the key.
-    fn layout(key: usize) -> (Layout, usize) {
-        let key_at = size_of::<Self>() + if key < LONG_KEY { 0 } else { size_of::<usize>() };
-        let Ok(layout) = Layout::from_size_align(key_at + key, align_of::<Self>()) else {
-            unreachable!("a key is there already, so its length is one of memory");
-        };
-        (layout, key_at)
+impl Wide for Value {
+    fn kind(&self) -> u8 {
+        kind::VALUE
     }
+
+    fn value(&self) -> ValueRef<'_> {
+        self.into()
+    }
+
+    fn take(&mut self) -> Value {
+        std::mem::replace(self, Self::Str(Str::Int(0)))
+    }
+}
+
+macro_rules! wide {
+    ($($kind:ident: $name:ident($type:ty)),*) => {$(
+        impl Wide for $type {
+            fn kind(&self) -> u8 {
+                kind::$kind
+            }
+
+            fn value(&self) -> ValueRef<'_> {
+                ValueRef::$name(self)
+            }
+
+            fn take(&mut self) -> Value {
+                std::mem::take(self).into_value()
+            }
+        }
+    )*};
+}
+
+wide!(HASH: Hash(Hash), LIST: List(List), SET: Set(Set), ZSET: Zset(Zset), STREAM: Stream(Box<Stream>));
+
+/// The head of a wide record has room for the length of a shorter key. The length of any other key
+/// stands before the key.
+const LONG_KEY: usize = u16::MAX as usize;
+
+/// Returns the layout of a wide record whose value ends at offset `end`, and the offset of its key.
+fn wide_layout(end: usize, key: usize) -> (Layout, usize) {
+    let key_at = end + if key < LONG_KEY { 0 } else { size_of::<usize>() };
+    let Ok(layout) = Layout::from_size_align(key_at + key, align_of::<Head>()) else {
+        unreachable!("a key is there already, so its length is one of memory");
+    };
+    (layout, key_at)
 }
 
 /// A new value for a key.
@@ -114,20 +161,24 @@ impl Content<'_> {
 }
 
 impl Head {
-    /// Returns the offset of the key in a short record.
-    fn key_at(self) -> usize {
+    /// Returns the offset of what follows the head and the expiry.
+    fn body_at(self) -> usize {
         size_of::<Self>() + if self.expires() { size_of::<i64>() } else { 0 }
     }
 
     fn expires(self) -> bool {
-        matches!(self.form, Form::BytesUntil | Form::IntUntil)
+        matches!(self.form, Form::BytesUntil | Form::IntUntil | Form::WideUntil)
+    }
+
+    fn is_wide(self) -> bool {
+        matches!(self.form, Form::Wide | Form::WideUntil)
     }
 
     /// Returns the layout of a short record. Allocators round sizes up to steps of 16 bytes,
     /// including a word of their own. This asks for the whole step, so that a slightly longer value
     /// still fits later.
     fn layout(self) -> Layout {
-        let size = self.key_at() + usize::from(self.key) + usize::from(self.value);
+        let size = self.body_at() + usize::from(self.key) + usize::from(self.value);
         let Ok(layout) = Layout::from_size_align((size + 7) / 16 * 16 + 8, align_of::<Self>()) else {
             unreachable!("lengths of 16 and 8 bits");
         };
@@ -137,8 +188,8 @@ impl Head {
 
 /// A pointer to the record of a key. The module documentation describes records.
 ///
-/// This record alone owns the allocation, which begins with a `Head`. If the form is `Wide`, it
-/// begins with a whole [`Wide`], has the layout of [`Wide::layout`], and the key follows. Otherwise
+/// This record alone owns the allocation, which begins with a `Head`. If the form is wide, it
+/// has the layout of [`wide_layout`], with all that the form announces. Otherwise
 /// it has the layout of [`Head::layout`], and all bytes that the head announces are initialized.
 pub(crate) struct Record(NonNull<Head>);
 
@@ -157,17 +208,35 @@ impl Record {
     }
 
     fn wide_of(key: &[u8], value: Value, expiry: i64, used: u32) -> Self {
-        let len = key.len().min(LONG_KEY);
-        let head = Head { used, key: len as u16, value: (len >> 16) as u8, form: Form::Wide };
-        let (layout, key_at) = Wide::layout(key.len());
+        match value {
+            Value::Str(_) => Self::holding(key, value, expiry, used),
+            Value::Hash(hash) => Self::holding(key, hash, expiry, used),
+            Value::List(list) => Self::holding(key, *list, expiry, used),
+            Value::Set(set) => Self::holding(key, set, expiry, used),
+            Value::Zset(zset) => Self::holding(key, zset, expiry, used),
+            Value::Stream(stream) => Self::holding(key, stream, expiry, used),
+        }
+    }
+
+    /// Creates a wide record.
+    fn holding<T: Wide>(key: &[u8], value: T, expiry: i64, used: u32) -> Self {
+        const { assert!(align_of::<T>() <= align_of::<Head>()) };
+        let form = if expiry == NEVER { Form::Wide } else { Form::WideUntil };
+        let head = Head { used, key: key.len().min(LONG_KEY) as u16, value: value.kind(), form };
+        let end = head.body_at() + size_of::<T>();
+        let (layout, key_at) = wide_layout(end, key.len());
         // SAFETY: the size is not zero.
         let Some(memory) = NonNull::new(unsafe { alloc(layout) }) else { handle_alloc_error(layout) };
-        // SAFETY: the memory is new, aligned for a `Wide`, and long enough for it, for the length
-        // of a long key, and for the key.
+        // SAFETY: the memory is new, aligned and long enough for the head, the expiry, a `Wide`, the
+        // length of a long key, and for the key.
         unsafe {
-            memory.cast().write(Wide { head, expiry, value });
+            memory.cast().write(head);
+            if head.expires() {
+                memory.add(size_of::<Head>()).cast().write(expiry);
+            }
+            memory.add(head.body_at()).cast().write(value);
             if key.len() >= LONG_KEY {
-                memory.add(size_of::<Wide>()).cast().write(key.len());
+                memory.add(end).cast::<usize>().write_unaligned(key.len());
             }
             memory.add(key_at).copy_from_nonoverlapping(NonNull::from(key).cast(), key.len());
         }
@@ -177,14 +246,14 @@ impl Record {
     /// Returns the key of a wide record.
     fn wide_key(&self) -> &[u8] {
         let head = self.head();
-        debug_assert!(head.form == Form::Wide);
-        let mut len = usize::from(head.key) | usize::from(head.value) << 16;
+        debug_assert!(head.is_wide());
+        let (mut len, end) = (usize::from(head.key), self.wide_end());
         let memory = self.0.cast::<u8>();
         if len == LONG_KEY {
             // SAFETY: the length of a long key stands behind the `Wide`.
-            len = unsafe { memory.add(size_of::<Wide>()).cast().read() };
+            len = unsafe { memory.add(end).cast::<usize>().read_unaligned() };
         }
-        let key_at = Wide::layout(len).1;
+        let key_at = wide_layout(end, len).1;
         // SAFETY: the key is written there, and borrowed as long as the record.
         unsafe { NonNull::slice_from_raw_parts(memory.add(key_at), len).as_ref() }
     }
@@ -203,7 +272,7 @@ impl Record {
             if head.expires() {
                 record.0.add(1).cast::<i64>().write(expiry);
             }
-            let key_at = memory.add(head.key_at());
+            let key_at = memory.add(head.body_at());
             key_at.copy_from_nonoverlapping(NonNull::from(key).cast(), key.len());
             key_at.add(key.len()).copy_from_nonoverlapping(NonNull::from(value).cast(), value.len());
         }
@@ -215,24 +284,55 @@ impl Record {
         unsafe { self.0.read() }
     }
 
-    fn wide(&self) -> Option<&Wide> {
-        // SAFETY: a record of this form is a `Wide`, borrowed as long as the record.
-        (self.head().form == Form::Wide).then(|| unsafe { self.0.cast().as_ref() })
+    /// Returns the address of the value of a wide record.
+    #[inline]
+    fn body(&self) -> Option<NonNull<dyn Wide>> {
+        let head = Some(self.head()).filter(|head| head.is_wide())?;
+        // SAFETY: the value is a part of the allocation.
+        let body = unsafe { self.0.byte_add(head.body_at()) };
+        Some(match head.value {
+            kind::HASH => body.cast::<Hash>(),
+            kind::LIST => body.cast::<List>(),
+            kind::SET => body.cast::<Set>(),
+            kind::ZSET => body.cast::<Zset>(),
+            kind::STREAM => body.cast::<Box<Stream>>(),
+            _ => body.cast::<Value>(),
+        })
     }
 
-    fn wide_mut(&mut self) -> Option<&mut Wide> {
+    fn wide(&self) -> Option<&dyn Wide> {
+        // SAFETY: a value of this type is written there, and is borrowed as long as the record.
+        self.body().map(|body| unsafe { body.as_ref() })
+    }
+
+    fn wide_mut(&mut self) -> Option<&mut dyn Wide> {
         // SAFETY: as above, and the record is borrowed alone.
-        (self.head().form == Form::Wide).then(|| unsafe { self.0.cast().as_mut() })
+        self.body().map(|mut body| unsafe { body.as_mut() })
+    }
+
+    /// Returns the offset at which the value of a wide record ends.
+    fn wide_end(&self) -> usize {
+        self.head().body_at() + self.wide().map_or(0, size_of_val)
+    }
+
+    /// Returns the value if it is stored as a [`Value`].
+    fn as_value(&mut self) -> Option<&mut Value> {
+        <dyn Any>::downcast_mut(self.wide_mut()?)
+    }
+
+    /// Returns the value. A wide record is left with an empty one.
+    fn take(&mut self) -> Value {
+        self.wide_mut().map(Wide::take).unwrap_or_else(|| self.value().to_value())
     }
 
     /// Returns the key and the value of a short record.
     fn bytes(&self) -> (&[u8], &[u8]) {
         let head = self.head();
-        debug_assert!(head.form != Form::Wide);
+        debug_assert!(!head.is_wide());
         let len = usize::from(head.key) + usize::from(head.value);
         // SAFETY: the key and the value are written there, and are borrowed as long as the record.
         let bytes =
-            unsafe { NonNull::slice_from_raw_parts(self.0.cast::<u8>().add(head.key_at()), len).as_ref() };
+            unsafe { NonNull::slice_from_raw_parts(self.0.cast::<u8>().add(head.body_at()), len).as_ref() };
         bytes.split_at(usize::from(head.key))
     }
 
@@ -245,14 +345,14 @@ impl Record {
 
     pub(crate) fn key(&self) -> &[u8] {
         match self.head().form {
-            Form::Wide => self.wide_key(),
+            Form::Wide | Form::WideUntil => self.wide_key(),
             _ => self.bytes().0,
         }
     }
 
     pub(crate) fn value(&self) -> ValueRef<'_> {
         if let Some(wide) = self.wide() {
-            return (&wide.value).into();
+            return wide.value();
         }
         let bytes = self.bytes().1;
         ValueRef::Str(match (self.head().form, <[u8; 8]>::try_from(bytes)) {
@@ -261,49 +361,61 @@ impl Record {
         })
     }
 
-    /// Returns the value for changes in place. A short record becomes a wide one.
+    /// Returns the value for changes in place. It is then stored as a [`Value`].
     pub(crate) fn value_mut(&mut self) -> &mut Value {
-        if self.head().form != Form::Wide {
-            *self = Self::wide_of(self.key(), self.value().to_value(), self.expiry(), self.used());
+        if self.as_value().is_none() {
+            let value = self.take();
+            *self = Self::holding(self.key(), value, self.expiry(), self.used());
         }
-        match self.wide_mut() {
-            Some(wide) => &mut wide.value,
-            None => unreachable!("made so above"),
+        self.as_value().unwrap_or_else(|| unreachable!("made so above"))
+    }
+
+    /// Returns a collection of this type for changes in place. The record keeps its form.
+    pub(crate) fn typed_mut<T: Typed>(&mut self) -> Option<&mut T> {
+        match self.head().value {
+            kind::VALUE => T::of_mut(self.as_value()?),
+            kind::STREAM => T::of_any(&mut **<dyn Any>::downcast_mut::<Box<Stream>>(self.wide_mut()?)?),
+            _ => T::of_any(self.wide_mut()?),
         }
     }
 
-    pub(crate) fn into_value(self) -> Value {
-        match self.head().form {
-            Form::Wide => self.take_value(),
-            _ => self.value().to_value(),
-        }
+    pub(crate) fn into_value(mut self) -> Value {
+        self.take()
     }
 
     /// Returns the value of a wide record. Returns `None` for a short one, whose value is cheap to
     /// free.
-    pub(crate) fn into_long_value(self) -> Option<Value> {
-        (self.head().form == Form::Wide).then(|| self.take_value())
+    pub(crate) fn into_long_value(mut self) -> Option<Value> {
+        self.wide_mut().map(Wide::take)
     }
 
-    /// Frees a wide record and returns its value.
-    fn take_value(self) -> Value {
-        let record = ManuallyDrop::new(self);
-        let (layout, _) = Wide::layout(record.wide_key().len());
-        // SAFETY: the record begins with a `Wide` and was allocated with this layout. Nothing
-        // refers to it any more, and `drop` does not run: the value is read out once.
-        unsafe {
-            let wide: Wide = record.0.cast().read();
-            dealloc(record.0.cast().as_ptr(), layout);
-            wide.value
-        }
+    fn layout(&self) -> Layout {
+        let head = self.head();
+        if head.is_wide() { wide_layout(self.wide_end(), self.wide_key().len()).0 } else { head.layout() }
     }
 
-    /// Changes the value and the expiry. Returns the old value if it was stored as a [`Value`].
+    /// Returns the memory that the record has allocated with its value, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        let stored = self.wide().and_then(|wide| <dyn Any>::downcast_ref::<Value>(wide));
+        let value = match (self.value(), stored) {
+            (_, Some(Value::Str(Str::Fixed(bytes)))) => of_array::<u8>(bytes.len()),
+            (_, Some(Value::Str(Str::Grown(bytes)))) => of_array::<u8>(bytes.capacity()),
+            (ValueRef::Str(_), _) => 0,
+            (ValueRef::Hash(hash), _) => hash.memory(),
+            (ValueRef::List(list), _) => list.memory(),
+            (ValueRef::Set(set), _) => set.memory(),
+            (ValueRef::Zset(zset), _) => zset.memory(),
+            (ValueRef::Stream(stream), _) => taken(size_of::<Stream>()) + stream.memory(),
+        };
+        taken(self.layout().size()) + value
+    }
+
+    /// Changes the value and the expiry. Returns the old value of a wide record.
     pub(crate) fn replace(&mut self, content: Content<'_>, expiry: i64) -> Option<Value> {
         let old = self.head();
         let mut number = [0; 8];
         match content.short(expiry != NEVER, &mut number) {
-            Some((form, value)) if old.form != Form::Wide => {
+            Some((form, value)) if !old.is_wide() => {
                 let new = Head { value: value.len() as u8, form, ..old };
                 if new.layout() != old.layout() || new.expires() != old.expires() {
                     *self = Self::short(new, expiry, self.key(), value);
@@ -316,15 +428,14 @@ impl Record {
                     if new.expires() {
                         self.0.add(1).cast::<i64>().write(expiry);
                     }
-                    let value_at = self.0.cast::<u8>().add(new.key_at() + usize::from(new.key));
+                    let value_at = self.0.cast::<u8>().add(new.body_at() + usize::from(new.key));
                     value_at.copy_from_nonoverlapping(NonNull::from(value).cast(), value.len());
                 }
                 None
             }
-            None if old.form == Form::Wide => {
-                let wide = self.wide_mut()?;
-                wide.expiry = expiry;
-                Some(std::mem::replace(&mut wide.value, content.into_value()))
+            None if self.as_value().is_some() && matches!(self.value(), ValueRef::Str(_)) => {
+                self.set_expiry(expiry);
+                Some(std::mem::replace(self.as_value()?, content.into_value()))
             }
             _ => {
                 let new = Self::new(self.key(), content, expiry, old.used);
@@ -335,11 +446,10 @@ impl Record {
 
     /// Returns when the key expires, as Unix time in milliseconds, or `NEVER`.
     pub(crate) fn expiry(&self) -> i64 {
-        match self.wide() {
-            Some(wide) => wide.expiry,
+        match self.head().expires() {
             // SAFETY: in these forms an expiry follows the head.
-            None if self.head().expires() => unsafe { self.0.add(1).cast().read() },
-            None => NEVER,
+            true => unsafe { self.0.add(1).cast().read() },
+            false => NEVER,
         }
     }
 
@@ -354,8 +464,14 @@ impl Record {
     }
 
     pub(crate) fn set_expiry(&mut self, expiry: i64) {
-        if let Some(wide) = self.wide_mut() {
-            wide.expiry = expiry;
+        match (self.head().expires(), expiry != NEVER) {
+            // SAFETY: in these forms an expiry follows the head, and the record is borrowed alone.
+            (true, true) => return unsafe { self.0.add(1).cast().write(expiry) },
+            (false, false) => return,
+            _ => {}
+        }
+        if let Some(value) = self.wide_mut().map(Wide::take) {
+            *self = Self::wide_of(self.key(), value, expiry, self.used());
             return;
         }
         let (head, (key, value)) = (self.head(), self.bytes());
@@ -390,16 +506,11 @@ impl Clone for Record {
 
 impl Drop for Record {
     fn drop(&mut self) {
-        let head = self.head();
-        let layout = match head.form {
-            Form::Wide => {
-                let (layout, _) = Wide::layout(self.wide_key().len());
-                // SAFETY: the record begins with a `Wide`, and nothing refers to it any more.
-                unsafe { self.0.cast::<Wide>().drop_in_place() };
-                layout
-            }
-            _ => head.layout(),
-        };
+        let layout = self.layout();
+        if let Some(wide) = self.wide_mut() {
+            // SAFETY: nothing reads the value any more.
+            unsafe { std::ptr::drop_in_place(wide) };
+        }
         // SAFETY: it was allocated with this layout: whatever changes the head in place leaves the
         // layout as it is.
         unsafe { dealloc(self.0.cast().as_ptr(), layout) }
@@ -418,14 +529,22 @@ impl fmt::Debug for Record {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::data::{Hash, Typed};
+    use crate::data::End;
 
     fn content(kind: u8, len: u8, bytes: &[u8]) -> Content<'_> {
-        match kind % 6 {
+        match kind % 10 {
             0 => Content::Int(i64::from(len) - 100),
             1 | 2 => Content::Bytes(&bytes[..usize::from(len).min(bytes.len())]),
             3 => Content::Value(Value::Str(Str::Fixed(bytes.repeat(3).into()))),
             4 => Content::Value(Value::Str(Str::Grown(bytes.into()))),
+            5 => {
+                let mut list = List::default();
+                list.push(End::Left, bytes);
+                Content::Value(list.into_value())
+            }
+            6 => Content::Value(Set::default().into_value()),
+            7 => Content::Value(Zset::default().into_value()),
+            8 => Content::Value(Stream::default().into_value()),
             _ => Content::Value(Hash::default().into_value()),
         }
     }
@@ -463,7 +582,7 @@ mod tests {
 
     #[test]
     fn any_length_of_a_key_is_kept() {
-        for len in [0, 65_535, 65_536, LONG_KEY - 1, LONG_KEY, LONG_KEY + 1] {
+        for len in [0, LONG_KEY - 1, LONG_KEY, LONG_KEY + 1, 1 << 24] {
             let key = b"k".repeat(len);
             let mut record = Record::new(&key, Content::Value(Hash::default().into_value()), 7, 5);
             assert_eq!((record.key(), record.used(), record.expiry()), (&*key, 5, 7));

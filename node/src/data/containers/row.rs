@@ -1,28 +1,33 @@
 //! Small collections: all items are in one allocation, each with its length before it. Items are
 //! found by walking, which is quick while there are few.
 //!
-//! Format: the number of items (4 bytes), then each item: its length, and its bytes. A length below
-//! [`LONG`] takes one byte. Others take five: [`LONG`] itself and a number of 4 bytes. An empty row
-//! has no bytes at all.
+//! Format: each item has a head, and its bytes. The head is twice their length, plus one if they are
+//! a number. From [`LONG`] bytes on, four further bytes have the length. If the items take more than
+//! [`UNCOUNTED`] bytes, their number stands before them in 4 bytes.
 
 use std::ops::Range;
 
-const HEAD: usize = 4;
-const LONG: u8 = 255;
+use super::bytes::Bytes;
+use super::element::{Element, Stored, number_width, signed};
+
+const COUNT: usize = 4;
+const UNCOUNTED: usize = 40;
+const LONG: usize = 127;
 
 /// A row of items.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Row(Box<[u8]>);
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Row(Bytes);
 
-/// An item of a [`Row`]: its bytes, and the offset where it begins, including its length.
+/// An item of a [`Row`]: its bytes, and the offset where it begins, including its head.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Item<'a> {
     start: usize,
+    is_number: bool,
     pub(crate) bytes: &'a [u8],
 }
 
 /// Goes through the items of a row.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Items<'a> {
     all: &'a [u8],
     at: usize,
@@ -34,95 +39,133 @@ impl<'a> Iterator for Items<'a> {
     #[inline]
     fn next(&mut self) -> Option<Item<'a>> {
         let start = self.at;
-        let len = match *self.all.get(start)? {
-            LONG => {
-                let len = self.all[start + 1..].first_chunk().map_or(0, |len| u32::from_le_bytes(*len));
-                self.at = start + 5;
-                len as usize
-            }
-            len => {
-                self.at = start + 1;
-                usize::from(len)
-            }
-        };
-        let bytes = &self.all[self.at..self.at + len];
+        let head = *self.all.get(start)?;
+        let mut len = usize::from(head >> 1);
+        self.at += 1;
+        if len == LONG {
+            len = u32::from_le_bytes(*self.all[self.at..].first_chunk()?) as usize;
+            self.at += 4;
+        }
+        let bytes = &self.all[self.at..][..len];
         self.at += len;
-        Some(Item { start, bytes })
+        Some(Item { start, is_number: head & 1 == 1, bytes })
     }
 }
 
-impl Item<'_> {
+impl<'a> Item<'a> {
+    #[inline]
+    pub(crate) fn stored(self) -> Stored<'a> {
+        if self.is_number { Stored::Number(signed(self.bytes)) } else { Stored::Text(self.bytes) }
+    }
+
+    #[inline]
+    pub(crate) fn element(self) -> Element<'a> {
+        if self.is_number {
+            Element::number(self.bytes, signed(self.bytes))
+        } else {
+            Element::text(self.bytes)
+        }
+    }
+
+    /// Compares the item with an element. One byte tells most of them apart.
+    #[inline]
+    pub(crate) fn is(self, other: Stored<'_>) -> bool {
+        let may_be = match other {
+            Stored::Text(text) => self.bytes.last() == text.last(),
+            Stored::Number(n) => self.bytes.first() == Some(&(n as u8)),
+        };
+        may_be && self.stored() == other
+    }
+
     fn end(&self) -> usize {
-        self.start + size(self.bytes)
+        self.start + size(Stored::Text(self.bytes))
     }
 }
 
 /// Returns the number of bytes that an item takes.
-fn size(item: &[u8]) -> usize {
-    item.len() + if item.len() < usize::from(LONG) { 1 } else { 5 }
+fn size(item: Stored<'_>) -> usize {
+    match item {
+        Stored::Text(text) => text.len() + if text.len() < LONG { 1 } else { 5 },
+        Stored::Number(n) => 1 + number_width(n),
+    }
 }
 
 /// Writes an item to the start of `room`, and returns the rest of `room`.
-fn write<'r>(room: &'r mut [u8], item: &[u8]) -> &'r mut [u8] {
+fn write<'r>(room: &'r mut [u8], item: Stored<'_>) -> &'r mut [u8] {
     let (own, rest) = room.split_at_mut(size(item));
-    let head = own.len() - item.len();
-    if head == 1 {
-        own[0] = item.len() as u8;
-    } else {
-        own[0] = LONG;
-        own[1..head].copy_from_slice(&(item.len() as u32).to_le_bytes());
+    let (bytes, is_number) = match item {
+        Stored::Text(text) => (text, false),
+        Stored::Number(n) => (&n.to_le_bytes()[..number_width(n)], true),
+    };
+    let head = own.len() - bytes.len();
+    own[0] = (bytes.len().min(LONG) as u8) << 1 | u8::from(is_number);
+    if head > 1 {
+        own[1..head].copy_from_slice(&(bytes.len() as u32).to_le_bytes());
     }
-    own[head..].copy_from_slice(item);
+    own[head..].copy_from_slice(bytes);
     rest
 }
 
 impl Row {
     /// Returns the number of items.
     pub(crate) fn len(&self) -> usize {
-        self.0.first_chunk().map_or(0, |len| u32::from_le_bytes(*len)) as usize
+        match self.0[..self.start()].first_chunk() {
+            Some(count) => u32::from_le_bytes(*count) as usize,
+            None => self.iter().count(),
+        }
     }
 
+    /// Returns the number of bytes before the first item.
+    #[inline]
+    fn start(&self) -> usize {
+        if self.0.len() > UNCOUNTED { COUNT } else { 0 }
+    }
+
+    #[inline]
     pub(crate) fn iter(&self) -> Items<'_> {
-        Items { all: &self.0, at: HEAD }
+        Items { all: &self.0[self.start()..], at: 0 }
+    }
+
+    /// Returns the item with this text.
+    pub(crate) fn find(&self, text: &[u8]) -> Option<Item<'_>> {
+        let wanted = Stored::new(text);
+        self.iter().find(|item| item.is(wanted))
+    }
+
+    /// Returns the pair whose first item has this text.
+    pub(crate) fn find_pair(&self, text: &[u8]) -> Option<(Item<'_>, Item<'_>)> {
+        let wanted = Stored::new(text);
+        Pairs(self.iter()).find(|(first, _)| first.is(wanted))
     }
 
     /// Returns the offset where an item added at the end begins.
     pub(crate) fn end(&self) -> usize {
-        self.0.len().max(HEAD)
+        self.0.len() - self.start()
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        self.0.memory()
     }
 
     /// Replaces `count` old items, which take the bytes `old`, by new ones.
-    fn splice(&mut self, old: Range<usize>, count: usize, new: &[&[u8]]) {
-        let items = self.len() + new.len() - count;
-        if items == 0 {
-            *self = Self::default();
-            return;
+    fn splice(&mut self, old: Range<usize>, count: usize, new: &[Stored<'_>]) {
+        let (items, start) = (self.len() + new.len() - count, self.start());
+        let room = self.0.splice(start + old.start..start + old.end, new.iter().copied().map(size).sum());
+        new.iter().copied().fold(room, write);
+        if self.0.len() - start > UNCOUNTED {
+            self.0.splice(0..start, COUNT).copy_from_slice(&(items as u32).to_le_bytes());
+        } else {
+            self.0.splice(0..start, 0);
         }
-        let mut bytes = std::mem::take(&mut self.0).into_vec();
-        let end = bytes.len().max(HEAD);
-        let grown: usize = new.iter().map(|item| size(item)).sum();
-        let behind = old.start + grown;
-        if behind > old.end {
-            bytes.reserve_exact((end + behind - old.end).saturating_sub(bytes.len()));
-            bytes.resize(end + behind - old.end, 0);
-        }
-        if behind != old.end {
-            bytes.copy_within(old.end..end, behind);
-            bytes.truncate(end + behind - old.end);
-        }
-        bytes[..HEAD].copy_from_slice(&(items as u32).to_le_bytes());
-        let room = &mut bytes[old.start..behind];
-        new.iter().fold(room, |room, item| write(room, item));
-        self.0 = bytes.into_boxed_slice();
     }
 
     /// Inserts items at an offset where an item begins, or at the end.
-    pub(crate) fn insert(&mut self, at: usize, new: &[&[u8]]) {
+    pub(crate) fn insert(&mut self, at: usize, new: &[Stored<'_>]) {
         self.splice(at..at, 0, new);
     }
 
     /// Replaces an item.
-    pub(crate) fn replace(&mut self, old: Range<usize>, new: &[u8]) {
+    pub(crate) fn replace(&mut self, old: Range<usize>, new: Stored<'_>) {
         self.splice(old, 1, &[new]);
     }
 
@@ -158,12 +201,15 @@ mod tests {
         fn a_row_behaves_like_a_vector(steps: Vec<(u8, u8, u16)>) -> bool {
             let (mut row, mut plain) = (Row::default(), Vec::<Vec<u8>>::new());
             for (what, at, len) in steps {
-                let item = vec![what; usize::from(len % 300)];
+                let item = match len % 2 {
+                    0 => vec![what; usize::from(len / 2 % 300)],
+                    _ => (i64::from(len.cast_signed()) << 48 >> (what % 64)).to_string().into_bytes(),
+                };
                 let at = usize::from(at) % (plain.len() + 1);
                 let found = row.iter().nth(at).map(|item| place(item, item));
                 match (what % 3, found) {
                     (0, Some(old)) => {
-                        row.replace(old, &item);
+                        row.replace(old, Stored::new(&item));
                         plain[at] = item;
                     }
                     (1, Some(old)) => {
@@ -171,12 +217,12 @@ mod tests {
                         plain.remove(at);
                     }
                     (_, found) => {
-                        row.insert(found.map_or(row.end(), |old| old.start), &[&item, b"x"]);
+                        row.insert(found.map_or(row.end(), |old| old.start), &[&item[..], b"x"].map(Stored::new));
                         plain.splice(at..at, [item, b"x".to_vec()]);
                     }
                 }
                 assert_eq!(row.len(), plain.len());
-                assert!(row.iter().map(|item| item.bytes).eq(&plain));
+                assert!(row.iter().map(Item::element).eq(&plain));
             }
             true
         }

@@ -9,10 +9,10 @@
 //! Scans go by the hashes of the keys. The place of a key may change, its hash does not. So a scan
 //! misses no key that exists all the time, even if its value is replaced meanwhile.
 
-use std::collections::BTreeSet;
-
 use super::index::Index;
+use super::ordered::Ordered;
 use super::record::{Content, NEVER, Record};
+use crate::memory::taken;
 use ahash::RandomState;
 
 const NONE: u32 = u32::MAX;
@@ -51,7 +51,7 @@ struct Link {
 struct Expiring {
     /// The expiry and the hash of each key, the next one to expire first. If two keys ever have
     /// both in common, one of them expires only when it is looked up.
-    next: BTreeSet<(i64, u64)>,
+    next: Ordered<(i64, u64)>,
     /// The sum of the expiries.
     times: i128,
 }
@@ -84,6 +84,17 @@ impl SlotMap {
     /// Returns the sum of the expiries.
     pub(crate) fn times(&self) -> i128 {
         self.expiring.as_ref().map_or(0, |e| e.times)
+    }
+
+    /// Returns the share that one of the records has in the memory of this map, in bytes.
+    pub(crate) fn memory_for(&self, record: &Record) -> usize {
+        /// What the index takes for a key on average.
+        const INDEXED: usize = 18;
+        let found = if self.many.is_some() { INDEXED + size_of::<Link>() } else { size_of::<u8>() };
+        let expiring = self.expiring.as_ref().filter(|_| record.expiry() != NEVER);
+        let expiry =
+            expiring.map_or(0, |it| (taken(size_of::<Expiring>()) + it.next.memory()) / it.next.len());
+        size_of::<Record>() + found + expiry
     }
 
     pub(crate) fn find(&self, hash: u64, key: &[u8]) -> Option<u32> {
@@ -229,7 +240,7 @@ impl SlotMap {
         if after != NEVER && expiring.next.insert((after, hash)) {
             expiring.times += i128::from(after);
         }
-        if expiring.next.is_empty() {
+        if expiring.next.len() == 0 {
             self.expiring = None;
         }
     }

@@ -65,21 +65,22 @@ pub(crate) fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns the members of a large collection at the places below `end`, the last one first.
+/// Returns the members of a large collection at the places below `end`, the last one first. Such a
+/// collection stores numbers as text.
 pub(crate) fn members<'v>(value: ValueRef<'v>, end: usize) -> Box<dyn Iterator<Item = ValuePart<'v>> + 'v> {
     let places = (0..end).rev();
     match value {
         ValueRef::Hash(hash) => {
-            let fields = places.filter_map(move |place| hash.at(place));
-            Box::new(fields.map(|(field, value)| ValuePart::Field(field, value)))
+            let fields = places.filter_map(move |place| hash.field_at(place));
+            Box::new(fields.map(|(field, value)| ValuePart::Field(field.lend(), value.lend())))
         }
         ValueRef::Set(set) => Box::new(places.filter_map(move |place| match set.at(place)? {
             Cow::Borrowed(member) => Some(ValuePart::Member(member)),
             Cow::Owned(_) => None,
         })),
         ValueRef::Zset(zset) => {
-            let members = zset.range(0, end, true);
-            Box::new(members.map(|(member, score)| ValuePart::Scored(member, score)))
+            let members = zset.members_in(0, end, true);
+            Box::new(members.map(|(member, score)| ValuePart::Scored(member.lend(), score)))
         }
         ValueRef::Str(_) | ValueRef::List(_) | ValueRef::Stream(_) => Box::new(std::iter::empty()),
     }

@@ -1,17 +1,20 @@
-//! Hashes (t_hash.c): fields with values. A field may have an expiry, and then the hash is a table.
+//! Hashes (t_hash.c): fields with values. A field may have an expiry.
 
-use std::collections::BTreeSet;
+use std::ops::Range;
 
 use super::value::EncodingLimits;
-use crate::data::containers::dict::{Dict, Encoding, Entry};
-use crate::data::containers::row::{Pairs, Row, place};
+use crate::data::containers::dict::{Dict, Encoding, Entry, ROW_BYTES};
+use crate::data::containers::element::{Element, Stored};
+use crate::data::containers::rank_tree::{Item, RankTree};
+use crate::data::containers::row::{self, Pairs, Row, place};
 use crate::data::snapshot::rest::Rests;
 use crate::memory;
 
-/// Fields with their times of expiry, the earliest one first.
-type ByExpiry = BTreeSet<(i64, Box<[u8]>)>;
+/// The most fields of [`Form::Few`].
+const FEW: usize = 24;
 
-/// A hash. OBJECT ENCODING calls it `listpack` until it exceeds the limits, then `hashtable`.
+/// A hash. OBJECT ENCODING calls it `listpack` until it exceeds the limits or a field gets an expiry,
+/// then `hashtable`.
 #[derive(Clone, Debug)]
 pub struct Hash(Form);
 
@@ -19,6 +22,9 @@ pub struct Hash(Form);
 enum Form {
     /// Each field, followed by its value.
     Packed(Row),
+    /// A `hashtable` that is too small for a table. Each item is a [`Field`]. Those with an expiry
+    /// come first, ordered by it and then by their names.
+    Few(Row),
     /// Any number of fields.
     Table(Box<Table>),
 }
@@ -26,29 +32,51 @@ enum Form {
 #[derive(Clone, Debug, Default)]
 struct Table {
     dict: Dict<Field>,
-    /// Present if a field has an expiry.
-    expiring: Option<Box<Expiring>>,
+    /// The fields that have an expiry, ordered by it and then by their names.
+    expiring: RankTree<i64>,
 }
 
-/// The names of the fields that have an expiry, the earliest one first.
-#[derive(Clone, Debug, Default)]
-struct Expiring(ByExpiry);
-
 impl Table {
-    /// Notes that the expiry of a field has changed.
-    #[inline]
-    fn reorder(&mut self, field: &[u8], before: Option<i64>, after: Option<i64>) {
-        if before == after {
-            return;
+    /// Returns the rank that a field with this expiry has or gets in `expiring`.
+    fn rank(&self, field: &[u8], when: i64) -> usize {
+        self.expiring.partition_point(|Item { score, place }| {
+            score < when || score == when && self.dict.entry(place as usize).member < field
+        })
+    }
+
+    fn rank_at(&self, place: usize) -> Option<usize> {
+        let entry = self.dict.entry(place);
+        Some(self.rank(entry.member, entry.expiry?))
+    }
+
+    /// Returns whether the field is new.
+    fn insert(&mut self, entry: Entry<'_>) -> bool {
+        let before = self.dict.insert(entry);
+        if before.flatten() != entry.expiry {
+            if let Some(when) = before.flatten() {
+                self.expiring.remove(self.rank(entry.member, when), 1);
+            }
+            if let Some(when) = entry.expiry
+                && let Some(place) = self.dict.place(entry.member)
+            {
+                self.expiring
+                    .insert(self.rank(entry.member, when), Item { score: when, place: place as u32 });
+            }
         }
-        let order = &mut self.expiring.get_or_insert_default().0;
-        if let Some(when) = before {
-            order.remove(&(when, field.into()));
+        before.is_none()
+    }
+
+    fn remove_at(&mut self, place: usize) {
+        if let Some(rank) = self.rank_at(place) {
+            self.expiring.remove(rank, 1);
         }
-        order.extend(after.map(|when| (when, field.into())));
-        if order.is_empty() {
-            self.expiring = None;
+        let last = self.dict.len() - 1;
+        if place != last
+            && let Some(rank) = self.rank_at(last)
+        {
+            self.expiring.relocate(rank, place as u32);
         }
+        self.dict.remove_at(place, |_| ());
     }
 }
 
@@ -59,7 +87,7 @@ impl Table {
 struct Field;
 
 // A hash without expiring fields pays nothing for them.
-const _: () = assert!(size_of::<Hash>() == 2 * size_of::<usize>());
+const _: () = assert!(size_of::<Hash>() <= 16);
 
 impl Field {
     const EXPIRING: u8 = 254;
@@ -93,8 +121,27 @@ impl Encoding for Field {
     }
 }
 
-fn pair(entry: Entry<'_>) -> (&[u8], &[u8]) {
-    (entry.member, entry.value)
+fn decode(item: row::Item<'_>) -> Entry<'_> {
+    Field::decode(item.bytes)
+}
+
+/// Stores the item of an entry in [`Form::Few`]. `old` has the bytes and the expiry that it replaces.
+fn put(row: &mut Row, old: Option<(Range<usize>, Option<i64>)>, entry: Entry<'_>, item: Stored<'_>) {
+    match old {
+        Some((old, expiry)) if expiry == entry.expiry => return row.replace(old, item),
+        Some((old, _)) => row.remove(old, 1),
+        None => {}
+    }
+    let next = entry.expiry.and_then(|when| {
+        let is_later =
+            |other: Entry<'_>| other.expiry.is_none_or(|at| (at, other.member) > (when, entry.member));
+        row.iter().find(|other| is_later(decode(*other)))
+    });
+    row.insert(next.map_or(row.end(), |next| place(next, next).start), &[item]);
+}
+
+fn pair(entry: Entry<'_>) -> (Element<'_>, Element<'_>) {
+    (Element::text(entry.member), Element::text(entry.value))
 }
 
 impl Default for Hash {
@@ -108,6 +155,7 @@ impl Hash {
     pub fn len(&self) -> usize {
         match &self.0 {
             Form::Packed(row) => row.len() / 2,
+            Form::Few(row) => row.len(),
             Form::Table(table) => table.dict.len(),
         }
     }
@@ -122,62 +170,82 @@ impl Hash {
         matches!(self.0, Form::Packed(_))
     }
 
-    /// Returns what snapshots have not handed over yet. The compact form is handed over as a whole.
+    /// Returns what snapshots have not handed over yet. A row is handed over as a whole.
     pub(crate) fn rests(&mut self) -> Option<&mut Rests> {
         match &mut self.0 {
-            Form::Packed(_) => None,
+            Form::Packed(_) | Form::Few(_) => None,
             Form::Table(table) => Some(&mut table.dict.rests),
         }
     }
 
-    /// Returns the memory of the table in bytes, or `None` for the compact form. Only the names of
-    /// expiring fields are copied to measure them.
-    pub(crate) fn table_memory(&self) -> Option<usize> {
-        let Form::Table(table) = &self.0 else { return None };
-        let before = memory::balance();
-        let _copy = std::hint::black_box(table.expiring.clone());
-        let expiring = usize::try_from(memory::balance() - before).unwrap_or(0);
-        Some(memory::taken(size_of::<Table>()) + table.dict.memory() + expiring)
+    /// Returns the memory that the hash has allocated, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        match &self.0 {
+            Form::Packed(row) | Form::Few(row) => row.memory(),
+            Form::Table(table) => {
+                memory::taken(size_of::<Table>()) + table.dict.memory() + table.expiring.memory()
+            }
+        }
+    }
+
+    /// Returns the value of a field, and its expiry.
+    #[inline]
+    fn find(&self, field: &[u8]) -> Option<(Element<'_>, Option<i64>)> {
+        let entry = match &self.0 {
+            Form::Packed(row) => return Some((row.find_pair(field)?.1.element(), None)),
+            Form::Few(row) => row.iter().map(decode).find(|entry| entry.member == field)?,
+            Form::Table(table) => table.dict.get(field)?,
+        };
+        Some((Element::text(entry.value), entry.expiry))
     }
 
     /// Returns the value of a field.
-    pub fn get(&self, field: &[u8]) -> Option<&[u8]> {
-        match &self.0 {
-            Form::Packed(row) => Pairs(row.iter()).find(|(f, _)| f.bytes == field).map(|(_, v)| v.bytes),
-            Form::Table(table) => table.dict.get(field).map(|entry| entry.value),
-        }
+    pub fn value(&self, field: &[u8]) -> Option<Element<'_>> {
+        self.find(field).map(|(value, _)| value)
     }
 
     /// Returns the value of a field, unless it has expired before `now`.
     #[inline]
-    pub(crate) fn get_unexpired(&self, field: &[u8], now: i64) -> Option<&[u8]> {
-        self.get(field).filter(|_| !self.is_due(field, now))
+    pub(crate) fn get_unexpired(&self, field: &[u8], now: i64) -> Option<Element<'_>> {
+        let (value, expiry) = self.find(field)?;
+        expiry.is_none_or(|when| when >= now).then_some(value)
     }
 
     /// Returns when a field expires: `None` if it is missing, `Some(None)` if it never expires.
     pub fn expiry(&self, field: &[u8]) -> Option<Option<i64>> {
-        match &self.0 {
-            Form::Packed(_) => self.get(field).map(|_| None),
-            Form::Table(table) => table.dict.get(field).map(|entry| entry.expiry),
-        }
+        self.find(field).map(|(_, expiry)| expiry)
     }
 
     /// Returns the fields that have an expiry, each with that time, the earliest one first.
     pub fn expiring(&self) -> impl Iterator<Item = (&[u8], i64)> {
-        self.order().into_iter().flatten().map(|(when, field)| (&**field, *when))
-    }
-
-    fn order(&self) -> Option<&ByExpiry> {
-        match &self.0 {
-            Form::Packed(_) => None,
-            Form::Table(table) => table.expiring.as_ref().map(|expiring| &expiring.0),
-        }
+        let (few, table) = match &self.0 {
+            Form::Packed(_) => (None, None),
+            Form::Few(row) => (Some(row.iter().map(decode)), None),
+            Form::Table(table) => {
+                (None, Some(table.expiring.walk(0, false).map(|item| table.dict.entry(item.place as usize))))
+            }
+        };
+        let entries = few.into_iter().flatten().chain(table.into_iter().flatten());
+        entries.map_while(|entry| Some((entry.member, entry.expiry?)))
     }
 
     /// Returns the earliest expiry of a field, or `None` if no field has one.
     #[inline]
     pub fn next_expiry(&self) -> Option<i64> {
-        self.order()?.first().map(|(when, _)| *when)
+        match &self.0 {
+            Form::Packed(_) => None,
+            Form::Few(row) => decode(row.iter().next()?).expiry,
+            Form::Table(table) => table.expiring.lowest().map(|item| item.score),
+        }
+    }
+
+    /// Returns the number of fields that have expired before `now`.
+    pub(crate) fn due_len(&self, now: i64) -> usize {
+        match &self.0 {
+            Form::Packed(_) => 0,
+            Form::Few(_) => self.due(now).count(),
+            Form::Table(table) => table.expiring.partition_point(|item| item.score < now),
+        }
     }
 
     /// Returns the fields that have expired before `now`.
@@ -195,13 +263,9 @@ impl Hash {
     /// Sets or removes the expiry of a field, if the hash has the field. A hash that is in a keyspace
     /// has to be rescheduled there.
     pub(crate) fn set_expiry(&mut self, field: &[u8], expiry: Option<i64>) {
-        let Some(before) = self.expiry(field).filter(|before| *before != expiry) else { return };
-        self.convert_to_hashtable();
-        if let Form::Table(table) = &mut self.0
-            && let Some(value) = table.dict.get(field).map(|entry| entry.value.to_vec())
-        {
-            table.dict.insert(Entry { member: field, value: &value, expiry });
-            table.reorder(field, before, expiry);
+        if let Some((value, _)) = self.find(field).filter(|(_, before)| *before != expiry) {
+            let value = value.to_vec();
+            self.insert(Entry { member: field, value: &value, expiry });
         }
     }
 
@@ -218,56 +282,84 @@ impl Hash {
     }
 
     /// Returns all fields with their values and their expiry.
-    pub(crate) fn iter_with_expiry(&self) -> impl Iterator<Item = (&[u8], &[u8], Option<i64>)> {
-        self.iter().enumerate().map(|(place, (field, value))| match &self.0 {
-            Form::Packed(_) => (field, value, None),
-            Form::Table(table) => (field, value, table.dict.at(place).and_then(|entry| entry.expiry)),
+    pub(crate) fn iter_with_expiry(&self) -> impl Iterator<Item = (Element<'_>, Element<'_>, Option<i64>)> {
+        let (mut items, mut places) = (row::Items::default(), 0..);
+        if let Form::Packed(row) | Form::Few(row) = &self.0 {
+            items = row.iter();
+        }
+        std::iter::from_fn(move || {
+            let entry = match &self.0 {
+                Form::Packed(_) => return Some((items.next()?.element(), items.next()?.element(), None)),
+                Form::Few(_) => decode(items.next()?),
+                Form::Table(table) => table.dict.at(places.next()?)?,
+            };
+            Some((Element::text(entry.member), Element::text(entry.value), entry.expiry))
         })
     }
 
     /// Returns the field at a place, with its value. Places have no order.
-    pub fn at(&self, place: usize) -> Option<(&[u8], &[u8])> {
+    pub fn field_at(&self, place: usize) -> Option<(Element<'_>, Element<'_>)> {
         match &self.0 {
-            Form::Packed(row) => Pairs(row.iter()).nth(place).map(|(f, v)| (f.bytes, v.bytes)),
+            Form::Packed(row) => Pairs(row.iter()).nth(place).map(|(f, v)| (f.element(), v.element())),
+            Form::Few(row) => row.iter().nth(place).map(decode).map(pair),
             Form::Table(table) => table.dict.at(place).map(pair),
         }
     }
 
     /// Returns the fields at these places, with their values.
-    pub fn pick(&self, places: &[usize]) -> Vec<(&[u8], &[u8])> {
-        match &self.0 {
-            Form::Packed(_) => {
-                let all: Vec<_> = self.iter().collect();
-                places.iter().filter_map(|&place| all.get(place).copied()).collect()
-            }
-            Form::Table(_) => places.iter().filter_map(|&place| self.at(place)).collect(),
-        }
+    pub fn fields_at(&self, places: &[usize]) -> impl Iterator<Item = (Element<'_>, Element<'_>)> {
+        let all: Vec<_> =
+            if self.is_packed() && places.len() > 1 { self.fields().collect() } else { Vec::new() };
+        places.iter().filter_map(move |&place| all.get(place).copied().or_else(|| self.field_at(place)))
     }
 
     /// Returns all fields with their values.
-    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        let (packed, table) = match &self.0 {
-            Form::Packed(row) => (Some(Pairs(row.iter())), None),
-            Form::Table(table) => (None, Some(table.dict.iter())),
-        };
-        let packed = packed.into_iter().flatten().map(|(f, v)| (f.bytes, v.bytes));
-        packed.chain(table.into_iter().flatten().map(pair))
+    pub fn fields(&self) -> impl Iterator<Item = (Element<'_>, Element<'_>)> {
+        self.iter_with_expiry().map(|(field, value, _)| (field, value))
     }
 
-    /// Converts the compact form to a table.
+    /// Converts the compact form to a `hashtable`.
     pub fn convert_to_hashtable(&mut self) {
-        if let Form::Packed(row) = &self.0 {
-            let mut dict = Dict::default();
-            for (field, value) in Pairs(row.iter()) {
-                dict.insert(Entry::new(field.bytes, value.bytes));
-            }
-            self.0 = Form::Table(Box::new(Table { dict, expiring: None }));
+        if self.is_packed() {
+            self.rebuild(Form::Few(Row::default()));
         }
     }
 
-    /// Converts the hash to a table with room for this number of fields.
+    /// Moves all fields into another form, which is empty.
+    fn rebuild(&mut self, form: Form) {
+        for (field, value, expiry) in std::mem::replace(self, Self(form)).iter_with_expiry() {
+            self.insert(Entry { member: &field, value: &value, expiry });
+        }
+    }
+
+    /// Makes the hash a `hashtable`, and sets a field. Returns whether it is new.
+    fn insert(&mut self, entry: Entry<'_>) -> bool {
+        match &mut self.0 {
+            Form::Table(table) => return table.insert(entry),
+            Form::Packed(_) => self.convert_to_hashtable(),
+            Form::Few(row) => {
+                let old = row.iter().find(|item| decode(*item).member == entry.member);
+                let others = row.end() - old.map_or(0, |old| old.bytes.len());
+                if (old.is_some() || row.len() < FEW)
+                    && others + entry.member.len() + entry.value.len() <= ROW_BYTES
+                {
+                    let old = old.map(|old| (place(old, old), decode(old).expiry));
+                    let is_new = old.is_none();
+                    Field::encode(entry, |parts| put(row, old, entry, Stored::Text(&parts.concat())));
+                    return is_new;
+                }
+                self.rebuild(Form::Table(Box::default()));
+            }
+        }
+        self.insert(entry)
+    }
+
+    /// Converts the hash to a `hashtable` with room for this number of fields.
     pub fn reserve(&mut self, fields: usize) {
         self.convert_to_hashtable();
+        if fields > FEW && matches!(self.0, Form::Few(_)) {
+            self.rebuild(Form::Table(Box::default()));
+        }
         if let Form::Table(table) = &mut self.0 {
             table.dict.reserve(fields);
         }
@@ -286,24 +378,18 @@ impl Hash {
         self.make_room([field, value].into_iter(), limits);
         match &mut self.0 {
             Form::Packed(row) => {
-                if let Some((_, old)) = Pairs(row.iter()).find(|(f, _)| f.bytes == field) {
+                if let Some((_, old)) = row.find_pair(field) {
                     let old = place(old, old);
-                    row.replace(old, value);
+                    row.replace(old, Stored::new(value));
                     return false;
                 }
-                row.insert(row.end(), &[field, value]);
+                row.insert(row.end(), &[field, value].map(Stored::new));
                 if self.len() > limits.hash_entries {
                     self.convert_to_hashtable();
                 }
                 true
             }
-            Form::Table(table) => match table.dict.insert(Entry::new(field, value)) {
-                Some(before) => {
-                    table.reorder(field, before, None);
-                    false
-                }
-                None => true,
-            },
+            Form::Few(_) | Form::Table(_) => self.insert(Entry::new(field, value)),
         }
     }
 
@@ -311,24 +397,34 @@ impl Hash {
     pub fn remove(&mut self, field: &[u8]) -> bool {
         match &mut self.0 {
             Form::Packed(row) => {
-                let Some((first, last)) = Pairs(row.iter()).find(|(f, _)| f.bytes == field) else {
+                let Some((first, last)) = row.find_pair(field) else {
                     return false;
                 };
                 let both = place(first, last);
                 row.remove(both, 2);
                 true
             }
+            Form::Few(row) => {
+                let Some(item) = row.iter().find(|item| decode(*item).member == field) else { return false };
+                row.remove(place(item, item), 1);
+                true
+            }
             Form::Table(table) => {
-                table.dict.remove(field).inspect(|before| table.reorder(field, *before, None)).is_some()
+                let Some(place) = table.dict.place(field) else { return false };
+                table.remove_at(place);
+                if table.dict.is_tiny() {
+                    self.rebuild(Form::Few(Row::default()));
+                }
+                true
             }
         }
     }
 
-    /// See `Dict::scan`. The compact form is visited in one step.
+    /// See `Dict::scan`. A row is visited in one step.
     pub fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8], &[u8])) -> u64 {
         match &self.0 {
-            Form::Packed(_) => {
-                self.iter().for_each(|(f, v)| visit(f, v));
+            Form::Packed(_) | Form::Few(_) => {
+                self.fields().for_each(|(f, v)| visit(&f, &v));
                 0
             }
             Form::Table(table) => table.dict.scan(cursor, count, |entry| visit(entry.member, entry.value)),
@@ -340,8 +436,9 @@ impl Hash {
 impl PartialEq for Hash {
     fn eq(&self, other: &Self) -> bool {
         self.len() == other.len()
-            && self.iter().all(|(f, v)| other.get(f) == Some(v))
-            && self.order() == other.order()
+            && self
+                .iter_with_expiry()
+                .all(|(field, value, expiry)| other.find(&field) == Some((value, expiry)))
     }
 }
 
@@ -377,7 +474,7 @@ mod tests {
             hash.set(format!("{i:016}").as_bytes(), &[0; 40], &EncodingLimits::default());
         }
         let used = (memory::balance() - before) as usize;
-        assert_eq!(hash.table_memory(), Some(used));
+        assert_eq!(hash.memory(), used);
         assert!(used < FIELDS * (56 + 28), "{} bytes", used / FIELDS);
     }
 
@@ -388,6 +485,32 @@ mod tests {
                 dict.insert(Entry::new(&field, value));
                 dict.iter().eq([Entry::new(&field, value)])
             })
+        }
+
+        fn expiries_keep_their_order_in_each_form(steps: Vec<(u8, u8, u8)>) -> bool {
+            let (mut hash, mut map) = (Hash::default(), BTreeMap::new());
+            for (what, first, count) in steps {
+                for n in (first % 40..40).take(usize::from(count % 40)) {
+                    let field = n.to_string().into_bytes();
+                    if what % 2 == 0 {
+                        assert_eq!(hash.remove(&field), map.remove(&field).is_some());
+                        continue;
+                    }
+                    let value = vec![b'7'; [1, 9, 70, 900][usize::from(what / 64)]];
+                    let expiry = Some(i64::from((n ^ count) % 5)).filter(|when| *when > 0);
+                    hash.set_keeping_expiry(&field, &value, &EncodingLimits::default());
+                    hash.set_expiry(&field, expiry);
+                    map.insert(field, (value, expiry));
+                }
+                let all = hash.iter_with_expiry().map(|(f, v, when)| (f.to_vec(), (v.to_vec(), when)));
+                assert_eq!((&all.collect::<BTreeMap<_, _>>(), hash.len()), (&map, map.len()));
+                let mut order: Vec<_> = map.iter().filter_map(|(f, (_, when))| Some((&f[..], (*when)?))).collect();
+                order.sort_by_key(|(_, when)| *when);
+                assert_eq!(hash.next_expiry(), order.first().map(|(_, when)| *when));
+                assert_eq!(hash.due_len(3), order.partition_point(|(_, when)| *when < 3));
+                assert!(hash.expiring().eq(order));
+            }
+            true
         }
 
         fn a_hash_behaves_like_a_map(steps: Vec<(bool, u8, u16)>) -> bool {

@@ -1,17 +1,34 @@
-//! Lists (t_list.c). Elements are packed into chunks. Both ends are reached directly, and any other
-//! element through the number of elements in each chunk.
+//! Lists (t_list.c). A short list is one buffer without free room, and a long one consists of chunks.
 
-use std::collections::VecDeque;
+use std::collections::vec_deque;
 use std::fmt;
 
-use crate::data::containers::chunk::{Chunk, size, split_first, split_last};
+use crate::data::containers::bytes::Bytes;
+use crate::data::containers::chunk::{Chunk, offset, size, split_first, split_last, write};
+use crate::data::containers::chunks::Chunks;
+use crate::data::containers::element::{Element, Stored};
+use crate::memory;
+
+/// The largest size of a short list, in bytes.
+const SHORT: usize = 2048;
+/// The number of bytes before the elements of a short list.
+const COUNT: usize = size_of::<u16>();
 
 /// A list of elements.
-#[derive(Clone, Default)]
-pub struct List {
-    /// No chunk is empty.
-    chunks: VecDeque<Chunk>,
-    len: usize,
+#[derive(Clone)]
+pub struct List(Form);
+
+#[derive(Clone)]
+enum Form {
+    /// The number of elements, and the elements as a chunk has them.
+    Short(Bytes),
+    Long(Box<Chunks>),
+}
+
+impl Default for List {
+    fn default() -> Self {
+        Self(Form::Short(Bytes::Inline(COUNT as u8, Default::default())))
+    }
 }
 
 /// One of the two ends of a list.
@@ -25,26 +42,23 @@ pub enum End {
 
 /// An iterator over the elements of a list, from both ends.
 struct Iter<'a> {
-    chunks: &'a VecDeque<Chunk>,
-    /// The number of elements that are left.
+    /// The number of elements that are left. It says where the two ends meet.
     left: usize,
-    /// `first` and `last` are the chunks that each end has reached. `head` and `tail` are the
-    /// unread parts of these chunks. If both ends are in one chunk, `left` says where the iterator
-    /// ends.
-    first: usize,
+    /// The unread part of the chunk that each end has reached, and the chunks that it comes to.
     head: &'a [u8],
-    last: usize,
+    after_head: vec_deque::Iter<'a, Chunk>,
     tail: &'a [u8],
+    before_tail: vec_deque::Iter<'a, Chunk>,
 }
 
 impl<'a> Iterator for Iter<'a> {
-    type Item = &'a [u8];
+    type Item = Element<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         self.left = self.left.checked_sub(1)?;
         if self.head.is_empty() {
-            self.first += 1;
-            self.head = self.chunks[self.first].bytes();
+            self.head = self.after_head.next()?.bytes();
         }
         let (element, others) = split_first(self.head);
         self.head = others;
@@ -60,8 +74,7 @@ impl DoubleEndedIterator for Iter<'_> {
     fn next_back(&mut self) -> Option<Self::Item> {
         self.left = self.left.checked_sub(1)?;
         if self.tail.is_empty() {
-            self.last -= 1;
-            self.tail = self.chunks[self.last].bytes();
+            self.tail = self.before_tail.next_back()?.bytes();
         }
         let (element, others) = split_last(self.tail);
         self.tail = others;
@@ -73,7 +86,7 @@ impl ExactSizeIterator for Iter<'_> {}
 
 impl PartialEq for List {
     fn eq(&self, other: &Self) -> bool {
-        self.iter().eq(other.iter())
+        self.elements().eq(other.elements())
     }
 }
 
@@ -81,46 +94,71 @@ impl Eq for List {}
 
 impl fmt::Debug for List {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.iter()).finish()
+        f.debug_list().entries(self.elements()).finish()
     }
 }
 
 impl List {
-    /// The number of elements that are left.
+    /// Returns the number of elements.
     pub fn len(&self) -> usize {
-        self.len
+        match &self.0 {
+            Form::Short(bytes) => u16::from_le_bytes([bytes[0], bytes[1]]).into(),
+            Form::Long(long) => long.len,
+        }
     }
 
     /// Returns whether the list is empty.
     pub fn is_empty(&self) -> bool {
-        self.len == 0
+        self.len() == 0
     }
 
-    /// Returns the number of allocations that are freed one by one.
+    /// Returns the number of parts that [`List::pop_chunk`] returns. Each is one allocation.
     pub(crate) fn pieces(&self) -> usize {
-        self.chunks.len()
+        match &self.0 {
+            Form::Short(_) => self.len().min(1),
+            Form::Long(long) => long.chunks.len(),
+        }
     }
 
     /// Returns the number of bytes that the elements take.
     pub(crate) fn bytes(&self) -> usize {
-        self.chunks.iter().map(Chunk::used).sum()
+        match &self.0 {
+            Form::Short(bytes) => bytes.len() - COUNT,
+            Form::Long(long) => long.chunks.iter().map(Chunk::used).sum(),
+        }
+    }
+
+    /// Returns the memory that the list has allocated, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        match &self.0 {
+            Form::Short(bytes) => bytes.memory(),
+            Form::Long(long) => {
+                let buffers: usize = long.chunks.iter().map(Chunk::memory).sum();
+                memory::taken(size_of::<Chunks>())
+                    + memory::of_array::<Chunk>(long.chunks.capacity())
+                    + buffers
+            }
+        }
     }
 
     /// Returns a copy that shares the memory of this list. A change of either list copies only the
     /// chunk that it concerns.
     pub(crate) fn share(&mut self) -> Self {
-        Self { chunks: self.chunks.iter_mut().map(Chunk::share).collect(), len: self.len }
+        let Form::Long(long) = &mut self.0 else { return self.clone() };
+        let chunks = long.chunks.iter_mut().map(Chunk::share).collect();
+        Self(Form::Long(Box::new(Chunks { chunks, len: long.len })))
     }
 
     /// Removes the first chunk, and returns its elements as a list of their own.
     pub(crate) fn pop_chunk(&mut self) -> Option<Self> {
-        let chunk = self.chunks.pop_front()?;
-        self.len -= chunk.count();
-        Some(Self { len: chunk.count(), chunks: VecDeque::from([chunk]) })
+        let long = self.long();
+        let chunk = long.chunks.pop_front()?;
+        long.len -= chunk.count();
+        Some(Self(Form::Long(Box::new(chunk.into()))))
     }
 
     /// Returns all elements, from head to tail.
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &[u8]> + ExactSizeIterator {
+    pub fn elements(&self) -> impl DoubleEndedIterator<Item = Element<'_>> + ExactSizeIterator {
         self.iter_from(0)
     }
 
@@ -128,129 +166,60 @@ impl List {
     ///
     /// # Panics
     /// If `from..to` is not a range within the list.
-    pub fn range(&self, from: usize, to: usize) -> impl DoubleEndedIterator<Item = &[u8]> {
-        assert!(from <= to && to <= self.len, "a range of the list");
+    pub fn elements_in(&self, from: usize, to: usize) -> impl DoubleEndedIterator<Item = Element<'_>> {
+        assert!(from <= to && to <= self.len(), "a range of the list");
         self.iter_from(from).take(to - from)
     }
 
     fn iter_from(&self, place: usize) -> Iter<'_> {
-        let (first, nth) = self.find(place);
-        let head = self.chunks.get(first).map_or(&[][..], |chunk| &chunk.bytes()[chunk.offset(nth)..]);
-        let tail = self.chunks.back().map_or(&[][..], Chunk::bytes);
-        let last = self.chunks.len().saturating_sub(1);
-        Iter { chunks: &self.chunks, left: self.len - place, first, head, last, tail }
-    }
-
-    /// Returns the chunk that contains an element, and the position of the element in it. A place
-    /// after the tail is in a chunk after the last one.
-    fn find(&self, place: usize) -> (usize, usize) {
-        if place <= self.len / 2 {
-            let mut before = 0;
-            for (i, chunk) in self.chunks.iter().enumerate() {
-                if place < before + chunk.count() {
-                    return (i, place - before);
-                }
-                before += chunk.count();
+        let left = self.len() - place;
+        match &self.0 {
+            Form::Short(bytes) => {
+                let (tail, none) = (&bytes[COUNT..], vec_deque::Iter::default);
+                let head = &tail[offset(tail, self.len(), place)..];
+                Iter { left, head, after_head: none(), tail, before_tail: none() }
             }
-        } else {
-            let mut behind = self.len;
-            for (i, chunk) in self.chunks.iter().enumerate().rev().take_while(|_| place < self.len) {
-                behind -= chunk.count();
-                if place >= behind {
-                    return (i, place - behind);
-                }
+            Form::Long(long) => {
+                let (first, nth) = long.find(place);
+                let mut after_head = long.chunks.range(first..);
+                let head = after_head.next().map_or(&[][..], |chunk| &chunk.bytes()[chunk.offset(nth)..]);
+                Iter { left, head, after_head, tail: &[], before_tail: long.chunks.iter() }
             }
         }
-        (self.chunks.len(), 0)
     }
 
     /// Returns the element at an index. Negative indexes count from the tail.
-    pub fn get(&self, index: i64) -> Option<&[u8]> {
-        let (i, nth) = self.find(self.place(index)?);
-        let chunk = self.chunks.get(i)?;
-        Some(split_first(&chunk.bytes()[chunk.offset(nth)..]).0)
+    pub fn element(&self, index: i64) -> Option<Element<'_>> {
+        self.iter_from(self.place(index)?).next()
     }
 
     fn place(&self, index: i64) -> Option<usize> {
-        let from_head = if index < 0 { index.checked_add(self.len as i64)? } else { index };
-        usize::try_from(from_head).ok().filter(|&i| i < self.len)
+        let from_head = if index < 0 { index.checked_add(self.len() as i64)? } else { index };
+        usize::try_from(from_head).ok().filter(|&i| i < self.len())
     }
 
     /// Replaces the element at an index. Returns false if there is none.
     pub fn set(&mut self, index: i64, element: &[u8]) -> bool {
         let Some(place) = self.place(index) else { return false };
-        let (i, nth) = self.find(place);
-        let chunk = &mut self.chunks[i];
-        let at = chunk.offset(nth);
-        if split_first(&chunk.bytes()[at..]).0.len() == element.len() {
-            chunk.overwrite(at, element);
-            return true;
+        let element = Stored::new(element);
+        if !self.splice(place, place + 1, Some(element)) {
+            self.long().set(place, element);
+            self.shorten();
         }
-        let mut nth_now = 0;
-        chunk.retain(|_| {
-            nth_now += 1;
-            nth_now != nth + 1
-        });
-        if chunk.count() == 0 {
-            self.chunks.remove(i);
-        }
-        self.len -= 1;
-        self.join_around(i);
-        self.insert(place, element);
-        self.shrink();
         true
     }
 
     /// Adds an element at one end.
     pub fn push(&mut self, end: End, element: impl AsRef<[u8]>) {
-        let element = element.as_ref();
-        let chunk = match end {
-            End::Left => self.chunks.front_mut(),
-            End::Right => self.chunks.back_mut(),
-        };
-        self.len += 1;
-        match chunk.filter(|chunk| chunk.takes_at(end, size(element.len()))) {
-            Some(chunk) => chunk.insert(if end == End::Left { 0 } else { chunk.used() }, element),
-            None => self.add(if end == End::Left { 0 } else { self.chunks.len() }, element),
-        }
-    }
-
-    /// Inserts a chunk with one element at position `i` of the chunks.
-    fn add(&mut self, i: usize, element: &[u8]) {
-        if self.chunks.capacity() == 0 {
-            // Most lists need only one chunk.
-            self.chunks.reserve_exact(1);
-        }
-        self.chunks.insert(i, Chunk::new(element));
+        self.insert(if end == End::Left { 0 } else { self.len() }, element.as_ref());
     }
 
     /// Removes an element from one end and returns it.
     pub fn pop(&mut self, end: End) -> Option<Box<[u8]>> {
-        let element: Box<[u8]> = self.peek(end)?.into();
-        self.len -= 1;
-        let left_out = size(element.len());
-        match end {
-            End::Left => match self.chunks.front_mut() {
-                Some(chunk) if chunk.count() > 1 => chunk.skip(left_out, chunk.count() - 1),
-                _ => drop(self.chunks.pop_front()),
-            },
-            End::Right => match self.chunks.back_mut() {
-                Some(chunk) if chunk.count() > 1 => {
-                    chunk.truncate(chunk.used() - left_out, chunk.count() - 1);
-                }
-                _ => drop(self.chunks.pop_back()),
-            },
-        }
-        self.shrink();
+        let (index, from) = if end == End::Left { (0, 1) } else { (-1, 0) };
+        let element = Box::from(&*self.element(index)?);
+        self.keep(from, from + self.len() - 1);
         Some(element)
-    }
-
-    /// Returns the element at one end.
-    pub fn peek(&self, end: End) -> Option<&[u8]> {
-        match end {
-            End::Left => self.chunks.front().map(|chunk| split_first(chunk.bytes()).0),
-            End::Right => self.chunks.back().map(|chunk| split_last(chunk.bytes()).0),
-        }
     }
 
     /// Inserts an element at a place. The elements from there on move towards the tail.
@@ -258,125 +227,83 @@ impl List {
     /// # Panics
     /// If the place is after the tail.
     pub fn insert(&mut self, place: usize, element: &[u8]) {
-        assert!(place <= self.len, "a place of the list");
-        if place == 0 || place == self.len {
-            return self.push(if place == 0 { End::Left } else { End::Right }, element);
+        assert!(place <= self.len(), "a place of the list");
+        let element = Stored::new(element);
+        if !self.splice(place, place, Some(element)) {
+            self.long().insert(place, element);
         }
-        let (mut i, nth) = self.find(place);
-        self.len += 1;
-        let (size, chunk) = (size(element.len()), &mut self.chunks[i]);
-        let at = chunk.offset(nth);
-        if chunk.takes(size) {
-            return chunk.insert(at, element);
-        }
-        if nth > 0 {
-            let behind = chunk.split_off(at, chunk.count() - nth);
-            i += 1;
-            self.chunks.insert(i, behind);
-        }
-        // The element belongs between two chunks.
-        if self.chunks[i - 1].takes(size) {
-            let chunk = &mut self.chunks[i - 1];
-            chunk.insert(chunk.used(), element);
-        } else if self.chunks[i].takes(size) {
-            self.chunks[i].insert(0, element);
-        } else {
-            self.add(i, element);
-        }
-        self.join_around(i);
     }
 
     /// Removes up to `most` elements that equal `element`, starting at the end `from`. Returns the
     /// number of removed elements.
     pub fn remove_equal(&mut self, element: &[u8], from: End, most: usize) -> usize {
-        let total = self.iter().filter(|e| *e == element).count();
+        let total = self.elements().filter(|e| *e == element).count();
         let gone = total.min(most);
-        if gone == 0 {
-            return 0;
+        if gone > 0 {
+            self.long().remove_equal(element, if from == End::Right { total - gone } else { 0 }, gone);
+            self.shorten();
         }
-        let (mut seen, skip) = (0, if from == End::Right { total - gone } else { 0 });
-        let chunks = std::mem::take(&mut self.chunks);
-        self.chunks.reserve_exact(chunks.len());
-        for mut chunk in chunks {
-            chunk.retain(|e| {
-                if e != element {
-                    return true;
-                }
-                seen += 1;
-                !(skip + 1..=skip + gone).contains(&seen)
-            });
-            match self.chunks.back_mut() {
-                Some(before) if before.joins(&chunk) => before.append(&chunk),
-                _ if chunk.count() > 0 => self.chunks.push_back(chunk),
-                _ => {}
-            }
-        }
-        self.len -= gone;
-        self.shrink();
         gone
     }
 
     /// Keeps only the elements at `from..to`.
     pub fn keep(&mut self, from: usize, to: usize) {
-        let to = to.min(self.len);
+        let to = to.min(self.len());
         let from = from.min(to);
-        while self.len > to {
-            match self.chunks.back_mut() {
-                Some(chunk) if self.len - chunk.count() < to => {
-                    let count = chunk.count() - (self.len - to);
-                    chunk.truncate(chunk.offset(count), count);
-                    self.len = to;
-                }
-                Some(chunk) => {
-                    self.len -= chunk.count();
-                    self.chunks.pop_back();
-                }
-                None => return,
-            }
-        }
-        let mut out = from;
-        while out > 0 {
-            match self.chunks.front_mut() {
-                Some(chunk) if chunk.count() > out => {
-                    chunk.skip(chunk.offset(out), chunk.count() - out);
-                    self.len -= out;
-                    break;
-                }
-                Some(chunk) => {
-                    (self.len, out) = (self.len - chunk.count(), out - chunk.count());
-                    self.chunks.pop_front();
-                }
-                None => return,
-            }
-        }
-        self.shrink();
-    }
-
-    /// Joins a chunk and its neighbours if they are small, so that many changes do not leave many
-    /// small chunks.
-    fn join_around(&mut self, i: usize) {
-        for i in (i.saturating_sub(2)..=i + 1).rev() {
-            if let (Some(before), Some(behind)) = (self.chunks.get(i), self.chunks.get(i + 1))
-                && before.joins(behind)
-                && let Some(behind) = self.chunks.remove(i + 1)
-            {
-                self.chunks[i].append(&behind);
-            }
+        if !(self.splice(to, self.len(), None) && self.splice(0, from, None)) {
+            self.long().keep(from, to);
+            self.shorten();
         }
     }
 
-    fn shrink(&mut self) {
-        let (len, capacity) = (self.chunks.len(), self.chunks.capacity());
-        if capacity > 64 && len < capacity / 8 {
-            self.chunks.shrink_to(len * 2);
+    /// Replaces the elements at `from..to` if the list is short and stays so. Returns whether it did.
+    fn splice(&mut self, from: usize, to: usize, new: Option<Stored<'_>>) -> bool {
+        let (len, size) = (self.len(), new.map_or(0, size));
+        let Form::Short(bytes) = &mut self.0 else { return false };
+        let [start, end] = [from, to].map(|place| COUNT + offset(&bytes[COUNT..], len, place));
+        if bytes.len() - (end - start) + size > SHORT {
+            return false;
+        }
+        let room = bytes.splice(start..end, size);
+        if let Some(new) = new {
+            write(room, new);
+        }
+        let len = len - (to - from) + usize::from(new.is_some());
+        bytes[..COUNT].copy_from_slice(&(len as u16).to_le_bytes());
+        true
+    }
+
+    /// Converts a short list to a long one.
+    fn long(&mut self) -> &mut Chunks {
+        if let Form::Short(bytes) = &self.0 {
+            let chunk = (!self.is_empty()).then(|| Chunk::of(bytes[COUNT..].to_vec(), self.len()));
+            self.0 = Form::Long(Box::new(chunk.map(Chunks::from).unwrap_or_default()));
+        }
+        match &mut self.0 {
+            Form::Long(long) => long,
+            Form::Short(_) => unreachable!("converted above"),
+        }
+    }
+
+    /// Converts a long list that has shrunk to a short one.
+    fn shorten(&mut self) {
+        if let Form::Long(long) = &self.0
+            && long.chunks.len() <= 3
+            && self.bytes() <= SHORT * 7 / 8
+        {
+            let mut bytes = (long.len as u16).to_le_bytes().to_vec();
+            long.chunks.iter().for_each(|chunk| bytes.extend_from_slice(chunk.bytes()));
+            self.0 = Form::Short(bytes.into());
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::VecDeque;
+
     use super::*;
-    use crate::memory;
+    use crate::data::containers::chunk::SPARE;
 
     fn list(text: &str) -> List {
         let mut list = List::default();
@@ -418,20 +345,20 @@ mod tests {
         let before = memory::used();
         for end in [End::Left, End::Right] {
             let mut list = List::default();
-            (0..COUNT).for_each(|_| list.push(end, b"12345"));
+            (0..COUNT).for_each(|_| list.push(end, b"abcde"));
             assert!(memory::used() - before < COUNT * 15 / 2);
             // A queue that stays short stays small.
             (0..COUNT).for_each(|_| drop(list.pop(end)));
             for _ in 0..COUNT {
-                list.push(End::Left, b"12345");
-                list.push(End::Left, b"12345");
+                list.push(End::Left, b"abcde");
+                list.push(End::Left, b"abcde");
                 list.pop(End::Right);
                 if list.len() > 10 {
                     list.keep(1, 5);
                 }
                 assert!(memory::used() - before < 8192, "{}", memory::used() - before);
             }
-            (0..COUNT).for_each(|_| list.push(end, b"12345"));
+            (0..COUNT).for_each(|_| list.push(end, b"abcde"));
             list.keep(COUNT / 2, COUNT / 2 + 1);
             assert!(memory::used() - before < 8192, "{}", memory::used() - before);
             drop(list);
@@ -439,14 +366,19 @@ mod tests {
         }
     }
 
-    /// Lengths around all limits: the bytes of a length, half a chunk, and a whole chunk.
+    /// Lengths around all limits: the bytes of a length, a short list, and a whole chunk.
     const LENGTHS: [usize; 20] = [
-        0, 1, 5, 5, 5, 20, 127, 128, 600, 1000, 2039, 2040, 2041, 4083, 4084, 4085, 4088, 16383, 16384, 30000,
+        0, 1, 5, 5, 20, 126, 127, 128, 600, 1000, 2039, 2040, 2041, 4081, 4082, 4083, 4088, 16383, 16384,
+        30000,
     ];
 
     fn check(list: &List, model: &VecDeque<Vec<u8>>) {
-        list.chunks.iter().for_each(Chunk::check);
-        assert_eq!(list.chunks.iter().map(Chunk::count).sum::<usize>(), list.len());
+        if let Form::Long(long) = &list.0 {
+            for (i, chunk) in long.chunks.iter().enumerate() {
+                chunk.check(if i == 0 || i + 1 == long.chunks.len() { long.spare() } else { SPARE });
+            }
+            assert_eq!(long.chunks.iter().map(Chunk::count).sum::<usize>(), list.len());
+        }
         assert_eq!((list.len(), list.is_empty()), (model.len(), model.is_empty()));
         assert!(list.iter().eq(model.iter().map(|e| &e[..])));
         assert!(list.iter().rev().eq(model.iter().rev().map(|e| &e[..])));
@@ -474,7 +406,7 @@ mod tests {
             }
             let mut all = List::default();
             while let Some(chunk) = copy.pop_chunk() {
-                chunk.iter().for_each(|element| all.push(End::Right, element));
+                chunk.elements().for_each(|element| all.push(End::Right, element));
             }
             copy.is_empty() && all == before
         }

@@ -4,7 +4,8 @@
 use std::borrow::Cow;
 
 use super::value::EncodingLimits;
-use crate::data::containers::dict::{Bare, Dict};
+use crate::data::containers::dict::{Bare, Dict, ROW_BYTES};
+use crate::data::containers::element::Stored;
 use crate::data::containers::ints::Ints;
 use crate::data::containers::row::{Row, place};
 use crate::data::snapshot::rest::Rests;
@@ -18,15 +19,15 @@ pub struct Set(Form);
 enum Form {
     /// Integers, ascending. OBJECT ENCODING calls this `intset`.
     Ints(Ints),
-    /// A few short members. OBJECT ENCODING calls this `hashtable`, because Redis 7.0 has no such
+    /// A few members. OBJECT ENCODING calls this `hashtable`, because Redis 7.0 has no such
     /// form.
     Packed(Row),
     /// Any number of members of any kind. OBJECT ENCODING calls this `hashtable`.
     Table(Box<Dict<Bare>>),
 }
 
-/// The largest number of members in a row, and the largest length of each. Later versions of Redis
-/// have these limits.
+/// The largest number of members in a row, and the largest length of each beyond [`ROW_BYTES`].
+/// Later versions of Redis have these limits.
 const PACKED_MEMBERS: usize = 128;
 const PACKED_LEN: usize = 64;
 
@@ -88,7 +89,7 @@ impl Set {
     pub fn contains(&self, member: &[u8]) -> bool {
         match &self.0 {
             Form::Ints(ints) => parse_i64(member).is_some_and(|n| ints.find(n).is_ok()),
-            Form::Packed(row) => row.iter().any(|item| item.bytes == member),
+            Form::Packed(row) => row.find(member).is_some(),
             Form::Table(dict) => dict.get(member).is_some(),
         }
     }
@@ -97,7 +98,7 @@ impl Set {
     pub fn at(&self, place: usize) -> Option<Cow<'_, [u8]>> {
         match &self.0 {
             Form::Ints(ints) => ints.get(place).map(text),
-            Form::Packed(row) => row.iter().nth(place).map(|item| Cow::Borrowed(item.bytes)),
+            Form::Packed(row) => row.iter().nth(place).map(|item| item.element().into()),
             Form::Table(dict) => dict.at(place).map(|entry| Cow::Borrowed(entry.member)),
         }
     }
@@ -106,7 +107,7 @@ impl Set {
     pub fn iter(&self) -> Box<dyn Iterator<Item = Cow<'_, [u8]>> + '_> {
         match &self.0 {
             Form::Ints(ints) => Box::new(ints.iter().map(text)),
-            Form::Packed(row) => Box::new(row.iter().map(|item| Cow::Borrowed(item.bytes))),
+            Form::Packed(row) => Box::new(row.iter().map(|item| item.element().into())),
             Form::Table(dict) => Box::new(dict.iter().map(|entry| Cow::Borrowed(entry.member))),
         }
     }
@@ -125,11 +126,13 @@ impl Set {
             self.convert_to_hashtable();
         }
         if let Form::Packed(row) = &mut self.0 {
-            if row.iter().any(|item| item.bytes == member) {
+            if row.find(member).is_some() {
                 return false;
             }
-            if row.len() < PACKED_MEMBERS && member.len() <= PACKED_LEN {
-                row.insert(row.end(), &[member]);
+            if row.len() < PACKED_MEMBERS
+                && (member.len() <= PACKED_LEN || row.end() + member.len() <= ROW_BYTES)
+            {
+                row.insert(row.end(), &[Stored::new(member)]);
                 return true;
             }
             self.make_table();
@@ -146,9 +149,13 @@ impl Set {
         if ints.len() > PACKED_MEMBERS {
             return self.make_table();
         }
+        self.make_row();
+    }
+
+    fn make_row(&mut self) {
         let mut row = Row::default();
-        let all: Vec<_> = ints.iter().map(text).collect();
-        row.insert(row.end(), &all.iter().map(|m| &**m).collect::<Vec<_>>());
+        let all: Vec<_> = self.iter().collect();
+        row.insert(0, &all.iter().map(|member| Stored::new(member)).collect::<Vec<_>>());
         self.0 = Form::Packed(row);
     }
 
@@ -179,10 +186,10 @@ impl Set {
                 _ => false,
             },
             Form::Packed(row) => {
-                let found = row.iter().find(|item| item.bytes == member).map(|item| place(item, item));
+                let found = row.find(member).map(|item| place(item, item));
                 found.map(|item| row.remove(item, 1)).is_some()
             }
-            Form::Table(dict) => dict.remove(member).is_some(),
+            Form::Table(dict) => dict.remove(member).map(|_| self.shrink()).is_some(),
         }
     }
 
@@ -192,7 +199,11 @@ impl Set {
     /// If there is no member at this place.
     pub fn remove_at(&mut self, at: usize) -> Vec<u8> {
         match &mut self.0 {
-            Form::Table(dict) => dict.remove_at(at, |entry| entry.member.to_vec()),
+            Form::Table(dict) => {
+                let member = dict.remove_at(at, |entry| entry.member.to_vec());
+                self.shrink();
+                member
+            }
             Form::Ints(_) | Form::Packed(_) => {
                 let Some(member) = self.at(at).map(Cow::into_owned) else { panic!("no member at {at}") };
                 self.remove(&member);
@@ -201,12 +212,36 @@ impl Set {
         }
     }
 
+    fn shrink(&mut self) {
+        if matches!(&self.0, Form::Table(dict) if dict.is_tiny()) {
+            self.make_row();
+        }
+    }
+
+    /// Returns the memory that the set has allocated, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        match &self.0 {
+            Form::Ints(ints) => ints.memory(),
+            Form::Packed(row) => row.memory(),
+            Form::Table(dict) => crate::memory::taken(size_of::<Dict<Bare>>()) + dict.memory(),
+        }
+    }
+
+    /// Visits all members. Unlike [`Set::iter`], it allocates nothing for numbers.
+    pub(crate) fn for_each(&self, mut visit: impl FnMut(&[u8])) {
+        match &self.0 {
+            Form::Ints(ints) => ints.iter().for_each(|n| visit(itoa::Buffer::new().format(n).as_bytes())),
+            Form::Packed(row) => row.iter().for_each(|item| visit(&item.element())),
+            Form::Table(dict) => dict.iter().for_each(|entry| visit(entry.member)),
+        }
+    }
+
     /// See `Dict::scan`. A set that is not a table is visited in one step.
     pub fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8])) -> u64 {
         match &self.0 {
             Form::Table(dict) => dict.scan(cursor, count, |entry| visit(entry.member)),
             Form::Ints(_) | Form::Packed(_) => {
-                self.iter().for_each(|m| visit(&m));
+                self.for_each(visit);
                 0
             }
         }

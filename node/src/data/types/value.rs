@@ -1,5 +1,6 @@
 //! The values of keys.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::convert::identity;
 
@@ -101,6 +102,10 @@ pub trait Typed: Default {
     fn of(value: ValueRef<'_>) -> Option<&Self>;
     /// Returns the value for changes if it has this type.
     fn of_mut(value: &mut Value) -> Option<&mut Self>;
+    /// Like [`Typed::of_mut`], for a collection that is not in a [`Value`].
+    fn of_any(_: &mut dyn Any) -> Option<&mut Self> {
+        None
+    }
     /// Wraps the collection in a [`Value`].
     fn into_value(self) -> Value;
 }
@@ -119,6 +124,10 @@ macro_rules! typed {
 
             fn of_mut(value: &mut Value) -> Option<&mut Self> {
                 if let Value::$type(v) = value { Some(v) } else { None }
+            }
+
+            fn of_any(value: &mut dyn Any) -> Option<&mut Self> {
+                value.downcast_mut()
             }
 
             fn into_value(self) -> Value {

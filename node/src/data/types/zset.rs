@@ -1,7 +1,8 @@
 //! Sorted sets (t_zset.c): members with scores.
 
 use super::value::EncodingLimits;
-use crate::data::containers::rank_list::{RankList, order};
+use crate::data::containers::element::{Element, Stored};
+use crate::data::containers::rank_list::RankList;
 use crate::data::containers::row::{Item, Pairs, Row, place};
 use crate::data::snapshot::rest::Rests;
 
@@ -24,40 +25,27 @@ impl Default for Form {
     }
 }
 
-/// A score as an item of a row. Whole numbers that fit into 16 or 32 bits are stored as such.
-struct Packed([u8; 8], usize);
+/// Returns the item for the bytes of a score. A whole number is stored as an integer. As in Redis,
+/// this turns negative zero into zero.
+fn packed(bytes: &[u8; 8]) -> Stored<'_> {
+    let score = f64::from_le_bytes(*bytes);
+    if score as i64 as f64 == score { Stored::Number(score as i64) } else { Stored::Text(bytes) }
+}
 
-impl Packed {
-    fn new(score: f64) -> Self {
-        let whole = score as i32;
-        let mut bytes = score.to_le_bytes();
-        let mut len = bytes.len();
-        // This turns negative zero into zero, as in Redis, which also stores whole numbers as
-        // integers.
-        if f64::from(whole) == score {
-            bytes[..4].copy_from_slice(&whole.to_le_bytes());
-            len = if i16::try_from(whole).is_ok() { 2 } else { 4 };
-        }
-        Self(bytes, len)
-    }
-
-    fn bytes(&self) -> &[u8] {
-        &self.0[..self.1]
+#[inline]
+fn unpacked(score: Item<'_>) -> f64 {
+    match score.stored() {
+        Stored::Number(whole) => whole as f64,
+        Stored::Text(bytes) => bytes.first_chunk().map_or(0.0, |bytes| f64::from_le_bytes(*bytes)),
     }
 }
 
-fn unpacked(score: &[u8]) -> f64 {
-    if let Ok(bytes) = <[u8; 2]>::try_from(score) {
-        i16::from_le_bytes(bytes).into()
-    } else if let Ok(bytes) = <[u8; 4]>::try_from(score) {
-        i32::from_le_bytes(bytes).into()
-    } else {
-        score.first_chunk().map_or(0.0, |bytes| f64::from_le_bytes(*bytes))
-    }
+fn member<'a>((member, score): (Item<'a>, Item<'a>)) -> (Element<'a>, f64) {
+    (member.element(), unpacked(score))
 }
 
-fn member<'a>((member, score): (Item<'a>, Item<'a>)) -> (&'a [u8], f64) {
-    (member.bytes, unpacked(score.bytes))
+fn ranked((member, score): (&[u8], f64)) -> (Element<'_>, f64) {
+    (Element::text(member), score)
 }
 
 impl Zset {
@@ -87,12 +75,18 @@ impl Zset {
         }
     }
 
+    /// Returns the memory that the set has allocated, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        match &self.0 {
+            Form::Packed(row) => row.memory(),
+            Form::Ranked(list) => crate::memory::taken(size_of::<RankList>()) + list.memory(),
+        }
+    }
+
     /// Returns the score of a member.
     pub fn score(&self, member: &[u8]) -> Option<f64> {
         match &self.0 {
-            Form::Packed(row) => {
-                Pairs(row.iter()).find(|(m, _)| m.bytes == member).map(|(_, score)| unpacked(score.bytes))
-            }
+            Form::Packed(row) => row.find_pair(member).map(|(_, score)| unpacked(score)),
             Form::Ranked(list) => list.score(member),
         }
     }
@@ -100,16 +94,19 @@ impl Zset {
     /// Returns the rank of a member, from 0.
     pub fn rank(&self, member: &[u8]) -> Option<usize> {
         match &self.0 {
-            Form::Packed(row) => Pairs(row.iter()).position(|(m, _)| m.bytes == member),
+            Form::Packed(row) => {
+                let wanted = Stored::new(member);
+                Pairs(row.iter()).position(|(m, _)| m.is(wanted))
+            }
             Form::Ranked(list) => list.rank(member),
         }
     }
 
-    /// Returns the member at a place, with its score. Places have no order.
-    pub fn at(&self, place: usize) -> Option<(&[u8], f64)> {
+    /// Returns the member with a rank, and its score.
+    pub fn member_at(&self, rank: usize) -> Option<(Element<'_>, f64)> {
         match &self.0 {
-            Form::Packed(row) => Pairs(row.iter()).nth(place).map(member),
-            Form::Ranked(list) => list.at(place),
+            Form::Packed(row) => Pairs(row.iter()).nth(rank).map(member),
+            Form::Ranked(list) => list.walk(rank, false).next().map(ranked),
         }
     }
 
@@ -123,26 +120,33 @@ impl Zset {
     }
 
     /// Returns the members with ranks `from..to`, upwards, or downwards from the last of them.
-    pub fn range(&self, from: usize, to: usize, down: bool) -> Box<dyn Iterator<Item = (&[u8], f64)> + '_> {
+    pub fn members_in(
+        &self,
+        from: usize,
+        to: usize,
+        down: bool,
+    ) -> Box<dyn Iterator<Item = (Element<'_>, f64)> + '_> {
         let to = to.min(self.len());
         if from >= to {
             return Box::new(std::iter::empty());
         }
         match &self.0 {
             Form::Packed(row) => {
-                let part = Pairs(row.iter()).map(member).skip(from).take(to - from);
+                let part = Pairs(row.iter()).skip(from).take(to - from).map(member);
                 match down {
                     true => Box::new(part.collect::<Vec<_>>().into_iter().rev()),
                     false => Box::new(part),
                 }
             }
-            Form::Ranked(list) => Box::new(list.walk(if down { to - 1 } else { from }, down).take(to - from)),
+            Form::Ranked(list) => {
+                Box::new(list.walk(if down { to - 1 } else { from }, down).take(to - from).map(ranked))
+            }
         }
     }
 
     /// Returns all members, upwards.
-    pub fn iter(&self) -> Box<dyn Iterator<Item = (&[u8], f64)> + '_> {
-        self.range(0, self.len(), false)
+    pub fn members(&self) -> Box<dyn Iterator<Item = (Element<'_>, f64)> + '_> {
+        self.members_in(0, self.len(), false)
     }
 
     /// Converts the compact form to the one for any number of members.
@@ -150,7 +154,7 @@ impl Zset {
         if let Form::Packed(row) = &self.0 {
             let mut list = RankList::new();
             for (member, score) in Pairs(row.iter()).map(member) {
-                list.insert(member, score);
+                list.insert(&member, score);
             }
             self.0 = Form::Ranked(Box::new(list));
         }
@@ -160,18 +164,19 @@ impl Zset {
     pub fn insert(&mut self, member: &[u8], score: f64, limits: &EncodingLimits) -> Option<f64> {
         if let Form::Packed(row) = &mut self.0 {
             let mut old = None;
-            if let Some((name, before)) = Pairs(row.iter()).find(|(m, _)| m.bytes == member) {
-                let (both, before) = (place(name, before), unpacked(before.bytes));
+            if let Some((name, before)) = row.find_pair(member) {
+                let (both, before) = (place(name, before), unpacked(before));
                 row.remove(both, 2);
                 old = Some(before);
             }
             if old.is_some() || row.len() / 2 < limits.zset_entries && member.len() <= limits.zset_value {
                 let behind = |(m, s): &(Item<'_>, Item<'_>)| {
-                    order((unpacked(s.bytes), m.bytes), (score, member)).is_gt()
+                    let other = unpacked(*s);
+                    other > score || other == score && *m.element() > *member
                 };
                 let next = Pairs(row.iter()).find(behind);
                 let at = next.map_or(row.end(), |(name, _)| place(name, name).start);
-                row.insert(at, &[member, Packed::new(score).bytes()]);
+                row.insert(at, &[Stored::new(member), packed(&score.to_le_bytes())]);
                 return old;
             }
             self.convert_to_hashtable();
@@ -186,8 +191,8 @@ impl Zset {
     pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
         match &mut self.0 {
             Form::Packed(row) => {
-                let (name, score) = Pairs(row.iter()).find(|(m, _)| m.bytes == member)?;
-                let (both, score) = (place(name, score), unpacked(score.bytes));
+                let (name, score) = row.find_pair(member)?;
+                let (both, score) = (place(name, score), unpacked(score));
                 row.remove(both, 2);
                 Some(score)
             }
@@ -219,7 +224,7 @@ impl Zset {
     pub fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(&[u8], f64)) -> u64 {
         match &self.0 {
             Form::Packed(_) => {
-                self.iter().for_each(|(m, s)| visit(m, s));
+                self.members().for_each(|(m, s)| visit(&m, s));
                 0
             }
             Form::Ranked(list) => list.scan(cursor, count, visit),
@@ -229,7 +234,7 @@ impl Zset {
 
 impl PartialEq for Zset {
     fn eq(&self, other: &Self) -> bool {
-        self.len() == other.len() && self.iter().eq(other.iter())
+        self.len() == other.len() && self.members().eq(other.members())
     }
 }
 

@@ -62,7 +62,7 @@ impl Adding {
     fn add(&mut self, part: ValuePart<'_>, out: &mut Vec<u8>) {
         match part {
             ValuePart::Bytes(word) | ValuePart::Member(word) => self.word(word, out),
-            ValuePart::Elements(list) => list.iter().for_each(|element| self.word(element, out)),
+            ValuePart::Elements(list) => list.elements().for_each(|element| self.word(&element, out)),
             ValuePart::Field(field, value) => {
                 self.word(field, out);
                 self.word(value, out);
@@ -186,10 +186,10 @@ impl Requests {
             ValueRef::List(list) => self.add_part(ValuePart::Elements(list)),
             ValueRef::Set(set) => set.iter().for_each(|member| self.add_part(ValuePart::Member(&member))),
             ValueRef::Hash(hash) => {
-                hash.iter_with_expiry().for_each(|(field, value, when)| self.add_field(field, value, when));
+                hash.iter_with_expiry().for_each(|(field, value, when)| self.add_field(&field, &value, when));
             }
             ValueRef::Zset(zset) => {
-                zset.iter().for_each(|(member, score)| self.add_part(ValuePart::Scored(member, score)));
+                zset.members().for_each(|(member, score)| self.add_part(ValuePart::Scored(&member, score)));
             }
             ValueRef::Stream(stream) => {
                 let mut parts = stream.parts();

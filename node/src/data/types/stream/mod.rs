@@ -13,6 +13,7 @@ mod parts;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::ops::{Deref, DerefMut};
 
 pub use block::StreamEntry;
 pub use entries::{Entries, Keep};
@@ -25,8 +26,36 @@ pub use parts::{StreamBuilder, StreamPart, StreamParts, unpack};
 pub struct Stream {
     /// Its entries.
     pub entries: Entries,
-    /// They are in boxes, because each node of the map has room for eleven of them.
-    groups: BTreeMap<Box<[u8]>, Box<Group>>,
+    groups: Groups,
+}
+
+/// The groups are in boxes, because each node of the map has room for eleven of them.
+type ByName = BTreeMap<Box<[u8]>, Box<Group>>;
+
+/// A stream without groups pays one word for them.
+#[derive(Clone, Debug, Default, Eq)]
+#[allow(clippy::box_collection)]
+struct Groups(Option<Box<ByName>>);
+
+impl Deref for Groups {
+    type Target = ByName;
+
+    fn deref(&self) -> &ByName {
+        static NONE: ByName = BTreeMap::new();
+        self.0.as_deref().unwrap_or(&NONE)
+    }
+}
+
+impl DerefMut for Groups {
+    fn deref_mut(&mut self) -> &mut ByName {
+        self.0.get_or_insert_default()
+    }
+}
+
+impl PartialEq for Groups {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
 }
 
 impl Stream {
@@ -37,7 +66,11 @@ impl Stream {
 
     /// Returns the groups for changes.
     pub(crate) fn groups_mut(&mut self) -> impl Iterator<Item = (&[u8], &mut Group)> {
-        self.groups.iter_mut().map(|(name, group)| (&**name, &mut **group))
+        self.groups
+            .0
+            .iter_mut()
+            .flat_map(|groups| groups.iter_mut())
+            .map(|(name, group)| (&**name, &mut **group))
     }
 
     /// Returns the group with this name.
@@ -70,12 +103,23 @@ impl Stream {
     /// Returns a copy that shares the entries and the pending entries of this stream.
     pub(crate) fn share(&self) -> Self {
         let groups = self.groups.iter().map(|(name, group)| (name.clone(), Box::new(group.share())));
-        Self { entries: self.entries.share(), groups: groups.collect() }
+        Self {
+            entries: self.entries.share(),
+            groups: Groups(self.groups.0.as_ref().map(|_| Box::new(groups.collect()))),
+        }
     }
 
     /// Returns the memory in bytes that a copy made by [`Stream::share`] shares with this stream.
     pub(crate) fn shared(&self) -> usize {
         self.entries.shared() + self.groups.values().map(|group| group.shared()).sum::<usize>()
+    }
+
+    /// Returns the memory that the stream has allocated, in bytes. Its B-trees cannot count their
+    /// own, so a copy without the entries is measured.
+    pub(crate) fn memory(&self) -> usize {
+        let before = crate::memory::balance();
+        let _copy = std::hint::black_box(self.share());
+        usize::try_from(crate::memory::balance() - before).unwrap_or(0) + self.shared()
     }
 
     /// Returns the stream in parts, as it is now.

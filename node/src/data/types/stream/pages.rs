@@ -140,6 +140,8 @@ impl<T: Clone> Pages<T> {
             match self.pages.back() {
                 Some(last) if last.len() < MOST => (page, place) = (page - 1, last.len()),
                 _ => {
+                    // Most maps need only one page.
+                    self.pages.reserve_exact(usize::from(self.pages.is_empty()));
                     self.pages.push_back(Arc::new(vec![(id, item)]));
                     self.len += 1;
                     return None;

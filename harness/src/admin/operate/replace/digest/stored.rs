@@ -1,5 +1,7 @@
 //! Compares what clients can read of a key with a value from a file.
 
+use std::borrow::Cow;
+
 use slotproof_node::data::{Stream, StreamPart, ValueRef, unpack};
 
 use super::{BYTES, ELEMENTS, Part, Reading, STREAM_FIELDS};
@@ -27,7 +29,7 @@ impl Reading {
                 "string"
             }
             ValueRef::List(list) => {
-                let elements: Vec<&[u8]> = list.iter().collect();
+                let elements: Vec<Cow<'_, [u8]>> = list.elements().map(Cow::from).collect();
                 pages(&elements, ELEMENTS).for_each(|(first, page)| needed.add(("elements", first, page)));
                 "list"
             }
@@ -36,11 +38,12 @@ impl Reading {
                 "set"
             }
             ValueRef::Zset(zset) => {
-                zset.iter().for_each(|(member, score)| needed.add_score(member, score));
+                zset.members().for_each(|(member, score)| needed.add_score(&member, score));
                 "zset"
             }
             ValueRef::Hash(hash) => {
-                for (field, value) in hash.iter() {
+                for (field, value) in hash.fields() {
+                    let (field, value) = (&*field, &*value);
                     let at = hash.next_expiry().and_then(|_| hash.expiry(field)).flatten();
                     let facts = if at.is_some_and(|at| at <= now_ms) {
                         optional.add(("field expiry", field, GONE));

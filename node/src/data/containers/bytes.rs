@@ -1,0 +1,167 @@
+//! The bytes of a small collection. They take 15 bytes without alignment, so that an enum of several
+//! forms takes two words. A few bytes need no allocation.
+
+#![allow(unsafe_code)]
+
+use std::ops::{Deref, DerefMut, Range};
+use std::ptr::NonNull;
+
+use super::element::forget_lent;
+use crate::memory;
+
+const INLINE: usize = 13;
+
+/// Bytes without spare room.
+#[derive(Clone, Debug)]
+pub(crate) enum Bytes {
+    Inline(u8, [u8; INLINE]),
+    Heap(Buffer),
+}
+
+impl Default for Bytes {
+    fn default() -> Self {
+        Self::Inline(0, [0; INLINE])
+    }
+}
+
+impl From<Vec<u8>> for Bytes {
+    fn from(bytes: Vec<u8>) -> Self {
+        let mut inline = [0; INLINE];
+        let Some(room) = inline.get_mut(..bytes.len()) else { return Self::Heap(bytes.into()) };
+        room.copy_from_slice(&bytes);
+        Self::Inline(bytes.len() as u8, inline)
+    }
+}
+
+impl Bytes {
+    /// Replaces the bytes `old` by `len` others, and returns those to be filled.
+    pub(crate) fn splice(&mut self, old: Range<usize>, len: usize) -> &mut [u8] {
+        let (before, end) = (self.len(), old.start + len);
+        let after = before + len - old.len();
+        if after != before {
+            let mut bytes = match self {
+                Self::Heap(buffer) => buffer.take(),
+                Self::Inline(..) => {
+                    let mut bytes = Vec::with_capacity(before.max(after));
+                    bytes.extend_from_slice(self);
+                    bytes
+                }
+            };
+            bytes.reserve_exact(after.saturating_sub(before));
+            bytes.resize(before.max(after), 0);
+            bytes.copy_within(old.end..before, end);
+            bytes.truncate(after);
+            *self = bytes.into();
+        }
+        &mut self[old.start..end]
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        if let Self::Heap(buffer) = self { memory::taken(buffer.len()) } else { 0 }
+    }
+}
+
+impl Deref for Bytes {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Inline(len, bytes) => &bytes[..usize::from(*len)],
+            Self::Heap(buffer) => buffer,
+        }
+    }
+}
+
+impl DerefMut for Bytes {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut [u8] {
+        match self {
+            Self::Inline(len, bytes) => &mut bytes[..usize::from(*len)],
+            Self::Heap(buffer) => buffer,
+        }
+    }
+}
+
+impl Drop for Bytes {
+    fn drop(&mut self) {
+        if let Self::Inline(_, bytes) = self {
+            forget_lent(bytes);
+        }
+    }
+}
+
+/// The parts of a `Box<[u8]>` of less than 2^40 bytes, which this buffer owns.
+#[derive(Debug)]
+#[repr(C, packed)]
+pub(crate) struct Buffer {
+    len_high: u8,
+    len_low: u32,
+    start: NonNull<u8>,
+}
+
+// SAFETY: a buffer is a box of bytes.
+unsafe impl Send for Buffer {}
+// SAFETY: a buffer is a box of bytes.
+unsafe impl Sync for Buffer {}
+
+impl From<Vec<u8>> for Buffer {
+    fn from(bytes: Vec<u8>) -> Self {
+        let len = bytes.len() as u64;
+        assert!(len < 1 << 40, "no allocation has a terabyte");
+        let start = NonNull::from(Box::leak(bytes.into_boxed_slice())).cast();
+        Self { len_high: (len >> 32) as u8, len_low: len as u32, start }
+    }
+}
+
+impl Buffer {
+    #[inline]
+    fn slice(&self) -> NonNull<[u8]> {
+        let len = u64::from(self.len_high) << 32 | u64::from(self.len_low);
+        NonNull::slice_from_raw_parts(self.start, len as usize)
+    }
+
+    /// Returns the bytes, and leaves an empty buffer.
+    fn take(&mut self) -> Vec<u8> {
+        forget_lent(self);
+        let old = std::mem::ManuallyDrop::new(std::mem::take(self));
+        // SAFETY: these are the parts of a box. `old` is not dropped, so nothing else frees it.
+        unsafe { Box::from_raw(old.slice().as_ptr()) }.into_vec()
+    }
+}
+
+impl Default for Buffer {
+    fn default() -> Self {
+        Self { len_high: 0, len_low: 0, start: NonNull::dangling() }
+    }
+}
+
+impl Clone for Buffer {
+    fn clone(&self) -> Self {
+        self.to_vec().into()
+    }
+}
+
+impl Deref for Buffer {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        // SAFETY: the buffer owns these bytes, which are borrowed as long as it is.
+        unsafe { self.slice().as_ref() }
+    }
+}
+
+impl DerefMut for Buffer {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut [u8] {
+        // SAFETY: the buffer owns these bytes, and is borrowed alone.
+        unsafe { self.slice().as_mut() }
+    }
+}
+
+impl Drop for Buffer {
+    fn drop(&mut self) {
+        self.take();
+    }
+}

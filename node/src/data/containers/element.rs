@@ -1,0 +1,132 @@
+//! The elements of lists and small collections. A decimal integer is stored in binary form, so its
+//! text exists only while it is read.
+
+#![allow(unsafe_code)]
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Deref;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::data::snapshot::rest::lock;
+use crate::resp::parse_i64;
+
+/// The bytes of an element, a member, a field or a value of a collection.
+#[derive(Clone, Copy)]
+pub struct Element<'a> {
+    stored: &'a [u8],
+    digits: [u8; 20],
+    /// The length of the text in `digits`, or 0 if `stored` is the text.
+    len: u8,
+}
+
+/// An element in the form in which it is stored. Each text has one such form.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stored<'a> {
+    Text(&'a [u8]),
+    Number(i64),
+}
+
+impl<'a> Stored<'a> {
+    #[inline]
+    pub(crate) fn new(text: &'a [u8]) -> Self {
+        parse_i64(text).map_or(Self::Text(text), Self::Number)
+    }
+}
+
+/// Returns how many bytes a number needs with its sign: 1 to 8.
+pub(super) fn number_width(n: i64) -> usize {
+    (i64::BITS - (n ^ n >> 63).leading_zeros()) as usize / 8 + 1
+}
+
+/// Reads a signed little-endian number of up to 8 bytes.
+#[inline]
+pub(super) fn signed(bytes: &[u8]) -> i64 {
+    let sign = bytes.last().map_or(0, |byte| i64::from(byte.cast_signed()) >> 7);
+    bytes.iter().rev().fold(sign, |n, &byte| n << 8 | i64::from(byte))
+}
+
+impl<'a> Element<'a> {
+    #[inline]
+    pub(crate) fn text(stored: &'a [u8]) -> Self {
+        Self { stored, digits: [0; 20], len: 0 }
+    }
+
+    /// Returns the number `n`, which the bytes `stored` encode.
+    pub(super) fn number(stored: &'a [u8], n: i64) -> Self {
+        let (mut digits, mut buffer) = ([0; 20], itoa::Buffer::new());
+        let text = buffer.format(n).as_bytes();
+        digits[..text.len()].copy_from_slice(text);
+        Self { stored, digits, len: text.len() as u8 }
+    }
+
+    /// Returns the text for as long as the collection is borrowed. The text of a number then takes
+    /// memory until its buffer is freed, so only released functions call this for numbers.
+    pub(crate) fn lend(self) -> &'a [u8] {
+        if self.len == 0 {
+            return self.stored;
+        }
+        HAS_LENT.store(true, Ordering::Relaxed);
+        let mut lent = lock(&LENT);
+        let text = lent.entry(self.stored.as_ptr().addr()).or_default();
+        if **text != *self {
+            *text = self.to_vec();
+        }
+        // SAFETY: the text is freed only when another number is stored at this address, or when
+        // `forget_lent` borrows the address alone. Neither happens while `stored` is borrowed.
+        unsafe { std::slice::from_raw_parts(text.as_ptr(), text.len()) }
+    }
+}
+
+/// The texts that [`Element::lend`] has made, by the addresses of their numbers.
+static LENT: Mutex<BTreeMap<usize, Vec<u8>>> = Mutex::new(BTreeMap::new());
+static HAS_LENT: AtomicBool = AtomicBool::new(false);
+
+/// Frees the texts that were lent for the numbers in these bytes.
+#[inline]
+pub(super) fn forget_lent(bytes: &mut [u8]) {
+    if HAS_LENT.load(Ordering::Relaxed) {
+        let (mut lent, start) = (lock(&LENT), bytes.as_mut_ptr().addr());
+        while let Some((&address, _)) = lent.range(start..start + bytes.len()).next() {
+            lent.remove(&address);
+        }
+    }
+}
+
+impl Deref for Element<'_> {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        if self.len == 0 { self.stored } else { &self.digits[..self.len.into()] }
+    }
+}
+
+impl AsRef<[u8]> for Element<'_> {
+    #[inline]
+    fn as_ref(&self) -> &[u8] {
+        self
+    }
+}
+
+impl<'a> From<Element<'a>> for Cow<'a, [u8]> {
+    fn from(element: Element<'a>) -> Self {
+        if element.len == 0 { Self::Borrowed(element.stored) } else { Self::Owned(element.to_vec()) }
+    }
+}
+
+impl<T: AsRef<[u8]>> PartialEq<T> for Element<'_> {
+    fn eq(&self, other: &T) -> bool {
+        **self == *other.as_ref()
+    }
+}
+
+impl Eq for Element<'_> {}
+
+impl fmt::Debug for Element<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        (**self).fmt(f)
+    }
+}
