@@ -9,9 +9,11 @@ use crate::admin::resp::Value;
 /// The number of requests that are sent before their replies are read. The node serves its other
 /// clients in between.
 const BATCH: usize = 512;
-/// MEMORY USAGE of a Slotproof node copies the value. It is only sent for collections with at most
-/// this number of elements.
+/// MEMORY USAGE of a Slotproof node walks through the value, and release b8132e00 copies it. It is
+/// only sent for collections with at most this number of elements.
 const FEW_ELEMENTS: u64 = 256;
+/// It is also sent for strings up to this length, for which an expiry or a full slot matters.
+const FEW_BYTES: u64 = 1024;
 /// The number of elements from which the size of a larger collection is estimated.
 const SAMPLES: u64 = 8;
 /// The bytes that a key or an element takes in addition to its text.
@@ -68,17 +70,18 @@ impl Peer {
             }
         }
         let lengths = self.ask_each(typed.iter().map(|&(n, (length, _))| (length, &keys[n][..])))?;
-        let mut collections = Vec::new();
+        let mut further = Vec::new();
         for (&(n, (_, sample)), length) in typed.iter().zip(&lengths) {
             let Size::Bytes(length) = usage(length) else { continue };
             match sample {
+                None if length <= FEW_BYTES => further.push((n, MEMORY_USAGE, None)),
                 None => sizes[n] = Size::Bytes(length + keys[n].len() as u64 + OVERHEAD),
-                Some(_) if length <= FEW_ELEMENTS => collections.push((n, MEMORY_USAGE, None)),
-                Some(sample) => collections.push((n, sample, Some(length))),
+                Some(_) if length <= FEW_ELEMENTS => further.push((n, MEMORY_USAGE, None)),
+                Some(sample) => further.push((n, sample, Some(length))),
             }
         }
-        let replies = self.ask_each(collections.iter().map(|&(n, request, _)| (request, &keys[n][..])))?;
-        for (&(n, _, length), reply) in collections.iter().zip(&replies) {
+        let replies = self.ask_each(further.iter().map(|&(n, request, _)| (request, &keys[n][..])))?;
+        for (&(n, _, length), reply) in further.iter().zip(&replies) {
             sizes[n] = match (length, reply) {
                 (None, _) => usage(reply),
                 (Some(length), Value::Array(_)) => {
