@@ -4,10 +4,12 @@ use std::io;
 use std::time::Duration;
 
 use serde_json::Value;
+use slotproof::lab::bench::{Contestant, Plan, Sweep, sweep};
+use slotproof::lab::cluster::Program;
 use slotproof::lab::tools::{Output, run};
 
 use crate::support::certificates::Certificates;
-use crate::support::tool;
+use crate::support::{redis_8, tool, valkey};
 
 fn bench(words: &[&str]) -> io::Result<Output> {
     let small = ["bench", "--rounds", "1", "--requests", "5000", "--keys", "5000", "--slots", "5"];
@@ -63,6 +65,35 @@ fn bench_measures_requests_over_tls() -> io::Result<()> {
     assert_eq!(out.stdout.matches("processor time, server").count(), 6, "{}", out.text());
     let out = bench(&["--tls", &certificate, &certificate])?;
     assert!(out.stderr.contains("the file has no private key"), "{}", out.text());
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn bench_sweeps_commands_and_chosen_shapes() -> io::Result<()> {
+    let out = bench(&["--sweep", "commands"])?.success()?;
+    assert_eq!(out.stdout.matches("µs").count(), 10 + 2 * 24, "{}", out.text());
+    let out = bench(&["--sweep", "memory", "--only", "zset, 4 x 16"])?.success()?;
+    assert_eq!(out.stdout.lines().skip(2).count(), 3, "{}", out.text());
+    let out = bench(&["--sweep", "memory", "--only", "tree"])?;
+    assert!(out.stderr.contains("no name of a shape or command contains \"tree\""), "{}", out.text());
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1 and Redis 8.8"]
+fn no_shape_takes_a_quarter_more_memory_than_in_the_larger_peer() -> io::Result<()> {
+    let mut contestants = vec![Contestant::slotproof(tool())?];
+    for peer in [redis_8(), valkey()] {
+        let Program::Compatible(path) = peer else { unreachable!("a peer has a path") };
+        contestants.push(Contestant::compatible(&path.to_string_lossy())?);
+    }
+    let plan = Plan { rounds: 1, requests: 0, keys: 100_000, slots: 0, keys_in_slot: 0 };
+    let report = sweep(contestants, &plan, Sweep::Memory, "", |_| {})?;
+    assert!(report.rows.is_sorted_by(|a, b| a.share() >= b.share()));
+    let bad = report.rows.iter().filter(|row| row.share() > 1.25 || row.medians[0] < 16.0);
+    let bad: Vec<_> = bad.map(|row| format!("{}: {:.0?}", row.name, row.medians)).collect();
+    assert!(bad.is_empty(), "{bad:#?}");
     Ok(())
 }
 

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use slotproof::lab::bench::{Contestant, Plan, Report, atomic, chart, compare, compare_with_tls, number};
+use slotproof::lab::bench::{
+    Contestant, Plan, Report, Sweep, atomic, chart, compare, compare_with_tls, number, sweep,
+};
 
 use super::out;
 
@@ -24,6 +26,13 @@ pub(crate) struct Bench {
     /// Measure only SET and GET, over TLS. The servers get this certificate and this key.
     #[arg(long, num_args = 2, value_names = ["CERT", "KEY"], conflicts_with = "atomic", action = clap::ArgAction::Set)]
     tls: Vec<PathBuf>,
+    /// Measure only the memory of many shapes of data, or the processor time of the most used commands. The
+    /// worst rows come first. A shape has at most --keys elements, and a command gets a tenth of --requests.
+    #[arg(long, value_parser = ["memory", "commands"], conflicts_with_all = ["atomic", "tls"])]
+    sweep: Option<String>,
+    /// Sweep only the shapes or commands whose names contain this text: `zset`, `10 x`, `HGET`.
+    #[arg(long, value_name = "TEXT", requires = "sweep")]
+    only: Option<String>,
     /// Number of rounds; the table shows medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
     rounds: u32,
@@ -78,8 +87,14 @@ fn all(args: &Bench) -> io::Result<()> {
         slots: args.slots,
         keys_in_slot: 60,
     };
-    let report = match &args.tls[..] {
-        [certificate, key] => {
+    let report = match (&args.sweep, &args.tls[..]) {
+        (Some(what), _) => {
+            let what = if what == "memory" { Sweep::Memory } else { Sweep::Commands };
+            sweep(contestants, &plan, what, args.only.as_deref().unwrap_or_default(), |text| {
+                out::passing(text)
+            })?
+        }
+        (_, [certificate, key]) => {
             compare_with_tls(contestants, &plan, certificate, key, |text| out::passing(text))?
         }
         _ => compare(contestants, &plan, |text| out::passing(text))?,
@@ -128,14 +143,15 @@ fn table(report: &Report) {
     for contestant in &report.contestants {
         out::line(format_args!("{}: {}", contestant.name, contestant.version));
     }
-    let mut line = format!("{:<45} {:<10}", "", "");
+    let width = report.rows.iter().map(|row| row.name.len()).fold(45, usize::max);
+    let mut line = format!("{:<width$} {:<10}", "", "");
     for (i, contestant) in report.contestants.iter().enumerate() {
         line += &format!(" {:>14}", contestant.name);
         line += if i > 0 { "  better" } else { "" };
     }
     out::line(line);
     for row in &report.rows {
-        let mut line = format!("{:<45} {:<10}", row.name, row.unit.name());
+        let mut line = format!("{:<width$} {:<10}", row.name, row.unit.name());
         for (i, median) in row.medians.iter().enumerate() {
             line += &format!(" {:>14}", number(*median));
             if i > 0 {

@@ -9,6 +9,7 @@ mod chart;
 mod large;
 mod moves;
 mod requests;
+mod sweep;
 mod tls;
 
 use std::io;
@@ -22,6 +23,7 @@ use crate::lab::cluster::{Cluster, Node, Program, processor_time};
 use crate::lab::tools;
 
 pub use chart::{chart, number};
+pub use sweep::{Sweep, sweep};
 pub use tls::compare_with_tls;
 
 /// What is measured, and how long.
@@ -144,6 +146,12 @@ impl Row {
     pub fn advantage(&self, over: usize) -> f64 {
         let (first, other) = (self.medians[0], self.medians[over]);
         if self.unit.more_is_better() { first / other } else { other / first }
+    }
+
+    /// Returns the cost of the first contestant as a share of that of the worst other one, or 1 if
+    /// there is no other.
+    pub fn share(&self) -> f64 {
+        (1..self.medians.len()).map(|other| self.advantage(other)).reduce(f64::max).map_or(1.0, f64::recip)
     }
 }
 

@@ -1,0 +1,179 @@
+//! Measures the memory of keys in many shapes: as written, after loading, and after deletions.
+//!
+//! The figure is the growth of `used_memory`, which `maxmemory` limits. The resident memory would
+//! need a new process and far more data for each shape.
+
+use std::io;
+
+use super::{mixed, send};
+use crate::admin::resp::info_field;
+use crate::lab::bench::{Figure, Plan, Unit};
+use crate::lab::cluster::Node;
+
+/// These options allow DEBUG RELOAD, and turn off the statistics that take memory.
+pub(super) const OPTIONS: &[&str] = &[
+    "--enable-debug-command",
+    "yes",
+    "--rdbcompression",
+    "no",
+    "--latency-tracking",
+    "no",
+    "--slowlog-max-len",
+    "0",
+];
+const SIZES: [u64; 8] = [1, 4, 10, 30, 100, 300, 1000, 100_000];
+/// The keys of a shape have about this number of elements together.
+const ELEMENTS: u64 = 12_000;
+const MAX_KEYS: u64 = 1200;
+/// The keys share hash tags, so that their slots are as full as in a node with a million keys.
+const KEYS_IN_SLOT: u64 = 60;
+/// A request has at most this number of elements.
+const BATCH: usize = 50;
+
+/// The name of each type, and its requests that add and delete elements. The words after `|` repeat
+/// for each element. `k` is the key, `c` the number of elements, `e` an element, `f` its field, `s`
+/// its score, and `i` its id.
+const TYPES: [(&str, &str, &str); 7] = [
+    ("string", "SET k e", ""),
+    ("list", "RPUSH k|e", "LPOP k c|"),
+    ("set", "SADD k|e", "SREM k|e"),
+    ("zset", "ZADD k|s e", "ZREM k|e"),
+    ("hash", "HSET k|f e", "HDEL k|f"),
+    ("hash with field expiry", "HSETEX k EX 99999 FIELDS c|f e", "HDEL k|f"),
+    ("stream", "XADD k i field e", "XDEL k|i"),
+];
+
+#[derive(Clone, Copy)]
+enum Content {
+    /// Numbers from this one on.
+    Numbers(u64),
+    /// Texts of this length.
+    Texts(usize),
+}
+
+const CONTENTS: [(&str, Content); 5] = [
+    ("small number", Content::Numbers(0)),
+    ("10 digits", Content::Numbers(1_700_000_000)),
+    ("16 bytes", Content::Texts(16)),
+    ("200 bytes", Content::Texts(200)),
+    ("1500 bytes", Content::Texts(1500)),
+];
+
+pub(super) fn measure(node: &Node, plan: &Plan, only: &str) -> io::Result<Vec<Figure>> {
+    let mut figures = Vec::new();
+    // The first use of these commands allocates memory that stays.
+    node.ask("DEBUG RELOAD")?;
+    used_memory(node)?;
+    for (kind, add, delete) in TYPES {
+        for size in SIZES.into_iter().filter(|size| *size <= if delete.is_empty() { 1 } else { plan.keys }) {
+            for (text, content) in CONTENTS {
+                let is_long = matches!(content, Content::Texts(200..));
+                let keys = (ELEMENTS / size / if is_long { 4 } else { 1 }).clamp(1, MAX_KEYS);
+                // The expiry of a key matters only beside a small value.
+                for expires in [false, true].into_iter().filter(|expires| !expires || size == 1) {
+                    let name =
+                        format!("{kind}, {size} x {text}{}", if expires { ", key expiry" } else { "" });
+                    if name.contains(only) && !matches!((size, content), (100_000, Content::Texts(1500))) {
+                        Shape { node, name, keys, size, content, expires }.measure(
+                            add,
+                            delete,
+                            &mut figures,
+                        )?;
+                    }
+                }
+            }
+        }
+    }
+    Ok(figures)
+}
+
+struct Shape<'a> {
+    node: &'a Node,
+    name: String,
+    keys: u64,
+    size: u64,
+    content: Content,
+    expires: bool,
+}
+
+impl Shape<'_> {
+    fn measure(&self, add: &str, delete: &str, figures: &mut Vec<Figure>) -> io::Result<()> {
+        self.node.ask("FLUSHALL SYNC")?;
+        // The first key creates the tables of all slots.
+        self.node.ask("SET first 1 EX 99999")?;
+        let before = used_memory(self.node)?;
+        let mut note = |stage: &str, keys: u64| {
+            let value = used_memory(self.node)?.saturating_sub(before) as f64 / keys as f64;
+            figures.push(Figure {
+                name: format!("{}: {stage}", self.name),
+                unit: Unit::Bytes,
+                of_client: false,
+                value,
+            });
+            io::Result::Ok(())
+        };
+        let all = |count: u64| Vec::from_iter(0..count);
+        let three_of_four = |count: u64| Vec::from_iter((0..count).filter(|n| n % 4 != 0));
+        self.send(add, &all(self.keys), &all(self.size))?;
+        if self.expires {
+            self.send("EXPIRE k 99999", &all(self.keys), &[0])?;
+        }
+        note("written", self.keys)?;
+        self.node.ask("DEBUG RELOAD")?;
+        note("loaded", self.keys)?;
+        if self.size == 1 {
+            self.send("DEL k", &three_of_four(self.keys), &[0])?;
+            return note("after deletions", self.keys.div_ceil(4));
+        }
+        self.send(delete, &all(self.keys), &three_of_four(self.size))?;
+        note("after deletions", self.keys)
+    }
+
+    /// Sends the requests for these elements of these keys.
+    fn send(&self, request: &str, keys: &[u64], elements: &[u64]) -> io::Result<()> {
+        let (head, each, batch) =
+            request.split_once('|').map_or((request, "", 1), |(head, each)| (head, each, BATCH));
+        let batches: Vec<_> = elements.chunks(batch).collect();
+        let mut words = Vec::new();
+        send(&mut self.node.connect()?, (batches.len() * keys.len()) as u64, |to, n| {
+            let (batch, nth) = (batches[n as usize / keys.len()], n as usize % keys.len());
+            if nth == 0 {
+                words = head.split(' ').map(|word| self.word(word, batch[0], batch.len())).collect();
+                for n in batch {
+                    words.extend(each.split_terminator(' ').map(|word| self.word(word, *n, 1)));
+                }
+            }
+            // Keys have 12 to 27 bytes, so that no allocator gains by its steps.
+            let key = keys[nth];
+            words[1] =
+                format!("{{{:02}}}{key:0width$}", key / KEYS_IN_SLOT, width = 8 + key as usize / 4 % 16);
+            to.push(&words);
+        })
+    }
+
+    fn word(&self, word: &str, n: u64, count: usize) -> String {
+        match (word, self.content) {
+            ("c", _) => count.to_string(),
+            ("e" | "f", Content::Numbers(first)) => (first + n).to_string(),
+            ("e", Content::Texts(len)) => format!("{}{n:06}", "e".repeat(len - 6)),
+            ("f", _) => format!("field:{n}"),
+            ("s", _) => mixed(n, self.size).to_string(),
+            ("i", _) => format!("{}-0", 1_700_000_000_000 + n),
+            _ => word.to_owned(),
+        }
+    }
+}
+
+/// Returns the memory in use, once the server has freed the buffers of earlier connections.
+fn used_memory(node: &Node) -> io::Result<u64> {
+    let mut last = None;
+    for _ in 0..10_000 {
+        let info = node.ask("INFO memory clients")?.text().unwrap_or_default();
+        let field = |name| info_field(&info, name).and_then(|it| it.parse::<u64>().ok());
+        match field("used_memory").filter(|_| field("connected_clients") == Some(1)) {
+            Some(used) if last == Some(used) => return Ok(used),
+            used => last = used.or(last),
+        }
+    }
+    Err(io::Error::other("used_memory does not come to rest"))
+}
