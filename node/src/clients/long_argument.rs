@@ -13,7 +13,8 @@ const LONG: usize = 128 * 1024;
 /// It gets its allocation when this much of it has arrived, in bytes.
 const LEAST_ARRIVED: usize = 32 * 1024;
 /// The room for the rest of the request, in bytes. The part before the argument may take half of it.
-const REST: usize = 1024;
+/// A stored string keeps this room.
+const REST: usize = 896;
 /// Up to this size the allocator may copy a buffer that grows, in bytes. It remaps a larger one.
 const COPIED: usize = 32 << 20;
 

@@ -90,7 +90,8 @@ impl Index {
     /// Adds a place that the index does not contain.
     pub(crate) fn insert(&mut self, hash: u32, at: u32) {
         self.len += 1;
-        if self.len > self.tables.len() * MEAN {
+        // A single table is split only when its 128 buckets take no more entries.
+        if self.len > (self.tables.len() * MEAN).max(112) {
             self.split();
         }
         insert(self.table_mut(hash), Entry { hash, at });

@@ -11,7 +11,7 @@ use crate::data::snapshot::rest::Rests;
 use crate::memory;
 
 /// The most fields of [`Form::Few`].
-const FEW: usize = 24;
+const FEW: usize = 32;
 
 /// A hash. OBJECT ENCODING calls it `listpack` until it exceeds the limits or a field gets an expiry,
 /// then `hashtable`.
