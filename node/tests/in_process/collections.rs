@@ -73,7 +73,7 @@ fn memory_usage_adds_up_to_the_growth() {
         ("XADD @ * f #", "XGROUP CREATE @ # 0"),
     ];
     let mut node = Node::new(&[]);
-    assert_eq!(node.run("CONFIG SET slowlog-max-len 0 latency-tracking no"), "+OK");
+    assert_eq!(node.run("CONFIG SET slowlog-log-slower-than -1 latency-tracking no"), "+OK");
     for (add, change) in shapes {
         for (keys, size, width) in [(60, 1, 1), (400, 1, 9), (60, 2, 200), (12, 30, 70), (6, 150, 300)] {
             node.run("FLUSHALL");
