@@ -439,13 +439,15 @@ pub(super) fn step(
 struct Told {
     /// The number of keys that have moved.
     keys: usize,
+    /// The number of keys with two equal values that are not reported yet.
+    equal: usize,
     /// The last step. The operator may be stopped while it waits, so a wait does not count.
     last: MoveStep,
 }
 
 impl Told {
     fn nothing() -> Self {
-        Self { keys: 0, last: MoveStep::Waiting }
+        Self { keys: 0, equal: 0, last: MoveStep::Waiting }
     }
 
     /// Reports a step to the console. `slots` are the number of slots that were done before, and the
@@ -462,14 +464,16 @@ impl Told {
         match &step {
             MoveStep::Keys(n) => self.keys += n,
             MoveStep::Copies(equal, different) => {
-                console.detail(format_args!(
-                    "Slot {}: {equal} keys are at {from} and at {to} with equal values; one copy of each stays.",
-                    it.slot
-                ));
+                self.equal += equal;
                 different.iter().for_each(|text| {
                     console.say(format_args!("Slot {}: {text}.", it.slot));
                 });
             }
+            MoveStep::NodeAtTarget | MoveStep::Closed if self.equal > 0 => console.detail(format_args!(
+                "Slot {}: {} keys are at {from} and at {to} with equal values; one copy of each stays.",
+                it.slot,
+                std::mem::take(&mut self.equal)
+            )),
             MoveStep::Ended(address) => console.say(format_args!(
                 "[WARNING] {address} does not answer. Waiting until its replica has replaced it, or until it runs again."
             )),
