@@ -10,6 +10,10 @@ use std::io;
 use super::peer::{Peer, short};
 use crate::admin::resp::Value;
 
+/// A client has deleted or replaced the key between two requests, so the comparison begins again.
+const CHANGED: io::ErrorKind = io::ErrorKind::ResourceBusy;
+const MAX_ATTEMPTS: usize = 20;
+
 /// Describes the value of a key at a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Held {
@@ -39,6 +43,16 @@ pub(super) enum Compared {
 }
 
 pub(super) fn compare(here: &mut Peer, there: &mut Peer, key: &[u8]) -> io::Result<Compared> {
+    for _ in 1..MAX_ATTEMPTS {
+        match compare_once(here, there, key) {
+            Err(e) if e.kind() == CHANGED => {}
+            compared => return compared,
+        }
+    }
+    compare_once(here, there, key)
+}
+
+fn compare_once(here: &mut Peer, there: &mut Peer, key: &[u8]) -> io::Result<Compared> {
     let (Some(mine), Some(its)) = (dump(here, key)?, dump(there, key)?) else { return Ok(Compared::Alone) };
     if mine == its {
         return Ok(Compared::Equal);
@@ -70,9 +84,27 @@ fn dump(node: &mut Peer, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
     }
 }
 
+/// Sends a request about a key that the node has just had.
+fn read(node: &mut Peer, words: &[&[u8]]) -> io::Result<Value> {
+    let reply = node.call_asking(words)?;
+    let has_changed = match &reply {
+        Value::Nil | Value::Int(-2) => true,
+        Value::Status(kind) => kind == "none",
+        Value::Error(e) => e.starts_with("ASK ") || e.starts_with("WRONGTYPE "),
+        _ => false,
+    };
+    match has_changed {
+        true => Err(io::Error::new(
+            CHANGED,
+            node.wrong("a key at two nodes", &"it changes during each comparison"),
+        )),
+        false => Ok(reply),
+    }
+}
+
 fn kind(node: &mut Peer, key: &[u8]) -> io::Result<String> {
     let words: [&[u8]; 2] = [b"TYPE", key];
-    match node.call_asking(&words)? {
+    match read(node, &words)? {
         Value::Status(kind) => Ok(short(&kind)),
         other => Err(node.unexpected(&words, &other)),
     }
@@ -89,7 +121,7 @@ fn content(node: &mut Peer, kind: &str, key: &[u8]) -> io::Result<Option<Vec<Vec
         "zset" => (vec![b"ZRANGE", key, b"0", b"-1", b"WITHSCORES"], true, true),
         _ => return Ok(None),
     };
-    let values = match node.call_asking(&words)? {
+    let values = match read(node, &words)? {
         Value::Array(values) => values,
         one @ Value::Bulk(_) => vec![one],
         other => return Err(node.unexpected(&words, &other)),
@@ -112,7 +144,7 @@ fn content(node: &mut Peer, kind: &str, key: &[u8]) -> io::Result<Option<Vec<Vec
 
 fn held(node: &mut Peer, kind: String, key: &[u8], dump: &[u8]) -> io::Result<Held> {
     let words: [&[u8]; 2] = [b"PTTL", key];
-    let ttl_ms = match node.call_asking(&words)? {
+    let ttl_ms = match read(node, &words)? {
         Value::Int(ms) => ms,
         other => return Err(node.unexpected(&words, &other)),
     };
@@ -125,4 +157,33 @@ fn held(node: &mut Peer, kind: String, key: &[u8], dump: &[u8]) -> io::Result<He
         _ => format!("of {} bytes when dumped", dump.len()),
     };
     Ok(Held { kind, shown, ttl_ms })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+    use crate::admin::reshard::Access;
+
+    #[test]
+    fn a_client_may_delete_the_key_between_any_two_requests() -> io::Result<()> {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
+        let node = |replies: &[&str]| -> io::Result<_> {
+            let peer = Peer::open("127.0.0.1", listener.local_addr()?.port(), &Access::default())?;
+            let mut server = listener.accept()?.0;
+            server.write_all(format!("+OK\r\n{}\r\n", replies.join("\r\n+OK\r\n")).as_bytes())?;
+            Ok((peer, server))
+        };
+        let mine = ["$11\r\na0123456789", "+string", "$1\r\na", ":-1"];
+        let its = ["$11\r\nb0123456789", "+string", "$1\r\nb"];
+        for (at, reply) in
+            [(1, "+none"), (1, "-ASK 0 a:1"), (2, "$-1"), (2, "-WRONGTYPE a"), (3, ":-2"), (4, "$-1")]
+        {
+            let mut here = node(&[&mine[..at], &[reply, "$-1"]].concat())?;
+            let mut there = node(&[&its[..at.min(3)], &its[..1]].concat())?;
+            assert_eq!(compare(&mut here.0, &mut there.0, b"k")?, Compared::Alone, "{at} {reply}");
+        }
+        Ok(())
+    }
 }
