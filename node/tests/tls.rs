@@ -85,6 +85,22 @@ fn assert_has(text: &str, part: &str) {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn bytes_before_an_invalid_record_are_read() -> io::Result<()> {
+    let certificates = Certificates::new();
+    let (_server, port) = start(&certificates, "");
+    let mut client = TlsClient::of(&certificates, port);
+    assert_eq!(client.run("PING"), "+PONG");
+    let mut socket = socket2::Socket::from(client.0.get_ref().socket().try_clone()?);
+    socket.set_tcp_cork(true)?;
+    client.send(b"RPUSH list v\r\n");
+    socket.write_all(&[&[23, 3, 3, 0, 32][..], &[0; 32]].concat())?;
+    socket.set_tcp_cork(false)?;
+    assert_eq!(TlsClient::of(&certificates, port).run("BRPOPLPUSH list other 0"), "v");
+    Ok(())
+}
+
+#[test]
 fn large_values_pass_a_socket_that_is_full() {
     let certificates = Certificates::new();
     let value: String = (0..200_000).map(|n| format!("{n},")).collect();

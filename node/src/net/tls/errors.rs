@@ -18,8 +18,8 @@ thread_local! {
     static WARNED: RefCell<Vec<(String, Instant)>> = const { RefCell::new(Vec::new()) };
 }
 
-#[derive(Debug)]
-struct TlsError {
+#[derive(Clone, Debug)]
+pub(super) struct TlsError {
     text: String,
     /// Whether the peer has reported the error in TLS.
     is_alert: bool,

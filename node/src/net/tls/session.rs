@@ -11,7 +11,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
-use super::errors::{explain, is_tls_error, tls_error};
+use super::errors::{TlsError, explain, is_tls_error, tls_error};
 
 /// The most bytes that one call reads from the socket, or encrypts.
 const PIECE: usize = 64 * 1024;
@@ -31,6 +31,8 @@ pub(crate) struct Session {
     unfinished: Vec<u8>,
     /// Whether the peer has sent its last byte.
     has_ended: bool,
+    /// Why nothing more can be decrypted.
+    failure: Option<TlsError>,
     /// The file of the certificate that this side shows, for errors.
     own_file: Option<Arc<str>>,
 }
@@ -43,7 +45,14 @@ impl Session {
     pub(super) fn new(mut tls: rustls::Connection, own_file: Option<Arc<str>>) -> Box<Self> {
         // `write` passes on one piece at a time.
         tls.set_buffer_limit(None);
-        Box::new(Self { tls, unread: VecDeque::new(), unfinished: Vec::new(), has_ended: false, own_file })
+        Box::new(Self {
+            tls,
+            unread: VecDeque::new(),
+            unfinished: Vec::new(),
+            has_ended: false,
+            failure: None,
+            own_file,
+        })
     }
 
     /// Completes the handshake.
@@ -145,6 +154,9 @@ impl Session {
     /// Reads from the socket once, and decrypts. Returns how many bytes are in `buf` then. The
     /// others are added to `unread`.
     fn receive(&mut self, socket: &mut (impl Read + Write), buf: &mut [u8]) -> io::Result<usize> {
+        if let Some(why) = &self.failure {
+            return Err(why.clone().into());
+        }
         if self.unfinished.is_empty() {
             // The peer may wait for a message of TLS itself. An error shows in the read.
             let _ = self.send(socket);
@@ -155,16 +167,26 @@ impl Session {
             let (mut rest, mut filled) = (&arrived[..len], 0);
             while !rest.is_empty() && !self.has_ended {
                 self.tls.read_tls(&mut rest)?;
-                let state = self.tls.process_new_packets().map_err(|e| {
-                    // An alert tells the peer what is wrong.
-                    let _ = self.send(socket);
-                    explain(&e, &arrived[..len], self.own_file.as_deref())
-                })?;
+                let state = match self.tls.process_new_packets() {
+                    Ok(state) => state,
+                    Err(e) => {
+                        // An alert tells the peer what is wrong.
+                        let _ = self.send(socket);
+                        return self.fail(explain(&e, &arrived[..len], self.own_file.as_deref()), filled);
+                    }
+                };
                 self.has_ended = state.peer_has_closed();
                 filled += self.take(state.plaintext_bytes_to_read(), &mut buf[filled..])?;
             }
             Ok(filled)
         })
+    }
+
+    /// Holds an error back until the bytes before it are read. Redis 8.8 sends an invalid record after a dump.
+    fn fail(&mut self, error: io::Error, filled: usize) -> io::Result<usize> {
+        let _ = io::copy(&mut self.tls.reader(), &mut self.unread);
+        self.failure = error.get_ref().and_then(|inner| inner.downcast_ref()).cloned();
+        if filled == 0 && self.unread.is_empty() { Err(error) } else { Ok(filled) }
     }
 
     /// Takes `len` decrypted bytes from rustls, and returns how many of them are in `buf`.
