@@ -37,7 +37,13 @@ impl Read for Paced {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, "the server sent a reply too slowly"));
             }
         }
-        let read = self.connection.read(buffer)?;
+        let read = loop {
+            match self.connection.read(buffer) {
+                // The process was stopped and continued.
+                Err(e) if e.kind() == io::ErrorKind::Interrupted => self.next_reply(),
+                read => break read?,
+            }
+        };
         self.reply.get_or_insert_with(|| (Instant::now(), 0)).1 += read as u64;
         Ok(read)
     }
