@@ -5,29 +5,43 @@
 //! the deletion of the source, delivered late. **No world has this step**, and plans still count H48 as a risk:
 //! clients get the old value until then.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Fate;
+
+/// The types of which a server reports each write. XACK changes a stream without a report, and a module may do so.
+const TRACKED_TYPES: [&str; 5] = ["string", "list", "set", "hash", "zset"];
 
 /// The keys that have left a source, and that one of its replicas has kept unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct OldCopies {
-    keys: BTreeSet<Vec<u8>>,
+    /// Each key with the number of its batch.
+    keys: BTreeMap<Vec<u8>, usize>,
+    batches: usize,
+    /// The batches of which the target still has a key.
+    at_target: BTreeSet<usize>,
     bytes: usize,
 }
 
 impl OldCopies {
-    /// The memory for names. Further keys are not noted, and so never deleted.
-    pub const MAX_BYTES: usize = 16 << 20;
+    const MAX_BYTES: usize = 16 << 20;
     const BYTES_PER_KEY: usize = 64;
 
-    /// Notes a key that the node had while it was a replica, after the key had left the source. The node must
-    /// report each later write to it. Returns false if there is no room.
-    pub fn add(&mut self, key: &[u8]) -> bool {
-        self.bytes = self.bytes.saturating_add(key.len() + Self::BYTES_PER_KEY);
-        let fits = self.bytes <= Self::MAX_BYTES;
-        self.keys.extend(fits.then(|| key.to_vec()));
-        fits
+    /// Notes a batch that has left the source. Each key comes with the reply to TYPE that the node gave afterwards,
+    /// while it was a replica. The node must report each later write.
+    pub fn add<'a>(&mut self, batch: impl IntoIterator<Item = (&'a [u8], String)>) {
+        self.batches += 1;
+        for (key, _) in batch.into_iter().filter(|(_, kind)| TRACKED_TYPES.contains(&kind.as_str())) {
+            self.bytes = self.bytes.saturating_add(key.len() + Self::BYTES_PER_KEY);
+            if !self.is_full() {
+                self.keys.insert(key.to_vec(), self.batches);
+            }
+        }
+    }
+
+    /// Whether the names have taken 16 MiB. Further keys are not noted, and so never deleted.
+    pub fn is_full(&self) -> bool {
+        self.bytes > Self::MAX_BYTES
     }
 
     /// Notes a write to a key, also one of the same value. `None` stands for any key.
@@ -40,13 +54,22 @@ impl OldCopies {
 
     /// Returns the keys without a write.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
-        self.keys.iter().map(Vec::as_slice)
+        self.keys.keys().map(Vec::as_slice)
+    }
+
+    /// Notes that the target has a key. No key may have moved since the promotion.
+    pub fn found_at_target(&mut self, key: &[u8]) {
+        self.at_target.extend(self.keys.get(key));
     }
 
     /// Whether the operator deletes a copy. It may be the last one if the target has restarted, or has dropped the
-    /// slot. So the target must have received the moved keys, and still have one of [`Self::keys`].
-    pub fn deletes(&self, key: &[u8], target: Fate, target_has_one: bool) -> bool {
-        self.keys.contains(key) && target == Fate::Received && target_has_one
+    /// slot. So the target must have received the batch, and still have a key of it or of an earlier one.
+    pub fn deletes(&self, key: &[u8], target: Fate) -> bool {
+        target == Fate::Received
+            && self
+                .keys
+                .get(key)
+                .is_some_and(|batch| self.at_target.first().is_some_and(|kept| kept <= batch))
     }
 }
 
@@ -56,18 +79,24 @@ mod tests {
 
     #[test]
     fn a_copy_stays_if_it_may_be_new_or_the_last_one() {
-        let mut copies = OldCopies::default();
-        assert!(copies.add(b"a") && copies.add(b"b"));
-        copies.written(Some(b"b"));
-        assert!(!copies.add(&vec![0; OldCopies::MAX_BYTES]) && !copies.add(b"c"));
-        assert_eq!(
-            [b"a", b"b", b"c"].map(|key| copies.deletes(key, Fate::Received, true)),
-            [true, false, false]
-        );
-        for (fate, has_one) in [(Fate::Received, false), (Fate::Missed, true), (Fate::Unknown, true)] {
-            assert!(!copies.deletes(b"a", fate, has_one));
-        }
+        let (mut copies, huge) = (OldCopies::default(), "k".repeat(OldCopies::MAX_BYTES));
+        copies.add([(&b"flushed"[..], "set".into())]);
+        copies.add([(&b"found"[..], "set".into())]);
+        let batch = ["deleted", "written", "stream", &huge, "late"];
+        copies.add(batch.map(|key| (key.as_bytes(), if key == "stream" { key } else { "hash" }.into())));
+        copies.written(Some(b"written"));
+        copies.found_at_target(b"found");
+        let deleted = |copies: &OldCopies, fate| {
+            Vec::from_iter(
+                batch
+                    .into_iter()
+                    .chain(["flushed", "found"])
+                    .filter(|key| copies.deletes(key.as_bytes(), fate)),
+            )
+        };
+        assert_eq!(deleted(&copies, Fate::Received), ["deleted", "found"]);
+        assert!(deleted(&copies, Fate::Missed).is_empty() && deleted(&copies, Fate::Unknown).is_empty());
         copies.written(None);
-        assert!(!copies.deletes(b"a", Fate::Received, true));
+        assert!(deleted(&copies, Fate::Received).is_empty() && copies.is_full());
     }
 }

@@ -52,7 +52,7 @@ impl Operator {
         if replicas.is_empty() {
             return Ok(());
         }
-        self.guard.departed.keys.extend_from_slice(batch);
+        self.guard.departed.batches.push(batch.to_vec());
         let now = Position::of_master(self.master(&it.from)?)?;
         if let (Some(before), false) = (self.guard.source.end.replace(now), self.guard.source.is_late) {
             self.guard.source.is_late = !self.have_reached(&replicas, &before);
@@ -60,7 +60,7 @@ impl Operator {
         if self.guard.source.is_late {
             self.track_old_copies();
         } else {
-            self.guard.departed.keys = batch.to_vec();
+            self.guard.departed.batches = vec![batch.to_vec()];
         }
         Ok(())
     }

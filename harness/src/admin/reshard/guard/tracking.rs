@@ -20,8 +20,8 @@ use crate::admin::resp::Value;
 /// open connection hears of all writes.
 #[derive(Debug, Default)]
 pub(super) struct Departed {
-    /// The keys that replicas may still have, and that are not tracked yet.
-    pub(super) keys: Vec<Vec<u8>>,
+    /// The batches that replicas may still have, and that are not tracked yet.
+    pub(super) batches: Vec<Vec<Vec<u8>>>,
     /// The replication stream of the target before the first key.
     target_history: Option<String>,
     /// The stream of the source that the keys have left.
@@ -35,22 +35,24 @@ struct Tracker {
     reader: Peer,
     listener: Peer,
     copies: OldCopies,
-    is_full: bool,
 }
 
 impl Operator {
     /// Tracks the departed keys at each replica of the source that answers.
     pub(in crate::admin::reshard) fn track_old_copies(&mut self) {
         let guard = &mut self.guard;
-        let keys = std::mem::take(&mut guard.departed.keys);
+        let batches = std::mem::take(&mut guard.departed.batches);
         let answers = |node: &&SavedNode| guard.watched.get(&node.id).is_none_or(Peer::is_connected);
-        for node in guard.source.replicas.iter().filter(answers).filter(|_| !keys.is_empty()) {
+        for node in guard.source.replicas.iter().filter(answers).filter(|_| !batches.is_empty()) {
             let tracker = guard
                 .departed
                 .trackers
                 .entry(node.id)
                 .or_insert_with(|| Tracker::open(node, &self.access).map_err(|e| e.to_string()));
-            if let Ok(Err(e)) = tracker.as_mut().map(|it| it.add(&keys, &guard.departed.source_history)) {
+            let history = &guard.departed.source_history;
+            if let Ok(Err(e)) =
+                tracker.as_mut().map(|it| batches.iter().try_for_each(|keys| it.add(keys, history)))
+            {
                 *tracker = Err(e.to_string());
             }
         }
@@ -66,7 +68,12 @@ impl Operator {
         if tracker.is_none() && self.guard.source.replicas.is_empty() {
             return Ok(());
         }
-        self.guard.departed.source_history = Position::of_master(self.master(&it.from)?)?.history;
+        let history = Position::of_master(self.master(&it.from)?)?.history;
+        if history != self.guard.departed.source_history {
+            // Keys may move a second time now, and would pass for those that the target has kept.
+            self.guard.departed.trackers.clear();
+            self.guard.departed.source_history = history;
+        }
         let now = Position::of_master(self.master(&it.to)?)?.history;
         let before = self.guard.departed.target_history.get_or_insert_with(|| now.clone());
         let fate = Fate::of((before, None), &now, None);
@@ -94,21 +101,22 @@ impl Tracker {
         listener.call(&["SUBSCRIBE", "__redis__:invalidate"])?.ok()?;
         reader.command(&["CLIENT", "TRACKING", "ON", "REDIRECT", &id])?;
         reader.command(&["READONLY"])?;
-        Ok(Self { reader, listener, copies: OldCopies::default(), is_full: false })
+        Ok(Self { reader, listener, copies: OldCopies::default() })
     }
 
     fn add(&mut self, keys: &[Vec<u8>], history: &str) -> io::Result<()> {
-        if self.is_full {
+        if self.copies.is_full() {
             return Ok(());
         }
-        let replies = self.reader.call_all(&Vec::from_iter(keys.iter().map(|key| pttl(key).to_vec())))?;
+        let replies =
+            self.reader.call_all(&Vec::from_iter(keys.iter().map(|key| vec![&b"TYPE"[..], key])))?;
         if let Some(refusal) = replies.iter().find(|reply| reply.is_denied()) {
-            return Err(self.reader.unexpected(&["PTTL"], refusal));
+            return Err(self.reader.unexpected(&["TYPE"], refusal));
         }
         // A promotion begins another stream, in which clients may have written the keys already.
         if Position::read(&mut self.reader)?.history == history {
-            let mut held = keys.iter().zip(&replies).filter(|(_, reply)| exists(reply));
-            self.is_full = !held.all(|(key, _)| self.copies.add(key));
+            self.copies
+                .add(keys.iter().zip(&replies).filter_map(|(key, kind)| Some((&key[..], kind.text()?))));
         }
         self.read_reports()
     }
@@ -138,10 +146,14 @@ impl Tracker {
     ) -> io::Result<usize> {
         self.read_reports()?;
         let keys = Vec::from_iter(self.copies.keys().map(<[u8]>::to_vec));
-        let (mut target_has_one, mut deleted) = (false, 0);
         for key in &keys {
-            target_has_one = target_has_one || exists(&ask_when_up(target, pttl(key), it, observer)?);
+            if !self.copies.deletes(key, fate)
+                && let Value::Int(-1..) = ask_when_up(target, [b"PTTL", key], it, observer)?
+            {
+                self.copies.found_at_target(key);
+            }
         }
+        let mut deleted = 0;
         for key in &keys {
             // WATCH covers the time after the last report.
             match ask_when_up(&mut self.reader, [b"WATCH", key], it, observer)? {
@@ -150,7 +162,7 @@ impl Tracker {
             }
             self.read_reports()?;
             self.reader.command(&["MULTI"])?;
-            if self.copies.deletes(key, fate, target_has_one) {
+            if self.copies.deletes(key, fate) {
                 match self.reader.call(&[&b"DEL"[..], key])? {
                     Value::Error(e) if !e.starts_with("ASK ") => return Err(io::Error::other(e)),
                     _ => {}
@@ -159,7 +171,7 @@ impl Tracker {
             deleted += usize::from(self.reader.call(&["EXEC"])? == Value::Array(vec![Value::Int(1)]));
         }
         self.read_reports()?;
-        match (self.is_full, self.copies.keys().next()) {
+        match (self.copies.is_full(), self.copies.keys().next()) {
             (true, _) => Err(io::Error::other("they were too many to track")),
             (_, Some(_)) => Err(io::Error::other("it is not certain that the target serves them")),
             _ => Ok(deleted),
@@ -178,14 +190,6 @@ fn ask_when_up(node: &mut Peer, words: [&[u8]; 2], it: &Move, observer: Observer
             reply => return Ok(reply),
         }
     }
-}
-
-fn pttl(key: &[u8]) -> [&[u8]; 2] {
-    [b"PTTL", key]
-}
-
-fn exists(pttl: &Value) -> bool {
-    matches!(pttl, Value::Int(-1..))
 }
 
 fn bytes(value: &Value) -> Option<&[u8]> {
