@@ -287,3 +287,24 @@ fn with_everysec_writes_become_durable_while_further_ones_come() {
         assert_eq!(home.start().client().run("GET k"), format!("\"{round}\""));
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_write_that_waits_for_a_rewrite_locks_nobody_out_and_is_not_confirmed_after_its_loss() {
+    let master = TestServer::start(&["--repl-diskless-sync-delay", "0"]);
+    master.client().run("MSET a 1 b 2");
+    let home = Home::new(&["--appendfsync", "always", "--maxclients", "8"]);
+    let server = home.start();
+    let (mut admin, mut writer) = (server.client(), server.client());
+    admin.run("CONFIG SET rdb-key-save-delay 1000000000");
+    follow(&mut admin, &master);
+    admin.run("REPLICAOF NO ONE");
+    writer.send_raw(b"SET mine 1\r\n");
+    for n in 0..10 {
+        server.client().send_raw(format!("SET gone{n} 1\r\n").as_bytes());
+        wait_for("its write", || admin.run("INFO keyspace").contains(&format!("keys={},", n + 4)));
+        wait_for("room", || info(&mut admin, "connected_clients") <= 4);
+    }
+    follow(&mut admin, &master);
+    assert!(writer.is_closed());
+}

@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 
 use super::input::Input;
 use super::turn::Turn;
+use crate::config::key;
 use crate::engine::{Close, Offer, Place, Server, Session, Shared, Waiting, dispatch};
 use crate::io_threads::ClientStream;
 use crate::resp::{Args, Limits, Parser, Reply, keys_ahead};
@@ -306,7 +307,7 @@ impl Connection {
         }
         let mut engine = self.shared.borrow_mut();
         let control = &mut engine.control;
-        let session = &mut control.clients[self.client];
+        let (clients, session) = (control.clients.len(), &mut control.clients[self.client]);
         let unsent = session.outbox.unsent();
         if session.close == Close::AfterReply {
             let is_sent = unsent == 0 && self.stream.borrow_mut().poll_flush(cx).is_ready();
@@ -332,8 +333,12 @@ impl Connection {
                 control.stats.reads += 1;
                 Poll::Ready(Event::Progress)
             }
-            // The client has sent its last byte, and may still read.
-            Poll::Ready(Ok(0)) if session.replica.is_none() && session.inflow.is_none() => {
+            // The client has sent its last byte, and may still read. Those that are gone must not lock others out.
+            Poll::Ready(Ok(0))
+                if session.replica.is_none()
+                    && session.inflow.is_none()
+                    && clients as i64 <= control.config.int(key::MAXCLIENTS) / 2 =>
+            {
                 self.input.give_back();
                 let has_more_replies = match &session.blocked {
                     Some(blocked) => matches!(blocked.why, Waiting::Disk { .. }),

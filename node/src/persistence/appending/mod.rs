@@ -128,6 +128,8 @@ pub struct Aof {
     announced: (bool, Option<u64>),
     /// Clients whose output is held back, each with the group that it waits for.
     waiting: VecDeque<(u64, Place)>,
+    /// The clients whose requests wait until there is room for more writes.
+    throttled: Vec<Place>,
     /// Groups that threads are writing, in order.
     flights: VecDeque<Flight>,
     /// Where a writing thread finds its next group.
@@ -206,6 +208,7 @@ impl Default for Aof {
             syncing_group: 0,
             announced: (false, None),
             waiting: VecDeque::new(),
+            throttled: Vec::new(),
             fsync_time: Duration::ZERO,
             released: None,
             flights: VecDeque::new(),
@@ -440,8 +443,6 @@ impl Server<'_> {
 
     /// Has a client woken when there may be room for more writes.
     pub(crate) fn wait_for_aof(&mut self, client: Place) {
-        let aof = &mut self.control.aof;
-        // If this group is already written, the client waits for the dump of a rewrite.
-        aof.waiting.push_back((aof.last_group, client));
+        self.control.aof.throttled.push(client);
     }
 }

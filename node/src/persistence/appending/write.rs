@@ -249,6 +249,9 @@ impl Server<'_> {
         if before > self.control.aof.waiting.len() {
             self.control.aof.released = Some((before, Instant::now()));
         }
+        std::mem::take(&mut self.control.aof.throttled)
+            .into_iter()
+            .for_each(|client| self.send_released(client));
         let state = (self.control.aof.is_on(), self.control.aof.durable());
         if std::mem::replace(&mut self.control.aof.announced, state) != state {
             self.announce_durable();
@@ -280,7 +283,7 @@ impl Server<'_> {
     pub(super) fn aof_file_cron(&mut self) {
         let no_fsync = self.spares_fsync();
         let (aof, now) = (&mut self.control.aof, Instant::now());
-        if !aof.gathered.is_empty() || !aof.waiting.is_empty() {
+        if !aof.gathered.is_empty() || !aof.waiting.is_empty() || !aof.throttled.is_empty() {
             aof.ring.notify_one();
         }
         if let Some(since) = aof.syncing {
