@@ -13,7 +13,7 @@ use crate::support::{Dice, TestClient, TestServer, Value};
 /// PFSELFTEST of redis-server takes seconds. After SORT, redis-server keeps a sorted set in its large encoding. It has a debugger for
 /// scripts.
 const LEFT_OUT: &str = "time randomkey srandmember hrandfield zrandmember spop keys scan sscan hscan zscan dump sort sort_ro info debug \
-    save bgsave bgrewriteaof lastsave shutdown subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe migrate monitor reset quit wait auth hello role lolwut \
+    save bgsave bgrewriteaof lastsave shutdown subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe migrate monitor reset quit wait waitaof auth hello role lolwut \
     sync psync replconf replicaof slaveof failover exec multi discard watch unwatch select asking readonly readwrite restore restore-asking flushall flushdb swapdb move client config \
     acl dbsize slowlog latency command cluster memory pubsub object|freq object|idletime object|refcount \
     module|help object|help pfselftest xadd xinfo xgroup|help script|help function|help script|debug zlexcount zrangebylex zrevrangebylex zremrangebylex";
