@@ -239,6 +239,10 @@ fn versions_have_the_bugs_of_their_range() {
         |product: Product, version| product.known_bugs(version).map(|bug| bug.hazard).collect::<Vec<_>>();
     assert_eq!(of(Product::Redis, [7, 0, 15]), ["H35", "H38", "H40d", "H45", "H46", "H50"]);
     assert_eq!(of(Product::Redis, [7, 0, 12]), ["H10", "H35", "H38", "H40d", "H46", "H50"]);
+    for version in [[8, 8, 0], [8, 10, 3]] {
+        assert_eq!(of(Product::Redis, version), ["H35", "H38", "H45", "H46", "H50", "H89"]);
+    }
+    assert_eq!(of(Product::Redis, [8, 12, 0]), ["H38", "H45", "H46", "H89"]);
     assert_eq!(of(Product::Valkey, [8, 0, 4]), ["H33", "H36", "H86", "H89"]);
     assert_eq!(of(Product::Valkey, [8, 0, 5]), ["H36", "H86", "H89"]);
     assert_eq!(of(Product::Valkey, [9, 0, 4]), ["H86", "H87", "H88", "H89"]);

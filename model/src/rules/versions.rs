@@ -182,7 +182,8 @@ impl KnownBug {
             bug("H27", Redis, [0, 0, 0], Some([4, 0, 9])),
             bug("H33", Valkey, [8, 0, 0], Some([8, 0, 5])),
             bug("H33", Valkey, [8, 1, 0], Some([8, 1, 4])),
-            bug("H35", Redis, [0, 0, 0], Some([7, 4, 0])),
+            // Redis 7.4 recognises the old packet, but only 8.12 drops it (redis #15530).
+            bug("H35", Redis, [0, 0, 0], Some([8, 12, 0])),
             bug("H36", Valkey, [8, 0, 0], Some([9, 0, 0])),
             bug("H38", Redis, [0, 0, 0], None),
             bug("H38", Valkey, [0, 0, 0], Some([8, 0, 0])),
@@ -192,7 +193,7 @@ impl KnownBug {
             bug("H40d", Redis, [0, 0, 0], Some([7, 2, 0])),
             bug("H45", Redis, [7, 0, 13], None),
             bug("H46", Redis, [0, 0, 0], None),
-            bug("H50", Redis, [0, 0, 0], None),
+            bug("H50", Redis, [0, 0, 0], Some([8, 12, 0])),
             bug("H50", Valkey, [0, 0, 0], Some([8, 0, 0])),
             bug("H85", Valkey, [9, 1, 0], None),
             bug("H86", Valkey, [8, 0, 0], None),
