@@ -7,6 +7,7 @@ server=${1:-valkey-server}
 
 timeout=(--cluster-node-timeout 3000)
 masters "${timeout[@]}"
+is_valkey || skip "the steps need a rule of Valkey"
 for node in A B; do ask $node CLUSTER DELSLOTS 16383 >/dev/null; done
 start N "${timeout[@]}"
 start R "${timeout[@]}"
@@ -24,6 +25,7 @@ ask R DEBUG DROP-CLUSTER-PACKET-FILTER -2 >/dev/null
 show N CLUSTER ADDSLOTS 16383
 for node in A B; do await says "^${id[N]} .* 16383$" $node CLUSTER NODES; done
 stop N
+says "^${id[N]} .*connected$" R CLUSTER NODES || give_up "R has heard of the slot too early"
 ask R DEBUG DROP-CLUSTER-PACKET-FILTER -1 >/dev/null
 await says "^${id[N]} .*master,fail " R CLUSTER NODES
 for _ in $(seq 200); do
@@ -33,7 +35,8 @@ done
 
 grep -ho 'Failover election won.*' "$folder/R/log" | sed 's/^/R logs: /'
 ask A CLUSTER INFO | tr -d '\r' | grep -E 'cluster_state|cluster_slots_fail' | sed 's/^/A says: /'
-show R CLUSTER FAILOVER TAKEOVER
-# shellcheck disable=SC2317 # It is called by its name.
-is_orphaned() { grep -q 'Failover election won' "$folder/R/log" && says "^${id[N]} .* 16383$" A CLUSTER NODES; }
-verdict "R is a master without slots, and slot 16383 stays with the dead N" is_orphaned
+says role:master R INFO replication || give_up "R was not elected"
+try R CLUSTER FAILOVER TAKEOVER
+is_orphaned() { says "^${id[R]} .*connected$" R CLUSTER NODES && says "^${id[N]} .* 16383$" A CLUSTER NODES; }
+fault_if "R is a master without slots, and slot 16383 stays with the dead N" is_orphaned
+passed_if "R has the slot of N" await says "^${id[R]} .* 16383$" A CLUSTER NODES

@@ -8,18 +8,7 @@ server=${1:-valkey-server}
 timeout=(--cluster-node-timeout 3000)
 masters "${timeout[@]}"
 replica R A "${timeout[@]}"
-start C "${timeout[@]}"
-ask C CLUSTER MEET 127.0.0.1 "${port[A]}" >/dev/null
-for node in A B R; do
-    await says "^${id[$node]} " C CLUSTER NODES
-    await says "^${id[C]} " $node CLUSTER NODES
-done
-await says "cluster_current_epoch:2" C CLUSTER INFO
-{
-    ask C CLUSTER SETSLOT 16383 IMPORTING "${id[B]}"
-    ask C CLUSTER SETSLOT 16383 NODE "${id[C]}"
-} >/dev/null
-for node in A B C R; do await says cluster_size:3 $node CLUSTER INFO; done
+third_master "${timeout[@]}"
 show A SET '{b}k' old
 await caught_up A R
 
@@ -35,12 +24,13 @@ show A SET '{b}k' new
 
 echo "# R runs again, and reads the FAIL message that has waited for it."
 kill -CONT "${pid[R]}"
-# shellcheck disable=SC2317 # It is called by its name.
 has_answered() { grep -Eq 'Failover auth (granted|denied)' "$folder/B/log"; }
 await has_answered
 grep -Eo "Clear FAIL state for node ${id[A]}|Failover auth (granted|denied)" "$folder/B/log" |
     sed "s/${id[A]}/A/; s/^/B logs: /"
 grep -q 'Failover auth granted' "$folder/B/log" && await says role:slave A INFO replication
 grep -ho 'This is the best ranked replica.*' "$folder/R/log" | sed 's/^/R logs: /'
-show R GET '{b}k'
-verdict "R has replaced the healthy master A, and the acknowledged write is lost" says '^old$' R GET '{b}k'
+try R GET '{b}k'
+fault_if "R has replaced the healthy master A, and the acknowledged write is lost" says '^old$' R GET '{b}k'
+is_kept() { grep -Eq 'Failover auth denied.* is up' "$folder/B/log" && says '^new$' A GET '{b}k'; }
+passed_if "B has refused its vote, and A has the write" is_kept

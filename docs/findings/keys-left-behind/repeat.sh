@@ -5,6 +5,7 @@ server=${1:-redis-server}
 # shellcheck source-path=SCRIPTDIR source=../cluster.sh
 . "$(dirname "$0")/../cluster.sh"
 
+needs 'cluster|migration'
 masters --cluster-slot-migration-write-pause-timeout 1000
 show A SET '{b}k' old
 
@@ -29,4 +30,5 @@ show B CLUSTER SETSLOT 3300 MIGRATING "${id[A]}"
 show A CLUSTER SETSLOT 3300 NODE "${id[A]}"
 show B CLUSTER SETSLOT 3300 NODE "${id[A]}"
 show A GET '{b}k'
-verdict "the deleted key is back" says '^old$' A GET '{b}k'
+fault_if "the deleted key is back" says '^old$' A GET '{b}k'
+passed_if "the key stays deleted" says '^0$' A EXISTS '{b}k'

@@ -5,11 +5,13 @@ server=${1:-redis-server}
 # shellcheck source-path=SCRIPTDIR source=../cluster.sh
 . "$(dirname "$0")/../cluster.sh"
 
+needs msetex
+has 'cluster|migrateslots' || needs 'cluster|migration'
 masters
 show A SET '{b}k' old
 
 echo "# The job is kept open, as a large snapshot would keep it."
-if says valkey_version A INFO server; then
+if has 'cluster|migrateslots'; then
     show A DEBUG SLOTMIGRATION PREVENT-PAUSE 1
     show A CLUSTER MIGRATESLOTS SLOTSRANGE 3300 3300 NODE "${id[B]}"
     await says waiting-to-pause A CLUSTER GETSLOTMIGRATIONS
@@ -26,4 +28,5 @@ await says '^MOVED' A GET '{b}k'
 
 echo "# The job has succeeded. B should have 'new'."
 show B GET '{b}k'
-verdict "the acknowledged write is lost" says '^old$' B GET '{b}k'
+fault_if "the acknowledged write is lost" says '^old$' B GET '{b}k'
+passed_if "the target has the write" says '^new$' B GET '{b}k'

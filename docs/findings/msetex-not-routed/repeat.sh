@@ -5,10 +5,12 @@ server=${1:-valkey-server}
 # shellcheck source-path=SCRIPTDIR source=../cluster.sh
 . "$(dirname "$0")/../cluster.sh"
 
+needs msetex
 masters
 echo "# Slot 3300 belongs to A. B should answer both commands with MOVED."
-show B SET '{b}k' 1
-show B MSETEX 1 '{b}k' 1 EX 1000
+try B SET '{b}k' 1
+try B MSETEX 1 '{b}k' 1 EX 1000
 show A GET '{b}k'
 show B CLUSTER COUNTKEYSINSLOT 3300
-verdict "B has acknowledged a write that no client can read" says '^1$' B CLUSTER COUNTKEYSINSLOT 3300
+fault_if "B has acknowledged a write that no client can read" says '^1$' B CLUSTER COUNTKEYSINSLOT 3300
+passed_if "B redirects MSETEX" says '^MOVED 3300 ' B MSETEX 1 '{b}k' 1 EX 1000

@@ -5,6 +5,7 @@ server=${1:-valkey-server}
 # shellcheck source-path=SCRIPTDIR source=../cluster.sh
 . "$(dirname "$0")/../cluster.sh"
 
+needs 'cluster|migrateslots'
 masters --cluster-databases 2
 replica R B --cluster-databases 2
 show A -n 0 SET '{b}moved' 1
@@ -21,4 +22,5 @@ await says '^master' R ROLE
 echo "# Database 1 should have 'new', and database 0 no such key."
 show R -n 1 GET '{a}k'
 show R -n 0 GET '{a}k'
-verdict "the replica has executed the write in database 0" says '^new$' R -n 0 GET '{a}k'
+fault_if "the replica has executed the write in database 0" says '^new$' R -n 0 GET '{a}k'
+passed_if "the replica has the write in database 1" says '^new$' R -n 1 GET '{a}k'

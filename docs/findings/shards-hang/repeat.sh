@@ -6,6 +6,7 @@ server=${1:-redis-server}
 . "$(dirname "$0")/../cluster.sh"
 
 masters
+! is_valkey || skip "Valkey does not record the circle that these steps make"
 start C
 start D
 {
@@ -30,9 +31,11 @@ show D CLUSTER REPLICATE "${id[C]}"
 await says "^${id[D]} .*slave ${id[C]}" A CLUSTER NODES
 
 echo "# A serves half of the slots. A client asks it for the shards."
-within() { timeout "$1" "$cli" -h 127.0.0.1 -p "${port[A]}" "${@:2}" >/dev/null; }
+within() { timeout "$1" "$cli" -e -h 127.0.0.1 -p "${port[A]}" "${@:2}" >/dev/null; }
 show A PING
 within 5 CLUSTER SHARDS || echo "A> CLUSTER SHARDS  ->  no answer in 5 s"
-# shellcheck disable=SC2317 # verdict calls it
 is_stuck() { ! within 5 PING && ! is_down A; }
-verdict "A runs, and answers no client any more" is_stuck
+fault_if "A runs, and answers no client any more" is_stuck
+has_circle() { [ "$(ask A CLUSTER NODES | grep -Ec "slave (${id[C]}|${id[D]})")" = 2 ]; }
+within 5 CLUSTER SHARDS || give_up "A does not answer CLUSTER SHARDS"
+passed_if "A answers CLUSTER SHARDS while it has the circle" has_circle

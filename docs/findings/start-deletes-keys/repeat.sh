@@ -22,6 +22,6 @@ start B "${durable[@]}"
 grep -ho 'I have keys for slot.*' "$folder/B/log" | sed 's/^/B logs: /'
 show A DBSIZE
 show B DBSIZE
-# shellcheck disable=SC2317 # It is called by its name.
 is_lost() { says '^0$' A DBSIZE && grep -q 'Deleting keys in the slot' "$folder/B/log"; }
-verdict "no node has the key" is_lost
+fault_if "no node has the key" is_lost
+passed_if "B has kept the key" says '^db0:keys=1,' B INFO keyspace

@@ -5,6 +5,7 @@ server=${1:-valkey-server}
 # shellcheck source-path=SCRIPTDIR source=../cluster.sh
 . "$(dirname "$0")/../cluster.sh"
 
+needs 'cluster|migrateslots'
 masters
 show A SET '{b}k' 1
 
@@ -16,4 +17,5 @@ show A CLUSTER SETSLOT 3300 STABLE
 show B CLUSTER SETSLOT 3300 STABLE
 
 show A CLUSTER MIGRATESLOTS SLOTSRANGE 3300 3300 NODE "${id[B]}"
-verdict "B has crashed" has_crashed B
+fault_if "B has crashed" has_crashed B
+passed_if "the job has ended, and B runs" says '^(success|failed)' A CLUSTER GETSLOTMIGRATIONS

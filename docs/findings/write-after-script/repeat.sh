@@ -5,6 +5,7 @@ server=${1:-valkey-server}
 # shellcheck source-path=SCRIPTDIR source=../cluster.sh
 . "$(dirname "$0")/../cluster.sh"
 
+needs 'cluster|migrateslots'
 masters
 show A SET '{b}k' old
 
@@ -23,4 +24,5 @@ await says '^success' A CLUSTER GETSLOTMIGRATIONS
 
 echo "# The job has succeeded. B should have 'new'."
 show B GET '{b}k'
-verdict "the acknowledged write is lost" says '^old$' B GET '{b}k'
+fault_if "the acknowledged write is lost" says '^old$' B GET '{b}k'
+passed_if "the target has the write" says '^new$' B GET '{b}k'

@@ -5,6 +5,7 @@ server=${1:-valkey-server}
 # shellcheck source-path=SCRIPTDIR source=../cluster.sh
 . "$(dirname "$0")/../cluster.sh"
 
+needs 'cluster|migrateslots'
 masters --cluster-databases 2
 show A -n 0 SET '{b}k' old
 show A -n 1 SET '{b}k' other
@@ -20,4 +21,6 @@ await says '^success' A CLUSTER GETSLOTMIGRATIONS
 echo "# The job has succeeded. Database 0 should have 'new', and database 1 'other'."
 show B -n 0 GET '{b}k'
 show B -n 1 GET '{b}k'
-verdict "the write to database 0 is lost, and has replaced a key of database 1" says '^new$' B -n 1 GET '{b}k'
+fault_if "the write to database 0 is lost, and has replaced a key of database 1" says '^new$' B -n 1 GET '{b}k'
+is_right() { says '^new$' B -n 0 GET '{b}k' && says '^other$' B -n 1 GET '{b}k'; }
+passed_if "both databases have their values" is_right
