@@ -70,3 +70,11 @@ fn the_readme_lists_each_page() {
         }
     }
 }
+
+#[test]
+fn the_index_of_hazards_lists_each_one() {
+    let page = read(&root().join("docs/hazards.md"));
+    for title in page.lines().filter_map(|line| line.strip_prefix("## H")) {
+        assert!(page.contains(&format!("\n- [H{title}](#")), "the index of hazards.md lacks H{title}");
+    }
+}
