@@ -17,7 +17,7 @@ const LINE: usize = 16;
 const PADDING: usize = 8;
 /// The number of characters in a line of the left part, and in a line of a node's column.
 const LEFT: usize = 46;
-const COLUMN: usize = 26;
+const COLUMN: usize = 28;
 
 const STYLE: &str = "\
 svg{--ground:#fff;--text:#1d2430;--faint:#667;--line:#c4c9d4;--box:#f3f5f9;--mark:#fff0c2;--fault:#b3261e}
@@ -77,10 +77,14 @@ fn draw(title: &str, story: &Story) -> (String, Vec<Area>) {
         y = p.event(n + 1, event, y, width);
     }
     let legend = "An arrow has the colour of the node that opened the connection. It is dashed if it goes back to that node. \
-                  A thick arrow is a key of a MIGRATE, or the answer to it. \
-                  The marked step decides: from there on the property stays violated.";
+                  Thin arrows are on the cluster bus, and thick ones on a connection for data.";
+    let mark = if p.marks.is_empty() {
+        ""
+    } else {
+        " The marked step decides: from there on the property stays violated."
+    };
     let bottom = y;
-    y = p.lines(PADDING, y + PADDING, "faint", &wrapped(legend, all)) + PADDING;
+    y = p.lines(PADDING, y + PADDING, "faint", &wrapped(&format!("{legend}{mark}"), all)) + PADDING;
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {y}\" width=\"{width}\" height=\"{y}\" role=\"img\">\n\
          <title>{}</title>\n<style>{STYLE}</style>\n<rect class=\"ground\" width=\"100%\" height=\"100%\"/>\n",
@@ -294,7 +298,7 @@ mod tests {
 
     #[test]
     fn the_picture_of_the_readme_is_the_one_that_is_drawn() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/abort-during-ask.svg");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/pictures/abort-during-ask.svg");
         let drawn = picture("abort-during-ask (rules: redis_7_0)", &story("abort-during-ask", "S6"));
         if std::env::var_os("SLOTPROOF_WRITE_TABLES").is_some() {
             std::fs::write(path, &drawn).expect("the file can be written");

@@ -7,8 +7,8 @@ use crate::check::properties::Copy;
 use crate::check::world::events::jobs::JobStep;
 use crate::check::world::shell::jobs::ForJobs;
 use crate::check::world::state::{Life, Rest};
-use crate::check::world::{Move, World, WorldState};
-use crate::migration::{End, JobEffect, JobName, Message, Notice, Outcome, Role, Task};
+use crate::check::world::{Move, World, WorldState, node_id};
+use crate::migration::{End, JobEffect, JobInput, JobName, Message, Notice, Outcome, Role, Task};
 use crate::types::slot::SlotSet;
 
 impl World {
@@ -84,9 +84,21 @@ impl World {
         }
     }
 
-    /// Returns the message that a step delivers on the connection of a job.
+    /// Returns the message that a step delivers: on the connection of a job, on a replication
+    /// stream, or as a call.
     pub(crate) fn arrow_of_job(&self, s: &Rest, step: JobStep) -> Option<Arrow> {
-        let JobStep::Delivers { connection, end, .. } = step else { return None };
+        let JobStep::Delivers { connection, end, .. } = step else {
+            return match self.deed_of_job_step(s, step)? {
+                JobDeed::Repeats { replica, master, .. } => {
+                    Some(Arrow { from: master, to: replica, opener: replica, is_migrate: true })
+                }
+                JobDeed::Gets { node, input: JobInput::Called { from, .. }, .. } => {
+                    let from = (0..self.shape.nodes).find(|&n| node_id(n) == from)?;
+                    Some(Arrow { from, to: node, opener: from, is_migrate: false })
+                }
+                _ => None,
+            };
+        };
         let ends = &self.traffic(s).connections[usize::from(connection)].ends;
         let [to, from, opener] = [end, 1 - end, 0].map(|end| ends[usize::from(end)].node);
         Some(Arrow { from, to, opener, is_migrate: true })
