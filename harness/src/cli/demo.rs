@@ -11,7 +11,7 @@ use slotproof::report::check::limits::Limits;
 use slotproof::report::check::{Method, News, Run, Status};
 use slotproof_model::check::scenario::Scenario;
 
-use super::{check::summary, out};
+use super::out;
 
 /// Small worlds of the families. `slotproof check` runs all worlds.
 const WORLDS: [&str; 9] = [
@@ -72,7 +72,7 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
             }
         })?;
         out::passed();
-        out::line(format_args!("   {}", summary(&run)));
+        tell_world(&run);
         good &= run.status == Status::AsExpected;
     }
     out::line(
@@ -113,10 +113,28 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
     }
     let verdict = if good { "Everything is as expected" } else { "NOT everything is as expected" };
     out::line(format_args!(
-        "{verdict}, after {:.0} s. slotproof explain S6 says what S6 means.",
+        "{verdict}, after {:.0} s. `slotproof check migration-crash` prints the steps to a violation.",
         begun.elapsed().as_secs_f64()
     ));
     Ok(good)
+}
+
+/// Prints the verdict of a world, and each violation in words.
+fn tell_world(run: &Run) {
+    let checked = &run.checked;
+    out::line(format_args!(
+        "   {}: {} states, {}, {}",
+        checked.scenario,
+        checked.states,
+        run.evidence_in_words(),
+        run.status
+    ));
+    out::line(format_args!("      {}", run.scenario.about));
+    for property in &checked.properties {
+        if let Some(complaint) = &property.complaint {
+            out::line(format_args!("      violated: {complaint} ({})", property.name));
+        }
+    }
 }
 
 /// Prints what the clients did and whether they lost data.
