@@ -20,6 +20,7 @@ mod handover;
 mod hardened;
 mod installed;
 mod limits;
+mod manual;
 mod mixed;
 mod on_disk;
 mod operate;
