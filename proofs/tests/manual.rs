@@ -60,13 +60,19 @@ fn links_lead_somewhere() {
 }
 
 #[test]
-fn the_readme_lists_each_page() {
+fn the_readme_and_the_index_list_each_page() {
+    let index = read(&root().join("docs/README.md"));
     let readme = read(&root().join("README.md"));
     for folder in ["docs", "docs/internals"] {
         let pages = files_below(&root().join(folder), "md");
         for page in pages.iter().filter(|page| page.parent() == Some(&root().join(folder))) {
             let link = format!("{folder}/{}", page.file_name().expect("a file").to_string_lossy());
             assert!(links(&readme).contains(&link.as_str()), "README.md has no link to {link}");
+            let link = link.trim_start_matches("docs/");
+            assert!(
+                link == "README.md" || links(&index).contains(&link),
+                "docs/README.md has no link to {link}"
+            );
         }
     }
 }
