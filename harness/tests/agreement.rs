@@ -239,7 +239,7 @@ fn a_comparison_shows_the_rules_that_refuse_the_move() -> io::Result<()> {
 #[test]
 #[ignore = "slow"]
 fn the_table_of_worlds_agrees_with_the_tool() -> io::Result<()> {
-    let (page, mut used) = (include_str!("../manual/worlds.md"), BTreeSet::new());
+    let (page, mut used) = (include_str!("../manual/reference/worlds.md"), BTreeSet::new());
     for world in ["abort-during-ask", "hardened-late-claim", "hardened-old-import", "handover-chain"] {
         let row = page.lines().find(|line| line.starts_with(&format!("| `{world}` "))).unwrap();
         let row = Vec::from_iter(row.trim_matches('|').split('|').map(str::trim));

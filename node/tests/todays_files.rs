@@ -79,7 +79,8 @@ fn a_name_as_the_source_of_connections_gets_a_warning() {
 
 #[test]
 fn the_manual_has_each_later_name_and_no_name_stands_twice() {
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/directives.md"));
+    let manual =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/directives.md"));
     let manual = manual.expect("the manual");
     for name in LATER_DIRECTIVES.iter().map(|d| d.name).chain(LATER_NAMES.iter().map(|(name, _)| *name)) {
         assert!(manual.contains(&format!("`{name}`")), "{name}");

@@ -111,6 +111,7 @@ pub(crate) fn compare_list(place: &str, wanted: &BTreeSet<String>, command: &str
 pub fn broken_links(page: &str) -> Vec<&str> {
     let links = page.split("](").skip(1).filter_map(|rest| rest.split(')').next());
     let is_ours = |path: &&str| path.starts_with("counterexamples/") || path.starts_with("seeded-faults/");
+    let links = links.map(|path| path.trim_start_matches("../"));
     links.filter(is_ours).filter(|path| !docs().join(path).exists()).collect()
 }
 

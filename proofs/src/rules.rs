@@ -24,11 +24,11 @@ pub const NOT_SHOWN: [(&str, &str); 4] = [
     (
         "parse",
         "a world has read all its commands before its first step. The test `cluster_replies_match_redis` in \
-         [`node/tests/cluster_replies.rs`](../node/tests/cluster_replies.rs) compares the answers with those of Redis",
+         [`node/tests/cluster_replies.rs`](../../node/tests/cluster_replies.rs) compares the answers with those of Redis",
     ),
     (
         "set_config_epoch",
-        "the only known fault was mended in Redis 3.0.0 ([H32](hazards.md#h32-set-config-epoch-leaves-the-current-epoch-behind)). \
+        "the only known fault was mended in Redis 3.0.0 ([H32](../hazards.md#h32-set-config-epoch-leaves-the-current-epoch-behind)). \
          The same test compares the answers with those of Redis",
     ),
 ];
@@ -82,7 +82,7 @@ pub fn entry(card: &Card, rows: &[Row], caught: &[Caught]) -> String {
         text.push_str(&format!("### `{}`\n\n", card.name));
     }
     text.push_str(&format!("{}\n\n", card.text));
-    text.push_str(&format!("- **Code**: [`{path}`](../{path})\n"));
+    text.push_str(&format!("- **Code**: [`{path}`](../../{path})\n"));
     text.push_str(&format!("- **Source**: {}\n", with_links(&card.source)));
     let switches: Vec<String> = card.switches.iter().map(|s| format!("[`{s}`](#{s})")).collect();
     let switches = if switches.is_empty() { "none".to_string() } else { switches.join(", ") };
@@ -93,7 +93,7 @@ pub fn entry(card: &Card, rows: &[Row], caught: &[Caught]) -> String {
         let faults = card.faults.iter().map(|named| {
             if named.1 == BY_PROOF {
                 return format!(
-                    "`{}`, caught by [the proof](seeded-faults/{})",
+                    "`{}`, caught by [the proof](../seeded-faults/{})",
                     named.0,
                     story_file(&named.0)
                 );
@@ -124,11 +124,11 @@ fn with_links(source: &str) -> String {
 
 fn with_counterexamples(world: &str, rows: &[Row]) -> String {
     let row = rows.iter().find(|row| row.0 == world && !row.4.is_empty());
-    let links = row.map_or(String::new(), |row| format!(" ({})", links(row, "counterexamples/")));
+    let links = row.map_or(String::new(), |row| format!(" ({})", links(row, "../counterexamples/")));
     format!("{}{links}", link(world))
 }
 
-/// Returns the name of a world as a link to its row in `docs/worlds.md`.
+/// Returns the name of a world as a link to its row in `docs/reference/worlds.md`.
 fn link(world: &str) -> String {
     format!("[`{world}`](worlds.md#{world})")
 }
@@ -194,13 +194,14 @@ pub fn of_hardened() -> String {
     };
     let line = |switch: &Switch| {
         let (hazards, witness) = match switch.need {
-            Some(Need::World { hazards, world, violated, .. }) => {
-                (hazards.iter().map(hazard).collect(), format!("{}: {violated}", link(world)))
-            }
+            Some(Need::World { hazards, world, violated, .. }) => (
+                hazards.iter().map(hazard).collect(),
+                format!("[`{world}`](reference/worlds.md#{world}): {violated}"),
+            ),
             Some(Need::Speed { test, .. }) => (Vec::new(), format!("only speed: test `{test}`")),
             _ => panic!("{} has no evidence", switch.name),
         };
-        let name = format!("[`{0}`](rules.md#{0})", switch.name);
+        let name = format!("[`{0}`](reference/rules.md#{0})", switch.name);
         [name, on_or_off(switch, &Rules::hardened()), switch.text().into(), hazards.join(", "), witness]
     };
     let differing: Vec<&Switch> = Rules::hardened().differences(Rules::redis_7_0()).collect();

@@ -17,7 +17,7 @@ pub const COMMAND: &str =
 /// A world with a seeded fault, and a property that the fault violates there.
 pub struct Caught {
     /// The name of the world, and of its folder. It begins with the name of the fault. The world to
-    /// which `docs/rules.md` leads has exactly that name.
+    /// which `docs/reference/rules.md` leads has exactly that name.
     pub world: &'static str,
     /// The violated property.
     pub property: &'static str,
@@ -69,7 +69,7 @@ impl Caught {
         let file = self.file();
         let base = file.lines().find_map(|line| line.strip_prefix("like = \"")?.strip_suffix('"'));
         let base = base.unwrap_or_else(|| panic!("{} is like no other world", self.world));
-        let folder = format!("seeded-faults/{}", self.world);
+        let folder = format!("../seeded-faults/{}", self.world);
         format!(
             "[a variant]({folder}/world.toml) of [`{base}`](worlds.md#{base}) ([counterexample]({folder}/{}.txt))",
             self.property

@@ -149,7 +149,7 @@ pub fn folder_of(name: &str) -> String {
 fn line(world: &World) -> [String; 9] {
     let (name, stale, states, depth, violated) = world.row;
     let violated =
-        if has_files(world) { links(&world.row, "counterexamples/") } else { violated.to_string() };
+        if has_files(world) { links(&world.row, "../counterexamples/") } else { violated.to_string() };
     let s = &world.scenario;
     let holds: Vec<&str> =
         s.expect.iter().filter(|(_, e)| **e == Expect::Holds).map(|(name, _)| name.as_str()).collect();
@@ -158,9 +158,9 @@ fn line(world: &World) -> [String; 9] {
         rules => format!("{} (rules: `{rules}`)", s.about),
     };
     [
-        // The anchor is the target of links in docs/rules.md.
+        // The anchor is the target of links in docs/reference/rules.md.
         format!(
-            "`{name}` <a id=\"{name}\"></a> ([file](../model/scenarios/{}/{name}.toml))",
+            "`{name}` <a id=\"{name}\"></a> ([file](../../model/scenarios/{}/{name}.toml))",
             folder_of(name)
         ),
         about,

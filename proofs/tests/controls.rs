@@ -51,7 +51,7 @@ fn survivors() -> Vec<Scenario> {
     let manual: String = pages.iter().map(|page| std::fs::read_to_string(page).expect("a page")).collect();
     let praised = Vec::from_iter(manual.split("[survives]").skip(1));
     let survives = |s: &Scenario| {
-        let link = format!("(worlds.md#{})", s.name);
+        let link = format!("(reference/worlds.md#{})", s.name);
         let has_number = s.about.as_bytes().windows(2).any(|it| it[0] == b'H' && it[1].is_ascii_digit());
         let shows_it = s.expect.values().any(|it| *it == Expect::Violated)
             || s.never.iter().any(|it| it.expect.0 == Expect::Violated)

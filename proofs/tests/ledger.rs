@@ -602,7 +602,7 @@ fn links_to_counterexamples_lead_somewhere() {
         counterexamples::broken_links("see [a](counterexamples/no-such-world) and [b](x.md)"),
         ["counterexamples/no-such-world"]
     );
-    for page in ["hazards", "findings", "hardened", "worlds", "rules"] {
+    for page in ["hazards", "findings", "hardened", "reference/worlds", "reference/rules"] {
         let text = pages::read(&format!("docs/{page}.md"));
         assert_eq!(counterexamples::broken_links(&text), [""; 0], "docs/{page}.md");
     }
@@ -677,8 +677,8 @@ fn tables_of_worlds_are_current() {
     pages::compare("docs/counterexamples/README.md", &parts);
     pages::compare("docs/seeded-faults/README.md", &[("index", seeded::index(CAUGHT))]);
     let parts = [("rules", rules::in_full(LEDGER, CAUGHT)), ("switches", rules::of_switches())];
-    pages::compare("docs/rules.md", &parts);
-    pages::compare("docs/worlds.md", &[("worlds", worlds::in_full(LEDGER, FURTHER, LEFT))]);
+    pages::compare("docs/reference/rules.md", &parts);
+    pages::compare("docs/reference/worlds.md", &[("worlds", worlds::in_full(LEDGER, FURTHER, LEFT))]);
 }
 
 /// The properties that are violated with the hardened rules too.

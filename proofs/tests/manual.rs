@@ -63,7 +63,7 @@ fn links_lead_somewhere() {
 fn the_readme_and_the_index_list_each_page() {
     let index = read(&root().join("docs/README.md"));
     let readme = read(&root().join("README.md"));
-    for folder in ["docs", "docs/internals"] {
+    for folder in ["docs", "docs/internals", "docs/reference"] {
         let pages = files_below(&root().join(folder), "md");
         for page in pages.iter().filter(|page| page.parent() == Some(&root().join(folder))) {
             let link = format!("{folder}/{}", page.file_name().expect("a file").to_string_lossy());

@@ -8,7 +8,10 @@ use slotproof_proofs::pages::{compare, table};
 
 #[test]
 fn tables_of_commands_are_current() {
-    compare("docs/commands.md", &[("overview", commands_by_group()), ("commands", commands_in_full())]);
+    compare(
+        "docs/reference/commands.md",
+        &[("overview", commands_by_group()), ("commands", commands_in_full())],
+    );
 }
 
 #[test]
@@ -21,7 +24,7 @@ fn tables_of_conditions_are_current() {
 #[test]
 fn tables_of_directives_are_current() {
     let parts = [("overview", directives_by_area()), ("directives", directives_in_full())];
-    compare("docs/directives.md", &parts);
+    compare("docs/reference/directives.md", &parts);
 }
 
 /// Groups as COMMAND DOCS names them, in the order in which they are shown.

@@ -23,7 +23,7 @@ use evidence::troubles;
 const PROPERTIES: &str = include_str!("../../manual/properties.md");
 const HAZARDS: &str = include_str!("../../manual/hazards.md");
 const FINDINGS: &str = include_str!("../../manual/findings.md");
-const WORLDS: &str = include_str!("../../manual/worlds.md");
+const WORLDS: &str = include_str!("../../manual/reference/worlds.md");
 
 const REDIS: &str = "\
 The rules of Redis 7.0.15, with their known problems. Worlds have these rules, unless they name others.
@@ -254,7 +254,9 @@ fn rule_set(word: &str) -> Option<String> {
             text.push_str(&format!("{} ({})\n    {meaning}\n", item.name, values.join(", ")));
         }
     }
-    text.push_str("\ndocs/rules.md has all rules and switches. slotproof explain SWITCH describes one.\n");
+    text.push_str(
+        "\ndocs/reference/rules.md has all rules and switches. slotproof explain SWITCH describes one.\n",
+    );
     Some(text)
 }
 
@@ -362,7 +364,7 @@ fn in_words(card: &Card) -> String {
         text.push_str(&format!("        docs/seeded-faults/{}/{property}.txt\n", key.replace('_', "-")));
     }
     if files.is_empty() && card.faults.is_empty() {
-        text.push_str("- counterexamples: none, and docs/rules.md says why\n");
+        text.push_str("- counterexamples: none, and docs/reference/rules.md says why\n");
     }
     text
 }
@@ -371,7 +373,7 @@ fn in_words(card: &Card) -> String {
 fn counterexamples(world: &str) -> Vec<String> {
     let row = row(WORLDS, &format!("| `{world}` "));
     let violated = row.iter().find(|(column, _)| *column == "violated").map_or("", |(_, cell)| *cell);
-    let links = violated.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+    let links = violated.split("](../").skip(1).filter_map(|rest| rest.split(')').next());
     links.map(|path| format!("docs/{path}")).collect()
 }
 
@@ -656,7 +658,10 @@ mod tests {
             let text = explain(name).expect("a set of rules");
             assert!(text.contains("meet_once (redis_7_0: on, hardened: off)"), "{text}");
             assert!(text.contains("setslot_fsyncs (redis_7_0: off, hardened: on)"), "{text}");
-            assert!(!text.contains("size_starts_at_one") && text.contains("docs/rules.md"), "{text}");
+            assert!(
+                !text.contains("size_starts_at_one") && text.contains("docs/reference/rules.md"),
+                "{text}"
+            );
             assert_eq!(mentions(name), [""; 0], "its own text says enough");
         }
     }
@@ -684,7 +689,7 @@ mod tests {
             let files: Vec<&str> =
                 text.lines().map(str::trim).filter(|line| line.starts_with("docs/")).collect();
             assert!(files.iter().all(|file| docs.join(file).is_file()), "{text}");
-            assert_eq!(files.is_empty(), text.contains("docs/rules.md says why"), "{text}");
+            assert_eq!(files.is_empty(), text.contains("docs/reference/rules.md says why"), "{text}");
         }
         let text = in_words(&cards::cards()[0]);
         assert!(text.contains("\n    docs/counterexamples/gossip-moved/L2.txt\n"), "{text}");

@@ -5,7 +5,7 @@ use slotproof_model::check::scenario::BUILT_IN;
 
 use super::{Entry, FINDINGS, HAZARDS, entries, row, sections};
 
-const REPLAYED: &str = include_str!("../../../manual/replayed.md");
+const REPLAYED: &str = include_str!("../../../manual/reference/replayed.md");
 
 /// The pages of findings, each with the name of its directory.
 const PAGES: &[(&str, &str)] = &[

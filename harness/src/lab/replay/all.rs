@@ -146,7 +146,7 @@ pub fn table(rows: &[Row], servers: &[String]) -> String {
         let Row { world, property, steps, .. } = row;
         let _ = writeln!(
             text,
-            "| `{world}` | [{property}](counterexamples/{world}/{property}.txt) | {steps} |{cells}"
+            "| `{world}` | [{property}](../counterexamples/{world}/{property}.txt) | {steps} |{cells}"
         );
     }
     text
