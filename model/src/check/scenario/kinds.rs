@@ -208,7 +208,7 @@ kinds! {
         .wants(Scenario::has_jobs, "an atomic migration")
         .not_tried(Scenario::has_jobs, "a connection of a job that breaks while both nodes run");
 
-    /// Pauses of an atomic migration whose time ends although the hand-over goes on. The fault strikes the
+    /// Pauses of an atomic migration whose time ends although the job goes on. The fault strikes the
     /// source. Without it, the time ends only when no message is under way and no heartbeat has news.
     /// In the hand-over of the hardened rules it strikes any node that waits for the outcome.
     expired_pauses: ExpiredPause = of_nodes("pause out of time", "pauses out of time")

@@ -76,7 +76,7 @@ pub struct Arrow {
     pub to: usize,
     /// The node that opened the connection.
     pub opener: usize,
-    /// Whether it is the connection of a MIGRATE, a job or a replica, and not one of the cluster bus.
+    /// Whether it is the connection of a MIGRATE, a job or a replica, and not of the cluster bus.
     pub is_migrate: bool,
 }
 
