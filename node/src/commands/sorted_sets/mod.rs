@@ -268,21 +268,34 @@ fn zrevrank(call: &mut Call<'_>) -> Outcome {
     rank(call, true)
 }
 
-/// Removes and returns members from one end, the outermost first.
+/// Removes members from one end and answers them, the outermost first. `head` gets their number, and
+/// writes what stands before them. With `nested` each member is a pair of its own. Returns their number,
+/// or 0 without any reply if the key is missing.
 fn take(
     call: &mut Call<'_>,
     key: &[u8],
     count: usize,
     highest: bool,
-) -> Result<Vec<(Vec<u8>, f64)>, Refusal> {
-    let Some(zset) = call.data.change::<Zset>(key)? else { return Ok(Vec::new()) };
-    let len = zset.len();
-    let (from, to) = if highest { (len - count.min(len), len) } else { (0, count.min(len)) };
-    let taken = zset.members_in(from, to, highest).map(|(m, s)| (m.to_vec(), s)).collect();
+    nested: bool,
+    head: impl FnOnce(&mut Reply, usize),
+) -> Result<usize, Refusal> {
+    let Some(zset) = call.data.change::<Zset>(key)? else { return Ok(0) };
+    let (len, count) = (zset.len(), count.min(zset.len()));
+    let (from, to) = if highest { (len - count, len) } else { (0, count) };
+    head(call.reply, count);
+    for (member, score) in zset.members_in(from, to, highest) {
+        if nested {
+            call.reply.array(2);
+        }
+        call.reply.bulk(&*member);
+        call.reply.double(score);
+    }
     zset.remove_range(from, to);
     call.data.note(EventKind::Zset, if highest { "zpopmax" } else { "zpopmin" }, key);
-    call.data.drop_if_empty(key);
-    Ok(taken)
+    if count == len {
+        call.data.drop_if_empty(key);
+    }
+    Ok(count)
 }
 
 fn pop(call: &mut Call<'_>, highest: bool) -> Outcome {
@@ -291,22 +304,15 @@ fn pop(call: &mut Call<'_>, highest: bool) -> Outcome {
         return Err(text::SYNTAX.into());
     }
     let count = args.get(2).map(pop_count).transpose()?;
-    let there = call.data.find_to_change::<Zset>(&args[1])?.is_some();
-    if !there || count == Some(0) {
-        call.reply.array(0);
-        return Ok(());
-    }
-    let taken = take(call, &args[1], count.unwrap_or(1), highest)?;
-    let reply = &mut *call.reply;
     // In RESP3, and only with a count, each member is a pair of its own.
-    let nested = reply.protocol == Protocol::Resp3 && count.is_some();
-    reply.array(if nested { taken.len() } else { 2 * taken.len() });
-    for (member, score) in taken {
-        if nested {
-            reply.array(2);
-        }
-        reply.bulk(member);
-        reply.double(score);
+    let nested = call.reply.protocol == Protocol::Resp3 && count.is_some();
+    let head = |reply: &mut Reply, count: usize| reply.array(if nested { count } else { 2 * count });
+    let taken = match count.unwrap_or(1) {
+        0 => call.data.find_to_change::<Zset>(&args[1]).map(|_| 0)?,
+        count => take(call, &args[1], count, highest, nested, head)?,
+    };
+    if taken == 0 {
+        call.reply.array(0);
     }
     Ok(())
 }
@@ -333,29 +339,22 @@ pub(super) fn wanted_members(args: Args<'_>, at: usize) -> Result<(Args<'_>, boo
 
 /// Removes members from an existing sorted set. Answers the key and the members.
 pub(super) fn take_many(call: &mut Call<'_>, key: &[u8], count: usize, highest: bool) -> Outcome {
-    let taken = take(call, key, count, highest)?;
-    call.propagate_instead([pop_name(highest), key, taken.len().to_string().as_bytes()]);
-    let reply = &mut *call.reply;
-    reply.array(2);
-    reply.bulk(key);
-    reply.array(taken.len());
-    for (member, score) in taken {
+    let taken = take(call, key, count, highest, true, |reply, count| {
         reply.array(2);
-        reply.bulk(member);
-        reply.double(score);
-    }
+        reply.bulk(key);
+        reply.array(count);
+    })?;
+    call.propagate_instead([pop_name(highest), key, taken.to_string().as_bytes()]);
     Ok(())
 }
 
 /// Removes a member from an existing sorted set. Answers the key, the member and its score.
 pub(super) fn take_one(call: &mut Call<'_>, key: &[u8], highest: bool) -> Outcome {
     call.propagate_instead([pop_name(highest), key]);
-    for (member, score) in take(call, key, 1, highest)? {
-        call.reply.array(3);
-        call.reply.bulk(key);
-        call.reply.bulk(member);
-        call.reply.double(score);
-    }
+    take(call, key, 1, highest, false, |reply, _| {
+        reply.array(3);
+        reply.bulk(key);
+    })?;
     Ok(())
 }
 

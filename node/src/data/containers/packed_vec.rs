@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use crate::memory::{of_array, taken};
+use crate::memory::{of_array, prefetch_all, taken};
 
 /// The number of places in a block.
 const BLOCK: usize = 16;
@@ -55,6 +55,12 @@ impl PackedVec {
 
     pub(crate) fn get(&self, place: usize) -> Option<&[u8]> {
         (place < self.len).then(|| self.at(place))
+    }
+
+    /// Lets the processor load the bytes around the place `next`, and the address of those around `later`.
+    pub(crate) fn prefetch(&self, next: usize, later: usize) {
+        prefetch_all(&self.blocks[later / BLOCK]);
+        prefetch_all(&self.blocks[next / BLOCK].bytes[..]);
     }
 
     /// Adds the string that consists of these parts.

@@ -128,6 +128,9 @@ impl RankList {
     pub(crate) fn remove_range(&mut self, from: usize, to: usize) {
         /// Visiting all members takes about as long as deleting one in this number individually.
         const ALONE: usize = 16;
+        if to - from == 1 {
+            return self.remove_at(from);
+        }
         let gone: Vec<u32> = self.tree.walk(from, false).take(to - from).map(|item| item.place).collect();
         if !self.rests.is_empty() {
             // Each member has this rank once those before it have gone.
@@ -139,6 +142,19 @@ impl RankList {
         } else {
             self.delete_many(gone);
         }
+    }
+
+    /// Removes the member with a rank. A queue loses its neighbours next, so this prefetches them.
+    fn remove_at(&mut self, rank: usize) {
+        let mut places = self.tree.walk(rank, rank > 0).map(|item| item.place);
+        let Some(place) = places.next() else { return };
+        if let (Some(next), Some(later)) = (places.next(), places.next()) {
+            self.members.prefetch(next as usize, later as usize);
+        }
+        drop(places);
+        self.note_leaving(place, rank);
+        self.tree.remove(rank, 1);
+        self.delete(&[place]);
     }
 
     /// Removes a member from the tree, and returns its score. It stays in its place.
