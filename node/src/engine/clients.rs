@@ -85,12 +85,14 @@ impl Index<Place> for Clients {
 
     /// # Panics
     /// When the client is not connected any more.
+    #[inline]
     fn index(&self, place: Place) -> &Session {
         self.sessions[place.0 as usize].as_ref().expect("a connected client")
     }
 }
 
 impl IndexMut<Place> for Clients {
+    #[inline]
     fn index_mut(&mut self, place: Place) -> &mut Session {
         self.sessions[place.0 as usize].as_mut().expect("a connected client")
     }

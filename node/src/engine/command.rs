@@ -370,6 +370,16 @@ impl Command {
         range.step_by(step).chain(others)
     }
 
+    /// Returns the key if the first argument is the only key of this command, as for most. That is much
+    /// quicker than [`Self::keys`].
+    #[inline]
+    pub(super) fn only_key<'a>(&self, args: Args<'a>) -> Option<&'a [u8]> {
+        let may_have_more = self.spec.counted.0 > 0 || self.has(Flag::IsSort) || self.has(Flag::IsRadius);
+        let key = args.get(1).filter(|_| self.spec.keys == (1, 1, 1) && !may_have_more)?;
+        debug_assert!(self.key_positions(args).eq([1]), "{}", self.full_name);
+        Some(key)
+    }
+
     /// Returns the distance between the keys that an argument counts. MSETEX has a value after each.
     pub(crate) fn counted_step(&self) -> usize {
         1 + usize::from(self.full_name == "msetex")

@@ -466,7 +466,10 @@ pub(super) fn route(
             routes.route(kind, keys, slot_of, exists)
         }
         _ if command.has(Flag::IsExec) => Route::Serve,
-        _ => routes.route(kind, command.keys(args), slot_of, exists),
+        _ => match command.only_key(args) {
+            Some(key) => routes.route(kind, Some(key), slot_of, exists),
+            None => routes.route(kind, command.keys(args), slot_of, exists),
+        },
     }
 }
 

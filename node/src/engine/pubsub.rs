@@ -260,12 +260,17 @@ impl Server<'_> {
 
     /// Publishes what has happened to keys, to this node's subscribers (notify.c
     /// `notifyKeyspaceEvent`) and to the clients that have cached them.
+    #[inline]
     pub(crate) fn publish_events(&mut self) {
         self.invalidate(None);
         let notices = self.control.limits.notices;
-        if !notices.by_key && !notices.by_event {
-            return;
+        if notices.by_key || notices.by_event {
+            self.deliver_events();
         }
+    }
+
+    fn deliver_events(&mut self) {
+        let notices = self.control.limits.notices;
         for i in 0..self.data.dbs.len() {
             for (event, key) in self.data.dbs[i].take_events() {
                 if notices.by_key {

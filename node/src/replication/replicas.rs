@@ -221,6 +221,7 @@ impl Control {
 
 impl Control {
     /// Whether [`Server::replication_refusal`] may refuse commands of a client.
+    #[inline]
     pub(crate) fn is_restricted(&self, client: Place) -> bool {
         self.replication.master.is_some()
             || self.limits.min_replicas > 0

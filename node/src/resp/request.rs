@@ -66,6 +66,7 @@ impl<'a> Args<'a> {
     }
 
     /// Returns an argument, or `None` after the last one.
+    #[inline]
     pub fn get(&self, i: usize) -> Option<&'a [u8]> {
         self.ranges.get(i).map(|r| &self.bytes[r.clone()])
     }
@@ -103,6 +104,7 @@ impl Index<usize> for Args<'_> {
 
     /// # Panics
     /// If there is no such argument. The number of arguments is checked before a command runs.
+    #[inline]
     fn index(&self, i: usize) -> &[u8] {
         &self.bytes[self.ranges[i].clone()]
     }
@@ -173,7 +175,37 @@ impl Parser {
     /// Continues with `input`. Returns the length of the request when it is complete.
     /// [`Parser::args`] then returns its arguments, until [`Parser::next`] is called. A request
     /// without arguments is skipped without a reply.
+    #[inline]
     pub fn parse(&mut self, input: &[u8], limits: &Limits) -> Result<Option<usize>, ProtocolError> {
+        if self.pos == 0 && self.missing == 0 && self.parse_short(input, limits) {
+            return Ok(Some(self.pos));
+        }
+        self.parse_any(input, limits)
+    }
+
+    /// Reads the start of a request as far as its lengths are below 100, so that no limit applies. Returns
+    /// whether the request is complete. Otherwise [`Self::parse_any`] continues.
+    fn parse_short(&mut self, input: &[u8], limits: &Limits) -> bool {
+        let (Some(b'*'), Some((mut missing, line))) = (input.first(), small_length(input)) else {
+            return false;
+        };
+        if limits.unauthenticated || limits.max_bulk < 100 {
+            return false;
+        }
+        let mut rest = &input[line..];
+        while missing > 0
+            && let (Some(b'$'), Some((len, line))) = (rest.first(), small_length(rest))
+            && let Some(next) = rest.get(line + usize::from(len) + 2..)
+        {
+            let start = input.len() - rest.len() + line;
+            self.ranges.push(start..start + usize::from(len));
+            (rest, missing) = (next, missing - 1);
+        }
+        (self.pos, self.missing) = (input.len() - rest.len(), missing.into());
+        missing == 0
+    }
+
+    fn parse_any(&mut self, input: &[u8], limits: &Limits) -> Result<Option<usize>, ProtocolError> {
         if self.missing == 0 {
             match input.first() {
                 None => return Ok(None),
@@ -248,6 +280,7 @@ impl Parser {
     }
 
     /// Prepares the parser for the next request.
+    #[inline]
     pub fn next(&mut self) {
         self.pos = 0;
         self.missing = 0;
@@ -555,6 +588,23 @@ mod tests {
             let (mut short, mut any) = (Parser::default(), Parser::default());
             assert_eq!(short.length(&line, "long", "bad"), any.any_length(&line, "long", "bad"));
             assert_eq!(short.pos, any.pos);
+        }
+    }
+
+    #[test]
+    fn short_requests_are_read_like_all_others() {
+        let request = b"*3\r\n$3\r\nSET\r\n$0\r\n\r\n$12\r\nhello, world\r\n*";
+        for (max_bulk, unauthenticated) in [(100, false), (11, false), (100, true)] {
+            let limits = Limits { max_bulk, unauthenticated };
+            for (at, byte) in (0..request.len()).flat_map(|at| b"*$-09\r".map(|byte| (at, byte))) {
+                let mut changed = *request;
+                changed[at] = byte;
+                for input in (at..=changed.len()).map(|len| &changed[..len]) {
+                    let (mut short, mut any) = (Parser::default(), Parser::default());
+                    assert_eq!(short.parse(input, &limits), any.parse_any(input, &limits));
+                    assert_eq!(format!("{short:?}"), format!("{any:?}"));
+                }
+            }
         }
     }
 

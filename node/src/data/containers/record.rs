@@ -326,6 +326,7 @@ impl Record {
     }
 
     /// Returns the key and the value of a short record.
+    #[inline]
     fn bytes(&self) -> (&[u8], &[u8]) {
         let head = self.head();
         debug_assert!(!head.is_wide());
@@ -343,6 +344,7 @@ impl Record {
         prefetch(start.wrapping_add(47));
     }
 
+    #[inline]
     pub(crate) fn key(&self) -> &[u8] {
         match self.head().form {
             Form::Wide | Form::WideUntil => self.wide_key(),
@@ -411,6 +413,7 @@ impl Record {
     }
 
     /// Changes the value and the expiry. Returns the old value of a wide record.
+    #[inline]
     pub(crate) fn replace(&mut self, content: Content<'_>, expiry: i64) -> Option<Value> {
         let old = self.head();
         let mut number = [0; 8];
@@ -433,15 +436,22 @@ impl Record {
                 }
                 None
             }
-            None if self.as_value().is_some() && matches!(self.value(), ValueRef::Str(_)) => {
-                self.set_expiry(expiry);
-                Some(std::mem::replace(self.as_value()?, content.into_value()))
-            }
-            _ => {
-                let new = Self::new(self.key(), content, expiry, old.used);
-                std::mem::replace(self, new).into_long_value()
+            short => {
+                let is_short = short.is_some();
+                self.replace_wide(content, is_short, expiry)
             }
         }
+    }
+
+    /// Does [`Self::replace`] if the record is wide or becomes so.
+    #[inline(never)]
+    fn replace_wide(&mut self, content: Content<'_>, is_short: bool, expiry: i64) -> Option<Value> {
+        if !is_short && self.as_value().is_some() && matches!(self.value(), ValueRef::Str(_)) {
+            self.set_expiry(expiry);
+            return Some(std::mem::replace(self.as_value()?, content.into_value()));
+        }
+        let new = Self::new(self.key(), content, expiry, self.used());
+        std::mem::replace(self, new).into_long_value()
     }
 
     /// Returns when the key expires, as Unix time in milliseconds, or `NEVER`.

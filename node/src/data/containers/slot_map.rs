@@ -206,6 +206,7 @@ impl SlotMap {
     }
 
     /// Changes the value and the expiry of the key at a place.
+    #[inline]
     pub(crate) fn replace(
         &mut self,
         hash: u64,
@@ -229,10 +230,14 @@ impl SlotMap {
         }
     }
 
+    #[inline]
     fn note_expiry(&mut self, hash: u64, before: i64, after: i64) {
-        if before == after {
-            return;
+        if before != after {
+            self.move_expiry(hash, before, after);
         }
+    }
+
+    fn move_expiry(&mut self, hash: u64, before: i64, after: i64) {
         let expiring = self.expiring.get_or_insert_default();
         if before != NEVER && expiring.next.remove(&(before, hash)) {
             expiring.times -= i128::from(before);

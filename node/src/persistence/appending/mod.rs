@@ -391,6 +391,7 @@ impl Aof {
 impl Control {
     /// The error for a command that may not run because the append-only file cannot be written
     /// (server.c `writeCommandsDeniedByDiskError`).
+    #[inline]
     pub(crate) fn refused_by_aof(&self, client: Place, command: &Command) -> Option<String> {
         let has_no_file = self.aof.held_after().is_some() && !self.aof.gathers() && self.link().is_none();
         let why = self.aof.failure().or(has_no_file.then_some("it is not rewritten since the last dump"))?;
