@@ -2,12 +2,13 @@
 
 use std::process::Command;
 
-use slotproof_model::{Input, OwnRule, Turn, wire};
+use slotproof_model::migration::JobInput;
+use slotproof_model::{Effect, Input, OwnRule, Reply, Turn, wire};
 
 use crate::support::peer::{Peer, receive};
 use crate::support::{TestServer, free_port};
 
-/// Answers each message of its own with the number of such messages so far.
+/// Answers each message of its own, and each command for jobs, with the number of such messages so far.
 struct Counts;
 
 impl OwnRule for Counts {
@@ -21,6 +22,15 @@ impl OwnRule for Counts {
             node.send_own(message.header.sender, &[*count]);
         }
         node.built_in(input);
+    }
+
+    fn job_step(&self, node: &mut Turn<'_>, count: &mut u8, input: JobInput) {
+        match input {
+            JobInput::Command { .. } => {
+                node.effects().push(Effect::Reply(Reply::Error(count.to_string().into())))
+            }
+            _ => node.built_in_job(input),
+        }
     }
 }
 
@@ -48,4 +58,5 @@ fn a_rule_keeps_its_memory_and_exchanges_messages_on_the_bus() {
         let mut all = std::iter::from_fn(|| receive(&mut theirs));
         assert_eq!(all.find_map(|message| message.own_payload().map(<[u8]>::to_vec)), Some(vec![count]));
     }
+    assert_eq!(server.client().run("CLUSTER CANCELSLOTMIGRATIONS"), "-ERR 2");
 }

@@ -34,10 +34,14 @@ const LAYERS: &[Layers] = &[
         order: "clone_in_place < types < mutation < rules < config < message < note < wire < input < effect < pace \
                 < state < text < route < protocol < migration < shard < migrate < recipe < check",
         // An input holds a command or a report, which stand beside their rules. Seeded faults name the
-        // effects that they drop. The state holds the jobs of migrations.
+        // effects that they drop. The state holds the jobs of migrations, and a rule of another crate gets
+        // their inputs.
         exceptions: &[
             "state/fields.rs -> migration",
             "state/mod.rs -> migration",
+            "state/own_rule.rs -> migration",
+            "protocol/own_rule.rs -> migration",
+            "protocol/own_rule/jobs.rs -> migration",
             "input.rs -> protocol",
             "mutation.rs -> effect",
             "mutation.rs -> input",

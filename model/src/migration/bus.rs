@@ -18,7 +18,7 @@ use crate::types::slot::Slot;
 /// What the current step has done that concerns jobs. It is no part of the state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct JobScratch {
-    pub(super) effects: Vec<JobEffect>,
+    pub(crate) effects: Vec<JobEffect>,
     /// The slots that a claim has moved, ascending, each with whether it was mine.
     claimed: Vec<(Slot, bool)>,
     /// The slots whose keys the effects of this step delete.

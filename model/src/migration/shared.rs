@@ -54,7 +54,7 @@ impl NodeState {
         self.broadcast_pong(Dice::Least, cx);
     }
 
-    pub(super) fn emit(&mut self, effect: JobEffect) {
+    pub(crate) fn emit(&mut self, effect: JobEffect) {
         self.scratch.jobs.effects.push(effect);
     }
 
@@ -63,7 +63,7 @@ impl NodeState {
         self.jobs.open.insert(at, job);
     }
 
-    pub(super) fn enter(&mut self, job: &Job, stage: Stage) {
+    pub(crate) fn enter(&mut self, job: &Job, stage: Stage) {
         self.jobs.open.iter_mut().filter(|open| open.name == job.name).for_each(|open| open.stage = stage);
     }
 

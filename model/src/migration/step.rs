@@ -7,15 +7,25 @@ use super::vocabulary::{JobCommand, JobEffect, JobInput, Message, Notice};
 use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, Reply};
 use crate::input::Dice;
+use crate::protocol::own_rule::jobs::is_for_own_rule;
 use crate::protocol::step::StepContext;
 use crate::state::NodeState;
+use crate::state::own_rule::{AnyInput, Around};
 
 impl NodeState {
     /// Takes one input of the jobs, like [`Self::step`]. The shell executes `out`, and then
     /// [`Self::take_job_effects`]. A node whose disk may be full uses [`Self::job_step_and_save`].
     pub fn job_step(&mut self, config: &Config, input: JobInput, keys: &dyn Keyspace, out: &mut Effects) {
         self.scratch.jobs = Default::default();
-        self.with_jobs(&mut StepContext { config, keys, out }, |node, cx| node.job_input(input, cx));
+        self.scratch.promise = Default::default();
+        match self.own_rule.take_if(|_| is_for_own_rule(&input)) {
+            Some(own) => self.step_by_own_rule(own, AnyInput::Job(input), Around { config, keys }, out),
+            None => self.job_step_by_built_in_rules(input, &mut StepContext { config, keys, out }),
+        }
+    }
+
+    pub(crate) fn job_step_by_built_in_rules(&mut self, input: JobInput, cx: &mut StepContext<'_>) {
+        self.change_jobs(cx, |node, cx| node.job_input(input, cx));
     }
 
     /// Takes one input like [`Self::job_step`], and saves its result like [`Self::step_and_save`].
@@ -72,6 +82,11 @@ impl NodeState {
         keys: &dyn Keyspace,
         out: &mut Effects,
     ) {
+        if self.own_rule.is_some() {
+            let start = out.0.len();
+            self.job_step(config, input, keys, out);
+            return self.proceed_by_own_rule(start, Around { config, keys }, out);
+        }
         self.scratch.jobs = Default::default();
         self.with_jobs(&mut StepContext { config, keys, out }, |node, cx| {
             node.job_input(input, cx);
@@ -81,7 +96,9 @@ impl NodeState {
 
     /// Continues the last step, and lets all jobs proceed until none waits for anything at this node.
     pub fn proceed_promptly(&mut self, config: &Config, keys: &dyn Keyspace, out: &mut Effects) {
-        if self.waiting_job().is_some() {
+        if self.own_rule.is_some() {
+            self.proceed_by_own_rule(out.0.len(), Around { config, keys }, out);
+        } else if self.waiting_job().is_some() {
             self.with_jobs(&mut StepContext { config, keys, out }, Self::proceed_with_all);
         }
     }
@@ -104,11 +121,20 @@ impl NodeState {
     }
 
     fn with_jobs(&mut self, cx: &mut StepContext<'_>, change: impl FnOnce(&mut Self, &mut StepContext<'_>)) {
+        self.scratch.promise = Default::default();
+        self.change_jobs(cx, change);
+    }
+
+    /// Changes the jobs within a step, and does all that follows from the change.
+    pub(crate) fn change_jobs(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        change: impl FnOnce(&mut Self, &mut StepContext<'_>),
+    ) {
         let start = cx.out.0.len();
         let (was_paused, was_master, before) =
             (self.jobs_pause_writes(), self.is_master(), self.before_job_step());
         (self.scratch.successor, self.scratch.has_news) = (None, false);
-        self.scratch.promise = Default::default();
         change(self, cx);
         self.trim_and_start(cx);
         self.before_sleep(start, cx);

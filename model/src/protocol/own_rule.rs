@@ -1,6 +1,8 @@
 //! A rule from another crate. It stands between a node's input and the built-in rules, in a world
 //! and in a real node alike.
 
+pub(crate) mod jobs;
+
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::sync::Arc;
@@ -9,8 +11,9 @@ use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects, To};
 use crate::input::{Dice, Input, Link, Timer};
 use crate::message::{Body, Heartbeat, Message};
+use crate::migration::{JobEffect, JobInput};
 use crate::protocol::step::StepContext;
-use crate::state::own_rule::{Around, Attached, Kept, Stepper};
+use crate::state::own_rule::{AnyInput, Around, Attached, Kept, Stepper};
 use crate::state::{NodeState, Todo};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::Slot;
@@ -29,20 +32,40 @@ const OWN_MESSAGE: [u8; 8] = *b"own-rule";
 /// A world stands for real nodes only if the rule keeps to these conditions. A world checks them in
 /// each step, and reports a breach like a violated property.
 ///
-/// - The result depends only on the arguments of [`Self::step`].
+/// - The result depends only on the arguments of [`Self::step`] or [`Self::job_step`].
 /// - A heartbeat is passed to [`Turn::built_in`], with its link and its kind. Its content may be
 ///   changed. A PING and a PONG on an inbound connection have the same result.
 /// - A timer is passed on too, except for [`Timer::PongOverdue`]. At [`Timer::AskForVotesAgain`] the
 ///   rule only changes or removes requests for votes.
 /// - A command gets a reply.
-/// - Only the effects that [`Turn::effects`] lists are changed.
+/// - Only the effects that [`Turn::effects`] and [`Turn::job_effects`] list are changed.
+/// - [`JobInput::Called`], [`JobInput::ConnectionLost`] and [`JobInput::Loaded`] are passed to
+///   [`Turn::built_in_job`] as they are. No call is made up.
+/// - [`JobInput::Opened`] gets one answer. After [`JobInput::Proceed`] the job has left its stage.
+/// - The timer `Silence` and a lost connection have the same result.
+/// - A call or [`JobInput::Overdue`] that changes nothing in the node gets no further effects.
 pub trait OwnRule: Send + Sync + 'static {
     /// What the rule remembers at each node, or `()`. It has its default value after each start of
     /// the node. A counterexample shows it by its `Debug` form.
     type Memory: Clone + Debug + Default + Eq + Hash + Send + Sync + 'static;
 
     /// Handles one input. `node.built_in(input)` alone changes nothing in the protocol.
-    fn step(&self, node: &mut Turn<'_>, memory: &mut Self::Memory, input: Input);
+    fn step(&self, node: &mut Turn<'_>, memory: &mut Self::Memory, input: Input) {
+        let _ = memory;
+        node.built_in(input);
+    }
+
+    /// Handles one input of the jobs of [atomic migrations](crate::migration).
+    /// `node.built_in_job(input)` alone changes nothing in the protocol. A timer that is not passed on
+    /// starts again.
+    ///
+    /// A rule does not get the inputs that worlds leave out or merge: [`JobInput::DataRefused`],
+    /// [`JobInput::Flushed`], [`JobInput::Repeat`], [`JobInput::Tidy`], [`JobInput::TidyUp`] and the
+    /// message `Ack`.
+    fn job_step(&self, node: &mut Turn<'_>, memory: &mut Self::Memory, input: JobInput) {
+        let _ = memory;
+        node.built_in_job(input);
+    }
 }
 
 /// A node during one step of an [`OwnRule`].
@@ -57,6 +80,10 @@ pub struct Turn<'a> {
     built_in: Vec<Effect>,
     /// The heartbeats and timers that the built-in rules have got.
     passed: Vec<Duty>,
+    /// The effects for jobs that the rule must not change.
+    built_in_of_jobs: Vec<JobEffect>,
+    /// The inputs of jobs that the built-in rules have got.
+    passed_to_jobs: Vec<JobInput>,
 }
 
 impl<'a> Turn<'a> {
@@ -161,25 +188,14 @@ impl<'a> Turn<'a> {
 
     /// Runs built-in code, and notes its effects. All requests to save become one, ahead of the rest.
     fn with_built_in_rules(&mut self, run: impl FnOnce(&mut NodeState, &mut StepContext<'_>)) {
-        let earlier = self.take_persist();
-        let start = self.out.0.len();
+        let earlier = take_persist(&mut self.out.0);
+        let (start, start_of_jobs) = (self.out.0.len(), self.job_effects().len());
         let Around { config, keys } = self.around;
         run(self.state, &mut StepContext { config, keys, out: &mut self.out });
         self.built_in.extend(self.out.0[start..].iter().filter(|e| !is_free(e)).cloned());
-        if let Some(fsync) = self.take_persist().max(earlier) {
-            self.out.0.insert(0, Effect::Persist { fsync });
-        }
-    }
-
-    /// Removes the requests to save. Returns whether one of them asks for fsync, if there are any.
-    fn take_persist(&mut self) -> Option<bool> {
-        let mut asked = None;
-        self.out.0.retain(|effect| {
-            let Effect::Persist { fsync } = effect else { return true };
-            asked = asked.max(Some(*fsync));
-            false
-        });
-        asked
+        let of_jobs = self.state.scratch.jobs.effects.iter().skip(start_of_jobs);
+        self.built_in_of_jobs.extend(of_jobs.filter(|e| !jobs::is_free(e)).cloned());
+        save_first(&mut self.out.0, earlier);
     }
 
     /// Does the work that the rule's own changes have put off.
@@ -213,6 +229,24 @@ impl<'a> Turn<'a> {
         } else {
             None
         }
+    }
+}
+
+/// Removes the requests to save. Returns whether one of them asks for fsync, if there are any.
+fn take_persist(effects: &mut Vec<Effect>) -> Option<bool> {
+    let mut asked = None;
+    effects.retain(|effect| {
+        let Effect::Persist { fsync } = effect else { return true };
+        asked = asked.max(Some(*fsync));
+        false
+    });
+    asked
+}
+
+/// Merges the requests to save, and an `earlier` one, into one ahead of the other effects.
+fn save_first(effects: &mut Vec<Effect>, earlier: Option<bool>) {
+    if let Some(fsync) = take_persist(effects).max(earlier) {
+        effects.insert(0, Effect::Persist { fsync });
     }
 }
 
@@ -273,11 +307,19 @@ pub(crate) fn is_for_own_rule(input: &Input) -> bool {
 pub(crate) fn erased<R: OwnRule>(rule: R) -> Arc<dyn Stepper> {
     struct Erased<R>(R);
     impl<R: OwnRule> Stepper for Erased<R> {
-        fn step(&self, state: &mut NodeState, kept: &mut Kept, input: Input, around: Around<'_>) -> Effects {
+        fn step(
+            &self,
+            state: &mut NodeState,
+            kept: &mut Kept,
+            input: AnyInput,
+            around: Around<'_>,
+        ) -> Effects {
             let mut memory: R::Memory = kept.memory().cloned().unwrap_or_default();
-            let (out, breach) = take_turn(state, input, around, &mut |node, input| {
-                self.0.step(node, &mut memory, input);
+            let (out, breach) = take_turn(state, input, around, &mut |node, input| match input {
+                AnyInput::Bus(input) => self.0.step(node, &mut memory, input),
+                AnyInput::Job(input) => self.0.job_step(node, &mut memory, input),
             });
+            let breach = kept.breach.or(breach);
             *kept = Kept { memory: (memory != R::Memory::default()).then(|| Arc::new(memory) as _), breach };
             out
         }
@@ -288,15 +330,25 @@ pub(crate) fn erased<R: OwnRule>(rule: R) -> Arc<dyn Stepper> {
 /// Lets a rule handle an input. Returns the effects, and the condition that the rule has broken.
 fn take_turn(
     state: &mut NodeState,
-    input: Input,
+    input: AnyInput,
     around: Around<'_>,
-    rule: &mut dyn FnMut(&mut Turn<'_>, Input),
+    rule: &mut dyn FnMut(&mut Turn<'_>, AnyInput),
 ) -> (Effects, Option<&'static str>) {
-    let (duty, is_command) = (Duty::of(&input), matches!(input, Input::Command { .. }));
-    let mut turn = Turn { state, around, out: Effects::new(), built_in: Vec::new(), passed: Vec::new() };
+    let (duty, is_command, of_jobs) = match &input {
+        AnyInput::Bus(input) => (Duty::of(input), matches!(input, Input::Command { .. }), None),
+        AnyInput::Job(input) => (None, matches!(input, JobInput::Command { .. }), Some(input.clone())),
+    };
+    let waiting = of_jobs.as_ref().and_then(|input| jobs::waiting(state, input));
+    let (built_in, passed, built_in_of_jobs, passed_to_jobs) = Default::default();
+    let mut turn =
+        Turn { state, around, out: Effects::new(), built_in, passed, built_in_of_jobs, passed_to_jobs };
     rule(&mut turn, input);
+    if let Some(input) = &of_jobs {
+        turn.restart_timer(input);
+    }
     turn.finish();
-    let breach = turn.breach(duty, is_command);
+    let breach =
+        turn.breach(duty, is_command).or_else(|| turn.breach_of_jobs(of_jobs.as_ref(), waiting.as_ref()));
     (turn.out, breach)
 }
 
@@ -317,12 +369,16 @@ impl NodeState {
     pub(crate) fn step_by_own_rule(
         &mut self,
         mut own: Box<Attached>,
-        input: Input,
+        input: AnyInput,
         around: Around<'_>,
         out: &mut Effects,
     ) {
         let mut kept = own.kept.clone();
+        // The rule sees only the effects of its own step.
+        let mut of_jobs = core::mem::take(&mut self.scratch.jobs.effects);
         let mut effects = own.rule.step(self, &mut kept, input, around);
+        of_jobs.append(&mut self.scratch.jobs.effects);
+        self.scratch.jobs.effects = of_jobs;
         if let Some((earlier, before)) = &mut self.scratch.promise.whole {
             // If the step cannot be saved, the rule forgets it too.
             *earlier += out.0.len();

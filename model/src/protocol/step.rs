@@ -4,7 +4,7 @@ use crate::config::{Config, Keyspace};
 use crate::effect::{Effect, Effects};
 use crate::input::{Arrival, Delay, Input, Timer};
 use crate::protocol::own_rule::is_for_own_rule;
-use crate::state::own_rule::Around;
+use crate::state::own_rule::{AnyInput, Around};
 use crate::state::{NodeState, Promise};
 
 /// Whether a seeded fault is set. Without the feature `check` there are no seeded faults, and this
@@ -42,7 +42,7 @@ impl NodeState {
         self.scratch.promise = Promise::default();
         self.scratch.jobs = Default::default();
         match self.own_rule.take_if(|_| is_for_own_rule(&input)) {
-            Some(own) => self.step_by_own_rule(own, input, Around { config, keys }, out),
+            Some(own) => self.step_by_own_rule(own, AnyInput::Bus(input), Around { config, keys }, out),
             None => self.step_by_built_in_rules(config, input, keys, out),
         }
         self.scratch.is_from_master = false;

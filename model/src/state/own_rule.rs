@@ -13,11 +13,19 @@ use super::NodeState;
 use crate::config::{Config, Keyspace};
 use crate::effect::Effects;
 use crate::input::Input;
+use crate::migration::JobInput;
 
 /// A rule whose type is erased. Only the call of the rule is compiled in the user's crate.
 pub(crate) trait Stepper: Send + Sync {
     /// Takes a step. `state` has no rule of its own meanwhile.
-    fn step(&self, state: &mut NodeState, kept: &mut Kept, input: Input, around: Around<'_>) -> Effects;
+    fn step(&self, state: &mut NodeState, kept: &mut Kept, input: AnyInput, around: Around<'_>) -> Effects;
+}
+
+/// An input of either kind.
+#[derive(Clone, PartialEq)]
+pub(crate) enum AnyInput {
+    Bus(Input),
+    Job(JobInput),
 }
 
 /// What a step reads beside the state.
@@ -48,7 +56,8 @@ impl<T: Any + Debug + Eq + Hash + Send + Sync> Memory for T {
 pub(crate) struct Kept {
     /// `None` stands for the default value.
     pub(crate) memory: Option<Arc<dyn Memory>>,
-    /// A condition of [`OwnRule`](crate::OwnRule) that the last step has broken.
+    /// The first condition of [`OwnRule`](crate::OwnRule) that a step has broken. It stays, because one
+    /// step of a world can have several steps of a node.
     pub(crate) breach: Option<&'static str>,
 }
 

@@ -4,6 +4,7 @@
 mod cards;
 mod explore;
 mod language;
+mod own_jobs;
 mod own_rule;
 mod questions;
 mod retrace;

@@ -202,7 +202,16 @@ fn a_property_at_rest_is_judged_only_there_and_has_a_deciding_step() {
 fn each_breach_of_a_condition_is_a_violation() {
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let two = "gossip-collision-2";
-    let breaches: [(&str, &str, Rule); 9] = [
+    let breaches: [(&str, &str, Rule); 10] = [
+        (
+            two,
+            "uses jobs",
+            Rule(|node, _, input| {
+                node.built_in(input);
+                let slots = node.state().myself().slots.clone();
+                node.job_effects().push(slotproof_model::migration::JobEffect::DeleteKeys(slots));
+            }),
+        ),
         (
             two,
             "two results",

@@ -40,7 +40,9 @@ pub enum Cause<'a> {
 impl Cause<'_> {
     /// Whether a step of this node may have to be checked, so that its state before is needed.
     pub fn may_concern(self, node: &NodeState, config: &Config) -> bool {
-        config.rules.hands_over && !(matches!(self, Self::Bus(_)) && node.handovers().is_empty())
+        // A rule of another crate can open a record in any step.
+        let opens_none = matches!(self, Self::Bus(_)) && node.own_rule.is_none();
+        config.rules.hands_over && !(opens_none && node.handovers().is_empty())
     }
 }
 

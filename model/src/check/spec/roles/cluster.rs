@@ -2,12 +2,13 @@
 
 use super::RoleSearch;
 use crate::config::{Config, NoKeys};
-use crate::effect::Effects;
+use crate::effect::{Effect, Effects};
 use crate::input::{Dice, Input, Timer};
 use crate::migration::{Export, JobCommand, JobInput, JobName, Message, Terms};
 use crate::mutation::Mutation;
 use crate::rules::Rules;
 use crate::state::NodeState;
+use crate::state::own_rule::Attached;
 use crate::text::nodes_conf;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::slot::{Slot, SlotSet};
@@ -78,6 +79,8 @@ pub(super) struct Cluster {
     pub(super) terms: Terms,
     /// A job in which S imports from W, or T gives its last slot to W.
     pub(super) other: JobName,
+    /// The rule of another crate that the explored node follows, as it is at a start.
+    pub(super) rule: Option<Box<Attached>>,
 }
 
 pub(super) fn slots(numbers: &[u16]) -> SlotSet {
@@ -86,6 +89,13 @@ pub(super) fn slots(numbers: &[u16]) -> SlotSet {
         set.insert(Slot::new(*number));
     }
     set
+}
+
+/// Notes a message of a rule as a breach. The search of its receiver would lack that input.
+pub(super) fn refuse_own_messages(node: &mut NodeState, out: &Effects) {
+    if out.0.iter().any(|it| matches!(it, Effect::Send { message, .. } if message.own_payload().is_some())) {
+        node.note_breach("sends a message of its own, which only a world delivers");
+    }
 }
 
 impl Cluster {
@@ -98,7 +108,7 @@ impl Cluster {
         });
         let name = |creator: usize, slot| JobName::new(ids[creator], &slots(&[slot]), Dice::Least);
         let terms = Terms { job: name(S, 1), slots: slots(&[1]), source, target, witnesses };
-        Self { me, shape, ids, config, terms, other: name(T, 2) }
+        Self { me, shape, ids, config, terms, other: name(T, 2), rule: None }
     }
 
     pub(super) fn id(&self, node: usize) -> NodeId {
@@ -140,10 +150,12 @@ impl Cluster {
             )
         };
         let text = self.nodes().map(line).collect::<String>() + "vars currentEpoch 3 lastVoteEpoch 0\n";
-        NodeState::from_saved(
+        let mut node = NodeState::from_saved(
             &nodes_conf::parse(text.as_bytes()).ok().flatten().expect("a nodes.conf").saved,
             &self.config,
-        )
+        );
+        node.own_rule = self.rule.clone().filter(|_| me == self.me);
+        node
     }
 
     /// Returns the explored node when source and target have agreed on the hand-over.
@@ -204,13 +216,16 @@ impl Cluster {
     }
 
     pub(super) fn give(&self, node: &mut NodeState, inputs: impl IntoIterator<Item = JobInput>) {
-        inputs.into_iter().for_each(|input| node.job_step(&self.config, input, &NoKeys, &mut Effects::new()));
+        let mut out = Effects::new();
+        inputs.into_iter().for_each(|input| node.job_step(&self.config, input, &NoKeys, &mut out));
+        refuse_own_messages(node, &out);
     }
 
     /// Returns a node that has read what another one saves. The records go through their text.
     pub(super) fn read_again(&self, node: &NodeState) -> Result<NodeState, String> {
         let mut read = NodeState::from_saved(&node.saved(), &self.config);
         node.saved_handovers().map_or(Ok(()), |text| read.load_handovers(&text))?;
+        read.own_rule.clone_from(&self.rule);
         Ok(read)
     }
 }

@@ -14,10 +14,12 @@ mod steps;
 
 use std::collections::BTreeSet;
 
-use self::cluster::{Cluster, SHAPES, Shape, W};
+use self::cluster::{Cluster, S, SHAPES, Shape, T, W};
 use super::Broken;
 use super::part::{BALLOTS, SHARDS};
 use crate::mutation::Mutation;
+use crate::protocol::own_rule::{OwnRule, erased};
+use crate::state::own_rule::Attached;
 
 /// The search of one role in one shape of the cluster.
 #[derive(Clone, Copy, Debug)]
@@ -88,6 +90,28 @@ impl RoleSearch {
     /// A short run to a step that the specification does not allow, or to a state without an end.
     pub fn run(&self, fault: Option<Mutation>) -> Result<RoleReport, Broken> {
         search::run(&Cluster::new(*self, fault), self.disturbances.into())
+    }
+
+    /// Runs the search on a node that follows a rule of your own. Its inputs are those of [`Self::run`].
+    ///
+    /// A variant that gives up each job refines the specification too, so also look at
+    /// [`RoleReport::actions`].
+    ///
+    /// # Errors
+    /// Like [`Self::run`]. Also if the rule does not begin the job, sends messages of its own, or breaks a
+    /// condition of [`OwnRule`] that a single step shows.
+    pub fn run_with_rule(&self, rule: impl OwnRule) -> Result<RoleReport, Broken> {
+        self.run_attached(Attached::new(erased(rule)))
+    }
+
+    fn run_attached(&self, rule: Box<Attached>) -> Result<RoleReport, Broken> {
+        let mut cluster = Cluster::new(*self, None);
+        cluster.rule = Some(rule);
+        let has_begun = cluster.first().job(&cluster.terms.job).is_some_and(|job| job.is_handover);
+        if [S, T].contains(&self.node) && !has_begun {
+            return Err(Broken { steps: Vec::new(), why: "The rule does not begin the hand-over.".into() });
+        }
+        search::run(&cluster, self.disturbances.into())
     }
 }
 

@@ -164,6 +164,9 @@ impl Search<'_> {
         }
         let now = self.steps.now(state);
         let (record, has_other_terms) = (now.node.record(now.cluster.terms.job), now.has_other_terms());
+        if let Some(breach) = now.node.own_rule.as_ref().and_then(|own| own.kept.breach) {
+            return Err(format!("The rule {breach}."));
+        }
         now.neglects().filter(|_| !has_other_terms).map_or(Ok(()), Err)?;
         self.vertices.push(Vertex {
             state,

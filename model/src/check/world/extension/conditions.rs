@@ -8,21 +8,25 @@ use crate::check::properties::{Cluster, Violation};
 use crate::effect::{Effect, Effects, To};
 use crate::input::{Input, Link, Timer};
 use crate::message::{Body, Heartbeat};
+use crate::migration::{JobEffect, JobInput, JobTimer};
+use crate::protocol::step::StepContext;
 use crate::state::NodeState;
-use crate::state::own_rule::{Around, Kept, Stepper};
+use crate::state::own_rule::{AnyInput, Around, Kept, Stepper};
 
 /// A rule as a world runs it.
 pub(super) struct Checked {
     rule: Arc<dyn Stepper>,
+    /// Whether the world takes the steps of jobs.
+    has_jobs: bool,
     has_acted: AtomicBool,
 }
 
-/// The state, the memory and the effects after a step.
+/// The state, the memory and the effects after a step. The state has the effects for jobs.
 type After = (NodeState, Kept, Effects);
 
 impl Checked {
-    pub(super) fn new(rule: Arc<dyn Stepper>) -> Self {
-        Self { rule, has_acted: AtomicBool::new(false) }
+    pub(super) fn new(rule: Arc<dyn Stepper>, has_jobs: bool) -> Self {
+        Self { rule, has_jobs, has_acted: AtomicBool::new(false) }
     }
 
     /// Returns whether some step had another result than under the built-in rules alone.
@@ -32,31 +36,49 @@ impl Checked {
 }
 
 impl Stepper for Checked {
-    fn step(&self, state: &mut NodeState, kept: &mut Kept, input: Input, around: Around<'_>) -> Effects {
-        let by_rule = |input: &Input| -> After {
+    fn step(&self, state: &mut NodeState, kept: &mut Kept, input: AnyInput, around: Around<'_>) -> Effects {
+        let by_rule = |input: &AnyInput| -> After {
             let (mut state, mut kept) = (state.clone(), kept.clone());
             let out = self.rule.step(&mut state, &mut kept, input.clone(), around);
             (state, kept, out)
         };
-        let built_in = |input: &Input| -> After {
+        let built_in = |input: &AnyInput| -> After {
             let (mut state, mut out) = (state.clone(), Effects::new());
-            state.step(around.config, input.clone(), around.keys, &mut out);
+            let Around { config, keys } = around;
+            match input.clone() {
+                AnyInput::Bus(input) => state.step(config, input, keys, &mut out),
+                AnyInput::Job(input) => {
+                    state.job_step_by_built_in_rules(input, &mut StepContext { config, keys, out: &mut out })
+                }
+            }
             (state, kept.clone(), out)
         };
         let (own, plain) = (by_rule(&input), built_in(&input));
-        if own != plain {
+        if !are_equal(&own, &plain) {
             self.has_acted.store(true, Ordering::Relaxed);
         }
-        // A world delivers a broadcast PONG as a PING.
-        let tells_apart = |pong: Input| agree(&plain, &built_in(&pong)) && !agree(&own, &by_rule(&pong));
+        // A world delivers a broadcast PONG as a PING, and silence as a lost connection.
+        let tells_apart = |twin: AnyInput| agree(&plain, &built_in(&twin)) && !agree(&own, &by_rule(&twin));
         // A world takes this step only if a request would help.
-        let asks_again = input == Input::Timer(Timer::AskForVotesAgain);
-        let breach = if own != by_rule(&input) {
+        let asks_again = input == AnyInput::Bus(Input::Timer(Timer::AskForVotesAgain));
+        // A world takes these steps only if they change the node.
+        let is_skipped = matches!(input, AnyInput::Job(JobInput::Called { .. } | JobInput::Overdue(_)))
+            && own.0 == *state
+            && own.1 == *kept;
+        let has_effects =
+            own.2.0.iter().any(|it| !matches!(it, Effect::Log(_))) || !job_effects(&own).is_empty();
+        let breach = if !are_equal(&own, &by_rule(&input)) {
             Some("has two results for one input, so it depends on more than its arguments")
         } else if as_pong(&input).is_some_and(tells_apart) {
             Some("treats a PING and a PONG on an inbound connection differently")
         } else if asks_again && !agree_apart_from(&own, &plain, is_request_for_votes) {
             Some("does more than to change requests for votes when they are repeated")
+        } else if as_silence(&input, state).is_some_and(tells_apart) {
+            Some("treats a lost connection and the timer `Silence` of a job differently")
+        } else if !self.has_jobs && (!job_effects(&own).is_empty() || !own.0.jobs().is_empty()) {
+            Some("uses jobs, and no script has an atomic migration")
+        } else if is_skipped && has_effects && !agree(&own, &plain) {
+            Some("has effects of its own at a call or a time limit that changes nothing in the node")
         } else {
             None
         };
@@ -68,26 +90,44 @@ impl Stepper for Checked {
 }
 
 /// Returns the input with a PONG in place of a PING on an inbound connection.
-fn as_pong(input: &Input) -> Option<Input> {
-    let mut pong = input.clone();
+fn as_pong(input: &AnyInput) -> Option<AnyInput> {
+    let AnyInput::Bus(mut pong) = input.clone() else { return None };
     let Input::Receive { link: Link::Inbound(_), message, .. } = &mut pong else { return None };
     let Body::Heartbeat { kind: kind @ Heartbeat::Ping, .. } = &mut message.body else { return None };
     *kind = Heartbeat::Pong;
-    Some(pong)
+    Some(AnyInput::Bus(pong))
+}
+
+/// Returns the timer `Silence` in place of a lost connection, if that timer runs.
+fn as_silence(input: &AnyInput, state: &NodeState) -> Option<AnyInput> {
+    let AnyInput::Job(JobInput::ConnectionLost(job)) = *input else { return None };
+    let timer = JobTimer::Silence;
+    state.job(&job)?.runs(timer).then_some(AnyInput::Job(JobInput::Timer { job, timer }))
+}
+
+fn job_effects(after: &After) -> &[JobEffect] {
+    &after.0.scratch.jobs.effects
+}
+
+fn are_equal(a: &After, b: &After) -> bool {
+    a == b && job_effects(a) == job_effects(b)
 }
 
 fn is_request_for_votes(effect: &Effect) -> bool {
     matches!(effect, Effect::Send { message, .. } if message.body == Body::AuthRequest)
 }
 
-/// Returns whether two steps differ at most in the answer to a PING.
+/// Returns whether two steps differ at most in the answer to a PING, and in what they log.
 fn agree(a: &After, b: &After) -> bool {
     agree_apart_from(a, b, |effect| matches!(effect, Effect::Send { to: To::SameLink, .. }))
 }
 
 fn agree_apart_from(a: &After, b: &After, is_exempt: fn(&Effect) -> bool) -> bool {
     let counts = |effect: &&Effect| !is_exempt(effect) && !matches!(effect, Effect::Log(_));
-    (&a.0, &a.1) == (&b.0, &b.1) && a.2.0.iter().filter(counts).eq(b.2.0.iter().filter(counts))
+    let acts = |effect: &&JobEffect| !matches!(effect, JobEffect::Ended { .. });
+    (&a.0, &a.1) == (&b.0, &b.1)
+        && job_effects(a).iter().filter(acts).eq(job_effects(b).iter().filter(acts))
+        && a.2.0.iter().filter(counts).eq(b.2.0.iter().filter(counts))
 }
 
 /// The property [`Extension::CONDITIONS`](super::Extension::CONDITIONS).

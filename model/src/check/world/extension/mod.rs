@@ -169,7 +169,7 @@ impl World {
     pub fn extended(mut scenario: Scenario, extension: &Extension) -> Result<Self, ScenarioError> {
         switch_off_reductions(&mut scenario, extension.rule.is_some());
         let mut world = Self::new(scenario)?;
-        world.own.rule = extension.rule.clone().map(|rule| Arc::new(Checked::new(rule)));
+        world.own.rule = extension.rule.clone().map(|rule| Arc::new(Checked::new(rule, world.shape.jobs)));
         let conditions = (Extension::CONDITIONS.to_owned(), Test::Always(Arc::new(conditions::are_kept)));
         let conditions = extension.rule.is_some().then_some(conditions);
         for (name, test) in conditions.into_iter().chain(extension.properties.iter().cloned()) {
@@ -244,6 +244,10 @@ impl World {
         let all = [
             (!rule.has_acted(), "the rule does what the built-in rules do, in every step of every run"),
             (!options.gossip, "the rule sees no gossip about healthy nodes, since `gossip` is false"),
+            (
+                self.shape.jobs && !self.shape.streams,
+                "the rule sees no input while a job waits for its own node, since there is no [streams]",
+            ),
             (
                 options.known_failures,
                 "the rule sees no suspicions, and FAIL messages without their real sender, since \

@@ -67,7 +67,8 @@ impl Stepping<'_> {
             self.give(voters(job, (0..).map(node_id).zip(self.configs)));
         }
         if self.is_disk_full {
-            while let Some(job) = self.node.waiting_job() {
+            for _ in 0..self.node.most_waits() {
+                let Some(job) = self.node.waiting_job() else { break };
                 let before = self.node.job(&job).cloned();
                 self.give(JobInput::Proceed(job));
                 if self.node.job(&job) == before.as_ref() {
