@@ -7,6 +7,7 @@ use std::io;
 use serde_json::Value;
 use slotproof::lab::tools::run;
 use slotproof_model::Rules;
+use slotproof_model::check::compare::Comparison;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 
@@ -306,5 +307,35 @@ fn a_saved_counterexample_is_replayed_under_its_rules() -> io::Result<()> {
     assert!(status == Some(0) && text.contains("The model does the same. L2"), "{text}");
     let (status, text) = replay(&saved.replace("rules: redis_7_0\n", ""))?;
     assert!(status == Some(1) && text.contains("name them with --rules"), "{text}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_tool_and_the_library_say_the_same_about_a_changed_switch() -> io::Result<()> {
+    let (world, switch) = ("hardened-import", "importing_ignores_claims");
+    let ask = |words: String| {
+        let words = Vec::from_iter(["check"].into_iter().chain(words.split(' ')));
+        run(&tool().to_string_lossy(), &words, "", LIMIT)
+    };
+    let library =
+        Comparison::of_switches(&Scenario::built_in_family(world).unwrap(), &[(switch, true)], 1_000_000)
+            .unwrap();
+    let broken = ask(format!("--family {world} --switch {switch}=true"))?;
+    assert_eq!((broken.status.code(), broken.stdout), (Some(1), format!("{library}\n")));
+    let fix = format!("{world} --rules redis_7_0 --switch {switch}=false");
+    for (words, status, says) in [
+        (format!("{fix} --json"), 0, r#""L2":"fixed""#),
+        (format!("{fix} --max-states 5"), 3, "0 with a fix"),
+        (format!("{world} --switch {switch}=false"), 2, "changes nothing"),
+        (format!("{world} --switch {switch}"), 2, "NAME=true"),
+        (format!("{world} --switch none=true"), 2, "no switch"),
+        ("--family none".into(), 2, "no family"),
+        ("--family handover-any-long-fault --max-states 1".into(), 2, "only long worlds"),
+        ("--family failure-detection --list".into(), 0, "fd-3-crash"),
+    ] {
+        let output = ask(words)?;
+        assert!(output.status.code() == Some(status) && output.text().contains(says), "{}", output.text());
+    }
     Ok(())
 }

@@ -20,7 +20,7 @@ use super::pages::Shown;
 use super::spread::{Divided, Json, Processes, is_child};
 use super::storage::DiskOptions;
 use super::table::{self, Sweep};
-use super::{explain, interrupt, out, pages};
+use super::{explain, interrupt, out, pages, switched};
 
 const STATUSES: &str = "\
 Exit status:
@@ -28,7 +28,8 @@ Exit status:
   1  something did not, or a bound of a scenario was hit
   2  wrong arguments, or a mistake in a file; other files are explored all the same
   3  a limit or Ctrl-C ended a search, and nothing unexpected was found until then
-The tables of --compare and --sweep show what was found, and are not compared with what a file expects.";
+The tables of --compare and --sweep show what was found, and are not compared with what a file expects.
+With --switch, 1 says that a world may be worse, and 3 that one was sampled, cut off or is in doubt.";
 
 /// The exit status if an argument or a file has a mistake.
 const MISTAKE: u8 = 2;
@@ -42,13 +43,17 @@ pub(crate) struct Check {
     /// Names of built-in scenarios, or scenario files. Without any, all built-in scenarios run,
     /// except for the long ones, which need --all.
     scenarios: Vec<String>,
+    /// Take the built-in scenarios of a family: gossip, failure-detection, slot-migration, failover, or the
+    /// first words of their names, such as atomic-valkey. The long ones need --all.
+    #[arg(long, value_name = "NAME", conflicts_with = "scenarios")]
+    family: Option<String>,
     /// List the scenarios, and do not run them.
     #[arg(long)]
     list: bool,
     /// Explore each scenario also with the greater bounds that it lists in `also_with`, and include
     /// the long scenarios. This takes long and needs gigabytes of memory.
     #[arg(long)]
-    all: bool,
+    pub(super) all: bool,
     /// Explain a key of the scenario language in one line; `all` lists every key. `slotproof
     /// explain` says more.
     #[arg(long, value_name = "KEY")]
@@ -65,6 +70,11 @@ pub(crate) struct Check {
     /// `--sweep stale_headers=0..2`, `--sweep crashes=1,3` or `--sweep node.A.epoch=1..4`.
     #[arg(long, value_name = "KEY=VALUES", value_parser = table::sweep, conflicts_with_all = ["list", "all"])]
     pub(super) sweep: Option<Sweep>,
+    /// Explore each scenario also with this value of a switch, and say what is fixed, what is newly broken,
+    /// and what was only sampled: `--switch votes_repeat=true`. May be given several times.
+    #[arg(long, value_name = "NAME=BOOL", value_parser = switched::switch)]
+    #[arg(conflicts_with_all = ["list", "compare", "sweep", "svg", "html", "checkpoint", "first"])]
+    pub(super) switch: Vec<(String, bool)>,
     /// Leave out all steps whose description contains this text. This shows whether a property can
     /// also be violated in another way. May be given several times.
     #[arg(long, value_name = "TEXT")]
@@ -140,7 +150,9 @@ fn explain_key(name: &str) -> Result<ExitCode, ScenarioError> {
 }
 
 fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
-    let names: Vec<String> = if args.scenarios.is_empty() {
+    let names: Vec<String> = if let Some(family) = &args.family {
+        Scenario::built_in_family(family)?.into_iter().map(|it| it.name).collect()
+    } else if args.scenarios.is_empty() {
         BUILT_IN.iter().map(|(n, _)| (*n).to_string()).collect()
     } else {
         args.scenarios.clone()
@@ -160,6 +172,12 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
     }
     if args.scenarios.is_empty() && !args.all && !args.list {
         scenarios.retain(|s| !s.long);
+        if scenarios.is_empty() {
+            return Err(ScenarioError("this family has only long worlds, which need --all".into()));
+        }
+        if (args.family.is_some() || !args.switch.is_empty()) && scenarios.len() < wanted {
+            out::aside(format_args!("long worlds are left out without --all: {}", wanted - scenarios.len()));
+        }
     }
     if args.list {
         for s in &scenarios {
@@ -174,7 +192,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         };
         scenarios = scenarios.iter().flat_map(|s| std::iter::once(s.clone()).chain(further(s))).collect();
     }
-    if args.scenarios.is_empty() && !args.quiet {
+    if args.scenarios.is_empty() && args.family.is_none() && !args.quiet {
         let worlds = scenarios.len();
         out::aside(format_args!(
             "exploring {worlds} built-in worlds, which takes some minutes; slotproof check FILE explores one of your own"
@@ -188,6 +206,10 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         first_violation: args.first,
         interrupted: Some(interrupted.clone()),
     };
+    if !args.switch.is_empty() {
+        let status = switched::run(args, &scenarios, &limits)?;
+        return Ok(if mistaken { ExitCode::from(MISTAKE) } else { status });
+    }
     if args.sweep.is_some() || !args.compare.is_empty() {
         let names: Vec<String> = if args.scenarios.is_empty() {
             scenarios.iter().map(|s| s.name.clone()).collect()
@@ -293,8 +315,7 @@ fn tell_reduction(reduction: &Reduction) {
 }
 
 /// Explores a world under the other sets of rules too, for the report of `--all`. What the world expects
-/// is meant for its own rules, so the results do not change the exit status. Its bounds are meant for
-/// them too, so a search ends if it grows far beyond the `states` under these.
+/// is meant for its own rules, so the results do not change the exit status.
 fn under_other_sets(
     args: &Check,
     scenario: &Scenario,
@@ -304,10 +325,16 @@ fn under_other_sets(
     if !args.all || args.rules.is_some() {
         return Ok(Vec::new());
     }
-    let limits = Limits { states: limits.states.or(Some((4 * states).max(1_000_000))), ..limits.clone() };
+    let limits = for_other_rules(limits, states);
     let under =
         |set: &&str| explore_quietly(args, &Scenario { rules: (*set).into(), ..scenario.clone() }, &limits);
     Rules::SETS.iter().filter(|set| **set != scenario.rules).map(under).collect()
+}
+
+/// Returns the limits of a search under other rules than those of its world. The bounds of a world are meant
+/// for its own rules, so the search ends if it grows far beyond the `states` under these.
+pub(super) fn for_other_rules(limits: &Limits, states: usize) -> Limits {
+    Limits { states: limits.states.or(Some((4 * states).max(1_000_000))), ..limits.clone() }
 }
 
 /// Explores one scenario, and shows only the progress.

@@ -25,6 +25,7 @@ pub(crate) mod shell;
 pub(crate) mod simulate;
 mod spread;
 mod storage;
+mod switched;
 mod table;
 pub(crate) mod torture;
 mod torture_handovers;

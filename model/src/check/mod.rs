@@ -1,6 +1,7 @@
 //! The model checker (cargo feature `check`). A node does not contain any of this code.
 
 pub mod cards;
+pub mod compare;
 mod environment;
 pub mod explore;
 pub mod language;

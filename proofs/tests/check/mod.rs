@@ -2,6 +2,7 @@
 //! than `model`, and has the other uses of Stateright's generic search.
 
 mod cards;
+mod compare;
 mod explore;
 mod language;
 mod own_jobs;

@@ -43,6 +43,18 @@ impl Scenario {
         scenario.check().map_err(|ScenarioError(why)| ScenarioError(format!("{key} = {value}: {why}")))?;
         Ok(scenario)
     }
+
+    /// Returns this scenario with these values of switches at all nodes.
+    ///
+    /// # Errors
+    /// If a switch does not exist, or the scenario is wrong with its value.
+    pub fn with_switches(&self, switches: &[(&str, bool)]) -> Result<Self, ScenarioError> {
+        let mut changed = self.clone();
+        changed.switches.extend(switches.iter().map(|&(name, on)| (name.to_owned(), on)));
+        changed.rules_of(None)?;
+        changed.check()?;
+        Ok(changed)
+    }
 }
 
 /// Returns the path of a key: the tables that contain it, and then the key.

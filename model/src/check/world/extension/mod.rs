@@ -105,6 +105,10 @@ impl Extension {
         self.with(name, Test::EachStep(Arc::new(test)))
     }
 
+    pub(crate) fn without_rule(&self) -> Self {
+        Self { rule: None, properties: self.properties.clone() }
+    }
+
     fn with(mut self, name: &str, test: Test) -> Self {
         self.properties.push((name.into(), test));
         self

@@ -40,6 +40,8 @@ pub struct Findings {
     pub untried: Vec<String>,
     /// Whether the search has ended without trying a part of the scenario that `untried` does not excuse.
     pub has_untried_part: bool,
+    /// Those parts by their names, each with a sentence.
+    pub(crate) untried_parts: BTreeMap<String, String>,
     /// What the bounds of the scenario leave out, as far as a result depends on it.
     pub beyond_bounds: Vec<String>,
     /// The conditions that options add to each result without a violation.
@@ -69,6 +71,8 @@ impl World {
         let results = self.judged(report, evidence, excused_writes);
         advice.extend(results.iter().filter(|it| it.lacks_election).map(|it| further_election(it, is_whole)));
         let has_claim = results.iter().any(|it| it.is_listed && it.standing != Standing::Found);
+        let mut untried_parts = untried.clone();
+        untried_parts.retain(|name, _| !scenario.untried.contains(name));
         let mut findings = Findings {
             verdict: if is_whole { Verdict::Verified } else { Verdict::CutOff },
             states: report.states,
@@ -80,7 +84,8 @@ impl World {
             sampled_by: scenario.sampled_by(),
             results,
             untried: if is_whole { differences(scenario, &untried) } else { Vec::new() },
-            has_untried_part: untried.keys().any(|name| !scenario.untried.contains(name)),
+            has_untried_part: !untried_parts.is_empty(),
+            untried_parts,
             beyond_bounds: left_out.into_iter().filter(|_| has_claim).chain(advice).collect(),
             assumes: scenario.assumes(),
             about_rules: scenario.about_rules(),

@@ -1,9 +1,7 @@
-//! Changes a rule of the protocol, adds one, adds properties, and explores a built-in world:
-//! `cargo run -p slotproof-model --features check --example own_rule`
+//! Changes a rule of the protocol, adds one, adds properties, and explores a built-in world.
 //!
 //! In Redis, of two masters with equal config epochs the one with the smaller name takes a new epoch.
 //! Here it keeps its epoch, and sends a request that the other one yields.
-#![allow(clippy::print_stdout)]
 
 use std::collections::BTreeSet;
 
@@ -65,7 +63,7 @@ fn check(rule: AskToYield) -> Findings {
     World::extended(scenario, &extension).expect("a world").check(1_000_000)
 }
 
-fn main() {
+pub(crate) fn run() {
     for asks_again in [true, false] {
         println!("{}", check(AskToYield { asks_again }));
     }

@@ -1,0 +1,217 @@
+//! What a change of the rules does to several worlds: what it fixes, what it breaks, and what stays open.
+//! The tool and the library both derive this from the [`Findings`] before and after the change.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use super::scenario::{Evidence, Scenario, ScenarioError};
+use super::world::{Extension, Findings, Judged, Standing, World};
+
+/// What a change does to one property or question in one world.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Shift {
+    /// It was violated, and now holds in all orders. The world has no [`Compared::doubts`].
+    Fixed,
+    /// It held in all orders, or is judged only after the change, and is violated now.
+    NewlyBroken,
+    /// It is violated now. The search before the change found no violation, but left runs out.
+    NewlyFound,
+    /// One search has reached the state of a `[[reach]]`, and the other shows that no run does.
+    OtherAnswer,
+    /// The violation is not found again, but the search has left runs out, or the world has doubts.
+    Unconfirmed,
+    /// It is violated before and after the change.
+    StillViolated,
+}
+
+impl Shift {
+    const WORDS: [(Self, &str); 6] = [
+        (Self::Fixed, "fixed"),
+        (Self::NewlyBroken, "newly broken"),
+        (Self::NewlyFound, "newly found, perhaps not new"),
+        (Self::OtherAnswer, "with another answer"),
+        (Self::Unconfirmed, "not found again, not shown fixed"),
+        (Self::StillViolated, "still violated"),
+    ];
+
+    /// Whether the change may have done harm. Only the reader can tell that of another answer.
+    pub fn may_be_worse(self) -> bool {
+        matches!(self, Self::NewlyBroken | Self::NewlyFound | Self::OtherAnswer)
+    }
+}
+
+/// One world before and after a change.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Compared {
+    /// The name of the world.
+    pub world: String,
+    /// The search without the change.
+    pub before: Findings,
+    /// The search with the change.
+    pub after: Findings,
+    /// Each property or question that is violated in one of the searches, or has another answer.
+    pub shifts: Vec<(String, Shift)>,
+    /// The reasons why a violation may be hidden and not gone. For example, a rule that refuses each
+    /// migration loses no key.
+    pub doubts: Vec<String>,
+}
+
+impl Compared {
+    /// Compares two searches of one world.
+    pub fn new(world: &str, before: Findings, after: Findings) -> Self {
+        let is_new = |(name, _): &(&String, _)| !before.untried_parts.contains_key(*name);
+        let mut doubts =
+            Vec::from_iter(after.untried_parts.iter().filter(is_new).map(|(_, text)| text.clone()));
+        doubts.extend(after.violation(Extension::CONDITIONS).map(|story| story.complaint.clone()));
+        if after.excused_writes && !before.excused_writes {
+            doubts.push("some run now loses a write that S6m excuses".into());
+        }
+        let mut compared = Self { world: world.into(), before, after, shifts: Vec::new(), doubts };
+        compared.shifts = compared
+            .after
+            .results
+            .iter()
+            .filter_map(|it| Some((it.name.clone(), compared.shift(it)?)))
+            .collect();
+        compared
+    }
+
+    fn shift(&self, now: &Judged) -> Option<Shift> {
+        const HOLDS: Standing = Standing::NotFound(Evidence::Explored);
+        let was = self.before.result(&now.name).map_or(HOLDS, |it| it.standing);
+        let is_fault = [&self.before, &self.after].iter().any(|it| it.violation(&now.name).is_some());
+        Some(match (was, now.standing) {
+            (Standing::Found, HOLDS) | (HOLDS, Standing::Found) if !is_fault => Shift::OtherAnswer,
+            _ if !is_fault => return None,
+            (Standing::Found, Standing::Found) => Shift::StillViolated,
+            (Standing::Found, HOLDS) if self.doubts.is_empty() => Shift::Fixed,
+            (Standing::Found, _) => Shift::Unconfirmed,
+            (HOLDS, _) => Shift::NewlyBroken,
+            _ => Shift::NewlyFound,
+        })
+    }
+
+    /// Returns the names of the properties and questions with this shift.
+    pub fn with(&self, shift: Shift) -> Vec<&str> {
+        self.shifts.iter().filter(|it| it.1 == shift).map(|it| it.0.as_str()).collect()
+    }
+}
+
+/// What a change does to several worlds. `Display` prints it.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Comparison {
+    /// The worlds, in the given order.
+    pub worlds: Vec<Compared>,
+}
+
+impl Comparison {
+    /// Explores each scenario without and with the rule of an extension. Both searches judge its
+    /// properties, and are cut off at `max_states`.
+    ///
+    /// # Errors
+    /// Like [`World::extended`].
+    pub fn of_rule(
+        scenarios: &[Scenario],
+        extension: &Extension,
+        max_states: usize,
+    ) -> Result<Self, ScenarioError> {
+        let plain = extension.without_rule();
+        Self::of(scenarios, max_states, &|it| {
+            Ok([World::extended(it.clone(), &plain)?, World::extended(it.clone(), extension)?])
+        })
+    }
+
+    /// Explores each scenario as it is, and with these values of switches at all nodes. A search is cut off
+    /// at `max_states`.
+    ///
+    /// # Errors
+    /// Like [`Scenario::with_switches`].
+    pub fn of_switches(
+        scenarios: &[Scenario],
+        switches: &[(&str, bool)],
+        max_states: usize,
+    ) -> Result<Self, ScenarioError> {
+        Self::of(scenarios, max_states, &|it| {
+            Ok([World::new(it.clone())?, World::new(it.with_switches(switches)?)?])
+        })
+    }
+
+    fn of(
+        scenarios: &[Scenario],
+        max_states: usize,
+        worlds: &dyn Fn(&Scenario) -> Result<[World; 2], ScenarioError>,
+    ) -> Result<Self, ScenarioError> {
+        let mut all = Self::default();
+        for scenario in scenarios {
+            let both = worlds(scenario).map_err(|why| ScenarioError(format!("{}: {why}", scenario.name)))?;
+            let [before, after] = both.map(|world| world.check(max_states));
+            all.worlds.push(Compared::new(&scenario.name, before, after));
+        }
+        Ok(all)
+    }
+
+    /// Returns the names of the worlds in which some property or question has this shift.
+    pub fn worlds_with(&self, shift: Shift) -> Vec<&str> {
+        self.worlds.iter().filter(|it| !it.with(shift).is_empty()).map(|it| it.world.as_str()).collect()
+    }
+
+    /// Whether some world has a shift that [may be worse](Shift::may_be_worse).
+    pub fn may_be_worse(&self) -> bool {
+        self.worlds.iter().flat_map(|it| &it.shifts).any(|it| it.1.may_be_worse())
+    }
+
+    /// Whether no world is worse, and each changed world was explored to the end, without doubts. It is
+    /// false without any world.
+    pub fn breaks_nothing(&self) -> bool {
+        let is_certain = |it: &Compared| it.after.evidence == Evidence::Explored && it.doubts.is_empty();
+        !self.worlds.is_empty() && !self.may_be_worse() && self.worlds.iter().all(is_certain)
+    }
+
+    /// Writes a line for each world that has some text, below a heading.
+    fn group(
+        &self,
+        f: &mut fmt::Formatter<'_>,
+        heading: &str,
+        text: &dyn Fn(&Compared) -> String,
+    ) -> fmt::Result {
+        let rows =
+            Vec::from_iter(self.worlds.iter().map(|it| (&it.world, text(it))).filter(|it| !it.1.is_empty()));
+        if !rows.is_empty() {
+            writeln!(f, "{heading}:")?;
+        }
+        rows.iter().try_for_each(|(world, text)| writeln!(f, "  {world:<30} {text}"))
+    }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (shift, words) in Shift::WORDS {
+            self.group(f, words, &|it| it.with(shift).join(", "))?;
+        }
+        self.group(f, "in doubt", &|it| it.doubts.join("; "))?;
+        self.group(f, "not explored to the end", &|it| match it.after.evidence {
+            Evidence::Explored => String::new(),
+            _ => it.after.evidence_in_words(),
+        })?;
+        // A fix holds only under the conditions of its world.
+        let mut told = Vec::new();
+        for Compared { after, .. } in self.worlds.iter().filter(|it| !it.with(Shift::Fixed).is_empty()) {
+            for note in
+                after.not_tried.iter().map(|text| ("NOT TRIED", text.clone())).chain(after.conditions())
+            {
+                if !told.contains(&note) {
+                    writeln!(f, "{}: {}", note.0, note.1)?;
+                    told.push(note);
+                }
+            }
+        }
+        let [fixed, broken] = [Shift::Fixed, Shift::NewlyBroken].map(|shift| self.worlds_with(shift).len());
+        let evidence = Evidence::totals(&Vec::from_iter(self.worlds.iter().map(|it| it.after.evidence)));
+        write!(f, "worlds: {fixed} with a fix, {broken} newly broken; {evidence}")
+    }
+}
