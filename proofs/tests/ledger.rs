@@ -361,6 +361,7 @@ ledger! {
         shard_unheard_winner: ("shard-unheard-winner", 0, 1_056, 19, "S6 15"),
         redis8_replica_circle: ("redis8-replica-circle", 1, 3_472, 12, ""),
         upgrade_failover: ("upgrade-failover", 1, 1_541, 18, ""),
+        valkey_no_one: ("valkey-no-one", 0, 5, 4, ""),
         valkey_circle: ("valkey-circle", 0, 157, 11, ""),
         valkey_demotion_dropped: ("valkey-demotion-dropped", 0, 39, 11, "L4 9"),
         valkey_empty_shard: ("valkey-empty-shard", 1, 288, 9, ""),

@@ -68,7 +68,9 @@ fn changed<'a>(
     }
     match scenarios.len() - pairs.len() {
         _ if pairs.is_empty() => {
-            return Err(ScenarioError("--switch changes nothing: each world has these values already".into()));
+            return Err(ScenarioError(
+                "--switch changes nothing: each world has these values already".into(),
+            ));
         }
         0 => {}
         count => out::aside(format_args!("worlds that have these values already are left out: {count}")),

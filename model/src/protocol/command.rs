@@ -107,7 +107,16 @@ pub enum CommandError {
     Text(String),
 }
 
+/// Stands for `NO ONE` in [`Command::Replicate`], because the released type has no variant for it. It is a
+/// valid name, so [`Command::parse`] never returns it as an `Err`.
+pub(super) const NO_ONE: &str = "noone00000000000000000000000000000000000";
+
 impl Command {
+    /// Returns Valkey's `REPLICATE NO ONE`. A node refuses it unless it has the switch `replicate_no_one`.
+    pub fn replicate_no_one() -> Self {
+        Self::Replicate(Err(NO_ONE.into()))
+    }
+
     /// Reads the arguments after `CLUSTER`. The numbers of arguments and the error texts are those
     /// of Redis 7.0.
     ///

@@ -4,7 +4,7 @@ use core::net::IpAddr;
 
 use crate::effect::{Effect, Reply, Stamp};
 use crate::input::{Delay, Dice, Timer};
-use crate::protocol::command::{Command, SetSlot, SlotList};
+use crate::protocol::command::{Command, NO_ONE, SetSlot, SlotList};
 use crate::protocol::step::{StepContext, mutation};
 use crate::state::{NodeState, Peer};
 use crate::types::address::{Address, Flags};
@@ -27,6 +27,7 @@ impl NodeState {
             Command::SetSlot { slots, action } => self.set_slots(&slots, &action, dice, cx),
             Command::BadSetSlot(text) => self.bad_set_slot(text),
             Command::Forget(node) => self.forget(&node, cx),
+            Command::Replicate(Err(name)) if &*name == NO_ONE => self.replicate_no_one(cx),
             Command::Replicate(node) => self.replicate(&node, cx),
             Command::BumpEpoch => {
                 let word = if self.bump_epoch(cx.config) { "BUMPED" } else { "STILL" };
@@ -336,11 +337,11 @@ impl NodeState {
     }
 
     /// CLUSTER REPLICATE: makes this node a replica. It must be empty, and take the other node for a
-    /// master.
+    /// master. With Valkey's `NO ONE` a replica deletes its keys, and becomes a master in a new shard.
     ///
     /// - **Source**: `clusterCommand` (7.0:5710)
-    /// - **Switches**: `replicate_skips_own_master`
-    /// - **Worlds**: `replicate-chain`, `valkey-circle`
+    /// - **Switches**: `replicate_skips_own_master`, `replicate_no_one`
+    /// - **Worlds**: `replicate-chain`, `valkey-circle`, `valkey-no-one`
     fn replicate(
         &mut self,
         node: &Result<NodeId, Box<str>>,
@@ -364,6 +365,32 @@ impl NodeState {
         self.set_master(id, cx);
         self.save_update();
         Ok(())
+    }
+
+    fn replicate_no_one(&mut self, cx: &mut StepContext<'_>) -> Result<(), Refusal> {
+        if !cx.config.rules.replicate_no_one {
+            return Err("wrong number of arguments for 'cluster|replicate' command".into());
+        }
+        if self.is_master() {
+            return Ok(());
+        }
+        self.become_empty_master(cx);
+        self.end_manual_failover(cx);
+        self.close_all_slots();
+        if cx.config.rules.shard_ids {
+            self.draw_shard_id();
+        }
+        self.scratch.has_news = true;
+        self.routes_changed();
+        self.save_update();
+        Ok(())
+    }
+
+    fn become_empty_master(&mut self, cx: &mut StepContext<'_>) {
+        let me = self.my_index();
+        self.set_node_as_master(me);
+        cx.out.push(Effect::Replicate(None));
+        cx.out.push(Effect::FlushAll);
     }
 
     /// CLUSTER SET-CONFIG-EPOCH: gives a config epoch to a new node, before it meets others.
@@ -400,10 +427,7 @@ impl NodeState {
         let was_replica = self.has_left_master || !self.is_master();
         self.has_left_master = was_replica && !hard && cx.config.rules.reset_nodes_rejoin;
         if !self.is_master() {
-            let me = self.my_index();
-            self.set_node_as_master(me);
-            cx.out.push(Effect::Replicate(None));
-            cx.out.push(Effect::FlushAll);
+            self.become_empty_master(cx);
         }
         self.end_manual_failover(cx);
         self.close_all_slots();

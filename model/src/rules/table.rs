@@ -191,6 +191,8 @@ switches! {
         role_changes_move_replicas: off off, changed [valkey(8, 0, 0)];
         /// CLUSTER REPLICATE does nothing if it names the master that the node follows already.
         replicate_skips_own_master: off off, changed [valkey(8, 0, 0)];
+        /// CLUSTER REPLICATE NO ONE makes a replica an empty master in a shard of its own (valkey #1674).
+        replicate_no_one: off off, changed [valkey(9, 0, 0)];
         /// A node sends a PONG to all nodes when it has taken a config epoch without a vote, or follows
         /// another master (redis #14504, valkey #1295).
         changes_are_announced: off off, changed [redis(8, 4, 0), valkey(8, 1, 0)];

@@ -249,3 +249,25 @@ fn an_operator_changes_its_course() {
     let no_wait = "[[operator]]\nscript = ['A: BUMPEPOCH']\nrecover = [['B: BUMPEPOCH']]";
     assert!(over("abort-during-ask", no_wait).is_err_and(|why| why.0.contains("begins with `wait")));
 }
+
+#[test]
+fn shard_ids_show_a_replica_that_follows_no_one() {
+    let world = "valkey-no-one";
+    for (state, at_rest, wanted) in [
+        (
+            "R.shard == A.shard && A.shard != B.shard && B.sees(R).shard == R.shard && R.has(k)",
+            false,
+            Some(0),
+        ),
+        ("R.is_master && !R.has(k) && R.shard != A.shard && B.sees(R).shard == A.shard", false, Some(1)),
+        ("R.shard == B.shard || nodes.exists(n, n.sees(R).shard != R.shard)", true, None),
+    ] {
+        assert_eq!(steps(world, "", state, at_rest), wanted, "{state}");
+    }
+    let at_master = "[[operator]]\nscript = ['A: replicate no one']";
+    assert_eq!(steps(world, at_master, "operator(1).done && A.has(k) && A.shard == R.shard", false), Some(1));
+    assert_eq!(steps(world, "rules = 'redis_8'", "operator(1).stopped && R.is_replica", false), Some(1));
+    let refused =
+        over(world, "rules = 'hardened'\n[[never]]\nstate = 'B.sees(R).shard == 0'").expect_err("no ids");
+    assert!(refused.0.contains("the rules of B have no shard ids"), "{refused}");
+}

@@ -16,6 +16,7 @@ impl Player<'_> {
         let place = match command.as_str() {
             "SETSLOT" => 3,
             "SETSLOTSRANGE" => words.len() - 1,
+            "REPLICATE" if words.len() > 2 => usize::MAX,
             "MEET" | "FORGET" | "REPLICATE" => 1,
             _ => usize::MAX,
         };

@@ -29,6 +29,8 @@ pub(super) struct Mentions {
     pub(super) slot: bool,
     /// The nodes whose `pfail` or `fail` the condition reads, as bits.
     pub(super) suspected: u8,
+    /// The nodes whose records of shard ids the condition reads, as bits.
+    pub(super) shards_at: u8,
     pub(super) facts: Vec<Fact>,
 }
 

@@ -208,6 +208,11 @@ impl Reader<'_> {
 
     fn mention(&mut self, fact: Fact, of: &Expr) {
         self.mentions.facts.push(fact);
+        if matches!(fact, Fact::Shard | Fact::SeenShard) {
+            let reader = if let Expr::Fact(Fact::Sees, two) = of { &two[0] } else { of };
+            self.mentions.shards_at |=
+                if let Expr::Value(node @ 0..8) = *reader { 1 << node } else { u8::MAX };
+        }
         if matches!(fact, Fact::SeenPfail | Fact::SeenFail) {
             self.mentions.suspected |= match of {
                 Expr::Fact(Fact::Sees, two) => match two[1] {

@@ -7,11 +7,13 @@ use crate::check::scenario::{Belief, FaultKind, NodeSpec, Scenario, ScenarioErro
 /// Facts that depend on what a node thinks of all other nodes.
 const SUMS: [Fact; 3] = [Fact::ClusterOk, Fact::Serves, Fact::Get];
 /// Facts whose values change when exchangeable nodes (the key `symmetric`) change places.
-const NUMBERS: [Fact; 4] = [Fact::Epoch, Fact::CurrentEpoch, Fact::LastVoteEpoch, Fact::SeenEpoch];
+const NUMBERS: [Fact; 6] =
+    [Fact::Epoch, Fact::CurrentEpoch, Fact::LastVoteEpoch, Fact::SeenEpoch, Fact::Shard, Fact::SeenShard];
 /// Facts that depend on which writes count as acknowledged.
 const WRITES: [Fact; 3] = [Fact::Written, Fact::Copy, Fact::Get];
 /// Facts that a dead node forgets if the option `keep_views_of_dead` is off.
-const VIEWS: [Fact; 9] = [
+const VIEWS: [Fact; 10] = [
+    Fact::Shard,
     Fact::HasJob,
     Fact::PausesWrites,
     Fact::Sees,
@@ -109,6 +111,16 @@ impl Condition {
                  unless the condition begins with `A.up &&`"
                     .into(),
             );
+        }
+        for (n, node) in scenario.nodes.iter().enumerate() {
+            if self.mentions.shards_at >> n.min(7) & 1 == 1
+                && !scenario.rules_of(node.rules.as_deref())?.shard_ids
+            {
+                return wrong(format!(
+                    "the rules of {} have no shard ids; valkey_9_1 and redis_8 have them",
+                    node.name
+                ));
+            }
         }
         if options.known_failures && self.reads(&[Fact::SeenPfail]) {
             return wrong("with the option `known_failures` no node is ever PFAIL; ask for `fail`".into());

@@ -25,6 +25,7 @@ pub(crate) trait States {
             | Fact::SeenMaster
             | Fact::SeenReplica
             | Fact::SeenReplicaOf
+            | Fact::SeenShard
             | Fact::SeenAddress
             | Fact::SeenPfail
             | Fact::SeenFail => self.opinion(fact, node >> 8, node & 0xff),
@@ -38,6 +39,7 @@ pub(crate) trait States {
                 let me = state().myself();
                 self.named(me.master.filter(|_| me.is_replica()).as_ref())
             }
+            Fact::Shard => self.opinion(Fact::SeenShard, node, node),
             Fact::ClusterOk => state().state_ok().into(),
             Fact::Owner => self.named(state().owner(slot()).map(|p| &p.id)),
             Fact::Importing => self.named(state().importing().get(&slot())),
@@ -63,6 +65,13 @@ pub(crate) trait States {
             Fact::SeenReplica => peer.is_replica().into(),
             Fact::SeenReplicaOf => self.named(peer.master.filter(|_| peer.is_replica()).as_ref()),
             Fact::SeenAddress => (peer.address == self.state(about).myself().address).into(),
+            Fact::SeenShard => {
+                // The number of an id is its first place in the records of all nodes.
+                let (id, nodes) =
+                    (self.state(by).shard_of(&peer.id), || (0..self.count()).map(|n| self.state(n)));
+                let records = nodes().flat_map(|by| nodes().map(move |about| by.shard_of(&about.me())));
+                1 + records.take_while(|other| *other != id).count() as i64
+            }
             Fact::SeenPfail => peer.is_pfail().into(),
             Fact::SeenFail => peer.is_fail().into(),
             _ => 0,

@@ -70,9 +70,9 @@ impl ScriptStep {
         matches!(self, Self::Command { input: Input::Command { command: Command::Forget(_), .. }, .. })
     }
 
-    /// Whether the step is CLUSTER REPLICATE.
+    /// Whether the step is CLUSTER REPLICATE with a node.
     pub(super) fn replicates(&self) -> bool {
-        matches!(self, Self::Command { input: Input::Command { command: Command::Replicate(_), .. }, .. })
+        matches!(self, Self::Command { input: Input::Command { command: Command::Replicate(Ok(_)), .. }, .. })
     }
 }
 
@@ -101,7 +101,7 @@ const COMMANDS: [(&str, &str); 16] = [
     ("FLUSHSLOTS", "FLUSHSLOTS"),
     ("MEET", "MEET NODE"),
     ("FORGET", "FORGET NODE"),
-    ("REPLICATE", "REPLICATE NODE"),
+    ("REPLICATE", "REPLICATE NODE or REPLICATE NO ONE"),
     ("BUMPEPOCH", "BUMPEPOCH"),
     ("SET-CONFIG-EPOCH", "SET-CONFIG-EPOCH EPOCH"),
     ("RESET", "RESET, RESET HARD or RESET SOFT"),
@@ -214,6 +214,10 @@ impl Scenario {
                 return wrong(format!("it reads {form}, without a channel"));
             }
             let input = Input::Publish { sharded: false, channel: [].into(), message: [].into() };
+            return Ok(ScriptStep::Command { at, input, text, refusal });
+        }
+        if words.join(" ").eq_ignore_ascii_case("REPLICATE NO ONE") {
+            let input = Input::Command { command: Command::replicate_no_one(), dice: Dice::Least };
             return Ok(ScriptStep::Command { at, input, text, refusal });
         }
         let args = self.arguments(&word, &words)?;
