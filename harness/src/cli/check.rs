@@ -111,6 +111,10 @@ pub(crate) struct Check {
     /// own, with the names of scenario and property added.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["all", "list", "compare", "sweep"])]
     svg: Option<PathBuf>,
+    /// Write the counterexample into this file in the Informal Trace Format of Apalache and Quint. Its name
+    /// ends with `.itf.json`. Several files are named like those of --svg.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["all", "list", "compare", "sweep", "switch"])]
+    itf: Option<PathBuf>,
     /// Write a report into this directory: `index.html` lists all scenarios, and each has a page
     /// with pictures. With `--all` or `--compare` the sets of rules stand side by side.
     #[arg(long, value_name = "DIR", conflicts_with = "list")]
@@ -258,6 +262,9 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
         if let Some(file) = args.svg.as_ref().filter(|_| !is_child()) {
             draw(file, scenarios.len() > 1, checked)?;
         }
+        if let Some(file) = args.itf.as_ref().filter(|_| !is_child()) {
+            write_traces(file, scenarios.len() > 1, &run)?;
+        }
         let violated = checked.properties.iter().find(|p| p.steps.is_some());
         named = named.or(violated.or(checked.properties.first()).map(|p| p.name.clone()));
         if args.html.is_some() {
@@ -402,15 +409,8 @@ fn draw(file: &Path, has_others: bool, c: &Checked) -> Result<(), ScenarioError>
         out::aside(format_args!("{}: nothing was found that a picture could show", c.scenario));
     }
     for (of, story) in &stories {
-        let mut name = file.file_stem().unwrap_or_default().to_os_string();
-        if has_others {
-            name.push(format!("-{}", c.scenario.replace(|c: char| c == '/' || c.is_control(), "-")));
-        }
-        if stories.len() > 1 {
-            name.push(format!("-{of}"));
-        }
-        name.push(".svg");
-        let path = file.with_file_name(name);
+        let path =
+            file_of_run(file, [has_others.then_some(&c.scenario), (stories.len() > 1).then_some(of)], ".svg");
         let title = format!("{} (rules: {})", c.scenario, c.rules);
         std::fs::write(&path, picture(&title, story))
             .map_err(|e| ScenarioError(format!("{}: {e}", path.display())))?;
@@ -421,6 +421,37 @@ fn draw(file: &Path, has_others: bool, c: &Checked) -> Result<(), ScenarioError>
         out::aside(format_args!("{} shows: {shown}", path.display()));
     }
     Ok(())
+}
+
+/// Writes a trace for each violated property, and for each question whose state is reached.
+fn write_traces(file: &Path, has_others: bool, run: &Run) -> Result<(), ScenarioError> {
+    let (world, results) = (&run.scenario.name, &run.findings.results);
+    let count = results.iter().filter(|it| it.itf.is_some()).count();
+    if count == 0 {
+        out::aside(format_args!("{world}: nothing was found that a trace could show"));
+    }
+    let has_two_extensions = file.to_string_lossy().ends_with(".itf.json");
+    let file = if has_two_extensions { file.with_extension("") } else { file.into() };
+    let mut questions = 0;
+    for result in results {
+        questions += usize::from(result.asks.is_some());
+        let Some(trace) = &result.itf else { continue };
+        let of = result.asks.map_or(result.name.clone(), |_| format!("question-{questions}"));
+        let path = file_of_run(&file, [has_others.then_some(world), (count > 1).then_some(&of)], ".itf.json");
+        std::fs::write(&path, trace).map_err(|e| ScenarioError(format!("{}: {e}", path.display())))?;
+        out::aside(format_args!("{} has the run of: {}", path.display(), result.name));
+    }
+    Ok(())
+}
+
+/// Returns `file` with the names that tell one run from the others, and with another extension.
+fn file_of_run(file: &Path, names: [Option<&String>; 2], extension: &str) -> PathBuf {
+    let mut whole = file.file_stem().unwrap_or_default().to_os_string();
+    for name in names.into_iter().flatten() {
+        whole.push(format!("-{}", name.replace(|c: char| c == '/' || c.is_control(), "-")));
+    }
+    whole.push(extension);
+    file.with_file_name(whole)
 }
 
 /// Returns the text of a built-in scenario or of a file.

@@ -6,6 +6,7 @@ pub(super) mod data_deeds;
 pub(super) mod deeds;
 pub(super) mod facts;
 mod handover;
+mod itf;
 pub(super) mod job_deeds;
 mod jobs;
 pub(super) mod print;

@@ -52,6 +52,8 @@ pub struct Judged {
     pub steps: Option<usize>,
     /// That run.
     pub story: Option<Story>,
+    /// That run as JSON, in the Informal Trace Format of Apalache and Quint.
+    pub itf: Option<String>,
     /// An earlier property that the same run violates.
     pub same_run_as: Option<String>,
     /// Whether that run could end well with one election more than the budget allows.
@@ -95,6 +97,7 @@ impl World {
             let same = earlier.find(|(_, run)| run.zip(found).is_some_and(|(a, b)| a.is_same_run(b)));
             let reads_writes =
                 question.map_or(name == "S6m" && found.is_none(), |it| it.state.reads_writes());
+            let story = found.map(|run| self.story(name, run));
             Judged {
                 name: name.into(),
                 asks: question.map(|it| it.asks),
@@ -102,7 +105,8 @@ impl World {
                 is_listed: found.is_some() || question.is_some() || expected(name).is_some(),
                 is_expected: wanted.is_none_or(|it| it == found.is_some()) || found.is_none() && !is_over,
                 steps: found.map(|run| run.path.steps.len()),
-                story: found.map(|run| self.story(name, run)),
+                itf: found.zip(story.as_ref()).map(|(run, story)| self.itf(run, story)),
+                story,
                 same_run_as: same.map(|(name, _)| (*name).into()),
                 lacks_election: found.is_some_and(|run| self.is_due_to_spent_elections(name, run)),
                 leaves_out_excused: has_excused && reads_writes,
