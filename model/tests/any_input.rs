@@ -232,6 +232,8 @@ fn a_run_by(rules: Rules, inputs: Vec<Any>) {
         assert_eq!(follower, state, "a copy in place is a copy");
         sane(&follower);
         sane(&state);
+        let me = state.myself();
+        assert!(!(rules.replicas_refuse_slots && me.is_replica()) || me.slots.is_empty(), "{input:?}");
         orderly(&input, &out);
         #[cfg(feature = "serde")]
         written_and_read(&mut state, &input, &out);

@@ -5,8 +5,9 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
+use crate::support::folder::Folder;
 use crate::support::peer::{Peer, connect, receive};
-use crate::support::{TestClient, TestServer, field, wait_for};
+use crate::support::{TestClient, TestServer, field, free_port, wait_for};
 use slotproof_model::wire::encode;
 use slotproof_model::{Body, Epoch, Flags, Heartbeat, Message, NodeId, SlotSet};
 use slotproof_node::trace::{Event, TraceReader};
@@ -107,6 +108,33 @@ fn directives_of_the_cluster_work_at_once() {
     assert_eq!(events.iter().filter(|e| matches!(e, Event::Config(_))).count(), 5);
     assert_eq!(events.iter().filter(|e| **e == Event::NodeTimeout(700)).count(), 1);
     assert_eq!(events.last(), Some(&Event::End));
+}
+
+#[test]
+#[ignore = "slow"]
+fn only_a_replica_with_the_rules_of_redis_takes_slots() {
+    let refused = "-ERR Please use ADDSLOTS only with masters.";
+    for (rules, answer, slots) in [("redis_7_0", "+OK", "5"), ("hardened", refused, "1")] {
+        let (folder, master, me) = (Folder::empty(), Peer::new(7), "a".repeat(40));
+        let (name, port) = (master.name, master.port());
+        let table = format!(
+            "{name} 127.0.0.1:{port}@{port} master - 0 0 1 connected 0\n\
+             {me} :0@0 myself,slave {name} 0 0 1 connected 1\nvars currentEpoch 1 lastVoteEpoch 0\n"
+        );
+        folder.write("nodes.conf", table);
+        let node = folder.start(&format!(
+            "--cluster-enabled yes --cluster-port {} --cluster-rules {rules} --cluster-start-asks-peers no",
+            free_port()
+        ));
+        let mut client = node.client();
+        assert_eq!(client.run("CLUSTER ADDSLOTS 2"), answer);
+        assert_eq!(client.run("CLUSTER ADDSLOTSRANGE 3 4"), answer);
+        for action in [format!("NODE {me}"), format!("IMPORTING {name}")] {
+            let reply = client.run(&format!("CLUSTER SETSLOT 5 {action}"));
+            assert_eq!(reply, "-ERR Please use SETSLOT only with masters.");
+        }
+        assert_eq!(field(&mut client, "CLUSTER INFO", "cluster_slots_assigned"), slots);
+    }
 }
 
 #[test]

@@ -82,10 +82,13 @@ impl NodeState {
     }
 
     /// Executes ADDSLOTS, DELSLOTS and their variants with ranges. If one slot is refused, none is
-    /// changed. A node that adds a slot takes no new config epoch for it.
+    /// changed. A node that adds a slot takes no new config epoch for it. A hardened replica adds none:
+    /// its headers have the slots of its master, so no other node would hear of its own.
     ///
     /// - **Source**: `clusterCommand` (7.0:5360)
-    /// - **Worlds**: `gossip-create`, `gossip-same-slot`, `gossip-same-slot-keys`
+    /// - **Switches**: `replicas_refuse_slots`
+    /// - **Worlds**: `gossip-create`, `gossip-same-slot`, `gossip-same-slot-keys`,
+    ///   `hardened-replica-adds-slot`
     fn add_or_del_slots(
         &mut self,
         list: &SlotList,
@@ -107,6 +110,9 @@ impl NodeState {
         if let Some(text) = &list.then {
             return Err(text.clone());
         }
+        if add && !self.may_own_slots(cx) {
+            return Err("Please use ADDSLOTS only with masters.".into());
+        }
         self.may_change_slots(cx)?;
         let me = self.my_index();
         for slot in seen.iter() {
@@ -118,6 +124,10 @@ impl NodeState {
         self.save_update();
         self.own_slots_changed(cx);
         Ok(())
+    }
+
+    pub(crate) fn may_own_slots(&self, cx: &StepContext<'_>) -> bool {
+        !(self.myself().is_replica() && cx.config.rules.replicas_refuse_slots)
     }
 
     fn flush_slots(&mut self, cx: &mut StepContext<'_>) -> Result<(), Refusal> {

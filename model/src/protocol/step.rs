@@ -175,6 +175,13 @@ impl NodeState {
         for p in self.peers.iter().filter(|p| p.is_fail()) {
             cx.out.push(Effect::Stamp { node: p.id, stamp: crate::effect::Stamp::Failed });
         }
+        if !self.may_own_slots(cx) {
+            // The file was written under other rules.
+            for slot in self.myself().slots.iter().collect::<Vec<_>>() {
+                self.del_slot(slot, cx);
+                self.save();
+            }
+        }
         if cx.config.rules.restart_opens_slots {
             self.check_foreign_keys(cx);
         }

@@ -119,6 +119,9 @@ switches! {
         /// is off, the names decide which of the two raises its epoch and wins
         /// (`clusterHandleConfigEpochCollision`, 1389).
         replaced_master_yields: off on, needed world(&["H31"], "hardened-equal-takeover", "S6m");
+        /// A replica refuses ADDSLOTS and ADDSLOTSRANGE, and gives up slots of its own that its
+        /// nodes.conf names. If it is off, it owns such slots, and no other node hears of that.
+        replicas_refuse_slots: off on, needed world(&[], "hardened-replica-adds-slot", "a replica owns a slot");
     }
 
     "Which master a replica follows" {
