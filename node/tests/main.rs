@@ -55,6 +55,7 @@ mod server_commands;
 mod shared_files;
 mod shutdown_failover;
 mod slot_moves;
+mod standstill;
 mod streams;
 mod support;
 mod todays_files;

@@ -12,7 +12,12 @@ use crate::seeded::{BY_PROOF, Caught, story_file};
 
 /// Rules without a counterexample, each with the reason and with the test that compares it with
 /// Redis.
-pub const NOT_SHOWN: [(&str, &str); 4] = [
+pub const NOT_SHOWN: [(&str, &str); 5] = [
+    (
+        "after_standstill",
+        "the properties excuse the writes of a replaced master. `slotproof check hardened-woken-master --rules redis_7_0` \
+         prints the steps",
+    ),
     (
         "is_best_candidate",
         "the fault breaks no property. `slotproof check valkey-late-fail` prints the steps",

@@ -207,6 +207,7 @@ ledger! {
         hardened_empty_chain: ("hardened-empty-chain", 0, 1_180, 12, ""),
         hardened_three_failovers: ("hardened-three-failovers", 0, 135, 31, ""),
         hardened_foreign_data: ("hardened-foreign-data", 0, 73_477, 34, "") => "slow",
+        hardened_woken_master: ("hardened-woken-master", 0, 37_128, 24, "") => "slow",
         hardened_stopped_master: ("hardened-stopped-master", 0, 722, 18, ""),
         hardened_lost_vote: ("hardened-lost-vote", 0, 93, 11, ""),
         failover_replaced_reporter: ("failover-replaced-reporter", 0, 92_284, 20, "S5 3") => "slow",

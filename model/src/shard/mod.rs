@@ -12,11 +12,12 @@
 //! | [`Wait`] | who is served while a node has not joined |
 //! | [`check_name`] | whether a server is the master whose data a replica wants |
 //! | [`confirmation`] | which replies wait for a replica, and what their time limit does |
+//! | [`Waking`] | when a master that has stood still confirms writes again |
 //! | [`conf`] | which nodes.conf counts at a start |
 //! | [`keeping`] | which data files may be destroyed |
 //!
-//! [`Lineage`] and [`Inquiry`] have a state, which only their functions `step` change. The other parts
-//! are plain functions.
+//! [`Lineage`] and [`Inquiry`] have a state, which only their functions `step` change. [`Waking`] has one
+//! too. The other parts are plain functions.
 //!
 //! ```
 //! use slotproof_model::shard::{Event, Lineage, Seed, Stream};
@@ -50,6 +51,7 @@ mod name;
 mod origin;
 mod service;
 mod sync;
+mod waking;
 
 pub use files::{FilePlace, file_report};
 pub use history::{History, Mismatch, Seed};
@@ -59,3 +61,4 @@ pub use name::{Bus, NameCheck, NameReply, check_name};
 pub use origin::{HeldData, Origin, ReplicaData, Start, info_field, progress};
 pub use service::{Request, Service, Wait, ends_wait};
 pub use sync::{FullSync, NoSync};
+pub use waking::{Waking, WakingVerdict};

@@ -4,3 +4,4 @@ mod conf;
 mod inquiry;
 mod lineage;
 mod origin;
+mod waking;

@@ -164,6 +164,7 @@ impl Connection {
         let offset_before = server.control.replication_offset();
         let mut turn = Turn::begin(begun);
         turn.keep_time(begun, || server.tick());
+        server.control.notice_standstill(begun, server.data.now_ms);
         server.control.turn = Some((client, before));
         let is_cut = server.may_continue(client) && self.run_requests(&mut server, turn);
         server.control.turn = None;

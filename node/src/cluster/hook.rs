@@ -121,6 +121,9 @@ impl ClusterHook for Hook {
                 cluster.traced(|t| t.write(Event::Config(Box::new(config))));
                 cluster.input(server, Input::Reconfigured, None);
             }
+            if self.joined.is_some() {
+                cluster.begin_turn(server);
+            }
             // With `tls-replication`, a replica needs the other port of its master.
             let new_master = cluster.master_address();
             if self.joined.is_some() && new_master != master {

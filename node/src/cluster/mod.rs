@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use slotproof_model::migration::Call;
 use slotproof_model::pace::Timers;
-use slotproof_model::shard::conf;
+use slotproof_model::shard::{Waking, conf};
 use slotproof_model::view::Statistics;
 use slotproof_model::{
     Body, Config, Dice, Effect, FileReport, Input, Link, ManualFailover, Message, NodeId, NodeState, Receipt,
@@ -58,6 +58,7 @@ pub(crate) struct Cluster {
     clocks: Clocks,
     links: Links,
     timers: Timers,
+    waking: Option<Waking>,
     job_queue: JobQueue,
     transfers: migration::Transfers,
     /// Wakes the task that fires timers which end before the next cron.
@@ -179,6 +180,7 @@ impl Cluster {
             clocks: Clocks::default(),
             links: Links::default(),
             timers: Timers::default(),
+            waking: None,
             job_queue: JobQueue::default(),
             transfers: migration::Transfers::default(),
             armed_soon: Rc::default(),
@@ -402,6 +404,11 @@ impl Cluster {
                 stamps.push((entry.ping_sent, entry.pong_received));
             }
             pings = *kind == slotproof_model::Heartbeat::Ping;
+            if let Some(link) =
+                self.links.get_mut(number).filter(|_| *kind != slotproof_model::Heartbeat::Pong)
+            {
+                link.unanswered = link.unanswered.saturating_add(1);
+            }
         }
         let mut bytes = wire::encode(&message);
         let frame = if self.trace.is_on() { frame_hash(&bytes) } else { 0 };
@@ -422,6 +429,7 @@ impl Cluster {
 
     /// Handles a frame that has arrived. Returns whether its connection is still open.
     fn frame(&mut self, server: &mut Server<'_>, number: u64, bytes: &[u8]) -> bool {
+        self.begin_turn(server);
         if let Some(kind) = wire::packet_type(bytes)
             && let Some(count) = self.statistics.received.get_mut(usize::from(kind))
         {
@@ -463,12 +471,14 @@ impl Cluster {
             let (frame, from) = (frame_hash(&wire::without_greeting(bytes)), message.header.sender);
             self.traced(|t| t.write(Event::Received { link: number, from, frame }));
         }
+        self.count_pong(number, &message);
         let dice = self.roll();
         self.input(
             server,
             Input::Receive { link: at, message: Box::new(message), receipt, dice },
             Some(number),
         );
+        self.judge_waking(server);
         let Some(link) = self.links.get(number) else { return false };
         // The core ties no connection of a second node to the name that it uses.
         if let Some(peer) = speaker.filter(|id| link.peer == Some(*id)) {

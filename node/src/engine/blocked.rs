@@ -307,6 +307,11 @@ impl Server<'_> {
         let took = begun.elapsed();
         note_end(self, client, &mut reply, command, args, took);
         self.control.slot_loads.add(command, args, took, reply.mark().saturating_sub(mark));
+        let outbox = &mut self.control.clients[client].outbox;
+        outbox.answers_write |= command.has(Flag::Write);
+        if self.control.standstill.holds_writes {
+            outbox.doubt_writes();
+        }
         self.hold_output(client, unsent, requests);
         self.give_reply(client, reply, mark);
         true

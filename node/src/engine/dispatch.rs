@@ -50,10 +50,13 @@ pub fn dispatch(server: &mut Server<'_>, client: Place, reply: &mut Reply, args:
             if queues {
                 enqueue(session, reply, command, args);
             } else {
+                let may_write =
+                    command.has(Flag::Write) || command.has(Flag::MayPropagate) || command.has(Flag::IsExec);
+                session.outbox.answers_write |= may_write;
                 let first = server.control.propagation.mark();
                 run(server, client, reply, command, args);
                 // A command that only reads may delete expired keys, which need no transaction.
-                if command.has(Flag::Write) || command.has(Flag::MayPropagate) || command.has(Flag::IsExec) {
+                if may_write {
                     server.control.propagation.group(first);
                 }
                 if server.control.moves.was_flushed && server.control.scripts.run.is_none() {
@@ -122,11 +125,12 @@ fn writes_now(session: &Session, command: &Command) -> bool {
 /// The wait of a client for a job. It tries its request again whenever it is woken.
 const FOR_JOB: Blocked = Blocked { why: Waiting::Pause, until_ms: None };
 
-/// Whether a command waits because a job pauses all writes, or because it may use a held slot that
-/// it does not name.
+/// Whether a command waits because a job or a standstill pauses all writes, or because it may use a
+/// held slot that it does not name.
 #[inline]
 fn waits_for_job(server: &mut Server<'_>, client: Place, command: &Command, args: Args<'_>) -> bool {
-    let (is_paused, holds) = (server.is_paused_for_job(), server.data.dbs[0].has_held_slots());
+    let is_paused = server.is_paused_for_job() || server.control.standstill.holds_writes;
+    let holds = server.data.dbs[0].has_held_slots();
     if !is_paused && !holds {
         return false;
     }
@@ -194,7 +198,9 @@ pub(crate) fn run(
     if server.control.monitors > 0 && !command.has(Flag::Admin) {
         monitor::feed(server, client, command, args);
     }
-    let took = *server.control.command_end.insert(Instant::now()) - begun;
+    let end = *server.control.command_end.insert(Instant::now());
+    server.control.notice_standstill(end, server.data.now_ms);
+    let took = end - begun;
     let stats = server.control.stats.of(command.id);
     stats.calls += 1;
     let waits = command.has(Flag::Blocks)

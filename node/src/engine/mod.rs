@@ -28,6 +28,7 @@ mod session;
 mod shutdown;
 mod slot_loads;
 mod slowlog;
+mod standstill;
 mod sweep;
 mod tracking;
 mod transaction;
@@ -88,6 +89,7 @@ use evict::Policy;
 use limits::OutputLimit;
 use moves::Moves;
 use slot_loads::SlotLoads;
+use standstill::Standstill;
 use tracking::Tracking;
 
 /// The version of Redis whose behaviour this server has. Clients choose features by it.
@@ -155,6 +157,7 @@ pub struct Control {
     pub cluster: Option<Box<dyn ClusterHook>>,
     /// What atomic migrations of slots need.
     pub(crate) moves: Moves,
+    standstill: Standstill,
     /// 40 random hexadecimal digits, new at each start.
     pub run_id: String,
     /// The replicas of this server, and its master.
@@ -476,6 +479,7 @@ impl Engine {
             routes: None,
             cluster: None,
             moves: Moves::default(),
+            standstill: Standstill::default(),
             run_id: random_hex(),
             replication: Replication::default(),
             dumps: 0,

@@ -31,6 +31,10 @@ pub struct Outbox {
     promises: Vec<Promise>,
     /// How many such parts there have been.
     replica_waits: u64,
+    /// Whether a command that may write has run since the output was last empty.
+    pub(super) answers_write: bool,
+    /// Whether all output waits, because the node may have been replaced during a standstill.
+    pub(super) is_doubted: bool,
     /// How many bytes have been sent.
     left: u64,
     /// Since when the output has been above the soft limit, as Unix time in milliseconds.
@@ -68,6 +72,7 @@ impl Outbox {
     /// Lends the stream to a command of this client. The caller returns it with
     /// [`Outbox::take_back`].
     pub(crate) fn lend(&mut self) -> Reply {
+        self.answers_write &= !self.stream.pending().is_empty();
         let aside = self.stream.another();
         let stream = std::mem::replace(&mut self.stream, aside);
         self.lent = Some((stream.pending().len(), stream.capacity()));
@@ -167,9 +172,14 @@ impl Outbox {
         self.awaits_replica.remove(index)
     }
 
-    /// Whether output may have to wait for a write or for a replica.
+    /// Holds back all output, if it answers a write or is about to.
+    pub(super) fn doubt_writes(&mut self) {
+        self.is_doubted |= self.answers_write && (self.lent.is_some() || self.unsent() > 0);
+    }
+
+    /// Whether output may have to wait for a write or for other nodes.
     pub(crate) fn has_waits(&self) -> bool {
-        !self.held.is_empty() || !self.awaits_replica.is_empty()
+        !self.held.is_empty() || !self.awaits_replica.is_empty() || self.is_doubted
     }
 
     /// Returns the output that may be sent now. Writes up to the group `kept` are safe.
@@ -185,6 +195,9 @@ impl Outbox {
         let pending = self.stream.pending();
         if !self.has_waits() {
             return pending;
+        }
+        if self.is_doubted {
+            return &[];
         }
         let held_from = self.held.front().map(|(from, _)| from);
         let waits_from =

@@ -16,6 +16,8 @@ pub(crate) const WRITE: RequestKind =
 pub(crate) trait Serving<K: Keys>: Host<K> {
     /// Whether a node holds back all writes, because a replica or the target of a job is taking over.
     fn holds_writes(&self, s: &Self::State, node: usize) -> bool;
+    /// Whether a master holds back the writes of clients after a standstill.
+    fn is_waking(&self, s: &Self::State, node: usize) -> bool;
     /// Whether a node holds back an ASK until a replica knows that the key has left.
     fn holds_ask(&self, s: &Self::State, node: usize, key: usize) -> bool;
     fn routes<'a>(&'a self, s: &'a Self::State, node: usize) -> &'a RouteTable;
@@ -36,7 +38,9 @@ pub(crate) trait Serving<K: Keys>: Host<K> {
 
     /// Whether a running node would execute a write without ASKING.
     fn serves(&self, s: &Self::State, node: usize, key: usize) -> bool {
-        !self.holds_writes(s, node) && self.route(s, node, key, WRITE) == Route::Serve
+        !self.holds_writes(s, node)
+            && !self.is_waking(s, node)
+            && self.route(s, node, key, WRITE) == Route::Serve
     }
 
     /// Returns the legitimate node for a slot. Of the running and paused nodes that claim the slot for
@@ -93,7 +97,7 @@ impl Request {
             next.map_or(Answer::Failed, Answer::Redirected)
         };
         match host.route(s, node, key, RequestKind { asking, ..WRITE }) {
-            Route::Serve if host.holds_writes(s, node) => Answer::Paused,
+            Route::Serve if host.holds_writes(s, node) || host.is_waking(s, node) => Answer::Paused,
             Route::Serve => Answer::Served { counts: is_vouched || legitimate().is_some_and(is_liable) },
             Route::TryAgain if host.routes(s, node).holds(host.slot_of(s, key)) => Answer::Held,
             Route::Ask(..) if host.holds_ask(s, node, key) => Answer::Held,

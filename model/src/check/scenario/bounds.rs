@@ -84,6 +84,7 @@ impl Scenario {
         let mut all = Vec::new();
         if self.stale_headers == 0 {
             let remedy = match self.faults.lost_pings.is_empty() {
+                _ if self.has_any_long_pauses() => "a world with `long_pauses` can't try them",
                 true => "add `--sweep stale_headers=0..1` to try them",
                 false => "a world with `lost_pings` can't try them",
             };

@@ -28,6 +28,10 @@ pub struct DirectiveSpec {
     /// The directive `cluster-start-asks-peers`. False turns off the rule of this name for these nodes.
     /// The default is true.
     pub start_asks_peers: Option<bool>,
+    /// Each pause of these nodes lasts for longer than the node timeout, so a hardened master holds its
+    /// writes afterwards. The default is false: a pause may be too short for that, even if peers notice it.
+    /// Assumed: a replica that runs and can be reached answers within the time that its master gives it.
+    pub long_pauses: Option<bool>,
 }
 
 impl Scenario {
@@ -42,6 +46,14 @@ impl Scenario {
 
     pub(crate) fn validity_factor(&self, node: usize) -> u64 {
         self.directive(node, |it| it.replica_validity_factor).unwrap_or(self.options.replica_validity_factor)
+    }
+
+    pub(crate) fn has_long_pauses(&self, node: usize) -> bool {
+        self.directive(node, |it| it.long_pauses) == Some(true)
+    }
+
+    pub(crate) fn has_any_long_pauses(&self) -> bool {
+        (0..self.nodes.len()).any(|node| self.has_long_pauses(node))
     }
 
     /// Returns the configuration with the directives of the node at this position.
@@ -59,6 +71,17 @@ impl Scenario {
         for name in self.directives.iter().flat_map(|table| &table.nodes) {
             self.position(name)
                 .map_err(|ScenarioError(why)| ScenarioError(format!("[[directives]]: {why}")))?;
+        }
+        // A stale header does not say which PING it answers, and samples skip PONGs without news.
+        let has_each_pong = self.stale_headers == 0
+            && self.also_with.is_empty()
+            && self.options.queues.is_none()
+            && self.sampled_by().is_empty();
+        let fits = has_each_pong && self.symmetric.is_empty() && !self.options.pauses_below_timeout;
+        if !fits && self.has_any_long_pauses() {
+            let text = "`long_pauses` wants `stale_headers = 0`, and no `also_with`, `symmetric`, \
+                        `pauses_below_timeout` or option that samples";
+            return Err(ScenarioError(text.into()));
         }
         for group in &self.symmetric {
             let is_split = |table: &DirectiveSpec| {

@@ -41,6 +41,8 @@ pub(super) struct Connection {
     peers: [Option<u32>; 2],
     is_open: [bool; 2],
     pub(super) is_established: bool,
+    /// The number of PINGs and MEETs whose PONG has not arrived.
+    pub(super) unanswered: u32,
     pub(super) opened: crate::pace::Millis,
     /// When the last packet for each end arrives.
     arrivals: [Micros; 2],
@@ -81,6 +83,7 @@ impl Connections {
             peers: [Some(peer as u32), None],
             is_open: [true, false],
             is_established: false,
+            unanswered: 0,
             opened,
             arrivals: [0; 2],
             waiting: Vec::new(),
@@ -175,6 +178,7 @@ impl Run<'_> {
                     stamps.fill_in(entry);
                 }
             }
+            connection.unanswered += u32::from(*kind != Heartbeat::Pong);
             if let (Heartbeat::Ping, To::Outbound(id)) = (*kind, to) {
                 node.contact_mut(self.names.number(&id)).clock.await_pong(clock);
             }
@@ -218,7 +222,19 @@ impl Run<'_> {
                     self.step(at, Step::Bus(Input::LinkUp { peer, dice }), Some(end));
                 }
             }
-            Packet::Frame(message) => self.receive((from, at), end, peer, message),
+            Packet::Frame(message) => {
+                if end.1 == OPENER && message.is_heartbeat(Heartbeat::Pong) {
+                    connection.unanswered = connection.unanswered.saturating_sub(1);
+                    let (node, header) = (&mut self.nodes[at], &message.header);
+                    if let Some(waking) = &mut node.waking
+                        && peer.map(|name| self.names.id(name)) == Some(header.sender)
+                    {
+                        waking.note_pong(&node.core, header.sender, header.master);
+                    }
+                }
+                self.receive((from, at), end, peer, message);
+                self.judge_waking(at);
+            }
         }
     }
 

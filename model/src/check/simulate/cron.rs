@@ -4,6 +4,7 @@
 use super::run::Run;
 use crate::input::{Input, Timer};
 use crate::pace::{self, LinkAge, Millis};
+use crate::shard::Waking;
 use crate::types::id::NodeId;
 
 impl Run<'_> {
@@ -12,6 +13,7 @@ impl Run<'_> {
         self.report_replication(at);
         self.fire_timers(at);
         self.tend_jobs(at);
+        self.tend_waking(at);
         let (clock, node) = (self.clock(), &mut self.nodes[at]);
         node.crons += 1;
         if node.crons.is_multiple_of(10) {
@@ -32,6 +34,34 @@ impl Run<'_> {
         if let Some(partner) = node.core.failover_partner(&node.config.rules) {
             self.ping(at, partner);
         }
+    }
+
+    /// Handles that a node runs again after a pause of this length.
+    pub(super) fn wake(&mut self, at: usize, pause: Millis) {
+        let node = &mut self.nodes[at];
+        let longest = Waking::longest_gap_ms(&node.config.rules, self.settings.node_timeout_ms);
+        if longest.is_some_and(|longest| pause > longest) {
+            node.waking = Waking::after_standstill(&node.core, &node.config.rules, |id| {
+                let outbound = node.contact(self.names.number(id)).outbound;
+                outbound.and_then(|id| self.connections.get(id)).map_or(0, |it| it.unanswered)
+            });
+            self.tend_waking(at);
+        }
+    }
+
+    fn tend_waking(&mut self, at: usize) {
+        self.judge_waking(at);
+        let node = &self.nodes[at];
+        for id in node.waking.as_ref().map(|it| it.unheard(&node.core)).unwrap_or_default() {
+            if self.nodes[at].contact(self.names.number(&id)).clock.ping_sent == 0 {
+                self.ping(at, id);
+            }
+        }
+    }
+
+    pub(super) fn judge_waking(&mut self, at: usize) {
+        let (clock, node) = (self.clock(), &mut self.nodes[at]);
+        node.waking.take_if(|it| it.judge(&node.core, clock, self.settings.node_timeout_ms).is_over);
     }
 
     fn ping_one_at_random(&mut self, at: usize) {

@@ -161,6 +161,7 @@ impl Run<'_> {
                 self.tell_cause(|run| format!("{} resumes", run.name(at)));
                 self.nodes[at].life = Life::Up;
                 self.report_replication(at);
+                self.wake(at, self.plan.faults[number].lasts / MILLI);
             }
             Kind::Cut(from, to) => {
                 self.tell_cause(|run| format!("{} arrives again", run.cut_in_words(from, to)))
@@ -202,6 +203,7 @@ impl Run<'_> {
             (Life::Up, 0, Default::default(), true);
         (node.writes_stopped, node.writes_paused, node.timers) = (false, false, Timers::default());
         node.data.started_at = None;
+        node.waking = None;
         node.job_timers.clear();
         node.undecided.clear();
         for contact in &mut node.contacts {

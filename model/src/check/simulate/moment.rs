@@ -39,6 +39,10 @@ impl<'r> Serving<Followed> for Simulation<'r> {
         run.nodes[at].writes_stopped || run.nodes[at].writes_paused
     }
 
+    fn is_waking(&self, run: &Run<'r>, at: usize) -> bool {
+        run.nodes[at].waking.is_some()
+    }
+
     fn holds_ask(&self, run: &Run<'r>, at: usize, _: usize) -> bool {
         !run.is_confirmed(at, Subject::Ask, run.nodes[at].data.last_move)
     }

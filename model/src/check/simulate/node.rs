@@ -14,6 +14,7 @@ use crate::message::GossipEntry;
 use crate::migration::{JobName, JobTimer};
 use crate::pace::{Millis, PeerClock, Timers};
 use crate::route::RouteTable;
+use crate::shard::Waking;
 use crate::state::NodeState;
 use crate::types::id::NodeId;
 
@@ -73,6 +74,7 @@ pub(super) struct Node {
     pub(super) busy_until: Micros,
     pub(super) writes_stopped: bool,
     pub(super) writes_paused: bool,
+    pub(super) waking: Option<Waking>,
     pub(super) data: Data,
     pub(super) random: Random,
 }
@@ -99,6 +101,7 @@ impl Node {
             busy_until: 0,
             writes_stopped: core.successor().is_some(),
             writes_paused: false,
+            waking: None,
             data,
             random,
             core,

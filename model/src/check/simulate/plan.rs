@@ -240,6 +240,9 @@ impl Plan {
                 let kind = random.pick(&places).and_then(|(node, peer)| Kind::of(account.kind, node, peer));
                 let lasts = match kind {
                     Some(Kind::Absence(_)) => 12 * timeout + 10 * SECOND,
+                    Some(Kind::Pause(at)) if scenario.has_long_pauses(at) => {
+                        timeout + SECOND + duration(timeout, random)
+                    }
                     _ if scenario.options.pauses_below_timeout => random.magnitude(MILLI, timeout / 3),
                     _ => duration(timeout, random),
                 };

@@ -67,6 +67,7 @@ pub(super) fn build(mut scenario: Scenario, identity: u64) -> Result<World, Scen
         disks: aborts || has(FaultKind::Crash) || has(FaultKind::Absence) || has(FaultKind::Power),
         full_disks: has(FaultKind::FullDisk),
         marks: accounts.iter().any(|(a, _)| a.kind.row().marks),
+        wakings: scenario.has_any_long_pauses(),
         faults: aborts || !accounts.is_empty() || scenario.nodes.iter().any(|n| n.down),
         budgets: accounts.len(),
         lost_replies: bits(&mut accounts.iter().map(|(a, _)| a.kind == FaultKind::LostReply)),

@@ -39,6 +39,7 @@ pub struct Rest {
     pub(crate) lost_pings: u64,
     /// Ordered pairs of nodes between which messages are held up, as bits of [`link_bit`].
     pub(crate) cut_links: u64,
+    pub(crate) wakings: [WakingCell; MAX_NODES],
     /// What S2 and S3 need to know of elections. It does not depend on what the nodes remember.
     pub(crate) ballots: [Ballots; MAX_NODES],
     /// The number of the streams and data files ([`super::store::data`]). It is 0 in a world without them.
@@ -66,6 +67,13 @@ pub(crate) struct Cell {
     pub(crate) disk: Disk,
     /// The faults that have marked this node, as bits of [`FaultKind::mark`].
     pub(crate) marks: u8,
+}
+
+/// The sets of a [`Waking`](crate::shard::Waking), as bits. Both are empty if the node has none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct WakingCell {
+    pub(crate) heard: u8,
+    pub(crate) replicas: u8,
 }
 
 /// A node that takes a step. The step depends only on these values and on its input.
@@ -226,6 +234,8 @@ pub(crate) struct Shape {
     pub(crate) faults: bool,
     /// Whether a fault may mark nodes.
     pub(crate) marks: bool,
+    /// Whether a node has the key `long_pauses`.
+    pub(crate) wakings: bool,
     /// Whether FAILs on their way are kept as bits (option `fail_bits`).
     pub(crate) fails: bool,
     /// Whether PINGs may be lost.
@@ -286,6 +296,7 @@ impl WorldState {
             disks: true,
             full_disks: true,
             marks: true,
+            wakings: true,
             faults: true,
             budgets: MAX_BUDGETS,
             lost_replies: 0,
@@ -331,6 +342,9 @@ impl Rest {
         }
         if shape.marks {
             self.nodes[..shape.nodes].iter().for_each(|c| out.push(c.marks));
+        }
+        if shape.wakings {
+            out.extend(self.wakings[..shape.nodes].iter().flat_map(|it| [it.heard, it.replicas]));
         }
         if shape.pings {
             out.extend_from_slice(&self.lost_pings.to_le_bytes()[..LINK_BYTES]);
@@ -415,6 +429,9 @@ impl Rest {
         }
         if shape.marks {
             state.nodes[..shape.nodes].iter_mut().for_each(|c| c.marks = r.byte());
+        }
+        if shape.wakings {
+            state.wakings[..shape.nodes].fill_with(|| WakingCell { heard: r.byte(), replicas: r.byte() });
         }
         if shape.pings {
             state.lost_pings = pairs_of_nodes(&mut r);

@@ -65,6 +65,8 @@ impl Cluster {
 
     /// Sends the heartbeats that are due, and notices overdue pongs.
     pub(crate) fn watch_peers(&mut self, server: &mut Server<'_>, pacing: Pacing) {
+        self.begin_turn(server);
+        self.tend_waking(server);
         let now = self.now();
         let watched = self.core.peers().iter().filter(|p| p.owes_answers(&self.config.rules));
         let peers: Vec<(NodeId, bool)> = watched.map(|p| (p.id, p.no_address())).collect();

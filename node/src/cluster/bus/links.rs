@@ -33,6 +33,8 @@ pub(crate) struct Link {
     /// sent something on it.
     pub(crate) peer: Option<NodeId>,
     pub(crate) opened: Millis,
+    /// The number of PINGs and MEETs on it whose PONG has not arrived.
+    pub(crate) unanswered: u32,
     pub(crate) from_ip: Box<str>,
     pub(crate) local_ip: Box<str>,
     pub(crate) greetings: Greetings,
@@ -204,6 +206,7 @@ mod tests {
             outbound,
             peer,
             opened: 0,
+            unanswered: 0,
             from_ip: Box::default(),
             local_ip: Box::default(),
             greetings: Greetings::default(),

@@ -6,3 +6,4 @@ pub(super) mod cron;
 pub(super) mod during_script;
 pub(super) mod links;
 pub(super) mod tasks;
+mod waking;

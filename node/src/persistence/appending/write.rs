@@ -240,6 +240,10 @@ impl Server<'_> {
     /// Sends the output that no longer has to wait for a write.
     fn release(&mut self) {
         let before = self.control.aof.waiting.len();
+        if before > 0 {
+            // The write may have blocked this thread.
+            self.control.notice_standstill(Instant::now(), self.data.now_ms);
+        }
         while let Some(&(group, client)) = self.control.aof.waiting.front()
             && group <= self.control.aof.kept()
         {

@@ -53,6 +53,7 @@ impl World {
                     if !self.scenario.options.known_failures {
                         next.nodes[node].suspectable_after_pause = self.others(node) & self.suspectable;
                     }
+                    self.wake(&mut next, node);
                     steps.add(Move::Fault(FaultKind::Pause.at(node).then(OVER)), StepKind::Fair, &mut next);
                 }
                 Life::Down | Life::Absent => self.restart(s, node, steps),

@@ -167,7 +167,8 @@ impl World {
             return;
         }
         let awake = s.nodes[to].suspectable_after_pause >> from & 1 == 0;
-        if awake {
+        let waking = if reply { self.waking_after_pong(s, to, from) } else { s.wakings[to] };
+        if awake && waking == s.wakings[to] {
             for &(pick, expired, beat) in self.contents.beats(receiver, header, reply, from).iter() {
                 let outcome = self.contents.outcome(beat);
                 self.apply(s.next(), to, outcome, (what(pick, expired), StepKind::Fair), steps);
@@ -177,6 +178,7 @@ impl World {
                 let outcome = self.contents.outcome(beat);
                 let mut next = s.next();
                 next.nodes[to].suspectable_after_pause &= !(1 << from);
+                next.wakings[to] = waking;
                 self.apply(next, to, outcome, (what(pick, expired), StepKind::Fair), steps);
             }
         }

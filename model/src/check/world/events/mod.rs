@@ -21,4 +21,5 @@ pub(super) mod retries;
 pub(super) mod streams;
 pub(super) mod time_limits;
 pub(super) mod timers;
+mod waking;
 mod writes;

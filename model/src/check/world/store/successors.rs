@@ -92,6 +92,9 @@ impl Events<'_> {
             return self.cut(what, kind, Bound::Traffic, next);
         }
         next.tidy(self.world.shape);
+        if self.world.shape.wakings {
+            self.world.end_wakings(next);
+        }
         if self.needs_silence {
             next.only(Only::Silence);
         }

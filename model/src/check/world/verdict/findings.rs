@@ -177,7 +177,10 @@ impl Scenario {
     fn assumes(&self) -> Vec<String> {
         let settles =
             self.settles().then(|| "an operator can wait until no message is under way (`settle`)".into());
-        self.option_rows().filter_map(|row| row.assumed).chain(settles).collect()
+        let wakes = self.has_any_long_pauses().then(|| {
+            "pauses outlast the node timeout, and running replicas answer in time after them (`long_pauses`)".into()
+        });
+        self.option_rows().filter_map(|row| row.assumed).chain(settles).chain(wakes).collect()
     }
 }
 

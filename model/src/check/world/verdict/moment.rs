@@ -56,6 +56,10 @@ impl Serving<Labels> for World {
         facts.writes_stopped || facts.writes_paused
     }
 
+    fn is_waking(&self, s: &Rest, node: usize) -> bool {
+        s.wakings[node].heard != 0
+    }
+
     fn holds_ask(&self, s: &Rest, node: usize, key: usize) -> bool {
         !self.may_reply(s, node, Reply::Ask(key))
     }
