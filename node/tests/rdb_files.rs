@@ -105,7 +105,7 @@ fn a_background_save_shows_one_moment() {
 #[test]
 fn flushall_ends_a_background_save() {
     let home = Folder::empty();
-    let mut server = start(&home, &["--rdb-key-save-delay", "10000000", "--save", ""]);
+    let mut server = start(&home, &["--rdb-key-save-delay", "1000000000", "--save", ""]);
     let mut client = server.client();
     assert_eq!(client.run("MSET a 1 b 2 c 3"), "+OK");
     assert_eq!(client.run("BGSAVE"), "+Background saving started");
@@ -128,6 +128,23 @@ fn flushall_ends_a_background_save() {
     server.wait_for("Background saving terminated with success");
     drop(server);
     assert_eq!(start(&home, &[]).client().run("GET a"), "\"2\"");
+}
+
+/// The hash of a key decides whether it is in the last piece of the file.
+#[test]
+fn a_save_is_delayed_after_its_last_key_too() {
+    let server = TestServer::start(&["--rdb-key-save-delay", "1000000000", "--save", ""]);
+    let mut client = server.client();
+    for n in 0..64 {
+        assert_eq!(client.run(&format!("SET k:{n} 1")), "+OK");
+        assert_eq!(client.run("BGSAVE"), "+Background saving started");
+        wait_for("the key is saved", || {
+            assert_eq!(info(&mut client, "rdb_bgsave_in_progress"), 1);
+            info(&mut client, "current_save_keys_processed") == 1
+        });
+        assert_eq!(client.run("FLUSHALL"), "+OK");
+        assert!(info(&mut client, "rdb_changes_since_last_save") >= 2 * (n + 1), "nothing was saved");
+    }
 }
 
 #[test]

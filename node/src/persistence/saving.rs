@@ -166,8 +166,8 @@ enum Next {
     Piece(Duration),
     /// The save waits for the thread.
     Wait(FileWriter),
-    /// The thread gets nothing more: the save waits for its end.
-    Finish(FileWriter),
+    /// The thread gets nothing more: after a break, the save waits for its end.
+    Finish(FileWriter, Duration),
     /// The save has been given up.
     Nothing,
 }
@@ -265,7 +265,10 @@ pub(crate) async fn run_save(shared: Shared, number: u64) -> bool {
             Next::Wait(writer) => {
                 let _ = tokio::time::timeout(PATIENCE, writer.progress()).await;
             }
-            Next::Finish(writer) => {
+            Next::Finish(writer, delay) => {
+                if !delay.is_zero() {
+                    tokio::time::sleep(delay).await;
+                }
                 let result = writer.finish().await;
                 return shared.borrow_mut().server().end_save(number, result);
             }
@@ -405,7 +408,7 @@ impl Server<'_> {
         self.slow_writes_down(&mut running);
         let next = if running.writer.has_ended() {
             // The thread has failed. Its result says why.
-            Next::Finish(running.writer.clone())
+            Next::Finish(running.writer.clone(), Duration::ZERO)
         } else if running.writer.unwritten() >= AHEAD {
             Next::Wait(running.writer.clone())
         } else {
@@ -421,11 +424,11 @@ impl Server<'_> {
                 }
                 DumpStep::Done(piece) => {
                     running.hand_over(piece, 0);
-                    Next::Finish(running.writer.clone())
+                    Next::Finish(running.writer.clone(), running.delay.saturating_mul(keys))
                 }
                 DumpStep::Lost => {
                     running.writer.cancel();
-                    Next::Finish(running.writer.clone())
+                    Next::Finish(running.writer.clone(), Duration::ZERO)
                 }
             }
         };
