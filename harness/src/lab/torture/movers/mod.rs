@@ -15,7 +15,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use clap::{Args, ValueEnum, value_parser};
+use clap::{Args, value_parser};
 
 use self::mover::{Mover, Programs};
 pub use self::round::Outcome;
@@ -73,7 +73,7 @@ pub fn run(
     ended: impl Fn(&Outcome, &Cluster) -> io::Result<()> + Sync,
 ) -> io::Result<Table> {
     let programs = Programs::find(tool, &options.server)?;
-    let movers = options.mover.as_ref().map_or(Mover::value_variants(), std::slice::from_ref);
+    let movers = options.mover.as_ref().map_or(&[Mover::Tool, Mover::Cli][..], std::slice::from_ref);
     let strikes = (u64::from(options.seed)..).map(Strike::of_seed);
     let strikes = strikes.filter(|it| options.faults.is_empty() || options.faults.contains(&it.fault));
     // The movers take turns, so that both meet the same load of the machine.

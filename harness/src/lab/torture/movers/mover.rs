@@ -19,6 +19,8 @@ pub(super) enum Mover {
     Tool,
     /// valkey-cli or redis-cli.
     Cli,
+    /// No slot moves. This shows what a fault costs by itself.
+    None,
 }
 
 pub(super) struct Programs {
@@ -42,7 +44,11 @@ impl Programs {
     }
 
     pub(super) fn name(&self, mover: Mover) -> &'static str {
-        if mover == Mover::Tool { "slotproof" } else { self.cli_name }
+        match mover {
+            Mover::Tool => "slotproof",
+            Mover::Cli => self.cli_name,
+            Mover::None => "none",
+        }
     }
 
     /// Starts `reshard` or `fix`.
@@ -54,7 +60,7 @@ impl Programs {
         args: &str,
     ) -> io::Result<Running> {
         let (program, family) = match mover {
-            Mover::Tool => (&self.tool, "cluster"),
+            Mover::Tool | Mover::None => (&self.tool, "cluster"),
             Mover::Cli => (&self.cli, "--cluster"),
         };
         let line = format!("{family} {verb} {} --cluster-yes {args}", cluster.nodes[ENTRY].address());

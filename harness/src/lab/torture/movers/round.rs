@@ -20,8 +20,6 @@ use crate::lab::torture::role;
 const MOVE_LIMIT: Duration = Duration::from_secs(300);
 /// How long a mover or a repair may run after a fault.
 const END_LIMIT: Duration = Duration::from_secs(40);
-/// How long a move may stand beside a stalled replica. Valkey's SETSLOT gives up after two seconds.
-const STALL_LIMIT: Duration = Duration::from_secs(3);
 /// The pause between two looks at the progress.
 const PAUSE: Duration = Duration::from_millis(1);
 /// The options of the attempts to repair. `--cluster fix` asks for the first one after each
@@ -85,7 +83,7 @@ pub(super) fn run(
     mover: Mover,
 ) -> Outcome {
     let outcome = Outcome {
-        strike,
+        strike: if mover == Mover::None { Strike { point: Point::Start, ..strike } } else { strike },
         mover: (mover, programs.name(mover)),
         seen: None,
         end: None,
@@ -140,6 +138,7 @@ impl Round<'_> {
         let more = match self.outcome.mover.0 {
             Mover::Tool => &self.options.tool_args,
             Mover::Cli => &self.options.cli_args,
+            Mover::None => return self.start("info", ""),
         };
         let args = format!("--cluster-from {from} --cluster-to {to} --cluster-slots {MOVED_SLOTS} {more}");
         self.start("reshard", &args)
@@ -155,16 +154,16 @@ impl Round<'_> {
         let mut masters = [self.cluster.nodes[SOURCE].connect()?, self.cluster.nodes[TARGET].connect()?];
         let mut replica = replica_of(self.cluster, master).connect()?;
         let mut stall = || replica.ask(&["CLIENT", "PAUSE", "3600000", "WRITE"]);
-        if point == Point::Start {
+        if point == Point::Start && fault.stalls() {
             stall()?;
         }
         let mut mover = self.start_move()?;
-        self.outcome.seen = self.reach(point, &mut masters, &mut mover, MOVE_LIMIT)?;
+        self.outcome.seen = self.reach(point, &mut masters, &mut mover)?;
         let is_late = mover.end()?.is_some() && !matches!(point, Point::Start | Point::End(_));
         let strikes = self.outcome.seen.is_some() && !(is_late && fault == Fault::MoverKilled);
         if strikes && fault.stalls() {
             stall()?;
-            self.move_on(&mut masters, &mut mover)?;
+            std::thread::sleep(self.outcome.strike.stall);
         }
         let has_refused =
             (fault.stalls() || mover.end()?.is_some()) && nodes::stored_keys(&mut masters[TARGET])? == 0;
@@ -188,27 +187,6 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Waits until the move has advanced by [`Strike::stall_percent`], has ended, or stands.
-    fn move_on(&self, masters: &mut [Connection; 2], mover: &mut Running) -> io::Result<()> {
-        // A mover that plans before its first key does not stand.
-        let mut copied = self.reach(Point::Copied(1), masters, mover, END_LIMIT)?;
-        let (mut first, mut next) = (None, 0);
-        while let Some(Point::Copied(so_far)) = copied {
-            match self.reach(Point::Deleted(next), masters, mover, STALL_LIMIT)? {
-                Some(Point::Deleted(now)) => {
-                    if now >= *first.get_or_insert(now) + self.outcome.strike.stall_percent {
-                        break;
-                    }
-                    next = now + 1;
-                }
-                _ if mover.end()?.is_some() => break,
-                // A move that only copies does not stand either.
-                _ => copied = self.reach(Point::Copied(so_far + 1), masters, mover, Duration::ZERO)?,
-            }
-        }
-        Ok(())
-    }
-
     /// Waits until the move has reached a point, and returns how far it is then. Returns `None` if it
     /// does not get there.
     fn reach(
@@ -216,12 +194,11 @@ impl Round<'_> {
         point: Point,
         [source, target]: &mut [Connection; 2],
         mover: &mut Running,
-        limit: Duration,
     ) -> io::Result<Option<Point>> {
         // The client's deletions must neither look like progress, nor keep a move from 100 %.
         let keys = u64::from(unchanged(self.options.keys));
         let percent = |part: u64| (100 * part / keys).min(100);
-        let mut until = Instant::now() + limit;
+        let mut until = Instant::now() + MOVE_LIMIT;
         loop {
             let end = mover.end()?;
             let seen = match point {
@@ -238,7 +215,7 @@ impl Round<'_> {
                 }
                 Point::End(delay) => {
                     // The status is not enough: valkey-cli 9.1 ends with 0 after a failed move too.
-                    let is_done = matches!(mover.wait(limit)?, Some(End::Done(_)))
+                    let is_done = matches!(mover.wait(MOVE_LIMIT)?, Some(End::Done(_)))
                         && nodes::claimed_slots(target)? == u64::from(MOVED_SLOTS);
                     std::thread::sleep(delay);
                     return Ok(is_done.then_some(point));

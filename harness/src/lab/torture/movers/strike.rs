@@ -81,8 +81,9 @@ pub(super) struct Strike {
     pub(super) point: Point,
     /// Whether a master that starts again waits until its replica has replaced it.
     pub(super) restarts_late: bool,
-    /// The percentage of the keys that leaves the source between a stall and the crash.
-    pub(super) stall_percent: u64,
+    /// The time between a stall and the crash. Each doubling from 4 ms to 4 s is equally likely, so a crash
+    /// meets fast and slow movers both within a move and while they wait.
+    pub(super) stall: Duration,
 }
 
 impl Strike {
@@ -99,6 +100,7 @@ impl Strike {
             _ if fault.stalls() => Point::Start,
             _ => Point::End(Duration::from_millis(random.below(AFTER_END_MS))),
         };
-        Self { seed, fault, point, restarts_late: random.below(2) == 0, stall_percent: 5 + random.below(100) }
+        let (restarts_late, least) = (random.below(2) == 0, 4 << random.below(10));
+        Self { seed, fault, point, restarts_late, stall: Duration::from_millis(least + random.below(least)) }
     }
 }

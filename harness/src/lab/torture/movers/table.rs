@@ -33,6 +33,9 @@ impl fmt::Display for Outcome {
         if let Some(seen) = self.seen.filter(|seen| *seen != self.strike.point) {
             write!(f, " (seen {seen})")?;
         }
+        if self.strike.fault.stalls() {
+            write!(f, " for {} ms", self.strike.stall.as_millis())?;
+        }
         match (&self.error, self.end) {
             (Some(error), _) => return write!(f, "; no result: {error}"),
             (_, Some(End::Done(_))) => write!(f, "; status 0")?,
