@@ -47,6 +47,10 @@ fn world(like: &str, rules: &str, script: Vec<String>, properties: &[&str]) -> S
     world
 }
 
+fn never(state: &str) -> NeverSpec {
+    NeverSpec { name: Some(state.into()), state: state.into(), at_rest: false, expect: Default::default() }
+}
+
 #[track_caller]
 fn holds(world: Scenario) {
     let name = format!("{} under {}", world.name, world.rules);
@@ -185,7 +189,9 @@ fn a_former_target_of_valkey_does_not_take_its_shard_back() {
         let recipe =
             recipe('A', 'R', "", Method::Guarded).after_targets(former.to_vec(), &Rules::valkey_9_1());
         let replaced = "wait R.is_master && A.sees(R).is_master".to_string();
-        let script = [vec![replaced], lines(1, &recipe.steps(), Attempt::AfterReplacement)].concat();
+        let mut script = [vec![replaced], lines(1, &recipe.steps(), Attempt::AfterReplacement)].concat();
+        // The source has no replica.
+        script.retain(|line| !line.contains("DROP"));
         let mut world = world("failover-moved-key", rules, script, &["S6m"]);
         world.faults.absences = std::mem::take(&mut world.faults.deaths);
         let options = &mut world.options;
@@ -219,12 +225,6 @@ fn valkey_has_no_order_without_a_cost() {
     let usual = recipe.steps_of(&[Stage::NodeAtTarget, Stage::NodeAtSource]);
     let bump = [Step::send(id('B'), Command::Bump), Step::Wait(Wait::Agreement)];
     let source_first = [recipe.closing(), Step::send(id('B'), Command::Node(id('B')))];
-    let never = |state: &str| NeverSpec {
-        name: Some(state.into()),
-        state: state.into(),
-        at_rest: false,
-        expect: Default::default(),
-    };
     let (destroyed, unserved) =
         ("!nodes.exists(n, n.up && n.has(k))", "B.up && !A.claims(1) && !B.claims(1)");
     for (steps, cost) in

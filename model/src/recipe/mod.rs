@@ -8,10 +8,10 @@
 //! |---|---|
 //! | the move of a slot, and what follows when a master is replaced | [`SlotMove`] |
 //! | the move of slots by the atomic migration of a server | [`Atomic`] |
-//! | the guards for Redis and Valkey | [`Method::Guarded`], [`Dissent`], [`Fate`] |
+//! | the guards for Redis and Valkey | [`Method::Guarded`], [`Dissent`], [`Fate`], [`OldCopies`] |
 //! | the wait for epochs | [`Epochs`] |
 //! | the repair of a slot | [`Trouble`] |
-//! | decisions for which a world lacks the facts | [`Settlement`], [`Course`], [`Exclusion`], [`OldCopies`] |
+//! | decisions for which a world lacks the facts | [`Settlement`], [`Course`], [`Exclusion`] |
 //!
 //! ```
 //! use slotproof_model::NodeId;
@@ -79,6 +79,13 @@ pub enum Step {
     /// replicated](is_replicated) at `to`, and gives it to a successor of `to` that [has missed it](Fate).
     MoveKeysWithJournal {
         /// The master that has the keys.
+        from: NodeId,
+        /// The master that imports the slot.
+        to: NodeId,
+    },
+    /// Deletes the [`OldCopies`] at `from`, if it has replaced the source while the slot was open.
+    DeleteOldCopies {
+        /// The present source.
         from: NodeId,
         /// The master that imports the slot.
         to: NodeId,
@@ -167,7 +174,7 @@ impl Step {
             Self::MoveKeys { from, to }
             | Self::MoveKeysWithJournal { from, to }
             | Self::GatherKeys { from, to } => Some((from, to)),
-            Self::Send { .. } | Self::Wait(_) => None,
+            Self::Send { .. } | Self::Wait(_) | Self::DeleteOldCopies { .. } => None,
         }
     }
 }

@@ -2,8 +2,7 @@
 //! have written at the target (H48).
 //!
 //! The operator deletes such a copy if nothing has written it since a moment when the node was a replica. That is
-//! the deletion of the source, delivered late. **No world has this step**, and plans still count H48 as a risk:
-//! clients get the old value until then.
+//! the deletion of the source, delivered late. H48 stays a risk, because clients get the old value until then.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -60,6 +60,8 @@ impl<'a> Script<'a> {
                 let journal = if matches!(step, Step::MoveKeysWithJournal { .. }) { " JOURNAL" } else { "" };
                 format!("{} -> {}: MOVE {slot}{option}{journal}", name(from), name(to))
             }
+            Step::DeleteOldCopies { .. } if self.attempt != Attempt::AfterReplacement => return None,
+            Step::DeleteOldCopies { from, to } => format!("{} -> {}: DROP {slot}", name(from), name(to)),
             Step::Wait(Wait::Agreement) => format!("settle {AGREED}"),
             Step::Wait(wait) => format!("wait {}", self.condition(wait)?),
         })

@@ -147,10 +147,14 @@ impl SlotMove {
         let Self { from, to, .. } = *self;
         let send = |at, command, refusal| Step::Send { at, command, tolerated: Some(refusal) };
         let demotions = self.former.iter().map(|&master| Step::Wait(Wait::Demoted(master)));
+        let old_copies = (self.method == Method::Guarded).then_some(Step::DeleteOldCopies { from, to });
         let mut stages = vec![
             (Stage::Importing, vec![send(to, Command::Importing(from), Refusal::AlreadyOwner)]),
             (Stage::Migrating, vec![send(from, Command::Migrating(to), Refusal::NotOwner)]),
-            (Stage::Keys, demotions.chain([Step::MoveKeys { from, to }]).collect()),
+            (
+                Stage::Keys,
+                old_copies.into_iter().chain(demotions).chain([Step::MoveKeys { from, to }]).collect(),
+            ),
             (
                 Stage::NodeAtTarget,
                 vec![

@@ -42,8 +42,8 @@ impl Operator {
     pub(crate) fn lasting_obstacle(&mut self, it: &Move) -> io::Result<Option<String>> {
         let trial = match self.recipe(it)?.steps_of(&[Stage::Keys])[..] {
             _ if self.guard.holds_batch() => Trial::Undecided,
-            [Step::MoveKeysWithJournal { .. }] => self.with_journal(it, |operator| operator.trial(it))?,
-            [Step::Wait(_), ..] => Trial::Undecided,
+            [_, Step::MoveKeysWithJournal { .. }] => self.with_journal(it, |operator| operator.trial(it))?,
+            [.., Step::Wait(_), _] => Trial::Undecided,
             _ => self.trial(it)?,
         };
         Ok(match trial {

@@ -36,14 +36,13 @@ impl Operator {
                 continue;
             }
             next_stage = None;
-            match stage {
-                Stage::Migrating => self.close_journal(&first, observer)?,
-                Stage::Keys => self.delete_old_copies(&first, observer)?,
-                _ => {}
+            if stage == Stage::Migrating {
+                self.close_journal(&first, observer)?;
             }
             for step in steps {
                 match (step, &group[..]) {
                     _ if recipe.skips(&step, &refusals, *keys > keys_before) => {}
+                    (Step::DeleteOldCopies { .. }, _) => self.delete_old_copies(&first, observer)?,
                     (Step::MoveKeysWithJournal { .. }, [it]) => {
                         stopped_if(self.with_journal(it, |operator| operator.all_keys(it, keys, observer))?)?;
                     }

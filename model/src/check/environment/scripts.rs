@@ -74,6 +74,8 @@ pub(crate) struct Scripts {
     pub(crate) jobs: BTreeMap<usize, JobCommand>,
     /// The waits with `settle`, and the moves with JOURNAL.
     pub(crate) guarded: BTreeSet<usize>,
+    /// The lines with DROP.
+    pub(crate) drops: BTreeSet<usize>,
     goes_on: bool,
     /// Where the scripts of `resume` begin.
     resumes: Vec<usize>,
@@ -88,11 +90,12 @@ impl Scripts {
         id: fn(usize) -> NodeId,
     ) -> Result<Self, ScenarioError> {
         let (mut lines, mut starts, mut jobs) = (Vec::new(), Vec::new(), BTreeMap::new());
-        let mut guarded = BTreeSet::new();
+        let (mut guarded, mut drops) = (BTreeSet::new(), BTreeSet::new());
         for script in [&spec.script].into_iter().chain(&spec.resume).chain(&spec.recover) {
             starts.push(lines.len());
             for (step, text) in scenario.script(script)?.into_iter().zip(script) {
                 guarded.extend(step.is_guarded(text).then_some(lines.len()));
+                drops.extend(step.drops(text).then_some(lines.len()));
                 if let (ScriptStep::Command { text, .. }, true) = (&step, step.is_job_command()) {
                     jobs.insert(lines.len(), scenario.job_command(text, id)?);
                 }
@@ -101,7 +104,15 @@ impl Scripts {
             lines.push(None);
         }
         let recoveries = starts.split_off(1 + spec.resume.len());
-        Ok(Self { lines, jobs, guarded, goes_on: spec.goes_on, resumes: starts.split_off(1), recoveries })
+        Ok(Self {
+            lines,
+            jobs,
+            guarded,
+            drops,
+            goes_on: spec.goes_on,
+            resumes: starts.split_off(1),
+            recoveries,
+        })
     }
 
     /// Returns the place of an operator that comes to a line. At the end of a script it is done.

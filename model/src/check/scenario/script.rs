@@ -20,6 +20,8 @@ use crate::types::id::NodeId;
 /// - `A -> B: MOVE 0` and `A -> B: MOVE 0 REPLACE` repeat GETKEYSINSLOT and MIGRATE until A has no
 ///   key in the slot. With `A -> B~: MOVE 0` the operator tries again after a refusal.
 /// - `A -> B: MOVE 0 JOURNAL` keeps each key until the replicas of B have it, and restores it at a successor.
+/// - `R -> B: DROP 0` deletes the [old copies](crate::recipe::OldCopies) at R of keys that have moved to B. With
+///   FORCE it deletes each copy that it has tracked. It is read as a `Move`, with FORCE in `replace`.
 /// - `A: MIGRATESLOTS SLOTSRANGE 0 1 NODE B` and `A: CANCELSLOTMIGRATIONS` start and cancel Valkey's
 ///   atomic migration. `B: MIGRATION IMPORT 0 1` and `B: MIGRATION CANCEL ALL` do so for Redis's. The
 ///   operator does not wait for the end of the job.
@@ -63,6 +65,12 @@ impl ScriptStep {
             Self::Move { .. } => line.split_whitespace().next_back().is_some_and(is_journal),
             Self::Command { .. } => false,
         }
+    }
+
+    /// Whether this step was read from a `line` with DROP.
+    pub(crate) fn drops(&self, line: &str) -> bool {
+        matches!(self, Self::Move { .. })
+            && line.split_once(':').is_some_and(|(_, what)| what.split_whitespace().any(is_drop))
     }
 
     /// Whether the step is CLUSTER FORGET.
@@ -125,6 +133,10 @@ const SETTLE: &str = "settle ";
 
 fn is_journal(word: &str) -> bool {
     word.eq_ignore_ascii_case("JOURNAL")
+}
+
+fn is_drop(word: &str) -> bool {
+    word.eq_ignore_ascii_case("DROP")
 }
 
 impl Scenario {
@@ -249,10 +261,18 @@ impl Scenario {
             Some((last, _)) if is_journal(last) && self.streams.is_some() => {
                 return Err(ScenarioError("JOURNAL is for worlds without [streams]".into()));
             }
-            Some((last, words)) if is_journal(last) => words,
+            Some((last, words @ [first, ..])) if is_journal(last) && !is_drop(first) => words,
             _ => words,
         };
         let (slot, replace) = match words {
+            [word, rest @ ..] if is_drop(word) => match rest {
+                _ if self.streams.is_some() => {
+                    return Err(ScenarioError("DROP is for worlds without [streams]".into()));
+                }
+                [slot] => (slot, false),
+                [slot, last] if last.eq_ignore_ascii_case("FORCE") => (slot, true),
+                _ => return Err(ScenarioError("it reads `R -> B: DROP 0` or `R -> B: DROP 0 FORCE`".into())),
+            },
             [word, slot] if word.eq_ignore_ascii_case("MOVE") => (slot, false),
             [word, slot, last]
                 if word.eq_ignore_ascii_case("MOVE") && last.eq_ignore_ascii_case("REPLACE") =>

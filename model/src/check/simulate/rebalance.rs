@@ -110,7 +110,9 @@ fn add_moves(operator: &mut Operator, setup: &Setup, (from, to): (usize, usize),
             }
             recipe::Step::Wait(Wait::Replica(master)) => operator.awaits(Gate::Replicated(position(master))),
             recipe::Step::Wait(Wait::Epochs { .. }) => operator.awaits(Gate::ClaimWins(from, to)),
-            recipe::Step::Wait(_) | recipe::Step::MoveKeysWithJournal { .. } => {
+            recipe::Step::Wait(_)
+            | recipe::Step::MoveKeysWithJournal { .. }
+            | recipe::Step::DeleteOldCopies { .. } => {
                 unreachable!("only a guarded move has these steps")
             }
         }

@@ -279,8 +279,10 @@ impl Setup {
             let expect = if question.expected == Some(true) { Expect::Violated } else { Expect::Holds };
             properties.insert(question.name.clone(), expect);
         }
-        if world.scripts.iter().any(|scripts| !scripts.guarded.is_empty()) {
-            return Err(SimulationError("a simulated operator knows neither `settle` nor JOURNAL".into()));
+        if world.scripts.iter().any(|scripts| !scripts.guarded.is_empty() || !scripts.drops.is_empty()) {
+            return Err(SimulationError(
+                "a simulated operator knows neither `settle`, JOURNAL nor DROP".into(),
+            ));
         }
         let world =
             Some(OfWorld { scenario: scenario.clone(), scripts: world.scripts, keys, forgotten, never });

@@ -185,6 +185,12 @@ pub(crate) enum Move {
         operator: u8,
         restores_at: Option<u8>,
     },
+    /// An operator deals with the old copies of moved keys, and talks to this node.
+    OldCopy {
+        operator: u8,
+        node: u8,
+        step: state::departed::CopyStep,
+    },
     /// A MIGRATE of this key begins, or is refused. Without a key, no key is left to move.
     Migrate {
         operator: u8,

@@ -1,6 +1,9 @@
 //! The state of a world, which consists of small numbers. The states of nodes and the messages are
 //! stored once, and named by their numbers ([`super::store::contents`]).
 
+pub(super) mod departed;
+
+use self::departed::Departed;
 use core::ops::{Deref, DerefMut};
 
 use super::super::scenario::{
@@ -209,6 +212,7 @@ pub(crate) struct OperatorCell {
     /// The replicas that have executed its next command before their master, as bits.
     pub(crate) repeated: u8,
     pub(crate) journal: Option<Journal>,
+    pub(crate) departed: Option<Departed>,
 }
 
 /// The key that an operator keeps until the replicas of the master `at` have it.
@@ -379,8 +383,10 @@ impl Rest {
         }
         for op in &self.operators[..shape.operators] {
             let has_journal = u8::from(op.journal.is_some());
-            out.extend_from_slice(&[op.at, op.repeated, op.phase as u8 | has_journal << 3 | op.deaths << 4]);
+            let repeated = op.repeated | u8::from(op.departed.is_some()) << MAX_NODES;
+            out.extend_from_slice(&[op.at, repeated, op.phase as u8 | has_journal << 3 | op.deaths << 4]);
             out.extend(op.journal.map(|it| it.at | it.key << 3 | (it.label as u8) << 5));
+            op.departed.iter().for_each(|it| it.encode(out));
         }
         if shape.operators > 0 {
             out.push(self.transfers.len() as u8);
@@ -478,7 +484,8 @@ impl Rest {
         }
         for op in &mut state.operators[..shape.operators] {
             op.at = r.byte();
-            op.repeated = r.byte();
+            let repeated = r.byte();
+            op.repeated = repeated & !(1 << MAX_NODES);
             let b = r.byte();
             op.phase = [
                 OperatorPhase::Works,
@@ -491,6 +498,7 @@ impl Rest {
             op.deaths = b >> 4;
             let journal = |b: u8| Journal { at: b & 7, key: b >> 3 & 3, label: LABELS[usize::from(b >> 5)] };
             op.journal = (b & 8 != 0).then(|| journal(r.byte()));
+            op.departed = (repeated >> MAX_NODES == 1).then(|| Departed::decode(|| r.byte()));
         }
         if shape.operators > 0 {
             for _ in 0..r.byte() {
@@ -571,6 +579,10 @@ impl Rest {
     pub(crate) fn journalled(&mut self, key: usize) -> impl Iterator<Item = &mut Label> {
         let journals = self.operators.iter_mut().filter_map(|it| it.journal.as_mut());
         journals.filter(move |it| usize::from(it.key) == key).map(|it| &mut it.label)
+    }
+
+    pub(crate) fn departed(&mut self) -> impl Iterator<Item = &mut Departed> {
+        self.operators.iter_mut().filter_map(|it| it.departed.as_mut())
     }
 
     /// Returns the number of MIGRATE requests that their sources have given up.

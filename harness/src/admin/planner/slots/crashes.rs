@@ -321,7 +321,7 @@ impl<'a> Worlds<'a> {
         }
         let commands = self.pair.commands(whole.cast);
         let keys = commands.recipe(self.way, self.pair.from, self.pair.to).steps_of(&[Stage::Keys]);
-        if master == self.pair.to && matches!(keys[..], [Step::MoveKeysWithJournal { .. }]) {
+        if master == self.pair.to && matches!(keys[..], [_, Step::MoveKeysWithJournal { .. }]) {
             let script = [commands.lines(&keys, Attempt::First), vec![NOT_FINISHED.into()]].concat();
             let draft = self.reopened(Draft { script, clients: 1, ..self.opened(whole) });
             trials.extend(self.at_stage(crashes, &draft, "while clients change keys of the journal", early));

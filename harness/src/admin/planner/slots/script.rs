@@ -123,7 +123,9 @@ impl Commands<'_> {
             scripts.push(whole(format!("{wait} && {is_wrong}"), &[recipe.correction()], false));
             wait += &format!(" && !({is_wrong})");
         }
-        scripts.push(whole(wait, &if opens_only { recipe.opening() } else { recipe.steps() }, !opens_only));
+        let mut steps = if opens_only { recipe.opening() } else { recipe.steps() };
+        steps.retain(|step| from != self.from || !matches!(step, Step::DeleteOldCopies { .. }));
+        scripts.push(whole(wait, &steps, !opens_only));
         scripts
     }
 }

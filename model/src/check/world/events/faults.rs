@@ -150,6 +150,7 @@ impl World {
         // again.
         cell.disk = if for_good || cell.disk == Disk::Free { Disk::Free } else { Disk::Full };
         base.forget_pings(node);
+        base.departed().for_each(|it| it.note_end(node));
         self.drop_waiting_setslots(&mut base, node);
         let cell = &mut base.nodes[node];
         if kind == FaultKind::Power {

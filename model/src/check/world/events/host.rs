@@ -112,6 +112,9 @@ impl Host<Labels> for World {
 
     #[inline]
     fn show_change(&self, s: &mut Rest, node: usize, change: Change, is_saved: bool) {
+        if let Change::Plain(write) = change {
+            s.departed().for_each(|it| it.note_write(node, write.key.into(), write.label == Label::None));
+        }
         match change {
             Change::Numbered(_) => self.show_keys(s, node),
             Change::Plain(write) if is_saved => self.set_copy(s, node, write.key.into(), write.label),

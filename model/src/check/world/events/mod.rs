@@ -13,6 +13,7 @@ pub(super) mod invitations;
 pub(super) mod jobs;
 mod journal;
 pub(super) mod links;
+mod old_copies;
 pub(super) mod operators;
 pub(super) mod pings;
 mod repeated_setslot;

@@ -29,6 +29,7 @@ impl World {
                     steps.add(what, StepKind::Fair, &mut next);
                 }
             }
+            self.tracking_moves(s, who, steps);
             if phase == OperatorPhase::Works && !self.awaits_journal(s, who) {
                 self.works(s, who, line, steps);
             }
@@ -65,6 +66,7 @@ impl World {
                 self.passes(s, who, line, Move::WaitIsOver { operator }, steps);
             }
             Turn::Command(node) => self.sends_command(s, who, line, node, steps),
+            Turn::Move(_) if scripts.drops.contains(&line) => self.drops(s, who, line, steps),
             Turn::Move(all) if all.is_empty() => {
                 self.jumps(s, who, line + 1, Move::Migrate { operator, key: None }, steps)
             }
@@ -152,7 +154,8 @@ impl World {
         let goes_on = phase.is_busy() || self.scripts[who].recoveries((phase, 0)).next().is_some();
         let (at, deaths) = if goes_on { (line as u8, s.operators[who].deaths) } else { (0, 0) };
         let journal = s.operators[who].journal.filter(|_| phase == OperatorPhase::Works);
-        s.operators[who] = OperatorCell { at, phase, deaths, repeated: 0, journal };
+        let departed = s.operators[who].departed.filter(|_| goes_on && phase != OperatorPhase::Dead);
+        s.operators[who] = OperatorCell { at, phase, deaths, repeated: 0, journal, departed };
     }
 
     /// Returns whether some operator may still tell a node to forget this one.
@@ -248,6 +251,7 @@ impl World {
             let is_replicated = || self.listed_replicas(s, from).any(|(n, _)| s.runs(n) && latest(n));
             next.keys[key].confirmed |= self.excuses && latest(from) && is_replicated();
             self.put(&mut next, from, key, Label::None);
+            self.note_departure(&mut next, t);
             let keeps = |who: &usize| self.scripts[*who].guarded.contains(&s.operators[*who].at.into());
             if let Some(who) = t.operator.map(usize::from).filter(keeps) {
                 next.operators[who].journal = Some(Journal { at: t.to, key: t.key, label: t.label });

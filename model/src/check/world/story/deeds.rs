@@ -8,6 +8,7 @@ use crate::check::world::events::faults::OVER;
 use crate::check::world::events::held_replies::TimeLimit;
 use crate::check::world::events::links::{is_reply, source, target};
 use crate::check::world::shell::{In, Pick};
+use crate::check::world::state::departed::CopyStep;
 use crate::check::world::state::{Op, Stage, TransferCell, WorldState};
 use crate::check::world::store::messages::{Item, What};
 use crate::check::world::verdict::judge::copy;
@@ -186,6 +187,7 @@ impl World {
             | Move::ReplicaJoins { .. }
             | Move::WaitIsOver { .. }
             | Move::Journal { .. }
+            | Move::OldCopy { .. }
             | Move::OperatorDies { .. }
             | Move::OperatorReturns { .. }
             | Move::OperatorRecovers { .. }
@@ -207,6 +209,9 @@ impl World {
         }
         if matches!(step.what, Move::Journal { restores_at: Some(_), .. }) {
             return Some("a live replay cannot restore a key from a journal".into());
+        }
+        if matches!(step.what, Move::OldCopy { step: CopyStep::Deletes { .. }, .. }) {
+            return Some("a live replay cannot delete an old copy".into());
         }
         let Move::Fault(incident) = step.what else { return None };
         let why = || format!("a live replay cannot bring about the fault `{}`", incident.kind.key());

@@ -5,6 +5,7 @@ use std::fmt::{Display, Write};
 use crate::check::environment::methods::*;
 use crate::check::scenario::ScriptStep;
 use crate::check::world::shell::Pick;
+use crate::check::world::state::departed::CopyStep;
 use crate::check::world::state::{Disk, Label, Life, Op, OperatorPhase, WorldState};
 use crate::check::world::store::messages::What;
 use crate::check::world::{Move, World};
@@ -120,6 +121,16 @@ impl World {
                     }
                     None => format!("{who}: the replicas have {key}, so it leaves the journal"),
                 }
+            }
+            Move::OldCopy { operator, node, step } => {
+                let what = match step {
+                    CopyStep::Tracks { key } => format!("tracks writes to the copy of {}", self.key(key)),
+                    CopyStep::Asks => "asks which of the moved keys it has".into(),
+                    CopyStep::Deletes { key } => format!("deletes the copy of {}", self.key(key)),
+                    CopyStep::Keeps { key } => format!("leaves the copy of {}", self.key(key)),
+                    CopyStep::Ends => "has no old copy to delete".into(),
+                };
+                format!("{} at {}: {what}", self.operator(operator), n(node))
             }
             Move::Migrate { operator, key: None } => {
                 format!("{}: no key is left to move", self.operator(operator))
