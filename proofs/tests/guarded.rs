@@ -9,20 +9,20 @@ use slotproof_model::recipe::{Attempt, Command, Method, Script, SlotMove, Stage,
 use slotproof_model::{NodeId, Rules};
 use slotproof_proofs::{built_in, explore};
 
-const SERVERS: [&str; 3] = ["redis_7_0", "redis_8", "valkey_9_1"];
+pub(crate) const SERVERS: [&str; 3] = ["redis_7_0", "redis_8", "valkey_9_1"];
 /// An operator at this line still reacts to a failover.
-const NOT_FINISHED: &str = "wait operator(1).done";
+pub(crate) const NOT_FINISHED: &str = "wait operator(1).done";
 
 fn id(name: char) -> NodeId {
     NodeId::from_seed(name.into())
 }
 
-fn lines(slot: usize, steps: &[Step], attempt: Attempt) -> Vec<String> {
+pub(crate) fn lines(slot: usize, steps: &[Step], attempt: Attempt) -> Vec<String> {
     let name = |it: &NodeId| ('A'..='Z').filter(|name| id(*name) == *it).collect::<String>();
     Script::new(slot, &name, attempt).lines(steps)
 }
 
-fn recipe(from: char, to: char, replicas: &str, method: Method) -> SlotMove {
+pub(crate) fn recipe(from: char, to: char, replicas: &str, method: Method) -> SlotMove {
     let mut recipe = SlotMove::new(id(from), id(to)).guarded(replicas.chars().map(id));
     recipe.method = method;
     recipe
@@ -40,14 +40,14 @@ fn moves(all: &[(char, char, usize)], method: Method) -> Vec<String> {
     script
 }
 
-fn world(like: &str, rules: &str, script: Vec<String>, properties: &[&str]) -> Scenario {
+pub(crate) fn world(like: &str, rules: &str, script: Vec<String>, properties: &[&str]) -> Scenario {
     let expect = properties.iter().map(|name| (name.to_string(), Expect::Holds)).collect();
     let mut world = Scenario { rules: rules.into(), expect, also_with: Vec::new(), ..built_in(like) };
     world.operators[0].script = script;
     world
 }
 
-fn never(state: &str) -> NeverSpec {
+pub(crate) fn never(state: &str) -> NeverSpec {
     NeverSpec { name: Some(state.into()), state: state.into(), at_rest: false, expect: Default::default() }
 }
 

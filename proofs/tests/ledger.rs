@@ -258,7 +258,7 @@ ledger! {
         failover_replica_with_slots: ("failover-replica-with-slots", 0, 1_370, 14, "L2 7"),
         failover_moved_key: ("failover-moved-key", 0, 4_246, 27, "S6m 19"),
         hardened_moved_key: ("hardened-moved-key", 0, 90_224, 23, "") => "slow",
-        failover_old_copy: ("failover-old-copy", 0, 5_744, 29, "S6m 20"),
+        failover_old_copy: ("failover-old-copy", 0, 7_872, 31, "S6m 20"),
         hardened_old_copy: ("hardened-old-copy", 0, 6_948, 23, ""),
         slow_replica_import: ("slow-replica-import", 0, 41_942, 25, ""),
         slow_replica_ask: ("slow-replica-ask", 0, 41_748, 25, ""),

@@ -23,6 +23,7 @@ mod layers;
 mod ledger;
 mod manual;
 mod mixed;
+mod old_copies;
 mod partial_order;
 mod parts;
 mod quick_moves;

@@ -130,7 +130,8 @@ impl Life {
 pub(crate) struct KeyCell {
     pub(crate) written: bool,
     /// Whether a replica has confirmed the last write. It may not be lost then, even if the key
-    /// has moved on and its new owner dies. Only S6m needs this.
+    /// has moved on and its new owner dies. A deletion at the target counts too while a replica of the source has the key.
+    /// Only S6m needs this.
     pub(crate) confirmed: bool,
     pub(crate) memory: [Label; MAX_NODES],
     pub(crate) disk: [Label; MAX_NODES],

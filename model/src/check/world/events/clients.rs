@@ -77,7 +77,7 @@ impl World {
         let cell = &mut next.keys[key];
         if legitimate {
             cell.written = op == Op::Write;
-            cell.confirmed = false;
+            cell.confirmed = self.excuses && op == Op::Delete && self.is_left_at_replica(s, at, key);
             let old = |l: &mut Label| {
                 if *l != Label::None {
                     *l = Label::Old;
@@ -96,6 +96,17 @@ impl World {
         };
         self.put_as(&mut next, at, key, own, legitimate);
         next
+    }
+
+    /// Whether a master has imported a key of which a replica of another master still has a copy. If that replica
+    /// is promoted, a deletion here is undone, although the master that has acknowledged it has not failed.
+    fn is_left_at_replica(&self, s: &Rest, at: usize, key: usize) -> bool {
+        let follows = |node: usize| self.contents.facts(s.nodes[node].state).replica_of.map(usize::from);
+        let keeps = |node: usize| self.has_key(s, node, key) && follows(node).is_some_and(|it| it != at);
+        let is_deleted_again = s.keys[key].confirmed && !s.keys[key].written;
+        (self.has_key(s, at, key) || is_deleted_again)
+            && self.core(s, at).importing().contains_key(&self.slot_of(s, key))
+            && (0..self.shape.nodes).any(keeps)
     }
 
     /// Changes a key at a master, for no client.

@@ -259,8 +259,8 @@ impl World {
     /// operators wait for without end.
     fn untried_steps(&self, all: &mut BTreeMap<String, String>) {
         let answers = self.all_answers();
-        let of = |who: usize| self.scripts[who].drops.iter().map(move |at| self.command_number(who, *at));
-        let drops = Vec::from_iter((0..self.scripts.len()).flat_map(of));
+        let drops = self.scripts.iter().flat_map(|it| (0..it.lines.len()).map(|at| it.drops.contains(&at)));
+        let drops = Vec::from_iter(drops);
         let mut waits_in_vain = false;
         for (number, step) in self.scripts.iter().flat_map(|it| &it.lines).enumerate() {
             let Some(step) = step else {
@@ -287,11 +287,7 @@ impl World {
                 }
                 ScriptStep::Move { from, to, slot, .. } if !is(&self.tried.moved[number]) => {
                     let name = |n: &usize| &self.scenario.nodes[*n].name;
-                    let (word, does) = if drops.contains(&(number as u16)) {
-                        ("DROP", "deletes")
-                    } else {
-                        ("MOVE", "moves")
-                    };
+                    let (word, does) = if drops[number] { ("DROP", "deletes") } else { ("MOVE", "moves") };
                     let line = format!("{} -> {}: {word} {slot}", name(from), name(to));
                     let error = self.tried.refused[number].get().map(|error| format!(": {error}"));
                     let what = format!("`{line}` {does} no key in any run{}", error.unwrap_or_default());
