@@ -80,12 +80,6 @@ fn each_client_gets_its_own_replies() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn a_pause_between_rounds_changes_no_reply() {
-    serves_all_kinds_of_clients(&TestServer::start(&["--io-threads", "1", "--io-uring-pause", "1000"]));
-}
-
-#[test]
 fn waiting_clients_are_served_without_io_uring() {
     blocking::play(&TestServer::start(&BOTH_WAYS[1]));
 }

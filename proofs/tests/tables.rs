@@ -191,7 +191,7 @@ const AREAS: [(&str, &[&str]); 12] = [
             "bind-source-addr",
             "socket-mark-id",
             "io-threads*",
-            "io-uring*",
+            "io-uring",
             "*_cpulist",
             "oom-*",
             "disable-thp",

@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use tokio::io::Interest;
 use tokio::task::{spawn_local, unconstrained, yield_now};
@@ -24,8 +24,6 @@ use crate::resp::keys_ahead;
 
 /// The most clients of a round.
 const CLIENTS: usize = 64;
-/// `io-uring-pause` follows a round with fewer clients than this. Larger rounds are hardly cheaper for each.
-const ENOUGH_CLIENTS: usize = 16;
 /// The buffer that the clients of a round share for reading, and the largest part of one client, in bytes.
 const BUFFER: usize = 256 * 1024;
 const LARGEST_PART: usize = 32 * 1024;
@@ -42,10 +40,9 @@ pub(crate) fn start_rounds(shared: &Shared) {
         Ok(ring) => {
             control.has_ring = true;
             parking::open();
-            let pause = Duration::from_micros(control.config.int(key::IO_URING_PAUSE).unsigned_abs());
             // The task yields by itself. The runtime's budget would make ready sockets look idle.
             spawn_local(unconstrained(
-                Rounds { shared: Rc::clone(shared), ring, buffer: vec![0; BUFFER] }.run(pause),
+                Rounds { shared: Rc::clone(shared), ring, buffer: vec![0; BUFFER] }.run(),
             ));
         }
         Err(e) => control.log.notice(&fallback(&e)),
@@ -63,24 +60,18 @@ struct Rounds {
 }
 
 impl Rounds {
-    async fn run(mut self, pause: Duration) {
+    async fn run(mut self) {
         let mut round = Vec::with_capacity(CLIENTS);
         let line = loop {
             poll_fn(parking::poll_ready).await;
             let has_more = parking::take_ready(&mut round, CLIENTS);
             self.serve(&round).await;
-            let was_small = (1..ENOUGH_CLIENTS).contains(&round.len());
             round.clear();
             if let Some(e) = self.ring.failure() {
                 break fallback(e);
             }
             if has_more {
                 yield_now().await;
-            } else if was_small && !pause.is_zero() {
-                after_woken_tasks().await;
-                // The whole thread sleeps. In the runtime each request would wake it, and its timers have
-                // steps of a millisecond.
-                std::thread::sleep(pause);
             }
         };
         parking::close();

@@ -1,6 +1,6 @@
 //! All directives of redis.conf 7.0 (config.c `static_configs`): the older name, the type and the
 //! default of each, and whether it has an effect here. `cluster-databases`, `cluster-rules`,
-//! `cluster-start-asks-peers`, `io-uring`, `io-uring-pause` and `trace` are added, which Redis does not have.
+//! `cluster-start-asks-peers`, `io-uring` and `trace` are added, which Redis does not have.
 
 use std::marker::PhantomData;
 
@@ -192,7 +192,6 @@ directives! {
     IO_THREADS "io-threads" "" Int(1, 128) "1" FIXED USED;
     IO_THREADS_DO_READS "io-threads-do-reads" "" YesNo "no" FIXED IDLE;
     IO_URING "io-uring" "" YesNo "yes" FIXED USED;
-    IO_URING_PAUSE "io-uring-pause" "" Int(0, 1000) "0" FIXED USED;
     JEMALLOC_BG_THREAD "jemalloc-bg-thread" "" YesNo "yes" CHANGES IDLE;
     KEY_LOAD_DELAY "key-load-delay" "" Int(i32::MIN as i64, i32::MAX as i64) "0" CHANGES USED;
     LATENCY_MONITOR_THRESHOLD "latency-monitor-threshold" "" Int(0, i64::MAX) "0" CHANGES USED;
@@ -322,7 +321,7 @@ pub const HIDDEN: [&str; 8] = [
 /// Whether CONFIG GET needs the full name of a directive. [`HIDDEN`] cannot grow, because its length is
 /// part of its public type.
 pub(super) fn is_hidden(name: &str) -> bool {
-    HIDDEN.contains(&name) || key::IO_URING.is(name) || key::IO_URING_PAUSE.is(name)
+    HIDDEN.contains(&name) || key::IO_URING.is(name)
 }
 
 /// Finds a directive by any of its names, in upper or lower case.
