@@ -189,26 +189,51 @@ fn a_listed_certificate_keeps_its_limits_for_clients_and_on_the_bus() {
 fn the_ca_file_completes_a_chain_and_its_skipped_parts_are_logged() {
     let root = Certificates::new();
     let issuer = root.intermediate("Issuer", |_| ());
-    let (mut server, port) = start(&issuer, "");
+    let (mut server, port) = start(&issuer, "--tls-auth-clients no");
     let mut options = issuer.for_client("client");
+    assert_has(&ping(port, &options), "is missing: add that issuer, or make this certificate a root");
     options.cacert = Some(root.path("ca.crt").into());
     assert_eq!(ping(port, &options), "+PONG");
+    let rootless = "\"CN=Issuer\" admits no peer, because its issuer \"CN=Test authority\" is missing";
+    assert_has(&server.client().run("CONFIG SET tls-auth-clients yes"), rootless);
 
     let text = |of: &Certificates| std::fs::read_to_string(of.path("ca.crt")).unwrap();
     let (other, file) = (text(&Certificates::of_authority("Other", |_| ())), issuer.path("all.crt"));
-    for (more, warning) in [
-        (String::new(), "\"CN=Issuer\" counts as a root"),
-        (other.clone(), "admits no peer, because its issuer \"CN=Test authority\" is missing"),
-        (format!(" {other}"), "BEGIN does not start its line, so entry 2 is skipped"),
+    let mut admin = server.client();
+    let mut list = |first: String| {
+        std::fs::write(&file, first + &text(&issuer)).unwrap();
+        admin.run(&format!("CONFIG SET tls-ca-cert-file {file}"))
+    };
+    for (first, warning) in [
+        (other.clone(), rootless),
+        (format!(" {other}"), "or other characters in that line, so the section at line"),
         (other[1..].to_owned(), "a section has no BEGIN line"),
-        (other[..100].to_owned(), "a section has no END line"),
-        (other.replacen("MII", "MIJ", 1), "the certificate is malformed"),
         (other.replace("CERTIFICATE", "X509 CRL"), "a list of revoked certificates has no effect"),
     ] {
-        std::fs::write(&file, text(&issuer) + &more).unwrap();
-        assert_eq!(server.client().run(&format!("CONFIG SET tls-ca-cert-file {file}")), "+OK");
+        assert_eq!(list(first), "+OK");
         server.wait_for(warning);
     }
+    for (first, error) in [
+        (other[..100].to_owned(), "a section has no END line: replace or remove the section at line 1"),
+        (other.trim_end().to_owned(), "END is not alone in its line"),
+        (other.replacen("MII", "MIJ", 1), "the certificate is malformed"),
+    ] {
+        assert_has(&list(first), error);
+    }
+}
+
+#[test]
+fn only_the_first_authority_of_a_name_admits_a_certificate_without_a_key_identifier() {
+    let (first, second) = (Certificates::new(), Certificates::new());
+    second.issue("named", |it| it.use_authority_key_identifier_extension = true);
+    let both = [&first, &second].map(|it| std::fs::read(it.path("ca.crt")).unwrap()).concat();
+    for it in [&first, &second] {
+        std::fs::write(it.path("ca.crt"), &both).unwrap();
+    }
+    let (mut server, port) = start(&first, "");
+    assert_eq!(ping(port, &second.for_client("named")), "+PONG");
+    assert_has(&ping(port, &second.for_client("client")), "refuses the certificate");
+    server.wait_for("issue it again with an authorityKeyIdentifier");
 }
 
 /// Our own client does not start with such a certificate, so this test uses rustls alone.
@@ -260,7 +285,7 @@ fn a_file_that_cannot_be_used_ends_the_start_and_is_named() {
     for (options, text) in [
         ("--tls-cert-file gone.crt".to_owned(), "tls-cert-file gone.crt: No such file"),
         ("--tls-cert-file cut.crt".to_owned(), "cut.crt: the certificate is malformed"),
-        ("--tls-ca-cert-file cut.crt".to_owned(), "cut.crt: there is no valid certificate"),
+        ("--tls-ca-cert-file cut.crt".to_owned(), "cut.crt: the certificate is malformed"),
         ("--tls-ca-cert-file .".to_owned(), "tls-ca-cert-file .: this is not a regular file"),
         ("--tls-key-file locked.key".to_owned(), "locked.key: a key with a password is not supported"),
         (format!("--tls-cert-file {}", of("node.key")), "node.key: the file has no certificate"),
@@ -279,6 +304,7 @@ fn a_file_that_cannot_be_used_ends_the_start_and_is_named() {
         ),
         ("--tls-protocols TLSv1.1".to_owned(), "tls-protocols must allow TLSv1.2 or TLSv1.3"),
         ("--tls-ciphers DEFAULT:!AES:!CHACHA20".to_owned(), "tls-ciphers allows none of"),
+        ("--tls-ciphers DEFAULT:@SECLEVEL=3".to_owned(), "a @SECLEVEL above 2 is not supported"),
         ("--tls-ciphersuites TLS_AES_128_CCM_SHA256".to_owned(), "tls-ciphersuites allows none of"),
         (format!("--port {port}"), "port and tls-port are both"),
     ] {

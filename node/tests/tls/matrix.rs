@@ -126,10 +126,11 @@ impl Judge {
     }
 
     /// Returns whether a peer is admitted as a client and as a server, in TLS 1.2 and then in 1.3. The
-    /// error is the reply that refuses the CA file, or the CA directory.
+    /// error is the reply that refuses `trusted`: a CA file, a CA directory, or both with a space.
     #[allow(deprecated, reason = "ring is the only provider in this build")]
     fn admits(&mut self, trusted: &str, shown: &[&Made]) -> Result<Vec<bool>, String> {
-        let (file, dir) = if trusted.ends_with('/') { ("", trusted) } else { (trusted, "") };
+        let alone = if trusted.ends_with('/') { ("", trusted) } else { (trusted, "") };
+        let (file, dir) = trusted.split_once(' ').unwrap_or(alone);
         let words = ["CONFIG", "SET", "tls-ca-cert-file", file, "tls-ca-cert-dir", dir];
         let reply = self.admin.run_args(&words.map(str::as_bytes));
         if reply != "+OK" {
@@ -283,6 +284,8 @@ fn each_ca_file_with_each_chain() {
             ("another root", text(&[other])),
             ("the issuer and another root", text(&[issuer, other])),
             ("the leaf", text(&[leaf])),
+            ("the issuer", text(&[issuer])),
+            ("a limited issuer alone", text(&[limited])),
             ("a renewed root", text(&[expired, root])),
             ("a crossed root", text(&[crossed, other])),
             ("a limited issuer", text(&[limited, root])),
@@ -322,19 +325,96 @@ fn each_ca_file_with_each_chain() {
             }
         }
         matrix.compare("a directory without hashes", &dir("plain"), &[leaf, issuer], "openssl rehash");
+    });
+}
 
-        // The exceptions of docs/tls.md. A listed authority has signed these chains within its limits.
-        let damaged = text(&[root]) + &text(&[other]).replacen("MII", "MIJ", 1);
-        for (content, chain) in [
-            (text(&[issuer]), [leaf, issuer]),
-            (text(&[root, false_root]), [forged, false_issuer]),
-            (damaged, [leaf, issuer]),
-        ] {
-            let file = maker.file(&content);
-            assert_eq!(matrix.node.admits(&file, &chain), Ok(vec![true; 4]));
-            assert!(!matrix.valkey.admits(&file, &chain).unwrap_or_default().contains(&true));
+#[test]
+#[ignore = "needs Valkey 9.1, Redis 8.8 and openssl"]
+fn each_pair_of_authorities_with_one_name() {
+    Matrix::run(|matrix, maker| {
+        let issue = |name, above: Option<&Made>, how: &str| {
+            maker.issue(name, above, &format!("authorityKeyIdentifier=none; {how}"))
+        };
+        let [first, second, edwards, expired] =
+            &["", "", "key -algorithm ED25519", "-not_after 20210101000000Z"]
+                .map(|how| issue("root", None, how));
+        let all = [first, second, edwards, expired, &issue("root", Some(edwards), "")];
+        let peers =
+            all.map(|it| [issue("leaf", Some(it), ""), maker.issue("leaf", Some(it), ""), it.clone()]);
+        let mut compare = |row: &str, trusted: &str, signers: [usize; 2]| {
+            for (n, peer) in signers.iter().flat_map(|i| &peers[*i]).enumerate() {
+                matrix.compare(&format!("{row} {signers:?}, peer {n}"), trusted, &[peer], "");
+            }
+        };
+        for (a, b) in (0..all.len()).flat_map(|a| (0..all.len()).map(move |b| (a, b))) {
+            compare("a file", &maker.file(&text(&[all[a], all[b]])), [a, b]);
         }
-        assert_eq!(matrix.node.admits(&limited.crt, &[leaf, issuer]), Ok(vec![false, true, false, true]));
+        let other = &issue("other", Some(first), "");
+        let back = &issue("root", Some(other), &format!("-key {}", first.key));
+        compare("a circle", &maker.file(&text(&[back, other, first])), [0, 1]);
+
+        let dir = |name: &str, files: &[(u8, &[&Made])]| {
+            for (number, content) in files {
+                let hash =
+                    std::fs::read_to_string(maker.openssl("x509 -noout -hash -in", &[&content[0].crt]));
+                maker.0.write(&format!("{name}/{}.{number}", hash.unwrap().trim()), text(content));
+            }
+            format!("{}/{name}/", maker.0.name())
+        };
+        compare("a directory", &dir("both", &[(0, &[first]), (1, &[second])]), [0, 1]);
+        compare("a gap", &dir("gap", &[(0, &[first]), (2, &[second])]), [0, 1]);
+        compare("no first number", &dir("late", &[(1, &[second])]), [0, 1]);
+        compare("another hash", &dir("bundle", &[(0, &[other, second])]), [0, 1]);
+        compare(
+            "a file and a directory",
+            &format!("{} {}", first.crt, dir("one", &[(0, &[second])])),
+            [0, 1],
+        );
+    });
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1, Redis 8.8 and openssl"]
+fn each_damage_to_each_section() {
+    let damages: [fn(&str) -> String; 20] = [
+        |it| it.to_owned(),
+        |it| it.trim_end().to_owned(),
+        |it| it[1..].to_owned(),
+        |it| format!("\n\u{feff}{it}"),
+        |it| it.replace('\n', "\r"),
+        |it| it.replace('\n', " \t\r\n"),
+        |it| it.replace('\n', "\n\n"),
+        |it| it.replace('\n', " ") + "\n",
+        |it| it.replace('=', ""),
+        |it| it.replacen('\n', "\n\n", 1),
+        |it| it.replacen('\n', "\n\n", 2),
+        |it| it.replacen('\n', "\n  ", 2),
+        |it| it.replacen('\n', " text\n", 1),
+        |it| it.replacen('\n', "\nName: text\n\n", 1),
+        |it| it.replacen("\nM", "\n*", 1),
+        |it| it.replacen("\nM", "\nA", 1),
+        |it| it.replace("\n-----END", "\n\n-----END"),
+        |it| it.replace("END ", "END X"),
+        |it| format!("{} text\n", it.trim_end()),
+        |it| it.replacen(it.split_inclusive('\n').nth(2).unwrap(), "", 1),
+    ];
+    Matrix::run(|matrix, maker| {
+        let [root, issuer, leaf] = &maker.chain("", "");
+        let other = maker.issue("other", None, "");
+        let key = maker.openssl("ec -in", &[&other.key]);
+        let sections = [&root.crt, &other.crt, &key].map(|it| std::fs::read_to_string(it).unwrap());
+        for (n, damage) in damages.iter().enumerate() {
+            for place in 0..sections.len() {
+                let mut sections = sections.clone();
+                sections[place] = damage(&sections[place]);
+                sections.swap(0, 1);
+                let (row, file) = (format!("damage {n} to section {place}"), maker.file(&sections.concat()));
+                // OpenSSL passes over a section that has lost its line breaks.
+                let reason =
+                    if sections.iter().any(|it| it.lines().count() == 1) { "BEGIN is not alone" } else { "" };
+                matrix.compare(&row, &file, &[leaf, issuer], reason);
+            }
+        }
     });
 }
 

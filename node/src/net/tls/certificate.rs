@@ -106,9 +106,7 @@ impl Extensions {
             "2.5.29.15" => self.key_usage = Some(Decode::from_der(value)?),
             "2.5.29.17" => {
                 self.other_names = Decode::from_der(value)?;
-                if let Some(wrong) = self.other_names.iter().find(|it| !it.tag().is_context_specific()) {
-                    return Err(wrong.tag().value_error().into());
-                }
+                self.other_names.iter().try_for_each(check_name)?;
             }
             "2.5.29.19" => self.basic = Some(Decode::from_der(value)?),
             "2.5.29.30" => self.name_limits = Some(Decode::from_der(value)?),
@@ -118,7 +116,9 @@ impl Extensions {
                 self.netscape_type = Some(*BitString::from_der(value)?.raw_bytes().first().unwrap_or(&0));
             }
             // Redis checks neither revocations nor policies, even if their extensions are critical.
-            "2.5.29.31" => drop(Vec::<Vec<Any>>::from_der(value)?),
+            "2.5.29.31" => {
+                Vec::<Vec<Any>>::from_der(value)?.iter().try_for_each(|it| check_distribution_point(it))?
+            }
             "2.5.29.32" | "2.5.29.33" | "2.5.29.36" | "2.5.29.54" | "1.3.6.1.5.5.7.48.1.5" => {}
             // Delegated addresses (RFC 3779) and proxies (RFC 3820) have rules of their own.
             "1.3.6.1.5.5.7.1.7" | "1.3.6.1.5.5.7.1.8" | "1.3.6.1.5.5.7.1.14" => return Ok(false),
@@ -141,7 +141,7 @@ pub(super) struct Certificate {
     pub(super) flaw: Option<String>,
     /// Only a local file can give them.
     pub(super) settings: TrustSettings,
-    /// The first and the last second in which it is valid.
+    /// The second from which it is valid, and the one from which OpenSSL 3 calls it expired.
     validity: [u64; 2],
     body: Body,
     signed: Vec<u8>,
@@ -207,7 +207,9 @@ impl Certificate {
                     _ => true,
                 })
         };
-        self.issuer == other.subject && self.extensions.authority.as_ref().is_none_or(fits)
+        self.issuer == other.subject
+            && self.extensions.authority.as_ref().is_none_or(fits)
+            && family(&self.body.algorithm).zip(family(&other.body.key.algorithm)).is_none_or(|(a, b)| a == b)
     }
 
     pub(super) fn is_own_issuer(&self) -> bool {
@@ -271,7 +273,7 @@ impl Certificate {
     pub(super) fn outdated(&self, now: UnixTime) -> Option<String> {
         let (words, second) = match self.validity {
             [first, _] if now.as_secs() < first => ("is not valid before", first),
-            [_, last] if now.as_secs() > last => ("expired on", last),
+            [_, last] if now.as_secs() >= last => ("expired on", last),
             _ => return None,
         };
         let date = timestamp(i64::try_from(second).unwrap_or(0).saturating_mul(1000));
@@ -283,6 +285,48 @@ impl fmt::Display for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.subject.fmt(f)
     }
+}
+
+/// Returns a number that a key shares with its signatures: for RSA, DSA, ECDSA, Ed25519 and Ed448.
+fn family(algorithm: &Any) -> Option<usize> {
+    let id = dotted(algorithm.decode_as::<Vec<Any>>().ok()?.first()?);
+    let arcs = ["1.2.840.113549.1.1.", "1.2.840.10040.", "1.2.840.10045.", "1.3.101.112", "1.3.101.113"];
+    arcs.iter().position(|arc| id.starts_with(arc))
+}
+
+/// Checks the structure of a `GeneralName`. OpenSSL takes any bytes as a text, and any identifier.
+fn check_name(name: &Any) -> der::Result<()> {
+    let der = name.to_der()?;
+    match der[0] {
+        0x81 | 0x82 | 0x86 | 0x87 => Ok(()),
+        0xa0 => match &parts(name)?[..] {
+            [id, value] if id.tag() == Tag::ObjectIdentifier && value.to_der()?[0] == 0xa0 => Ok(()),
+            _ => Err(name.tag().value_error().into()),
+        },
+        _ => GeneralName::from_der(&der).map(drop),
+    }
+}
+
+/// Checks that a `DistributionPoint` has a place or an issuer, and the names of both.
+fn check_distribution_point(fields: &[Any]) -> der::Result<()> {
+    let mut is_named = false;
+    for field in fields {
+        let names = match (field.to_der()?[0], field.value()) {
+            (0xa0, place @ [0xa0, ..]) => parts(&Any::from_der(place)?)?,
+            (0xa0, [0xa1, ..]) => Vec::new(),
+            (0x81, _) => continue,
+            (0xa2, [_, ..]) => parts(field)?,
+            _ => return Err(field.tag().value_error().into()),
+        };
+        names.iter().try_for_each(check_name)?;
+        is_named = true;
+    }
+    is_named.then_some(()).ok_or_else(|| Tag::Sequence.value_error().into())
+}
+
+/// Returns the parts of a sequence that has another tag.
+fn parts(tagged: &Any) -> der::Result<Vec<Any>> {
+    Any::new(Tag::Sequence, tagged.value())?.decode_as()
 }
 
 /// Returns a time as seconds since 1970. An earlier one, which `Time` refuses, is 0.

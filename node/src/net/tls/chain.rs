@@ -8,7 +8,7 @@ use std::ptr;
 
 use der::asn1::Any;
 use rustls::CertificateError as Kind;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::UnixTime;
 
 use super::certificate::{Certificate, dotted};
 use super::names;
@@ -56,9 +56,6 @@ fn refusal(kind: Kind, why: impl Into<String>) -> Refusal {
 #[derive(Debug)]
 pub(super) struct Authorities {
     listed: Vec<Certificate>,
-    /// Whether nothing is listed but intermediate certificates. Redis then admits no peer. Here the
-    /// highest listed certificate of a chain stands for its root.
-    is_rootless: bool,
     /// Where they come from, for errors.
     source: String,
     /// What the files have that has no effect.
@@ -78,15 +75,12 @@ impl Authorities {
             let reason = warnings.first().map_or(String::new(), |first| format!(" ({first})"));
             return Err(format!("{source}: there is no valid certificate{reason}"));
         }
-        let is_root = |it: &Certificate| it.is_own_issuer() || it.settings.trusted.is_some();
-        let is_rootless = !listed.iter().any(|it| is_root(it) || it.subject == it.issuer);
-        let mut all = Self { listed, is_rootless, source, note: warnings.first().cloned(), warnings };
+        let mut all = Self { listed, source, note: warnings.first().cloned(), warnings };
         for it in &all.listed {
-            let link = || match all.issuer_of(&[it], UnixTime::now()) {
+            let link = || match first_issuer(&all.listed, it, UnixTime::now()) {
                 _ if is_root(it) => None,
                 Some(issuer) => it.is_signed_by(issuer).err(),
-                None if is_rootless => Some(format!("counts as a root. Redis needs {} too", it.issuer)),
-                None => Some(format!("admits no peer, because its issuer {} is missing", it.issuer)),
+                None => Some(lacks_root(it)),
             };
             let why = it.flaw.clone().or_else(|| it.unsupported_key());
             if let Some(why) = why.or_else(|| it.outdated(UnixTime::now())).or_else(link) {
@@ -99,23 +93,27 @@ impl Authorities {
         Ok(all)
     }
 
-    /// Returns an error if no listed certificate has a key whose signatures can be checked.
-    pub(super) fn check_keys(&self) -> Result<(), String> {
-        let reasons: Option<Vec<_>> = self.listed.iter().map(Certificate::unsupported_key).collect();
-        reasons.map_or(Ok(()), |why| {
-            Err(format!("{}: the certificate {} {}", self.source, self.listed[0], why[0]))
-        })
+    /// Returns an error if no peer can be admitted: there is no root whose signatures can be checked.
+    pub(super) fn check_roots(&self) -> Result<(), String> {
+        let roots = self.listed.iter().filter(|it| is_root(it));
+        let reasons: Option<Vec<_>> = roots.map(|it| Some((it, it.unsupported_key()?))).collect();
+        let Some(reasons) = reasons else { return Ok(()) };
+        let (it, why) = reasons.into_iter().next().unwrap_or_else(|| {
+            let highest = self.intermediates_of(&self.listed[0]).pop().unwrap_or(&self.listed[0]);
+            (highest, lacks_root(highest))
+        });
+        Err(format!("{}: the certificate {it} {why}", self.source))
     }
 
     /// Returns the listed certificates between `leaf` and its root.
-    pub(super) fn intermediates_of(&self, leaf: &Certificate) -> Vec<CertificateDer<'static>> {
+    pub(super) fn intermediates_of<'a>(&'a self, leaf: &'a Certificate) -> Vec<&'a Certificate> {
         let mut chain = vec![leaf];
         while chain.len() < MAX_CHAIN
-            && let Some(issuer) = self.issuer_of(&chain, UnixTime::now()).filter(|it| !it.is_own_issuer())
+            && let Some(issuer) = next_unused(&self.listed, &chain, UnixTime::now())
         {
             chain.push(issuer);
         }
-        chain[1..].iter().map(|it| it.der.clone()).collect()
+        chain.split_off(1)
     }
 
     /// Checks the certificate of a peer. `shown` has the other certificates that the peer has sent.
@@ -126,7 +124,7 @@ impl Authorities {
         role: Role,
         now: UnixTime,
     ) -> Result<(), Refusal> {
-        let chain = self.chain(leaf, shown, role, now).ok_or_else(|| self.unknown_issuer(leaf))?;
+        let chain = self.chain(leaf, shown, role, now)?;
         let at = |i: usize, it: Refusal| match i {
             0 => it,
             _ => Refusal { why: format!("is not valid: its authority {} {}", chain[i], it.why), ..it },
@@ -135,7 +133,11 @@ impl Authorities {
         for (i, pair) in chain.windows(2).enumerate().rev() {
             let unsupported = |why| at(i, Refusal { kind: Kind::BadEncoding, is_unsupported: true, why });
             if !pair[0].is_signed_by(pair[1]).map_err(unsupported)? {
-                return Err(self.unknown_issuer(leaf));
+                let mut others = self.listed.iter().filter(|it| pair[0].names_as_issuer(it));
+                return Err(match others.any(|it| pair[0].is_signed_by(it) == Ok(true)) {
+                    true => at(i, self.ambiguous_issuer(pair[0])),
+                    false => self.unknown_issuer(leaf),
+                });
             }
         }
         (0..chain.len()).try_for_each(|i| check_link(&chain, i, role, now).map_err(|it| at(i, it)))
@@ -149,33 +151,40 @@ impl Authorities {
         shown: &'a [Certificate],
         role: Role,
         now: UnixTime,
-    ) -> Option<Vec<&'a Certificate>> {
+    ) -> Result<Vec<&'a Certificate>, Refusal> {
         if leaf.is_own_issuer() {
-            return self.listed.iter().find(|it| it.der == leaf.der).map(|it| vec![it]);
+            return match first_issuer(&self.listed, leaf, now) {
+                Some(it) if it.der == leaf.der => Ok(vec![it]),
+                _ if self.listed.iter().any(|it| it.der == leaf.der) => Err(self.ambiguous_issuer(leaf)),
+                _ => Err(self.unknown_issuer(leaf)),
+            };
         }
         let (mut chain, mut is_listed) = (vec![leaf], false);
         while chain.len() < MAX_CHAIN {
-            if let Some(issuer) = self.issuer_of(&chain, now) {
+            let last = chain[chain.len() - 1];
+            if let Some(issuer) = first_issuer(&self.listed, last, now) {
                 chain.push(issuer);
                 is_listed = true;
                 if issuer.is_own_issuer() || stated_trust(issuer, role).is_some() {
-                    return Some(chain);
+                    return Ok(chain);
                 }
             } else if is_listed {
-                return self.is_rootless.then_some(chain);
+                let why = format!("leads to {last} in {}, which {}", self.source, lacks_root(last));
+                return Err(refusal(Kind::UnknownIssuer, why));
             } else {
-                let issuer = issuers(shown, &chain).into_iter().min_by_key(|it| it.outdated(now).is_some());
-                chain.push(issuer.filter(|it| !it.is_own_issuer())?);
+                chain.push(next_unused(shown, &chain, now).ok_or_else(|| self.unknown_issuer(leaf))?);
             }
         }
-        None
+        Err(refusal(Kind::UnknownIssuer, format!("reaches no root within {MAX_CHAIN} certificates")))
     }
 
-    /// Returns the listed issuer of the last certificate. During a renewal, several have its name.
-    fn issuer_of(&self, chain: &[&Certificate], now: UnixTime) -> Option<&Certificate> {
-        let (all, last) = (issuers(&self.listed, chain), chain.last()?);
-        let is_wrong = |it: &Certificate| all.len() > 1 && last.is_signed_by(it) != Ok(true);
-        all.iter().copied().min_by_key(|it| (is_wrong(it), it.outdated(now).is_some()))
+    fn ambiguous_issuer(&self, it: &Certificate) -> Refusal {
+        let why = format!(
+            "fits several authorities named {} in {}, and only the first valid one counts: issue it again with an \
+             authorityKeyIdentifier, or give the authorities different names",
+            it.issuer, self.source
+        );
+        refusal(Kind::UnknownIssuer, why)
     }
 
     fn unknown_issuer(&self, leaf: &Certificate) -> Refusal {
@@ -190,13 +199,33 @@ impl Authorities {
     }
 }
 
-/// Returns the certificates that can continue a chain.
-fn issuers<'a>(all: &'a [Certificate], chain: &[&Certificate]) -> Vec<&'a Certificate> {
-    let is_next = |it: &&Certificate| {
-        chain.last().is_some_and(|last| last.names_as_issuer(it))
-            && !chain.iter().any(|old| ptr::eq(*old, *it))
+fn is_root(it: &Certificate) -> bool {
+    it.is_own_issuer() || it.settings.trusted.is_some()
+}
+
+/// Returns the end of a sentence about a listed certificate whose issuer is not listed.
+fn lacks_root(it: &Certificate) -> String {
+    let step = match may_issue(it, true) {
+        true => ", or make this certificate a root with `openssl x509 -addtrust anyExtendedKeyUsage`",
+        false => "",
     };
-    all.iter().filter(is_next).collect()
+    format!("admits no peer, because its issuer {} is missing: add that issuer{step}", it.issuer)
+}
+
+/// Returns the first certificate that `below` names as its issuer, and prefers one that is valid now.
+/// As in OpenSSL, the signature has no part in this choice.
+fn first_issuer<'a>(
+    all: impl IntoIterator<Item = &'a Certificate>,
+    below: &Certificate,
+    now: UnixTime,
+) -> Option<&'a Certificate> {
+    all.into_iter().filter(|it| below.names_as_issuer(it)).min_by_key(|it| it.outdated(now).is_some())
+}
+
+/// Returns the intermediate certificate that continues a chain, and is not in it yet.
+fn next_unused<'a>(all: &'a [Certificate], chain: &[&Certificate], now: UnixTime) -> Option<&'a Certificate> {
+    let unused = all.iter().filter(|it| chain.iter().all(|old| old.der != it.der));
+    first_issuer(unused, chain.last()?, now).filter(|it| !it.is_own_issuer())
 }
 
 /// Returns what the settings of a `TRUSTED CERTIFICATE` say about this role.

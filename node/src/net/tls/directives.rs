@@ -61,7 +61,7 @@ impl Tls {
             // Peers have certificates like the node's own. If it cannot check those, it locks them out.
             let is_needed = dials || asks == b"yes";
             if is_needed {
-                trusted.check_keys()?;
+                trusted.check_roots()?;
             }
             for (identity, role) in [(&server, Role::Server), (own, Role::Client)] {
                 match identity.check(trusted, role) {

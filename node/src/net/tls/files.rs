@@ -71,7 +71,9 @@ impl Identity {
     pub(super) fn resolver(&self, trusted: Option<&Authorities>) -> Arc<SingleCertAndKey> {
         let mut sent = vec![self.leaf.der.clone()];
         match trusted.filter(|_| self.chain.is_empty()) {
-            Some(trusted) => sent.extend(trusted.intermediates_of(&self.leaf)),
+            Some(trusted) => {
+                sent.extend(trusted.intermediates_of(&self.leaf).iter().map(|it| it.der.clone()))
+            }
             None => sent.extend(self.chain.iter().map(|it| it.der.clone())),
         }
         Arc::new(CertifiedKey::new(sent, Arc::clone(&self.key)).into())
@@ -133,7 +135,8 @@ pub fn judge_files(authorities: &[u8], certificate: &[u8], key: &[u8]) -> Result
     Ok([trusted.warnings, identity.warnings].concat())
 }
 
-/// Like OpenSSL, this trusts only a file that is named after the hash of its subject: `5ed36f99.0`.
+/// Like OpenSSL, this trusts only a file that is named after the hash of its subject: `5ed36f99.0`,
+/// then `5ed36f99.1`, up to the first gap. It does not look for a subject that `all` has already.
 fn add_directory(
     dir: Named<'_>,
     all: &mut Vec<Certificate>,
@@ -141,50 +144,54 @@ fn add_directory(
 ) -> Result<(), String> {
     let paths = fs::read_dir(dir.1).and_then(|entries| entries.map(|it| Ok(it?.path())).collect());
     let paths: BTreeSet<PathBuf> = paths.map_err(|e| format!("{}: {e}", label(dir)))?;
-    let mut skipped = Vec::new();
-    for path in &paths {
-        let (name, text) = (label((dir.0, path)), read((dir.0, path)));
-        let stem = hashed_stem(path);
-        let found = match stem {
-            Some(_) if !path.exists() => {
-                warnings.push(format!("{name}: the link leads to no file"));
-                continue;
+    let (of_file, mut strays) = (all.len(), Vec::new());
+    for stem in paths.iter().filter_map(|path| hashed_stem(path)) {
+        for path in (0..paths.len()).map(|n| dir.1.join(format!("{stem}.{n}"))).take_while(|it| it.exists()) {
+            let name = label((dir.0, &path));
+            let found = certificates(&name, &read((dir.0, &path))?, warnings)?;
+            if found.is_empty() {
+                break;
             }
-            Some(_) => certificates(&name, &text?, warnings)?,
-            None => pem::certificates(&text.unwrap_or_default()).into_iter().flatten().collect(),
-        };
-        match stem.is_some_and(|stem| found.iter().any(|it| it.subject.file_stem() == stem)) {
-            true => all.extend(found),
-            false => skipped.push((name, found)),
+            let (mut named, others): (Vec<_>, Vec<_>) =
+                found.into_iter().partition(|it| it.subject.file_stem() == stem);
+            strays.extend(others.into_iter().filter(|_| !named.is_empty()).map(|it| (name.clone(), it)));
+            named.retain(|it| all[..of_file].iter().all(|listed| listed.subject != it.subject));
+            all.extend(named);
         }
     }
-    for (name, found) in skipped {
-        if found.iter().any(|it| all.iter().all(|listed| listed.der != it.der)) {
-            warnings.push(format!("{name}: the file is skipped, because `openssl rehash` has not linked it"));
-        }
+    let is_left_out = |it: &Certificate| all.iter().all(|listed| listed.der != it.der);
+    // OpenSSL trusts such a certificate only after another peer has made it read the file.
+    if let Some((name, it)) = strays.iter().find(|(_, it)| is_left_out(it)) {
+        return Err(format!("{name}: give the certificate {it} a file of its own, and run `openssl rehash`"));
+    }
+    for path in &paths {
+        let (found, _) = read((dir.0, path)).and_then(|text| pem::certificates(&text)).unwrap_or_default();
+        let why = match found.into_iter().find(is_left_out) {
+            Some(it) if all[..of_file].iter().any(|listed| listed.subject == it.subject) => {
+                "the file is skipped, because the CA file has an authority of its name: add it there"
+            }
+            Some(_) => "the file is skipped, because `openssl rehash` has not linked it",
+            None if !path.exists() => "the link leads to no file",
+            None => continue,
+        };
+        warnings.push(format!("{}: {why}", label((dir.0, path))));
     }
     Ok(())
 }
 
 fn hashed_stem(path: &Path) -> Option<&str> {
-    let (stem, number) = path.file_name()?.to_str()?.split_once('.')?;
-    (stem.len() == 8 && u32::from_str_radix(stem, 16).is_ok() && number.parse::<u32>().is_ok())
-        .then_some(stem)
+    let stem = path.file_name()?.to_str()?.strip_suffix(".0")?;
+    (stem.len() == 8 && u32::from_str_radix(stem, 16).is_ok()).then_some(stem)
 }
 
 /// Returns the certificates of a file, and adds a warning for each other section. There is at least
 /// one certificate or one warning.
 fn certificates(name: &str, text: &[u8], warnings: &mut Vec<String>) -> Result<Vec<Certificate>, String> {
-    let (sections, mut all) = (pem::certificates(text), Vec::new());
-    if sections.is_empty() {
+    let (all, skipped) = pem::certificates(text).map_err(|why| format!("{name}: {why}"))?;
+    if all.is_empty() && skipped.is_empty() {
         return Err(format!("{name}: the file has no certificate in the format PEM"));
     }
-    for (number, section) in (1..).zip(sections) {
-        match section {
-            Ok(certificate) => all.push(certificate),
-            Err(why) => warnings.push(format!("{name}: {why}, so entry {number} is skipped")),
-        }
-    }
+    warnings.extend(skipped.iter().map(|why| format!("{name}: {why}")));
     Ok(all)
 }
 

@@ -17,46 +17,78 @@ use super::certificate::Certificate;
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Returns each certificate of a text, or why a section is none. Keys and their parameters are left out.
-pub(super) fn certificates(text: &[u8]) -> Vec<Result<Certificate, String>> {
+/// The labels beside those of certificates whose content OpenSSL decodes in a CA file.
+const DECODED: [&str; 5] =
+    ["X509 CRL", "PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "DSA PRIVATE KEY"];
+
+/// Returns the certificates of a text, and a warning for each section that OpenSSL passes over. Keys
+/// and their parameters need none. As in OpenSSL, one damaged section is an error.
+pub(super) fn certificates(text: &[u8]) -> Result<(Vec<Certificate>, Vec<String>), String> {
     let text = String::from_utf8_lossy(text);
-    let mut all = Vec::new();
-    let mut parts = text.split("-----BEGIN ");
-    let mut before = parts.next().unwrap_or_default();
-    let lost = |part: &str, expected| {
-        (part.matches("-----END ").count() > expected).then(|| Err("a section has no BEGIN line".to_owned()))
-    };
-    all.extend(lost(before, 0));
-    for part in parts {
-        let (label, rest) = part.split_once("-----").unwrap_or_default();
-        // As in OpenSSL, a byte order mark may stand where a file began before it was joined.
-        let unmarked =
-            before.strip_suffix('\u{feff}').filter(|it| it.is_empty() || it.trim_end().ends_with('-'));
-        let starts_line = matches!(unmarked.unwrap_or(before).as_bytes(), [] | [.., b'\n' | b'\r']);
-        if !label.ends_with(" KEY") && !label.ends_with("PARAMETERS") {
-            all.push(if starts_line {
-                section(label, rest)
-            } else {
-                Err("BEGIN does not start its line".into())
-            });
+    let mut lines = (1..).zip(text.lines().map(|line| line.trim_end_matches(|it| it <= ' ')));
+    let (mut all, mut warnings) = (Vec::new(), Vec::new());
+    let mut may_have_mark = true;
+    while let Some((number, line)) = lines.next() {
+        // A byte order mark may stand where a file began before it was joined.
+        let line = line.strip_prefix('\u{feff}').filter(|_| may_have_mark).unwrap_or(line);
+        let label = line.strip_prefix("-----BEGIN ").and_then(|rest| rest.strip_suffix("-----"));
+        may_have_mark = label.is_some();
+        let mut skip =
+            |why: &str| warnings.push(format!("{why}, so the section at line {number} is skipped"));
+        let Some(label) = label else {
+            if line.contains("-----END ") {
+                skip("a section has no BEGIN line, or other characters in that line");
+            }
+            continue;
+        };
+        let damaged = |why: &str| format!("{why}: replace or remove the section at line {number}");
+        let malformed = |e: der::Error| damaged(&format!("the certificate is malformed ({e})"));
+        let der = content(label, lines.by_ref().map(|(_, line)| line)).map_err(damaged)?;
+        match label {
+            "CERTIFICATE" | "X509 CERTIFICATE" => all.push(Certificate::parse(&der).map_err(malformed)?),
+            "TRUSTED CERTIFICATE" => all.push(Certificate::parse_trusted(&der).map_err(malformed)?),
+            "X509 CRL" => skip("a list of revoked certificates has no effect"),
+            _ if label.ends_with(" KEY") || label.ends_with("PARAMETERS") => {}
+            _ => skip(&format!("{:?} is not a certificate", label.chars().take(40).collect::<String>())),
         }
-        all.extend(lost(part, 1));
-        before = part;
     }
-    all
+    Ok((all, warnings))
 }
 
-fn section(label: &str, rest: &str) -> Result<Certificate, String> {
-    let parse = match label {
-        "CERTIFICATE" | "X509 CERTIFICATE" => Certificate::parse,
-        "TRUSTED CERTIFICATE" => Certificate::parse_trusted,
-        "X509 CRL" => return Err("a list of revoked certificates has no effect".into()),
-        _ => return Err(format!("{:?} is not a certificate", label.chars().take(40).collect::<String>())),
+/// Reads the lines of a section after its first one, and returns their bytes.
+fn content<'a>(label: &str, mut lines: impl Iterator<Item = &'a str>) -> Result<Vec<u8>, &'static str> {
+    if label.contains("-----") {
+        return Err("BEGIN is not alone in its line");
+    }
+    let (end, mut body) = (format!("-----END {label}-----"), Vec::new());
+    loop {
+        match lines.next() {
+            Some(line) if line == end => break,
+            Some(line) if line.contains(&end) => return Err("END is not alone in its line"),
+            Some(line) if !line.contains("-----") => body.push(line),
+            _ => return Err("a section has no END line"),
+        }
+    }
+    // An empty line ends the headers, which only a key with a password has.
+    let (is_encrypted, body) = match &body[..] {
+        ["Proc-Type: 4,ENCRYPTED", _, "", rest @ ..] => (true, rest),
+        ["", rest @ ..] if rest.concat().as_bytes().chunks(64).eq(rest.iter().map(|it| it.as_bytes())) => {
+            (false, rest)
+        }
+        all => (false, all),
     };
-    let (body, _) = rest.split_once(&format!("-----END {label}-----")).ok_or("a section has no END line")?;
-    let plain = format!("-----BEGIN CERTIFICATE-----{body}-----END CERTIFICATE-----");
-    let der = CertificateDer::from_pem_slice(plain.as_bytes()).map_err(|_| "a section is not in base64")?;
-    parse(&der).map_err(|e| format!("the certificate is malformed ({e})"))
+    if body.contains(&"") {
+        return Err("a section has an empty line");
+    }
+    let digits = body.concat().replace([' ', '\t'], "");
+    let plain = format!("-----BEGIN CERTIFICATE-----\n{digits}\n-----END CERTIFICATE-----");
+    let der = CertificateDer::from_pem_slice(plain.as_bytes()).ok();
+    let der = der.filter(|der| !der.is_empty() && der.len().div_ceil(3) * 4 == digits.len());
+    let der = der.ok_or("a section is not in base64")?;
+    if DECODED.contains(&label) && !is_encrypted && Vec::<Any>::from_der(&der).is_err() {
+        return Err("a key or a list of revoked certificates is malformed");
+    }
+    Ok(der.to_vec())
 }
 
 /// Returns the private key of a text, or `None` if it is not that of the certificate. The error does

@@ -52,6 +52,15 @@ impl Protocols {
     /// an error if nothing is left of a version that is allowed.
     pub(super) fn new(config: &Config) -> Result<Self, String> {
         let versions = versions(&config.text(key::TLS_PROTOCOLS))?;
+        // Such a level refuses keys and signatures of peers, also in TLS 1.3.
+        let ciphers = config.text(key::TLS_CIPHERS);
+        if ciphers.rsplit_once("@SECLEVEL=").is_some_and(|(_, level)| !level.starts_with(['0', '1', '2'])) {
+            return Err(
+                "tls-ciphers: a @SECLEVEL above 2 is not supported: remove it, and let the authority \
+                        sign only keys that are strong enough"
+                    .into(),
+            );
+        }
         let (mut provider, mut chosen) = (provider(), Vec::new());
         let lists = [(&TLS13, key::TLS_CIPHERSUITES, &SUITES[..]), (&TLS12, key::TLS_CIPHERS, &CIPHERS[..])];
         for (_, directive, known) in lists.into_iter().filter(|(version, ..)| versions.contains(version)) {
