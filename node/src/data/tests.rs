@@ -85,6 +85,26 @@ fn the_newest_key_is_listed_first() {
 }
 
 #[test]
+fn a_growing_slot_keeps_its_keys_their_order_and_a_scan() {
+    let name = |n: usize| format!("{{t}}{n}").into_bytes();
+    let (mut keyspace, mut met, mut cursor) = (Keyspace::new(), Vec::new(), 0);
+    for n in 0..6500 {
+        keyspace.set(&name(n), number(n), Expiry::Never, 0);
+        if n % 3 == 2 {
+            assert!(keyspace.delete(&name(n - 2), 0, false));
+        }
+        if n % 100 == 99 {
+            cursor = keyspace.scan(cursor, 5, |key, _, _| met.push(key.to_vec()));
+        }
+    }
+    assert_eq!(keyspace.scan(cursor, 9999, |key, _, _| met.push(key.to_vec())), 0);
+    let kept: Vec<_> = (0..6500).filter(|n| n % 3 != 0 || *n == 6498).map(name).collect();
+    assert!(kept[..60].iter().all(|key| met.contains(key)));
+    assert!(keyspace.keys_in_slot(key_slot(b"t")).eq(kept.iter().rev()));
+    assert!(kept.iter().all(|key| keyspace.delete(key, 0, false)));
+}
+
+#[test]
 fn other_threads_hash_keys_as_all_databases_do() {
     let hashed = std::thread::spawn(|| HashedKey::new(b"k")).join().expect("a hash");
     for mut keyspace in [Keyspace::new(), Keyspace::new()] {
@@ -293,7 +313,8 @@ fn memory_is_given_back_with_the_keys() {
 fn a_small_key_and_its_value_are_one_allocation() {
     let mut keyspace = Keyspace::new();
     keyspace.set_string(b"a key of 16 byte", b"its value, of 16", Expiry::Never, 0);
-    assert_eq!(keyspace.size(b"a key of 16 byte", 0), Some(48 + 9));
+    // The only key of a slot pays for the list of its records.
+    assert_eq!(keyspace.size(b"a key of 16 byte", 0), Some(48 + 32));
 }
 
 crate::seeded::quickcheck! {

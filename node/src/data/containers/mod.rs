@@ -14,5 +14,6 @@ pub(super) mod rank_list;
 pub(super) mod rank_tree;
 pub(super) mod record;
 pub(super) mod row;
+mod short_index;
 pub(super) mod slot_map;
 mod tags;

@@ -1,15 +1,24 @@
 //! A sorted set for the expiries of one slot. Most slots have few keys, and a B-tree of rising times
 //! would be half empty.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
-/// The most items of the form without a tree.
-const FEW: usize = 256;
+use crate::memory::of_array;
+
+/// The most items of a page.
+const PAGE: usize = 256;
 
 #[derive(Debug)]
 pub(crate) enum Ordered<T> {
     Few(VecDeque<T>),
-    Many(BTreeSet<T>),
+    Many(Box<Pages<T>>),
+}
+
+#[derive(Debug)]
+pub(crate) struct Pages<T> {
+    /// There are at least two, and none is empty.
+    pages: VecDeque<VecDeque<T>>,
+    len: usize,
 }
 
 impl<T> Default for Ordered<T> {
@@ -22,62 +31,114 @@ impl<T: Ord> Ordered<T> {
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Few(items) => items.len(),
-            Self::Many(items) => items.len(),
+            Self::Many(many) => many.len,
         }
     }
 
     pub(crate) fn first(&self) -> Option<&T> {
         match self {
             Self::Few(items) => items.front(),
-            Self::Many(items) => items.first(),
+            Self::Many(many) => many.pages[0].front(),
         }
     }
 
     /// Returns whether the item is new.
     pub(crate) fn insert(&mut self, item: T) -> bool {
-        let items = match self {
-            Self::Few(items) => items,
-            Self::Many(items) => return items.insert(item),
-        };
-        let is_last = items.back().is_none_or(|last| *last < item);
-        let Err(at) = (if is_last { Err(items.len()) } else { items.binary_search(&item) }) else {
-            return false;
-        };
-        if items.len() == items.capacity() {
-            items.reserve_exact(items.len() / 8 + 2);
+        match self {
+            Self::Few(items) => {
+                let is_new = insert(items, item);
+                if let Some(upper) = split(items) {
+                    let pages = [std::mem::take(items), upper].into();
+                    *self = Self::Many(Box::new(Pages { pages, len: PAGE + 1 }));
+                }
+                is_new
+            }
+            Self::Many(many) => {
+                let at = many.page_of(&item);
+                let is_new = insert(&mut many.pages[at], item);
+                many.len += usize::from(is_new);
+                if let Some(upper) = split(&mut many.pages[at]) {
+                    many.pages.insert(at + 1, upper);
+                }
+                is_new
+            }
         }
-        items.insert(at, item);
-        if items.len() > FEW {
-            *self = Self::Many(items.drain(..).collect());
-        }
-        true
     }
 
     /// Returns whether the set had the item.
     pub(crate) fn remove(&mut self, item: &T) -> bool {
-        let items = match self {
-            Self::Few(items) => items,
-            Self::Many(items) => return items.remove(item),
+        let many = match self {
+            Self::Few(items) => return remove(items, item),
+            Self::Many(many) => many,
         };
-        let Ok(at) = items.binary_search(item) else { return false };
-        items.remove(at);
-        if items.capacity() > items.len() + items.len() / 4 + 4 {
-            items.shrink_to_fit();
+        let at = many.page_of(item);
+        let had = remove(&mut many.pages[at], item);
+        many.len -= usize::from(had);
+        if many.pages[at].is_empty() {
+            many.pages.remove(at);
+            if many.pages.len() == 1 {
+                *self = Self::Few(std::mem::take(&mut many.pages[0]));
+            } else if many.pages.len() < many.pages.capacity() / 4 {
+                many.pages.shrink_to_fit();
+            }
         }
-        true
+        had
     }
 
     /// Returns about how many bytes the set has allocated.
     pub(crate) fn memory(&self) -> usize {
         match self {
-            Self::Few(items) => crate::memory::of_array::<T>(items.capacity()),
-            Self::Many(items) => 2 * items.len() * size_of::<T>(),
+            Self::Few(items) => of_array::<T>(items.capacity()),
+            Self::Many(many) => {
+                of_array::<T>(many.len + many.len / 16) + of_array::<VecDeque<T>>(many.pages.capacity())
+            }
         }
     }
 }
 
+impl<T: Ord> Pages<T> {
+    /// Returns the page that has or gets an item. Most new items belong on the last one.
+    fn page_of(&self, item: &T) -> usize {
+        let last = self.pages.len() - 1;
+        match self.pages[last][0] <= *item {
+            true => last,
+            false => self.pages.partition_point(|page| page[0] <= *item).saturating_sub(1),
+        }
+    }
+}
+
+fn insert<T: Ord>(page: &mut VecDeque<T>, item: T) -> bool {
+    let is_last = page.back().is_none_or(|last| *last < item);
+    let Err(at) = (if is_last { Err(page.len()) } else { page.binary_search(&item) }) else {
+        return false;
+    };
+    if page.len() == page.capacity() {
+        page.reserve_exact(page.len() / 8 + 2);
+    }
+    page.insert(at, item);
+    true
+}
+
+fn remove<T: Ord>(page: &mut VecDeque<T>, item: &T) -> bool {
+    let Ok(at) = page.binary_search(item) else { return false };
+    page.remove(at);
+    if page.capacity() > page.len() + page.len() / 4 + 4 {
+        page.shrink_to_fit();
+    }
+    true
+}
+
+/// Removes and returns the upper half of a page that is too long.
+fn split<T>(page: &mut VecDeque<T>) -> Option<VecDeque<T>> {
+    let upper = (page.len() > PAGE).then(|| page.split_off(PAGE / 2))?;
+    page.shrink_to_fit();
+    Some(upper)
+}
+
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     crate::seeded::quickcheck! {
@@ -92,7 +153,7 @@ mod tests {
                     assert_eq!((ordered.first(), ordered.len()), (tree.first(), tree.len()));
                 }
             }
-            true
+            tree.iter().all(|n| ordered.first() == Some(n) && ordered.remove(n)) && ordered.first().is_none()
         }
     }
 }

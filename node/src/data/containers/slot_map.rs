@@ -12,7 +12,8 @@
 use super::index::Index;
 use super::ordered::Ordered;
 use super::record::{Content, NEVER, Record};
-use crate::memory::taken;
+use super::short_index::{PLACE_BITS, PLACES, ShortIndex};
+use crate::memory::{of_array, taken};
 use ahash::RandomState;
 
 const NONE: u32 = u32::MAX;
@@ -35,9 +36,15 @@ pub(crate) struct SlotMap {
 /// The index and the links of a slot with many keys. They stay until the slot is empty.
 #[derive(Debug)]
 struct Many {
-    index: Index,
-    links: Vec<Link>,
+    form: Form,
     newest: u32,
+}
+
+#[derive(Debug)]
+enum Form {
+    /// For up to [`PLACES`] keys. A link has two places, each plus one, so that `NONE` is 0.
+    Short(ShortIndex, Vec<[u8; 3]>),
+    Long(Index, Vec<Link>),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -88,13 +95,12 @@ impl SlotMap {
 
     /// Returns the share that one of the records has in the memory of this map, in bytes.
     pub(crate) fn memory_for(&self, record: &Record) -> usize {
-        /// What the index takes for a key on average.
-        const INDEXED: usize = 18;
-        let found = if self.many.is_some() { INDEXED + size_of::<Link>() } else { size_of::<u8>() };
+        let tables =
+            of_array::<Record>(self.records.capacity()) + self.many.as_ref().map_or(0, |it| it.memory());
         let expiring = self.expiring.as_ref().filter(|_| record.expiry() != NEVER);
         let expiry =
             expiring.map_or(0, |it| (taken(size_of::<Expiring>()) + it.next.memory()) / it.next.len());
-        size_of::<Record>() + found + expiry
+        tables.div_ceil(self.len()) + expiry
     }
 
     pub(crate) fn find(&self, hash: u64, key: &[u8]) -> Option<u32> {
@@ -112,8 +118,9 @@ impl SlotMap {
 
     /// Returns the place of a record with this hash for which `is_it` holds.
     fn find_by<'a>(&'a self, hash: u64, mut is_it: impl FnMut(&'a Record) -> bool) -> Option<u32> {
-        match &self.many {
-            Some(many) => many.index.find(upper(hash), |at| is_it(&self.records[at as usize])),
+        match self.many.as_ref().map(|many| &many.form) {
+            Some(Form::Short(index, _)) => index.find(upper(hash), |at| is_it(&self.records[at as usize])),
+            Some(Form::Long(index, _)) => index.find(upper(hash), |at| is_it(&self.records[at as usize])),
             None => super::tags::positions(&self.tags, self.len(), tag(hash))
                 .find(|&at| is_it(&self.records[at]))
                 .map(|at| at as u32),
@@ -135,7 +142,10 @@ impl SlotMap {
     pub(crate) fn scan(&self, from: u32, count: usize, mut visit: impl FnMut(&Record)) -> Option<u32> {
         let mut visit = |at: u32| visit(&self.records[at as usize]);
         if let Some(many) = &self.many {
-            return many.index.scan(from, count, visit);
+            return match &many.form {
+                Form::Short(index, _) => index.scan(from, count, visit),
+                Form::Long(index, _) => index.scan(from, count, visit),
+            };
         }
         let tags = self.tags[..self.len()].iter().zip(0..);
         let mut ahead: Vec<(u8, u32)> =
@@ -159,13 +169,11 @@ impl SlotMap {
         if at == FEW && self.many.is_none() {
             self.many = Some(Box::new(Many::new(&self.records, hasher)));
         }
-        if at == self.records.capacity() {
-            // There are many slots: spare room in each of them could take more memory than the
-            // keys.
-            self.records.reserve_exact(at / 8 + 3);
+        if let Some(many) = self.many.as_mut().filter(|_| at == PLACES as usize) {
+            many.lengthen(&self.records, hasher);
         }
         self.note_expiry(hash, NEVER, record.expiry());
-        self.records.push(record);
+        push(&mut self.records, record);
         match &mut self.many {
             Some(many) => many.add(hash, &self.records),
             None => self.tags[at] = tag(hash),
@@ -193,7 +201,10 @@ impl SlotMap {
             // Unused memory is freed early. Otherwise keys would be evicted to free memory.
             self.records.shrink_to(self.len() + self.len() / 8);
             if let Some(many) = &mut self.many {
-                many.links.shrink_to(self.records.capacity());
+                match &mut many.form {
+                    Form::Short(_, links) => links.shrink_to(self.records.capacity()),
+                    Form::Long(_, links) => links.shrink_to(self.records.capacity()),
+                }
             }
         }
         record
@@ -269,7 +280,7 @@ impl SlotMap {
     pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Record> {
         let newest = self.many.as_ref().map_or(self.len().wrapping_sub(1) as u32, |many| many.newest);
         let older = |at: u32| match &self.many {
-            Some(many) => many.links[at as usize].older,
+            Some(many) => many.link(at).older,
             None => at.wrapping_sub(1),
         };
         let place = |at: u32| self.record(at).map(|record| (at, record));
@@ -280,50 +291,118 @@ impl SlotMap {
 impl Many {
     /// Builds the index for records that stand in the order in which they were added.
     fn new(records: &[Record], hasher: &RandomState) -> Self {
-        let mut many = Self { index: Index::default(), links: Vec::new(), newest: NONE };
+        let mut many = Self { form: Form::Short(ShortIndex::default(), Vec::new()), newest: NONE };
         for len in 1..=records.len() {
             many.add(hasher.hash_one(records[len - 1].key()), &records[..len]);
         }
         many
     }
 
+    /// Converts the short form to the one for any number of keys.
+    fn lengthen(&mut self, records: &[Record], hasher: &RandomState) {
+        if matches!(self.form, Form::Short(..)) {
+            let mut index = Index::default();
+            for (record, at) in records.iter().zip(0..) {
+                index.insert(upper(hasher.hash_one(record.key())), at);
+            }
+            self.form = Form::Long(index, (0..records.len() as u32).map(|at| self.link(at)).collect());
+        }
+    }
+
+    fn memory(&self) -> usize {
+        /// What the long index takes for a key on average. To measure it would walk its tables.
+        const INDEXED: usize = 16;
+        taken(size_of::<Self>())
+            + match &self.form {
+                Form::Short(index, links) => index.memory() + of_array::<[u8; 3]>(links.capacity()),
+                Form::Long(_, links) => INDEXED * links.len() + of_array::<Link>(links.capacity()),
+            }
+    }
+
     /// Adds the last one of `records`.
     fn add(&mut self, hash: u64, records: &[Record]) {
         let at = records.len() as u32 - 1;
-        if let Some(link) = self.links.get_mut(self.newest as usize) {
-            link.newer = at;
+        match &mut self.form {
+            Form::Short(index, links) => {
+                index.insert(upper(hash), at);
+                push(links, [0; 3]);
+            }
+            Form::Long(index, links) => {
+                index.insert(upper(hash), at);
+                push(links, Link { newer: NONE, older: NONE });
+            }
         }
-        if self.links.len() == self.links.capacity() {
-            self.links.reserve_exact(records.len() / 8 + 3);
-        }
-        self.links.push(Link { newer: NONE, older: self.newest });
+        self.join(at, self.newest);
         self.newest = at;
-        self.index.insert(upper(hash), at);
     }
 
     /// Removes the record at a place. The caller then moves the last record to this place.
     fn remove(&mut self, hash: u64, at: u32, records: &[Record], hasher: &RandomState) {
-        self.index.remove(upper(hash), at);
-        let Link { newer, older } = self.links[at as usize];
+        let Link { newer, older } = self.link(at);
         self.join(newer, older);
         let last = records.len() as u32 - 1;
-        if at != last {
-            self.index.relocate(upper(hasher.hash_one(records[last as usize].key())), last, at);
-            let Link { newer, older } = self.links[last as usize];
+        let moved = (at != last).then(|| upper(hasher.hash_one(records[last as usize].key())));
+        if moved.is_some() {
+            let Link { newer, older } = self.link(last);
             self.join(newer, at);
             self.join(at, older);
         }
-        self.links.pop();
+        match &mut self.form {
+            Form::Short(index, links) => {
+                index.remove(upper(hash), at);
+                if let Some(moved) = moved {
+                    index.remove(moved, last);
+                    index.insert(moved, at);
+                }
+                links.pop();
+            }
+            Form::Long(index, links) => {
+                index.remove(upper(hash), at);
+                if let Some(moved) = moved {
+                    index.relocate(moved, last, at);
+                }
+                links.pop();
+            }
+        }
     }
 
     /// Makes two places neighbours in the order. Either may be `NONE`.
     fn join(&mut self, newer: u32, older: u32) {
-        match self.links.get_mut(newer as usize) {
-            Some(link) => link.older = older,
-            None => self.newest = older,
+        match newer {
+            NONE => self.newest = older,
+            _ => self.set_link(newer, Link { older, ..self.link(newer) }),
         }
-        if let Some(link) = self.links.get_mut(older as usize) {
-            link.newer = newer;
+        if older != NONE {
+            self.set_link(older, Link { newer, ..self.link(older) });
         }
     }
+
+    fn link(&self, at: u32) -> Link {
+        match &self.form {
+            Form::Short(_, links) => {
+                let [a, b, c] = links[at as usize];
+                let both = u32::from_le_bytes([a, b, c, 0]);
+                Link { newer: (both >> PLACE_BITS).wrapping_sub(1), older: (both & PLACES).wrapping_sub(1) }
+            }
+            Form::Long(_, links) => links[at as usize],
+        }
+    }
+
+    fn set_link(&mut self, at: u32, link: Link) {
+        match &mut self.form {
+            Form::Short(_, links) => {
+                let both = (link.newer.wrapping_add(1) << PLACE_BITS) | link.older.wrapping_add(1);
+                links[at as usize].copy_from_slice(&both.to_le_bytes()[..3]);
+            }
+            Form::Long(_, links) => links[at as usize] = link,
+        }
+    }
+}
+
+/// There are many slots: the usual spare room in each of them could take more memory than the keys.
+fn push<T>(all: &mut Vec<T>, item: T) {
+    if all.len() == all.capacity() {
+        all.reserve_exact(all.len() / 8 + 3);
+    }
+    all.push(item);
 }
