@@ -53,6 +53,7 @@ fn usage(call: &mut Call<'_>) {
         }
     }
     let now = call.data.now_ms;
+    call.data.db().compact();
     match call.data.db().size(&args[2], now) {
         Some(size) => call.reply.len(size),
         None => call.reply.null(),

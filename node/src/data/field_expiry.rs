@@ -199,11 +199,11 @@ impl Keyspace {
         }
         let Some((slot, key_hash, at)) = self.find_or_expire(key, now) else { return };
         self.preserve_value(slot, Some(at));
-        let record = self.slots[slot.index()].record_mut(at);
-        let Some(hash) = record.and_then(|record| record.typed_mut::<Hash>()) else { return };
-        self.expired_fields += fields.iter().filter(|field| hash.remove(field)).count() as u64;
-        let is_empty = hash.is_empty();
-        self.schedule.set(slot, key, hash.next_expiry());
+        let Some(hash) = self.open(slot, at).and_then(|record| record.typed_mut::<Hash>()) else { return };
+        let removed = fields.iter().filter(|field| hash.remove(field)).count();
+        let (is_empty, next) = (hash.is_empty(), hash.next_expiry());
+        self.expired_fields += removed as u64;
+        self.schedule.set(slot, key, next);
         self.watched.changed(key);
         self.note_stale(key, Cause::Expiry);
         self.events.note(EventKind::Hash, "hexpired", key);

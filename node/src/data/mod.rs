@@ -109,6 +109,8 @@ pub enum Overdue {
 pub struct Keyspace {
     /// Empty until the first key is stored, then one map for each slot.
     slots: Vec<SlotMap>,
+    /// The record that was last changed in place, and is not compact yet.
+    open: Option<(Slot, u32)>,
     occupied: SlotSet,
     census: Census,
     /// Counts only the keys that have an expiry.
@@ -166,6 +168,7 @@ impl Keyspace {
     pub fn new() -> Self {
         Self {
             slots: Vec::new(),
+            open: None,
             occupied: SlotSet::new(SLOTS),
             census: Census::default(),
             volatile: Census::default(),
@@ -309,7 +312,7 @@ impl Keyspace {
         let (slot, at) = self.find_and_use(key, now)?;
         self.preserve_value(slot, Some(at));
         self.changed(key);
-        self.slots[slot.index()].record_mut(at).map(Record::value_mut)
+        self.open(slot, at).map(Record::value_mut)
     }
 
     /// Like [`Keyspace::get_mut`], but does not notify watchers: call [`Keyspace::changed`] after
@@ -317,7 +320,26 @@ impl Keyspace {
     pub fn get_mut_silently(&mut self, key: &[u8], now: i64) -> Option<&mut Value> {
         let (slot, at) = self.find_and_use(key, now)?;
         self.preserve_value(slot, Some(at));
-        self.slots[slot.index()].record_mut(at).map(Record::value_mut)
+        self.open(slot, at).map(Record::value_mut)
+    }
+
+    /// Returns a record for a change in place. It stays in that form until another one is changed.
+    fn open(&mut self, slot: Slot, at: u32) -> Option<&mut Record> {
+        if self.open != Some((slot, at)) {
+            self.compact();
+            self.open = Some((slot, at));
+        }
+        self.slots[slot.index()].record_mut(at)
+    }
+
+    /// Compacts the record that was last changed. This changes no value, so it does no harm if
+    /// another record has taken that place.
+    pub(crate) fn compact(&mut self) {
+        if let Some((slot, at)) = self.open.take()
+            && let Some(record) = self.slots.get_mut(slot.index()).and_then(|map| map.record_mut(at))
+        {
+            record.compact();
+        }
     }
 
     /// Returns the slot of a key, and its place in the map of the slot. Records the use. Deletes an
@@ -422,7 +444,7 @@ impl Keyspace {
             self.set(key, T::default().into_value(), Expiry::Never, now);
             found = self.find_and_use(key, now);
         }
-        Ok(found.and_then(|(slot, at)| self.slots[slot.index()].record_mut(at)?.typed_mut()))
+        Ok(found.and_then(|(slot, at)| self.open(slot, at)?.typed_mut()))
     }
 
     /// Returns when a key expires: `None` if it is missing, `Some(None)` if it never expires.
@@ -782,6 +804,12 @@ impl Keyspace {
     }
 
     fn remove_at(&mut self, slot: Slot, hash: u64, at: u32) -> Record {
+        // A removal changes the places of the other records in its slot.
+        match self.open {
+            Some(open) if open == (slot, at) => self.open = None,
+            Some((other, _)) if other == slot => self.compact(),
+            _ => {}
+        }
         self.preserve_value(slot, Some(at));
         let map = &mut self.slots[slot.index()];
         let record = map.remove(hash, at, &self.hasher);

@@ -3,6 +3,7 @@
 
 #![allow(unsafe_code)]
 
+use std::mem::ManuallyDrop;
 use std::ops::{Deref, DerefMut, Range};
 use std::ptr::NonNull;
 
@@ -12,10 +13,21 @@ use crate::memory;
 const INLINE: usize = 13;
 
 /// Bytes without spare room.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) enum Bytes {
     Inline(u8, [u8; INLINE]),
     Heap(Buffer),
+    /// The bytes are in the record of their key: see [`Bytes::embed`]. This buffer does not own them.
+    Embedded(ManuallyDrop<Buffer>),
+}
+
+impl Clone for Bytes {
+    fn clone(&self) -> Self {
+        match self {
+            Self::Inline(len, bytes) => Self::Inline(*len, *bytes),
+            Self::Heap(_) | Self::Embedded(_) => self.to_vec().into(),
+        }
+    }
 }
 
 impl Default for Bytes {
@@ -41,7 +53,7 @@ impl Bytes {
         if after != before {
             let mut bytes = match self {
                 Self::Heap(buffer) => buffer.take(),
-                Self::Inline(..) => {
+                Self::Inline(..) | Self::Embedded(_) => {
                     let mut bytes = Vec::with_capacity(before.max(after));
                     bytes.extend_from_slice(self);
                     bytes
@@ -54,6 +66,26 @@ impl Bytes {
             *self = bytes.into();
         }
         &mut self[old.start..end]
+    }
+
+    /// Moves the bytes from their own allocation to `room`.
+    ///
+    /// # Safety
+    /// `room` must be valid for all of them, and must have no other use until this value is dropped
+    /// or [`Bytes::detach`] is called.
+    pub(super) unsafe fn embed(&mut self, room: NonNull<u8>) {
+        if let Self::Heap(old) = self {
+            // SAFETY: the caller provides the room, which is not a part of the old buffer.
+            unsafe { room.copy_from_nonoverlapping(old.start, old.len()) };
+            *self = Self::Embedded(ManuallyDrop::new(Buffer { start: room, ..*old }));
+        }
+    }
+
+    /// Gives embedded bytes an allocation of their own.
+    pub(super) fn detach(&mut self) {
+        if matches!(self, Self::Embedded(_)) {
+            *self = self.to_vec().into();
+        }
     }
 
     pub(crate) fn memory(&self) -> usize {
@@ -69,6 +101,7 @@ impl Deref for Bytes {
         match self {
             Self::Inline(len, bytes) => &bytes[..usize::from(*len)],
             Self::Heap(buffer) => buffer,
+            Self::Embedded(buffer) => buffer,
         }
     }
 }
@@ -79,14 +112,17 @@ impl DerefMut for Bytes {
         match self {
             Self::Inline(len, bytes) => &mut bytes[..usize::from(*len)],
             Self::Heap(buffer) => buffer,
+            Self::Embedded(buffer) => buffer,
         }
     }
 }
 
 impl Drop for Bytes {
     fn drop(&mut self) {
-        if let Self::Inline(_, bytes) = self {
-            forget_lent(bytes);
+        match self {
+            Self::Inline(_, bytes) => forget_lent(bytes),
+            Self::Embedded(buffer) => forget_lent(buffer),
+            Self::Heap(_) => {}
         }
     }
 }
@@ -124,7 +160,7 @@ impl Buffer {
     /// Returns the bytes, and leaves an empty buffer.
     fn take(&mut self) -> Vec<u8> {
         forget_lent(self);
-        let old = std::mem::ManuallyDrop::new(std::mem::take(self));
+        let old = ManuallyDrop::new(std::mem::take(self));
         // SAFETY: these are the parts of a box. `old` is not dropped, so nothing else frees it.
         unsafe { Box::from_raw(old.slice().as_ptr()) }.into_vec()
     }
@@ -147,7 +183,7 @@ impl Deref for Buffer {
 
     #[inline]
     fn deref(&self) -> &[u8] {
-        // SAFETY: the buffer owns these bytes, which are borrowed as long as it is.
+        // SAFETY: only this buffer uses these bytes, which are borrowed as long as it is.
         unsafe { self.slice().as_ref() }
     }
 }
@@ -155,7 +191,7 @@ impl Deref for Buffer {
 impl DerefMut for Buffer {
     #[inline]
     fn deref_mut(&mut self) -> &mut [u8] {
-        // SAFETY: the buffer owns these bytes, and is borrowed alone.
+        // SAFETY: only this buffer uses these bytes, and it is borrowed alone.
         unsafe { self.slice().as_mut() }
     }
 }

@@ -5,7 +5,7 @@ use super::bytes::Bytes;
 /// Different integers, ascending. The first byte is the width of each: 2, 4 or 8 bytes. The width
 /// never shrinks, because DUMP shows it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Ints(Bytes);
+pub(crate) struct Ints(pub(in crate::data) Bytes);
 
 /// Returns the number of bytes that an integer needs.
 fn width_of(n: i64) -> u8 {

@@ -3,18 +3,21 @@
 //!
 //! A short string is stored in the record itself, so that a look-up reads memory only once after it
 //! has found the pointer. A new value of similar length is written over the old one. A
-//! collection is stored as its own type, which is smaller than a [`Value`].
+//! collection is stored as its own type, which is smaller than a [`Value`]. The bytes of a small one
+//! are embedded behind the key. They are detached for a change, until [`Record::compact`] is called.
 //!
 //! No library offers this. `Box<str>` and similar types are two words wide. Thin vectors have a
 //! header of two words, which would be a quarter of the memory of a small key.
 
 #![allow(unsafe_code)]
 
-use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
+use std::alloc::{Layout, alloc, dealloc, handle_alloc_error, realloc};
 use std::any::Any;
 use std::fmt;
 use std::ptr::NonNull;
 
+use super::bytes::Bytes;
+use super::element::{number_width, signed};
 use crate::data::types::value::{Str, StrRef, Typed, Value, ValueRef};
 use crate::data::{Hash, List, Set, Stream, Zset};
 use crate::memory::{of_array, prefetch, taken};
@@ -22,13 +25,19 @@ use crate::memory::{of_array, prefetch, taken};
 /// The expiry of a key that never expires.
 pub(crate) const NEVER: i64 = i64::MAX;
 
+/// The most bytes of a collection that are embedded in its record.
+const EMBEDDED: usize = 128;
+/// Allocators round sizes up to steps of this many bytes, including a word of their own.
+const STEP: usize = 16;
+
 /// The start of every record.
 #[derive(Clone, Copy)]
 #[repr(C, align(8))]
 struct Head {
     used: u32,
     /// In a short record, `key` and `value` are the lengths of the key and of the value, in bytes.
-    /// In a wide record `value` is the [`kind`] of the value.
+    /// In a wide record the low bits of `value` are its [`kind`]. The others count the steps that the
+    /// record is longer for embedded bytes.
     key: u16,
     value: u8,
     form: Form,
@@ -40,16 +49,33 @@ struct Head {
 enum Form {
     /// The key and the bytes of a string.
     Bytes,
-    /// The key and the eight bytes of a number.
+    /// The key and the low bytes of a number.
     Int,
     /// The expiry, the key and the bytes of a string.
     BytesUntil,
-    /// The expiry, the key and the eight bytes of a number.
+    /// The expiry, the key and the low bytes of a number.
     IntUntil,
+    /// Like `Bytes`, for a [`Str::Grown`].
+    Grown,
+    /// Like `BytesUntil`, for a [`Str::Grown`].
+    GrownUntil,
     /// A [`Wide`] and the key.
     Wide,
     /// The expiry, a [`Wide`] and the key.
     WideUntil,
+}
+
+impl Form {
+    /// Returns the form for this kind of value, with or without an expiry.
+    fn until(self, expires: bool) -> Self {
+        let both = match self {
+            Self::Bytes | Self::BytesUntil => [Self::Bytes, Self::BytesUntil],
+            Self::Int | Self::IntUntil => [Self::Int, Self::IntUntil],
+            Self::Grown | Self::GrownUntil => [Self::Grown, Self::GrownUntil],
+            Self::Wide | Self::WideUntil => [Self::Wide, Self::WideUntil],
+        };
+        both[usize::from(expires)]
+    }
 }
 
 /// A value that is not a short string, or whose key is very long.
@@ -61,10 +87,17 @@ trait Wide: Any {
 
     /// Returns the value, and leaves an empty one.
     fn take(&mut self) -> Value;
+
+    /// Returns the bytes that may be embedded.
+    fn bytes_mut(&mut self) -> Option<&mut Bytes> {
+        None
+    }
 }
 
 /// The numbers of the types that implement [`Wide`].
 mod kind {
+    pub(super) const BITS: u8 = 3;
+
     pub(super) const VALUE: u8 = 0;
     pub(super) const HASH: u8 = 1;
     pub(super) const LIST: u8 = 2;
@@ -88,7 +121,7 @@ impl Wide for Value {
 }
 
 macro_rules! wide {
-    ($($kind:ident: $name:ident($type:ty)),*) => {$(
+    ($($kind:ident: $name:ident($type:ty) $($buffer:ident)?),*) => {$(
         impl Wide for $type {
             fn kind(&self) -> u8 {
                 kind::$kind
@@ -101,23 +134,46 @@ macro_rules! wide {
             fn take(&mut self) -> Value {
                 std::mem::take(self).into_value()
             }
+
+            $(fn bytes_mut(&mut self) -> Option<&mut Bytes> {
+                self.$buffer()
+            })?
         }
     )*};
 }
 
-wide!(HASH: Hash(Hash), LIST: List(List), SET: Set(Set), ZSET: Zset(Zset), STREAM: Stream(Box<Stream>));
+wide!(HASH: Hash(Hash) buffer, LIST: List(List) buffer, SET: Set(Set) buffer, ZSET: Zset(Zset) buffer);
+wide!(STREAM: Stream(Box<Stream>));
 
 /// The head of a wide record has room for the length of a shorter key. The length of any other key
 /// stands before the key.
 const LONG_KEY: usize = u16::MAX as usize;
 
-/// Returns the layout of a wide record whose value ends at offset `end`, and the offset of its key.
-fn wide_layout(end: usize, key: usize) -> (Layout, usize) {
-    let key_at = end + if key < LONG_KEY { 0 } else { size_of::<usize>() };
-    let Ok(layout) = Layout::from_size_align(key_at + key, align_of::<Head>()) else {
+/// Returns the offset of the key in a wide record whose value ends at offset `end`.
+fn wide_key_at(end: usize, key: usize) -> usize {
+    end + if key < LONG_KEY { 0 } else { size_of::<usize>() }
+}
+
+/// Returns the layout for `size` bytes. It has the whole last step, so that a slightly longer value
+/// still fits later.
+fn layout_for(size: usize) -> Layout {
+    let Ok(layout) = Layout::from_size_align((size + 7) / STEP * STEP + 8, align_of::<Head>()) else {
         unreachable!("a key is there already, so its length is one of memory");
     };
-    (layout, key_at)
+    layout
+}
+
+/// Returns the bytes of a value if they should be embedded.
+fn embeddable(value: &mut dyn Wide) -> Option<&mut Bytes> {
+    value.bytes_mut().filter(|bytes| !matches!(bytes, Bytes::Inline(..)) && bytes.len() <= EMBEDDED)
+}
+
+/// Returns `Head::value` for a wide record whose key ends at `key_end`, with room for embedded bytes.
+fn kind_and_steps(value: &mut dyn Wide, key_end: usize) -> u8 {
+    const { assert!(EMBEDDED.div_ceil(STEP) < 1 << (8 - kind::BITS)) };
+    let len = embeddable(value).map_or(0, |bytes| bytes.len());
+    let steps = (layout_for(key_end + len).size() - layout_for(key_end).size()) / STEP;
+    value.kind() | ((steps as u8) << kind::BITS)
 }
 
 /// A new value for a key.
@@ -141,22 +197,18 @@ impl Content<'_> {
     /// Returns the form and the bytes of a short value, or `None` for any other. The bytes of an
     /// integer are written to `number`.
     fn short<'b>(&'b self, expires: bool, number: &'b mut [u8; 8]) -> Option<(Form, &'b [u8])> {
-        let (bytes, int): (&[u8], _) = match self {
+        let (bytes, form): (&[u8], _) = match self {
             Self::Int(n) | Self::Value(Value::Str(Str::Int(n))) => {
-                *number = n.to_ne_bytes();
-                (number, true)
+                *number = n.to_le_bytes();
+                (&number[..number_width(*n)], Form::Int)
             }
-            Self::Bytes(bytes) => (bytes, false),
-            Self::Value(Value::Str(Str::Fixed(bytes))) => (bytes, false),
+            Self::Bytes(bytes) => (bytes, Form::Bytes),
+            Self::Value(Value::Str(Str::Fixed(bytes))) => (bytes, Form::Bytes),
+            // An empty one is about to be filled.
+            Self::Value(Value::Str(Str::Grown(bytes))) if !bytes.is_empty() => (bytes, Form::Grown),
             Self::Value(_) => return None,
         };
-        let form = match (int, expires) {
-            (true, false) => Form::Int,
-            (true, true) => Form::IntUntil,
-            (false, false) => Form::Bytes,
-            (false, true) => Form::BytesUntil,
-        };
-        (bytes.len() <= usize::from(u8::MAX)).then_some((form, bytes))
+        (bytes.len() <= usize::from(u8::MAX)).then_some((form.until(expires), bytes))
     }
 }
 
@@ -167,30 +219,37 @@ impl Head {
     }
 
     fn expires(self) -> bool {
-        matches!(self.form, Form::BytesUntil | Form::IntUntil | Form::WideUntil)
+        matches!(self.form, Form::BytesUntil | Form::IntUntil | Form::GrownUntil | Form::WideUntil)
     }
 
     fn is_wide(self) -> bool {
         matches!(self.form, Form::Wide | Form::WideUntil)
     }
 
-    /// Returns the layout of a short record. Allocators round sizes up to steps of 16 bytes,
-    /// including a word of their own. This asks for the whole step, so that a slightly longer value
-    /// still fits later.
+    /// Returns the [`kind`] of a wide record.
+    fn kind(self) -> u8 {
+        self.value & ((1 << kind::BITS) - 1)
+    }
+
+    /// Returns the layout of a short record.
     fn layout(self) -> Layout {
-        let size = self.body_at() + usize::from(self.key) + usize::from(self.value);
-        let Ok(layout) = Layout::from_size_align((size + 7) / 16 * 16 + 8, align_of::<Self>()) else {
-            unreachable!("lengths of 16 and 8 bits");
-        };
-        layout
+        layout_for(self.body_at() + usize::from(self.key) + usize::from(self.value))
+    }
+
+    /// Returns the layout of a wide record whose key ends at this offset.
+    fn wide_layout(self, key_end: usize) -> Layout {
+        layout_for(key_end + usize::from(self.value >> kind::BITS) * STEP)
     }
 }
 
 /// A pointer to the record of a key. The module documentation describes records.
 ///
 /// This record alone owns the allocation, which begins with a `Head`. If the form is wide, it
-/// has the layout of [`wide_layout`], with all that the form announces. Otherwise
+/// has the layout of [`Head::wide_layout`], with all that the form announces. Otherwise
 /// it has the layout of [`Head::layout`], and all bytes that the head announces are initialized.
+///
+/// Embedded bytes point into the allocation. So no `&mut` to their collection leaves this module,
+/// and the allocation does not move, before they are detached.
 pub(crate) struct Record(NonNull<Head>);
 
 // SAFETY: a record owns what it points to, as a box does, and there is nothing in it but bytes and
@@ -219,12 +278,18 @@ impl Record {
     }
 
     /// Creates a wide record.
-    fn holding<T: Wide>(key: &[u8], value: T, expiry: i64, used: u32) -> Self {
+    fn holding<T: Wide>(key: &[u8], mut value: T, expiry: i64, used: u32) -> Self {
         const { assert!(align_of::<T>() <= align_of::<Head>()) };
-        let form = if expiry == NEVER { Form::Wide } else { Form::WideUntil };
-        let head = Head { used, key: key.len().min(LONG_KEY) as u16, value: value.kind(), form };
+        let mut head = Head {
+            used,
+            key: key.len().min(LONG_KEY) as u16,
+            value: 0,
+            form: Form::Wide.until(expiry != NEVER),
+        };
         let end = head.body_at() + size_of::<T>();
-        let (layout, key_at) = wide_layout(end, key.len());
+        let key_at = wide_key_at(end, key.len());
+        head.value = kind_and_steps(&mut value, key_at + key.len());
+        let layout = head.wide_layout(key_at + key.len());
         // SAFETY: the size is not zero.
         let Some(memory) = NonNull::new(unsafe { alloc(layout) }) else { handle_alloc_error(layout) };
         // SAFETY: the memory is new, aligned and long enough for the head, the expiry, a `Wide`, the
@@ -240,7 +305,47 @@ impl Record {
             }
             memory.add(key_at).copy_from_nonoverlapping(NonNull::from(key).cast(), key.len());
         }
-        Self(memory.cast())
+        let mut record = Self(memory.cast());
+        record.embed();
+        record
+    }
+
+    /// Gives a record its smallest form again, after a change in place.
+    pub(crate) fn compact(&mut self) {
+        if matches!(self.as_value(), Some(Value::Str(Str::Grown(bytes))) if bytes.len() <= usize::from(u8::MAX))
+        {
+            let value = Content::Value(self.take());
+            *self = Self::new(self.key(), value, self.expiry(), self.used());
+        } else if self.head().is_wide() {
+            self.embed();
+        }
+    }
+
+    /// Fits a wide record to the bytes that should be embedded, and moves them into it.
+    fn embed(&mut self) {
+        let (old, key_end) = (self.head(), self.wide_key_end());
+        let Some(value) = self.wide_mut() else { return };
+        let new = Head { value: kind_and_steps(value, key_end), ..old };
+        if new.value != old.value {
+            let layout = new.wide_layout(key_end);
+            // SAFETY: the record has the old layout, and `wide_mut` has detached what pointed into it.
+            // Both sizes cover all up to the end of the key.
+            let memory = unsafe { realloc(self.0.cast().as_ptr(), old.wide_layout(key_end), layout.size()) };
+            self.0 = NonNull::new(memory).unwrap_or_else(|| handle_alloc_error(layout)).cast();
+            // SAFETY: every record begins with a head.
+            unsafe { self.0.write(new) };
+        }
+        let start = self.0.cast::<u8>();
+        if let Some(bytes) = self.wide_mut().and_then(embeddable) {
+            // SAFETY: `kind_and_steps` has counted room for these bytes behind the key. It stays
+            // until `wide_mut` detaches them, or the record is dropped.
+            unsafe { bytes.embed(start.add(key_end)) };
+        }
+    }
+
+    fn wide_key_end(&self) -> usize {
+        let len = self.wide_key().len();
+        wide_key_at(self.wide_end(), len) + len
     }
 
     /// Returns the key of a wide record.
@@ -253,7 +358,7 @@ impl Record {
             // SAFETY: the length of a long key stands behind the `Wide`.
             len = unsafe { memory.add(end).cast::<usize>().read_unaligned() };
         }
-        let key_at = wide_layout(end, len).1;
+        let key_at = wide_key_at(end, len);
         // SAFETY: the key is written there, and borrowed as long as the record.
         unsafe { NonNull::slice_from_raw_parts(memory.add(key_at), len).as_ref() }
     }
@@ -290,7 +395,7 @@ impl Record {
         let head = Some(self.head()).filter(|head| head.is_wide())?;
         // SAFETY: the value is a part of the allocation.
         let body = unsafe { self.0.byte_add(head.body_at()) };
-        Some(match head.value {
+        Some(match head.kind() {
             kind::HASH => body.cast::<Hash>(),
             kind::LIST => body.cast::<List>(),
             kind::SET => body.cast::<Set>(),
@@ -305,7 +410,17 @@ impl Record {
         self.body().map(|body| unsafe { body.as_ref() })
     }
 
+    /// Returns the value of a wide record, which then owns all of its bytes.
     fn wide_mut(&mut self) -> Option<&mut dyn Wide> {
+        let value = self.wide_in_place()?;
+        if let Some(bytes) = value.bytes_mut() {
+            bytes.detach();
+        }
+        Some(value)
+    }
+
+    /// Returns the value of a wide record. A collection must not be moved out of it.
+    fn wide_in_place(&mut self) -> Option<&mut dyn Wide> {
         // SAFETY: as above, and the record is borrowed alone.
         self.body().map(|mut body| unsafe { body.as_mut() })
     }
@@ -317,7 +432,7 @@ impl Record {
 
     /// Returns the value if it is stored as a [`Value`].
     fn as_value(&mut self) -> Option<&mut Value> {
-        <dyn Any>::downcast_mut(self.wide_mut()?)
+        <dyn Any>::downcast_mut(self.wide_in_place()?)
     }
 
     /// Returns the value. A wide record is left with an empty one.
@@ -357,8 +472,9 @@ impl Record {
             return wide.value();
         }
         let bytes = self.bytes().1;
-        ValueRef::Str(match (self.head().form, <[u8; 8]>::try_from(bytes)) {
-            (Form::Int | Form::IntUntil, Ok(number)) => StrRef::Int(i64::from_ne_bytes(number)),
+        ValueRef::Str(match self.head().form {
+            Form::Int | Form::IntUntil => StrRef::Int(signed(bytes)),
+            Form::Grown | Form::GrownUntil => StrRef::Grown(bytes),
             _ => StrRef::Fixed(bytes),
         })
     }
@@ -374,7 +490,7 @@ impl Record {
 
     /// Returns a collection of this type for changes in place. The record keeps its form.
     pub(crate) fn typed_mut<T: Typed>(&mut self) -> Option<&mut T> {
-        match self.head().value {
+        match self.head().kind() {
             kind::VALUE => T::of_mut(self.as_value()?),
             kind::STREAM => T::of_any(&mut **<dyn Any>::downcast_mut::<Box<Stream>>(self.wide_mut()?)?),
             _ => T::of_any(self.wide_mut()?),
@@ -385,15 +501,18 @@ impl Record {
         self.take()
     }
 
-    /// Returns the value of a wide record. Returns `None` for a short one, whose value is cheap to
-    /// free.
+    /// Returns the value of a wide record. Returns `None` for a short or an embedded value, which is
+    /// cheap to free.
     pub(crate) fn into_long_value(mut self) -> Option<Value> {
+        if matches!(self.wide_in_place()?.bytes_mut(), Some(Bytes::Embedded(_))) {
+            return None;
+        }
         self.wide_mut().map(Wide::take)
     }
 
     fn layout(&self) -> Layout {
         let head = self.head();
-        if head.is_wide() { wide_layout(self.wide_end(), self.wide_key().len()).0 } else { head.layout() }
+        if head.is_wide() { head.wide_layout(self.wide_key_end()) } else { head.layout() }
     }
 
     /// Returns the memory that the record has allocated with its value, in bytes.
@@ -485,12 +604,7 @@ impl Record {
             return;
         }
         let (head, (key, value)) = (self.head(), self.bytes());
-        let form = match (head.form, expiry != NEVER) {
-            (Form::Int | Form::IntUntil, false) => Form::Int,
-            (Form::Int | Form::IntUntil, true) => Form::IntUntil,
-            (_, false) => Form::Bytes,
-            (_, true) => Form::BytesUntil,
-        };
+        let form = head.form.until(expiry != NEVER);
         *self = Self::short(Head { form, ..head }, expiry, key, value);
     }
 
@@ -517,7 +631,7 @@ impl Clone for Record {
 impl Drop for Record {
     fn drop(&mut self) {
         let layout = self.layout();
-        if let Some(wide) = self.wide_mut() {
+        if let Some(wide) = self.wide_in_place() {
             // SAFETY: nothing reads the value any more.
             unsafe { std::ptr::drop_in_place(wide) };
         }
@@ -543,13 +657,13 @@ mod tests {
 
     fn content(kind: u8, len: u8, bytes: &[u8]) -> Content<'_> {
         match kind % 10 {
-            0 => Content::Int(i64::from(len) - 100),
+            0 => Content::Int((i64::from(len) - 100) << (len % 57)),
             1 | 2 => Content::Bytes(&bytes[..usize::from(len).min(bytes.len())]),
             3 => Content::Value(Value::Str(Str::Fixed(bytes.repeat(3).into()))),
-            4 => Content::Value(Value::Str(Str::Grown(bytes.into()))),
+            4 => Content::Value(Value::Str(Str::Grown(bytes[usize::from(len)..].into()))),
             5 => {
                 let mut list = List::default();
-                list.push(End::Left, bytes);
+                list.push(End::Left, &bytes[usize::from(len)..]);
                 Content::Value(list.into_value())
             }
             6 => Content::Value(Set::default().into_value()),
@@ -577,6 +691,7 @@ mod tests {
                         *record.value_mut() = value.clone();
                     }
                     2 => record = record.clone(),
+                    3 => record.compact(),
                     _ => {
                         expiry = when.unwrap_or(NEVER);
                         value = content(what / 8, len, &bytes).into_value();
@@ -587,6 +702,25 @@ mod tests {
                 assert_eq!(record.value(), (&value).into());
             }
             record.into_value() == value
+        }
+    }
+
+    #[test]
+    fn a_small_collection_is_embedded_between_its_changes() {
+        for key in (0..STEP).chain([LONG_KEY]).map(|len| b"k".repeat(len)) {
+            let before = crate::memory::used();
+            let mut record = Record::new(&key, Content::Value(List::default().into_value()), 7, 5);
+            for len in (0..150).chain((0..150).rev()) {
+                let mut list = List::default();
+                list.push(End::Left, vec![b'e'; len]);
+                let old = std::mem::replace(record.typed_mut().expect("a list"), list.clone());
+                let copy = old.clone();
+                record.compact();
+                assert_eq!((record.key(), record.value(), old), (&*key, ValueRef::List(&list), copy));
+                assert_eq!(record.memory() == taken(record.layout().size()), len + 4 <= EMBEDDED);
+                drop(list);
+                assert_eq!(record.memory(), crate::memory::used() - before);
+            }
         }
     }
 

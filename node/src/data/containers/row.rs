@@ -16,7 +16,7 @@ const LONG: usize = 127;
 
 /// A row of items.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Row(Bytes);
+pub(crate) struct Row(pub(in crate::data) Bytes);
 
 /// An item of a [`Row`]: its bytes, and the offset where it begins, including its head.
 #[derive(Clone, Copy, Debug)]

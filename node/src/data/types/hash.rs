@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::value::EncodingLimits;
+use crate::data::containers::bytes::Bytes;
 use crate::data::containers::dict::{Dict, Encoding, Entry, ROW_BYTES};
 use crate::data::containers::element::{Element, Stored};
 use crate::data::containers::rank_tree::{Item, RankTree};
@@ -175,6 +176,14 @@ impl Hash {
         match &mut self.0 {
             Form::Packed(_) | Form::Few(_) => None,
             Form::Table(table) => Some(&mut table.dict.rests),
+        }
+    }
+
+    /// Returns the one buffer of a small hash.
+    pub(crate) fn buffer(&mut self) -> Option<&mut Bytes> {
+        match &mut self.0 {
+            Form::Packed(row) | Form::Few(row) => Some(&mut row.0),
+            Form::Table(_) => None,
         }
     }
 

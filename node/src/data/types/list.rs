@@ -128,6 +128,14 @@ impl List {
         }
     }
 
+    /// Returns the one buffer of a small list.
+    pub(crate) fn buffer(&mut self) -> Option<&mut Bytes> {
+        match &mut self.0 {
+            Form::Short(bytes) => Some(bytes),
+            Form::Long(_) => None,
+        }
+    }
+
     /// Returns the memory that the list has allocated, in bytes.
     pub(crate) fn memory(&self) -> usize {
         match &self.0 {

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use super::value::EncodingLimits;
+use crate::data::containers::bytes::Bytes;
 use crate::data::containers::dict::{Bare, Dict, ROW_BYTES};
 use crate::data::containers::element::Stored;
 use crate::data::containers::ints::Ints;
@@ -215,6 +216,14 @@ impl Set {
     fn shrink(&mut self) {
         if matches!(&self.0, Form::Table(dict) if dict.is_tiny()) {
             self.make_row();
+        }
+    }
+
+    /// Returns the one buffer of a small set.
+    pub(crate) fn buffer(&mut self) -> Option<&mut Bytes> {
+        match &mut self.0 {
+            Form::Ints(Ints(bytes)) | Form::Packed(Row(bytes)) => Some(bytes),
+            Form::Table(_) => None,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Sorted sets (t_zset.c): members with scores.
 
 use super::value::EncodingLimits;
+use crate::data::containers::bytes::Bytes;
 use crate::data::containers::element::{Element, Stored};
 use crate::data::containers::rank_list::RankList;
 use crate::data::containers::row::{Item, Pairs, Row, place};
@@ -72,6 +73,14 @@ impl Zset {
         match &mut self.0 {
             Form::Packed(_) => None,
             Form::Ranked(list) => Some(&mut list.rests),
+        }
+    }
+
+    /// Returns the one buffer of a small set.
+    pub(crate) fn buffer(&mut self) -> Option<&mut Bytes> {
+        match &mut self.0 {
+            Form::Packed(row) => Some(&mut row.0),
+            Form::Ranked(_) => None,
         }
     }
 
