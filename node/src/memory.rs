@@ -53,6 +53,14 @@ pub(crate) fn of_shared<T>(list: &Arc<Vec<T>>) -> usize {
     taken(counters + size_of::<Vec<T>>()) + taken(list.capacity() * size_of::<T>())
 }
 
+/// Gives a stored buffer room for `len` bytes. If it must grow, it also gets an eighth of its old
+/// length, and at most 1 MiB. A `Vec` would double.
+pub(crate) fn make_room(bytes: &mut Vec<u8>, len: usize) {
+    if bytes.capacity() < len {
+        bytes.reserve_exact(len - bytes.len() + (bytes.len() / 8).min(1 << 20));
+    }
+}
+
 fn count(change: isize) {
     // A thread that is ending has no counter any more, and does not need one.
     let _ = USED.try_with(|used| used.set(used.get().wrapping_add(change)));

@@ -267,6 +267,16 @@ fn a_byte_that_is_appended_to_a_large_string_takes_little() {
 }
 
 #[test]
+fn a_packed_score_keeps_its_bits() {
+    let rare = [f64::INFINITY, f64::MAX, f64::MIN_POSITIVE, 0.1 + 0.2, 3.6e13 + 0.5, 4e13 + 0.5];
+    for score in (1..2000).map(|n| f64::from(n * n) / 1e4).chain(rare).flat_map(|it| [it, -it]) {
+        let mut zset = Zset::default();
+        zset.insert(b"m", score, &EncodingLimits::default());
+        assert_eq!(zset.score(b"m").map(f64::to_bits), Some(score.to_bits()));
+    }
+}
+
+#[test]
 fn any_cursor_is_harmless() {
     let keyspace = filled(100);
     for cursor in [1, u64::MAX, 16384 << 32, 16383 << 32 | 0xffff_ffff] {

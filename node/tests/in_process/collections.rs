@@ -75,7 +75,8 @@ fn memory_usage_adds_up_to_the_growth() {
     let mut node = Node::new(&[]);
     assert_eq!(node.run("CONFIG SET slowlog-log-slower-than -1 latency-tracking no"), "+OK");
     for (add, change) in shapes {
-        for (keys, size, width) in [(60, 1, 1), (400, 1, 9), (60, 2, 200), (12, 30, 70), (6, 150, 300)] {
+        let sizes = [(60, 1, 1), (400, 1, 9), (60, 2, 200), (12, 30, 70), (6, 150, 300)];
+        for ((keys, size, width), slots) in sizes.map(|it| (it, 1)).into_iter().chain([((60, 1, 20), 60)]) {
             node.run("FLUSHALL");
             node.run("HSETEX first EX 999 FIELDS 1 f 1");
             node.run("EXPIRE first 999");
@@ -88,13 +89,16 @@ fn memory_usage_adds_up_to_the_growth() {
                 if count == size && request == change && !change.starts_with("EXPIRE") {
                     continue;
                 }
-                let mut sum = 0;
-                for key in (0..keys).map(|key| format!("{{t}}{key}")) {
+                let names = (0..keys).map(|key| format!("{{{}}}{key}", key % slots));
+                for key in names.clone() {
                     for n in 0..count {
                         let reply =
                             node.run(&request.replace('@', &key).replace('#', &format!("{n:0width$}")));
                         assert!(!reply.starts_with('-'), "{reply}");
                     }
+                }
+                let mut sum = 0;
+                for key in names {
                     sum += node.run(&format!("MEMORY USAGE {key}"))[1..].parse::<isize>().expect("a size");
                 }
                 let growth = memory::balance() - before;

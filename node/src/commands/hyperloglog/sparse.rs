@@ -139,6 +139,7 @@ pub(super) fn raise(
         return Ok(Raised::TooLarge);
     }
     let end = string.len().min(place.at + size);
+    crate::memory::make_room(string, len);
     string.splice(place.at..end, new);
     // If the run lacked its second byte, Redis cuts off another one.
     string.truncate(len);

@@ -37,13 +37,13 @@ impl<'a> Stored<'a> {
 }
 
 /// Returns how many bytes a number needs with its sign: 1 to 8.
-pub(super) fn number_width(n: i64) -> usize {
+pub(crate) fn number_width(n: i64) -> usize {
     (i64::BITS - (n ^ n >> 63).leading_zeros()) as usize / 8 + 1
 }
 
 /// Reads a signed little-endian number of up to 8 bytes.
 #[inline]
-pub(super) fn signed(bytes: &[u8]) -> i64 {
+pub(crate) fn signed(bytes: &[u8]) -> i64 {
     let sign = bytes.last().map_or(0, |byte| i64::from(byte.cast_signed()) >> 7);
     bytes.iter().rev().fold(sign, |n, &byte| n << 8 | i64::from(byte))
 }

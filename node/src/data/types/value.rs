@@ -332,11 +332,8 @@ impl Str {
         }
     }
 
-    /// Returns the bytes for changes in place, with room for `len` of them. When the string must
-    /// grow, it gets room for twice `len`, but for at most 1 MiB more than `len` (sds.c
-    /// `sdsMakeRoomFor`).
+    /// Returns the bytes for changes in place, with room for `len` of them.
     pub fn grow(&mut self, len: usize) -> &mut Vec<u8> {
-        const MOST: usize = 1 << 20;
         if !matches!(self, Self::Grown(_)) {
             *self = Self::Grown(match std::mem::replace(self, Self::Int(0)) {
                 Self::Int(n) => itoa::Buffer::new().format(n).as_bytes().to_vec(),
@@ -346,9 +343,7 @@ impl Str {
         }
         match self {
             Self::Grown(bytes) => {
-                if bytes.capacity() < len {
-                    bytes.reserve_exact(len - bytes.len() + len.min(MOST));
-                }
+                crate::memory::make_room(bytes, len);
                 bytes
             }
             Self::Int(_) | Self::Fixed(_) => unreachable!("made so above"),

@@ -2,7 +2,7 @@
 
 use super::value::EncodingLimits;
 use crate::data::containers::bytes::Bytes;
-use crate::data::containers::element::{Element, Stored};
+use crate::data::containers::element::{Element, Stored, number_width, signed};
 use crate::data::containers::rank_list::RankList;
 use crate::data::containers::row::{Item, Pairs, Row, place};
 use crate::data::snapshot::rest::Rests;
@@ -26,18 +26,25 @@ impl Default for Form {
     }
 }
 
-/// Returns the item for the bytes of a score. A whole number is stored as an integer. As in Redis,
-/// this turns negative zero into zero.
-fn packed(bytes: &[u8; 8]) -> Stored<'_> {
-    let score = f64::from_le_bytes(*bytes);
-    if score as i64 as f64 == score { Stored::Number(score as i64) } else { Stored::Text(bytes) }
+/// Returns the item for a score, with its bytes in `room`. A whole number is stored as an integer. As
+/// in Redis, this turns negative zero into zero. A text of fewer than 8 bytes counts thousandths.
+fn packed(score: f64, room: &mut [u8; 8]) -> Stored<'_> {
+    if score as i64 as f64 == score {
+        return Stored::Number(score as i64);
+    }
+    let thousandths = (score * 1000.0).round() as i64;
+    let is_short = number_width(thousandths) < 8 && thousandths as f64 / 1000.0 == score;
+    *room = if is_short { thousandths.to_le_bytes() } else { score.to_le_bytes() };
+    Stored::Text(&room[..if is_short { number_width(thousandths) } else { 8 }])
 }
 
 #[inline]
 fn unpacked(score: Item<'_>) -> f64 {
     match score.stored() {
         Stored::Number(whole) => whole as f64,
-        Stored::Text(bytes) => bytes.first_chunk().map_or(0.0, |bytes| f64::from_le_bytes(*bytes)),
+        Stored::Text(bytes) => bytes
+            .first_chunk()
+            .map_or_else(|| signed(bytes) as f64 / 1000.0, |bytes| f64::from_le_bytes(*bytes)),
     }
 }
 
@@ -185,7 +192,7 @@ impl Zset {
                 };
                 let next = Pairs(row.iter()).find(behind);
                 let at = next.map_or(row.end(), |(name, _)| place(name, name).start);
-                row.insert(at, &[Stored::new(member), packed(&score.to_le_bytes())]);
+                row.insert(at, &[Stored::new(member), packed(score, &mut [0; 8])]);
                 return old;
             }
             self.convert_to_hashtable();

@@ -184,6 +184,9 @@ impl DoubleEndedIterator for Walk<'_> {
     }
 }
 
+/// Up to this size in bytes, the buffer of a block may double when it grows.
+const DOUBLING: usize = 2048;
+
 impl Block {
     /// Creates a block without entries, for a first entry with these fields.
     pub(super) fn new(fields: Args<'_>) -> Self {
@@ -273,6 +276,11 @@ impl Block {
             && fields.iter().step_by(2).all(|field| take(&mut names).is_some_and(|name| is(name, field)));
         let bytes = Arc::make_mut(&mut self.0);
         listpack::set_int(bytes, HEADER, live as i64 + 1);
+        // A word takes at most 10 bytes more than its text, and so does each of five numbers.
+        let most = bytes.len() + fields.iter().map(|word| word.len() + 10).sum::<usize>() + 5 * 10;
+        if most > DOUBLING {
+            memory::make_room(bytes, most);
+        }
         let mut writer = Writer::reopen(std::mem::take(bytes));
         writer.push_int(if is_same { SAME_FIELDS.into() } else { 0 });
         writer.push_int(id.ms.wrapping_sub(first.ms) as i64);

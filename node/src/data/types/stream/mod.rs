@@ -11,8 +11,7 @@ mod id;
 mod pages;
 mod parts;
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
 
 pub use block::StreamEntry;
@@ -29,19 +28,30 @@ pub struct Stream {
     groups: Groups,
 }
 
-/// The groups are in boxes, because each node of the map has room for eleven of them.
-type ByName = BTreeMap<Box<[u8]>, Box<Group>>;
+/// The groups, sorted by their names. A B-tree would have room for eleven of them from the start.
+type ByName = VecDeque<(Box<[u8]>, Box<Group>)>;
 
 /// A stream without groups pays one word for them.
 #[derive(Clone, Debug, Default, Eq)]
 #[allow(clippy::box_collection)]
 struct Groups(Option<Box<ByName>>);
 
+impl Groups {
+    /// Returns the place of a group, or as an error the place where it would be inserted.
+    fn find(&self, name: &[u8]) -> Result<usize, usize> {
+        self.binary_search_by(|(other, _)| (**other).cmp(name))
+    }
+
+    fn values(&self) -> impl Iterator<Item = &Group> {
+        self.iter().map(|(_, group)| &**group)
+    }
+}
+
 impl Deref for Groups {
     type Target = ByName;
 
     fn deref(&self) -> &ByName {
-        static NONE: ByName = BTreeMap::new();
+        static NONE: ByName = VecDeque::new();
         self.0.as_deref().unwrap_or(&NONE)
     }
 }
@@ -75,29 +85,30 @@ impl Stream {
 
     /// Returns the group with this name.
     pub fn group(&self, name: &[u8]) -> Option<&Group> {
-        self.groups.get(name).map(|group| &**group)
+        Some(&self.groups[self.groups.find(name).ok()?].1)
     }
 
     /// Returns the group with this name for changes, and the entries.
     pub fn group_mut(&mut self, name: &[u8]) -> Option<(&Entries, &mut Group)> {
-        let group: &mut Group = self.groups.get_mut(name)?;
+        let at = self.groups.find(name).ok()?;
+        let group: &mut Group = &mut self.groups[at].1;
         Some((&self.entries, group))
     }
 
     /// Adds a group. Returns false if there is one of this name.
     pub fn add_group(&mut self, name: &[u8], group: Group) -> bool {
-        match self.groups.entry(name.into()) {
-            Entry::Vacant(place) => {
-                place.insert(Box::new(group));
-                true
-            }
-            Entry::Occupied(_) => false,
+        let Err(at) = self.groups.find(name) else { return false };
+        let len = self.groups.len();
+        if len == self.groups.capacity() {
+            self.groups.reserve_exact(len / 8 + 1);
         }
+        self.groups.insert(at, (name.into(), Box::new(group)));
+        true
     }
 
     /// Removes a group. Returns whether there was one of this name.
     pub fn remove_group(&mut self, name: &[u8]) -> bool {
-        self.groups.remove(name).is_some()
+        self.groups.find(name).is_ok_and(|at| self.groups.remove(at).is_some())
     }
 
     /// Returns a copy that shares the entries and the pending entries of this stream.
@@ -111,7 +122,7 @@ impl Stream {
 
     /// Returns the memory in bytes that a copy made by [`Stream::share`] shares with this stream.
     pub(crate) fn shared(&self) -> usize {
-        self.entries.shared() + self.groups.values().map(|group| group.shared()).sum::<usize>()
+        self.entries.shared() + self.groups.values().map(Group::shared).sum::<usize>()
     }
 
     /// Returns the memory that the stream has allocated, in bytes. Its B-trees cannot count their
@@ -129,7 +140,7 @@ impl Stream {
 
     /// Returns about how many allocations the stream has.
     pub(crate) fn pieces(&self) -> usize {
-        self.entries.blocks() + self.groups.values().map(|group| group.pieces()).sum::<usize>()
+        self.entries.blocks() + self.groups.values().map(Group::pieces).sum::<usize>()
     }
 
     /// Returns whether the stream takes more than about `size` bytes.

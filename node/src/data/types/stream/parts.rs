@@ -106,7 +106,7 @@ impl StreamParts {
             to(self.head());
         } else if self.group.is_some() {
             self.hand_over_group(to);
-        } else if let Some((name, group)) = self.stream.groups.pop_first() {
+        } else if let Some((name, group)) = self.stream.groups.pop_front() {
             let (last_id, entries_read, pending) = (group.last_id, group.entries_read, group.pending_len());
             to(StreamPart::Group { name: &name, last_id, entries_read, pending });
             (self.group, self.has_consumers) = (Some(*group), false);

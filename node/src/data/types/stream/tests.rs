@@ -1,5 +1,7 @@
 //! Tests of streams.
 
+use std::collections::BTreeMap;
+
 use super::*;
 use crate::data::EncodingLimits;
 use crate::memory;
