@@ -59,6 +59,25 @@ const CONTENTS: [(&str, Content); 5] = [
     ("1500 bytes", Content::Texts(1500)),
 ];
 
+/// Shapes in which rounding, spare room or the tables of a slot weigh most: a name, a request as in
+/// [`TYPES`], the number of elements, and their content. `h` is a score with a fraction.
+const EDGES: [(&str, &str, u64, Content); 12] = [
+    ("counter", "SET k e", 1, Content::Numbers(1_700_000_000)),
+    ("counter, key expiry", "SET k e EX 99999", 1, Content::Numbers(0)),
+    ("bitmap of 1 byte", "SETBIT k e 1", 1, Content::Numbers(7)),
+    ("bitmap of 1000 bytes", "SETBIT k e 1", 1, Content::Numbers(7999)),
+    ("appended string, 3 x 7 bytes", "APPEND k e", 3, Content::Texts(7)),
+    ("HyperLogLog of 600", "PFADD k|e", 600, Content::Numbers(0)),
+    ("list, 1 x 21 bytes", "RPUSH k|e", 1, Content::Texts(21)),
+    ("set, 6 x 10 digits", "SADD k|e", 6, Content::Numbers(1_700_000_000)),
+    ("zset with fractions, 20 x small number", "ZADD k|h e", 20, Content::Numbers(0)),
+    ("hash, 1 x 6 bytes", "HSET k|f e", 1, Content::Texts(6)),
+    ("stream, 1 x 4100 bytes", "XADD k i field e", 1, Content::Texts(4100)),
+    ("empty stream with a group", "XGROUP CREATE k e 0 MKSTREAM", 1, Content::Texts(6)),
+];
+/// The slots of these shapes are as full as in nodes with one and with seven million keys.
+const EDGE_KEYS_IN_SLOT: [u64; 2] = [KEYS_IN_SLOT, 400];
+
 pub(super) fn measure(node: &Node, plan: &Plan, only: &str) -> io::Result<Vec<Figure>> {
     let mut figures = Vec::new();
     // The first use of these commands allocates memory that stays.
@@ -74,13 +93,23 @@ pub(super) fn measure(node: &Node, plan: &Plan, only: &str) -> io::Result<Vec<Fi
                     let name =
                         format!("{kind}, {size} x {text}{}", if expires { ", key expiry" } else { "" });
                     if name.contains(only) && !matches!((size, content), (100_000, Content::Texts(1500))) {
-                        Shape { node, name, keys, size, content, expires }.measure(
+                        Shape { node, name, keys, size, content, expires, edge: None }.measure(
                             add,
                             delete,
                             &mut figures,
                         )?;
                     }
                 }
+            }
+        }
+    }
+    for (kind, add, size, content) in EDGES {
+        let keys = (3 * ELEMENTS / size).min(MAX_KEYS);
+        for in_slot in EDGE_KEYS_IN_SLOT.into_iter().filter(|in_slot| *in_slot <= keys) {
+            let name = format!("{kind}, {in_slot} keys in a slot");
+            if name.contains(only) {
+                let shape = Shape { node, name, keys, size, content, expires: false, edge: Some(in_slot) };
+                shape.measure(add, "", &mut figures)?;
             }
         }
     }
@@ -94,6 +123,8 @@ struct Shape<'a> {
     size: u64,
     content: Content,
     expires: bool,
+    /// The number of keys in a slot, for one of [`EDGES`].
+    edge: Option<u64>,
 }
 
 impl Shape<'_> {
@@ -121,7 +152,7 @@ impl Shape<'_> {
         note("written", self.keys)?;
         self.node.ask("DEBUG RELOAD")?;
         note("loaded", self.keys)?;
-        if self.size == 1 {
+        if self.size == 1 || delete.is_empty() {
             self.send("DEL k", &three_of_four(self.keys), &[0])?;
             return note("after deletions", self.keys.div_ceil(4));
         }
@@ -143,10 +174,12 @@ impl Shape<'_> {
                     words.extend(each.split_terminator(' ').map(|word| self.word(word, *n, 1)));
                 }
             }
-            // Keys have 12 to 27 bytes, so that no allocator gains by its steps.
+            // Keys have 12 to 27 bytes, so that no allocator gains by its steps. Those of an edge have
+            // 17, with which a node loses most.
             let key = keys[nth];
-            words[1] =
-                format!("{{{:02}}}{key:0width$}", key / KEYS_IN_SLOT, width = 8 + key as usize / 4 % 16);
+            let width = if self.edge.is_some() { 13 } else { 8 + key as usize / 4 % 16 };
+            words[1 + usize::from(head.starts_with("XGROUP"))] =
+                format!("{{{:02}}}{key:0width$}", key / self.edge.unwrap_or(KEYS_IN_SLOT));
             to.push(&words);
         })
     }
@@ -158,6 +191,7 @@ impl Shape<'_> {
             ("e", Content::Texts(len)) => format!("{}{n:06}", "e".repeat(len - 6)),
             ("f", _) => format!("field:{n}"),
             ("s", _) => mixed(n, self.size).to_string(),
+            ("h", _) => format!("{n}.5"),
             ("i", _) => format!("{}-0", 1_700_000_000_000 + n),
             _ => word.to_owned(),
         }
