@@ -90,6 +90,8 @@ fn a_failed_fsync_stops_writes_until_the_file_has_been_rewritten() {
         let server = home.start();
         let (mut first, mut second) = (server.client(), server.client());
         assert_eq!(first.run("SET a 1"), "+OK");
+        // Otherwise the fsync of this write could be the one that fails, and the next write be refused.
+        assert_eq!(first.run("WAITAOF 1 0 0"), "[:1, :0]");
         // The server opens the file again for each fsync, and for this device it fails.
         let (file, moved) = (home.path("appendonly.aof.1.incr.aof"), home.path("moved"));
         fs::rename(&file, &moved).expect("moved");

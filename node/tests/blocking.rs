@@ -301,6 +301,7 @@ fn lose_slots(nodes: [(TestServer, u16); 2]) {
     client.send(&[b"WAIT", b"1", b"0"]);
     wait_for("the client waits", || info(&mut other, "blocked_clients") == 1);
     let master = admin.run("CLUSTER MYID").trim_matches('"').to_owned();
+    wait_for("the second node knows the first", || other.run("CLUSTER NODES").contains(&master));
     assert_eq!(other.run(&format!("CLUSTER REPLICATE {master}")), "+OK");
     assert_eq!(
         client.reply(),

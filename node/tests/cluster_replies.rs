@@ -119,6 +119,11 @@ fn cluster_replies_match_redis() {
     let redis = TestServer::start_redis(&options);
     let own = |port: u16, bus: u16| [(bus.to_string(), "<bus>"), (port.to_string(), "<port>")];
     let (own, redis_own) = (own(ours.port, bus), own(redis.port, redis_bus));
+    // The state is `fail` for two seconds after a start, and the servers have not started together.
+    for mut client in [ours.client(), redis.client()] {
+        assert_eq!(client.run("cluster addslotsrange 0 16383"), "+OK");
+        wait_for("the start is over", || client.run("cluster info").contains("cluster_state:ok"));
+    }
     for hello in ["hello 2", "hello 3"] {
         let (mut a, mut b) = (ours.client(), redis.client());
         for client in [&mut a, &mut b] {

@@ -177,16 +177,18 @@ fn a_vote_reaches_a_replica_that_has_just_restarted() {
     let mut client = node.client();
     assert_eq!(client.run("cluster addslotsrange 0 16383"), "+OK");
     let master = NodeId::parse(client.run("cluster myid").trim_matches('"').as_bytes()).expect("a name");
-    let peer = Peer::new(7);
+    // The port stays reserved while the peer is gone.
+    let (name, port) = (NodeId::from_seed(7), free_port());
+    let start_peer = || Peer { name, listener: TcpListener::bind(("127.0.0.1", port)).expect("its port") };
+    let peer = start_peer();
     let connections = peer.joins(&mut client, bus);
-    let (name, port) = (peer.name, peer.port());
     drop((peer, connections));
     wait_for("the node has noticed that the peer is gone", || {
         let nodes = client.run("cluster nodes");
         nodes.split(name.as_str()).nth(1).is_some_and(|line| line.contains(" disconnected"))
     });
 
-    let peer = Peer { name, listener: TcpListener::bind(("127.0.0.1", port)).expect("its port") };
+    let peer = start_peer();
     let as_replica = |mut message: Message| {
         let header = &mut message.header;
         (header.master, header.flags) = (Some(master), Flags::REPLICA);

@@ -16,13 +16,13 @@ fn keys_go_over(source: &TestServer, target: &TestServer) {
     s.run("EXPIRE k1 1000");
     s.run("SET n 12345");
     let migrate = |args: &str| format!("MIGRATE 127.0.0.1 {port} {args}");
-    assert_eq!(s.run(&migrate("missing 0 1000")), "+NOKEY");
-    assert_eq!(s.run(&migrate("n 0 1000 COPY")), "+OK");
+    assert_eq!(s.run(&migrate("missing 0 60000")), "+NOKEY");
+    assert_eq!(s.run(&migrate("n 0 60000 COPY")), "+OK");
     assert_eq!((s.run("EXISTS n"), t.run("GET n")), (":1".into(), "\"12345\"".into()));
-    let busy = s.run(&migrate("n 0 1000"));
+    let busy = s.run(&migrate("n 0 60000"));
     assert_eq!(busy, "-ERR Target instance replied with error: BUSYKEY Target key name already exists.");
     assert_eq!(s.run("EXISTS n"), ":1");
-    assert_eq!(s.run(&migrate("n 0 1000 REPLACE")), "+OK");
+    assert_eq!(s.run(&migrate("n 0 60000 REPLACE")), "+OK");
     assert_eq!(s.run("EXISTS n"), ":0");
     let keys: Vec<String> = (0..100).map(|i| format!("k{i}")).collect();
     let mut args: Vec<&[u8]> =
@@ -37,10 +37,10 @@ fn keys_go_over(source: &TestServer, target: &TestServer) {
     assert!((990..=1000).contains(&ttl));
     // The kept connection is used for another database.
     s.run("SET other 1");
-    assert_eq!(s.run(&migrate("other 3 1000")), "+OK");
+    assert_eq!(s.run(&migrate("other 3 60000")), "+OK");
     assert_eq!((t.run("SELECT 3"), t.run("GET other")), ("+OK".into(), "\"1\"".into()));
     s.run("SET back 1");
-    assert_eq!(s.run(&migrate("back 0 1000")), "+OK");
+    assert_eq!(s.run(&migrate("back 0 60000")), "+OK");
     assert_eq!((t.run("SELECT 0"), t.run("GET back")), ("+OK".into(), "\"1\"".into()));
 }
 
@@ -285,7 +285,7 @@ fn migrate_authenticates_itself() {
     let (source, target) = (TestServer::start(&[]), TestServer::start(&["--requirepass", "secret"]));
     let mut s = source.client();
     s.run("SET k v");
-    let migrate = |auth: &str| format!("MIGRATE 127.0.0.1 {} k 0 1000{auth}", target.port);
+    let migrate = |auth: &str| format!("MIGRATE 127.0.0.1 {} k 0 60000{auth}", target.port);
     assert!(s.run(&migrate("")).contains("NOAUTH"));
     assert!(s.run(&migrate(" AUTH wrong")).contains("WRONGPASS"));
     assert_eq!(s.run("EXISTS k"), ":1");

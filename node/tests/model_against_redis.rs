@@ -22,7 +22,8 @@ impl Redis {
     fn start() -> Self {
         let cport = free_port();
         let options = format!(
-            "--cluster-port {cport} --bind 127.0.0.1 --cluster-enabled yes --cluster-announce-hostname a.example.org"
+            "--cluster-port {cport} --bind 127.0.0.1 --cluster-enabled yes --cluster-announce-hostname a.example.org \
+             --enable-debug-command yes"
         );
         Self { server: TestServer::start_redis(&options.split(' ').collect::<Vec<_>>()), cport }
     }
@@ -50,6 +51,8 @@ fn redis_server_writes_what_we_write() {
     let redis = Redis::start();
     let ok = |command: &str| assert_eq!(redis.ask(command), "+OK\r\n", "{command}");
     ok("CLUSTER ADDSLOTSRANGE 0 5 7 7 10 16000");
+    // Each round would dial the node below, and show it as connected until the refusal arrives.
+    ok("DEBUG PAUSE-CRON 1");
     // A node that is never reached stays in handshake. Slots can migrate to it and be imported from
     // it.
     ok("CLUSTER MEET 127.0.0.1 1 2");

@@ -24,10 +24,13 @@ fn strings_and_keys() {
             ("SET k x NX", "(nil)"),
             ("SET new x XX", "(nil)"),
             ("SET new x NX GET", "(nil)"),
-            ("SET k v EX 100", "+OK"),
-            ("TTL k", ":100"),
-            ("SET k v KEEPTTL", "+OK"),
-            ("TTL k", ":100"),
+            // In a transaction the clock stands still.
+            ("MULTI", "+OK"),
+            ("SET k v EX 100", "+QUEUED"),
+            ("TTL k", "+QUEUED"),
+            ("SET k v KEEPTTL", "+QUEUED"),
+            ("TTL k", "+QUEUED"),
+            ("EXEC", "[+OK, :100, +OK, :100]"),
             ("SET k v", "+OK"),
             ("TTL k", ":-1"),
             ("SET k v PXAT 1", "+OK"),
@@ -272,8 +275,9 @@ fn serialized_values() {
     for option in [b"IDLETIME", &b"FREQ"[..]] {
         assert_eq!(c.run_args(&[b"RESTORE", b"k", b"0", &payload, b"REPLACE", option, b"5"]), "+OK");
     }
-    assert_eq!(c.run_args(&[b"RESTORE-ASKING", b"t", b"100000", &payload]), "+OK");
-    assert_eq!(c.run("TTL t"), ":100");
+    assert_eq!(c.run("MULTI"), "+OK");
+    assert_eq!(c.run_args(&[b"RESTORE-ASKING", b"t", b"100000", &payload]), "+QUEUED");
+    check(&mut c, &[("TTL t", "+QUEUED"), ("EXEC", "[+OK, :100]")]);
     assert_eq!(c.run_args(&[b"RESTORE", b"p", b"1", &payload, b"ABSTTL"]), "+OK");
     assert_eq!(c.run("EXISTS p"), ":0");
     assert_eq!(c.run("GET k"), c.run("GET t"));
@@ -379,9 +383,9 @@ fn a_request_beyond_the_query_buffer_ends_the_connection() {
 
 #[test]
 fn idle_clients_are_let_go() {
-    let server = TestServer::start(&["--timeout", "1"]);
+    let server = TestServer::start(&[]);
     let mut idle = server.client();
-    assert_eq!(idle.run("PING"), "+PONG");
+    assert_eq!(idle.run("CONFIG SET timeout 1"), "+OK");
     assert!(idle.is_closed());
 }
 

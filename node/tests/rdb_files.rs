@@ -89,9 +89,10 @@ fn a_background_save_shows_one_moment() {
     // Keys that are saved early because they change do not wait for the delay.
     let changes: Vec<String> = (0..100).map(|i| format!("SET k:{i} changed")).collect();
     assert_eq!(client.run("SWAPDB 0 1"), "+OK");
-    pipeline(&mut client, &changes);
+    pipeline(&mut client, &changes[..50]);
+    assert!(info(&mut client, "current_cow_size") > 0, "the other keys keep the save running");
+    pipeline(&mut client, &changes[50..]);
     assert_eq!(client.run("FLUSHDB"), "+OK");
-    assert!(info(&mut client, "current_cow_size") > 0);
     wait_for("it is saved", || info(&mut client, "rdb_bgsave_in_progress") == 0);
     assert_eq!(status(&mut client), "ok");
     drop(server);

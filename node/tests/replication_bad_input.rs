@@ -199,14 +199,15 @@ fn a_master_that_is_silent_is_connected_again() {
 /// not take that for silence.
 #[test]
 fn a_replica_that_has_read_far_ahead_keeps_its_connection() {
+    // This takes time, which would count as silence once the link is up.
+    let value = "x".repeat(65 << 20);
+    let request = format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${}\r\n{value}\r\n", value.len());
     let server = start(&[]);
     let (mut replica, master) = (server.client(), FakeMaster::new());
     master.lead(&mut replica);
     let (mut connection, _) = master.accept();
     connection.send_dump(100, &dump(&[]));
     wait_until_linked(&mut replica);
-    let value = "x".repeat(65 << 20);
-    let request = format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${}\r\n{value}\r\n", value.len());
     for line in ["CONFIG SET repl-timeout 1", "CLIENT PAUSE 2000 ALL"] {
         assert_eq!(replica.run(line), "+OK");
     }

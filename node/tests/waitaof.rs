@@ -82,10 +82,11 @@ fn only_durable_copies_count() {
 fn a_write_that_has_not_reached_the_file_is_not_confirmed() {
     let server = TestServer::start(&["--appendonly", "yes", "--appendfsync", "always"]);
     play(&server, "MULTI -> +OK\nSET k 1 -> +QUEUED\nWAITAOF 1 0 0 -> +QUEUED\nEXEC -> [+OK, [:0, :0]]");
+    // The rewrite pauses after `k`. A write to its slot could hand it over early, without that pause.
     play(
         &server,
         "CONFIG SET appendonly no rdb-key-save-delay 600000000 -> +OK\nCONFIG SET appendonly yes -> +OK\n\
-         SET k 2 -> +OK\nWAITAOF 1 0 20 -> [:0, :0]",
+         SET other 2 -> +OK\nWAITAOF 1 0 20 -> [:0, :0]",
     );
 }
 
