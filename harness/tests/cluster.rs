@@ -214,7 +214,8 @@ fn a_stranger_on_the_bus_harms_nobody() -> io::Result<()> {
 
 #[test]
 fn a_master_that_gives_away_its_last_slot_follows_the_new_owner() -> io::Result<()> {
-    let mut cluster = Cluster::start(3, &slotproof(), &[], false)?;
+    // No dump begins, so the link of the new replica stays down.
+    let mut cluster = Cluster::start(3, &slotproof(), &["--repl-diskless-sync-delay", "1000"], false)?;
     cluster.form_up_to(&[100, 8000, 16_384])?;
     let empty = cluster.add(&slotproof())?;
     cluster.meet()?;

@@ -44,6 +44,15 @@ fn replicas_have_data(cluster: &Cluster) -> io::Result<bool> {
     })
 }
 
+/// Sends MIGRATE for a key, with these options. With the node timeout of these tests, the target would wait
+/// only half a second for its replica. So it has a longer one meanwhile.
+fn migrate(source: &Node, target: &Node, key: &str, options: &str) -> io::Result<()> {
+    target.ask("CONFIG SET cluster-node-timeout 8000")?;
+    let reply = source.ask(&format!("MIGRATE 127.0.0.1 {} {key} 0 60000 {options}", target.port))?;
+    assert_eq!(reply.text().as_deref(), Some("OK"));
+    target.ask("CONFIG SET cluster-node-timeout 2000").map(drop)
+}
+
 fn role(node: &Node) -> io::Result<Option<String>> {
     match node.ask("ROLE")? {
         Value::Array(fields) => Ok(fields.first().and_then(Value::text)),
@@ -461,17 +470,16 @@ fn a_migration_outlives(end: End, joins_late: bool) -> io::Result<()> {
         Ok(linked(source)? && linked(target)?)
     })?;
     let ids = [cluster.nodes[source].id()?, cluster.nodes[target].id()?];
-    let port = cluster.nodes[target].port;
     for (node, line) in [
         (source, format!("SET {stays} 1")),
         (source, format!("SET {moves} 2")),
         (target, format!("CLUSTER SETSLOT 0 IMPORTING {}", ids[0])),
         (source, format!("CLUSTER SETSLOT 0 MIGRATING {}", ids[1])),
-        (source, format!("MIGRATE 127.0.0.1 {port} {moves} 0 5000")),
     ] {
         let answer = cluster.nodes[node].ask(&line)?;
         assert_eq!(answer.text().as_deref(), Some("OK"), "{line}");
     }
+    migrate(&cluster.nodes[source], &cluster.nodes[target], &moves, "")?;
     cluster.wait("the replicas have the keys", |c| {
         let same = |n: usize| Ok::<_, io::Error>(c.nodes[n].ask("DBSIZE")? == c.nodes[n + 3].ask("DBSIZE")?);
         Ok(same(source)? && same(target)?)
@@ -522,18 +530,20 @@ fn a_migration_outlives(end: End, joins_late: bool) -> io::Result<()> {
 #[ignore = "slow"]
 fn a_key_that_was_about_to_move_keeps_the_value_that_clients_get() -> io::Result<()> {
     let mut cluster = created([&slotproof(), &slotproof()])?;
+    // The target refuses a key that its replica does not confirm in time.
+    cluster.wait("all replicas have their data", replicas_have_data)?;
     let [target, entry] = [1, 2].map(|n: usize| cluster.nodes[n].address());
     let ids = [cluster.nodes[0].id()?, cluster.nodes[1].id()?];
-    let (key, target_port) = (crate::support::key_of(0, 0), cluster.nodes[1].port);
+    let key = crate::support::key_of(0, 0);
     for (node, line) in [
         (0, format!("SET {key} old")),
         (1, format!("CLUSTER SETSLOT 0 IMPORTING {}", ids[0])),
         (0, format!("CLUSTER SETSLOT 0 MIGRATING {}", ids[1])),
-        // With COPY the source keeps the key, as if it had died before the answer.
-        (0, format!("MIGRATE 127.0.0.1 {target_port} {key} 0 5000 COPY")),
     ] {
         assert_eq!(cluster.nodes[node].ask(&line)?.text().as_deref(), Some("OK"), "{line}");
     }
+    // With COPY the source keeps the key, as if it had died before the answer.
+    migrate(&cluster.nodes[0], &cluster.nodes[1], &key, "COPY")?;
     cluster.wait("the replica has the key", |c| Ok(c.nodes[3].ask("DBSIZE")? == Value::Int(1)))?;
     cluster.nodes[0].kill();
     let mut client = Client::new(&[target, entry.clone()])?;

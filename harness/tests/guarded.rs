@@ -31,7 +31,9 @@ impl Stage {
         nodes[REPLICA].ask(&format!("CLUSTER REPLICATE {}", nodes[followed].id()?))?;
         (0..KEYS).try_for_each(|n| nodes[SOURCE].ask(&format!("SET {{06S}}{n} {n} EX 9000")).map(drop))?;
         cluster.wait("the replica is known and follows", |c| {
+            // The writes behind a dump may arrive a second after the link is up.
             Ok(shows(&nodes[REPLICA], "INFO", "link_status:up")?
+                && nodes[REPLICA].ask("DBSIZE")? == nodes[followed].ask("DBSIZE")?
                 && c.all(|it| shows(it, "CLUSTER NODES", "slave"))?)
         })?;
         Ok(Self(cluster))

@@ -200,7 +200,7 @@ fn a_master_that_an_operator_replaces_needs_no_dump() -> io::Result<()> {
     source.ask(&format!("MSET {moved} 1 {kept} 1"))?;
     target.ask(&format!("CLUSTER SETSLOT 0 IMPORTING {}", source.id()?))?;
     source.ask(&format!("CLUSTER SETSLOT 0 MIGRATING {}", target.id()?))?;
-    source.ask(&format!("MIGRATE 127.0.0.1 {} {moved} 0 1000", target.port))?;
+    source.ask(&format!("MIGRATE 127.0.0.1 {} {moved} 0 60000", target.port))?;
     done(&["failover", &replica.address()])?;
     cluster.wait("the old master follows the new one", |_| is_linked(source))?;
     let stats = replica.ask("INFO stats")?.text().unwrap_or_default();

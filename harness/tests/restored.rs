@@ -23,9 +23,11 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     for entry in std::fs::read_dir(from)? {
         let entry = entry?;
         let (path, name) = (entry.path(), entry.file_name());
+        // A running node may rename a temporary file before it is copied.
+        let is_skipped = name.to_str().is_some_and(|it| it.starts_with("log-") || it.contains(".tmp"));
         if path.is_dir() {
             copy(&path, &to.join(name))?;
-        } else if !name.to_string_lossy().starts_with("log-") {
+        } else if !is_skipped {
             std::fs::copy(&path, to.join(name))?;
         }
     }
@@ -119,6 +121,8 @@ fn an_old_backup_takes_no_slot_back() -> io::Result<()> {
 #[ignore = "slow"]
 fn an_old_backup_replaces_no_new_master() -> io::Result<()> {
     let (mut cluster, backup) = with_backup("1500", 6)?;
+    // A replica that has never had the data of its master is not elected (H50).
+    replica_of_first(&cluster)?;
     cluster.nodes[0].kill();
     cluster.wait("its replica serves the slots", |c| write(c, "new").map(|()| true))?;
     copy(backup.path(), &cluster.nodes[0].dir)?;

@@ -35,7 +35,7 @@ fn a_replica_replaces_a_master_without_slots() -> io::Result<()> {
     ok(source, &format!("SET {key} moved"))?;
     ok(target, &format!("CLUSTER SETSLOT 0 IMPORTING {}", source.id()?))?;
     ok(source, &format!("CLUSTER SETSLOT 0 MIGRATING {}", target.id()?))?;
-    ok(source, &format!("MIGRATE 127.0.0.1 {} {key} 0 60000", target.port))?;
+    super::migrate(source, target, &key, "")?;
     let has_key = |node: &Node| node.ask("DBSIZE").ok() == Some(Value::Int(1));
     cluster.wait("the replica has the key", |c| Ok(has_key(&c.nodes[REPLICA])))?;
     cluster.wait_settled()?;
