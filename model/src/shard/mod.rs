@@ -13,11 +13,12 @@
 //! | [`check_name`] | whether a server is the master whose data a replica wants |
 //! | [`confirmation`] | which replies wait for a replica, and what their time limit does |
 //! | [`Waking`] | when a master that has stood still confirms writes again |
+//! | [`durability`] | which writes an append-only file confirms; the counts of WAIT and WAITAOF |
 //! | [`conf`] | which nodes.conf counts at a start |
 //! | [`keeping`] | which data files may be destroyed |
 //!
-//! [`Lineage`] and [`Inquiry`] have a state, which only their functions `step` change. [`Waking`] has one
-//! too. The other parts are plain functions.
+//! [`Lineage`] and [`Inquiry`] have a state, which only their functions `step` change. [`Waking`] and
+//! [`durability::DurableOffset`] have one too. The other parts are plain functions.
 //!
 //! ```
 //! use slotproof_model::shard::{Event, Lineage, Seed, Stream};
@@ -42,6 +43,7 @@
 pub(crate) mod admission;
 pub mod conf;
 pub mod confirmation;
+pub mod durability;
 mod files;
 mod history;
 mod inquiry;

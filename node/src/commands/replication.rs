@@ -324,9 +324,8 @@ fn wait(call: &mut Call<'_>) {
         true => call.control.replication_offset(),
         false => call.server().last_write(client),
     };
-    let count = call.control.acknowledgements(offset);
-    if count >= wanted || in_transaction {
-        return call.reply.int(count);
+    if in_transaction || call.control.has_copies(offset, None, wanted) {
+        return call.control.count_copies(offset, None, call.reply);
     }
     call.server().wait_for_replicas(client, wanted, offset, None, until_ms);
 }
@@ -334,7 +333,7 @@ fn wait(call: &mut Call<'_>) {
 fn waitaof(call: &mut Call<'_>) {
     let (args, client) = (call.args, call.client);
     let local = match parse_i64(&args[1]) {
-        Some(local @ 0..=1) => local,
+        Some(local @ 0..=1) => local == 1,
         Some(_) => return call.reply.error("value is out of range, value must between 0 and 1"),
         None => return call.reply.error(text::NOT_INT),
     };
@@ -351,7 +350,7 @@ fn waitaof(call: &mut Call<'_>) {
              and are not propagated.",
         );
     }
-    if local > 0 && !call.control.aof.is_on() {
+    if local && !call.control.aof.is_on() {
         return call.reply.error(NO_AOF);
     }
     let may_wait = call.may_wait();

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use slotproof_model::NodeId;
+use slotproof_model::shard::durability::DurableOffset;
 use slotproof_model::shard::{self, Event, NameCheck, NameReply, Outcome};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::durable::DurableOffset;
 use super::full_sync::receive_dump;
 use super::report::NAME_CAPABILITY;
 use super::{Link, Master, Repeater, with_server};
@@ -512,13 +512,16 @@ async fn repeat_stream(
             log.notice("Caching the disconnected master state.");
             return Err(Ended::AtOnce);
         }
-        let is_news = durable.advance(&shared.borrow().control.aof, offset);
+        let is_news = {
+            let aof = &shared.borrow().control.aof;
+            durable.advance(&aof.facts(), aof.last_group(), offset)
+        };
         if ack_requested || is_news || next_ack <= Instant::now() {
             next_ack = Instant::now() + Duration::from_secs(1);
             // An acknowledgement of any offset would count for `min-replicas-to-write`.
             if !shared.borrow().control.replication.lineage().lacks_write() {
                 let request =
-                    shared.borrow().control.replication.report.acknowledgement(offset, durable.reached);
+                    shared.borrow().control.replication.report.acknowledgement(offset, durable.reached());
                 wire.offer(&request);
             }
         }

@@ -183,22 +183,22 @@ impl Control {
 
     /// How many replicas have acknowledged an offset.
     pub fn acknowledgements(&self, offset: i64) -> i64 {
-        let online = self.replicas().filter(|(_, replica)| replica.stage == Stage::Online);
-        online.filter(|(_, replica)| replica.acknowledged >= offset).count() as i64
+        self.copies(offset, None).replicas
     }
 
     /// Whether WAIT, or with `files` WAITAOF, need not wait any longer.
     pub(crate) fn has_copies(&self, offset: i64, files: Option<FileWait>, wanted: i64) -> bool {
-        let Some(files) = files else { return self.acknowledgements(offset) >= wanted };
-        let [local, replicas] = self.durable_copies(files, offset);
-        local >= files.local && replicas >= wanted
+        self.copies(offset, files).suffice(files.is_some_and(|it| it.local), wanted)
     }
 
     /// Writes the reply of WAIT, or with `files` that of WAITAOF.
     pub(crate) fn count_copies(&self, offset: i64, files: Option<FileWait>, reply: &mut Reply) {
-        let Some(files) = files else { return reply.int(self.acknowledgements(offset)) };
-        reply.array(2);
-        self.durable_copies(files, offset).into_iter().for_each(|count| reply.int(count));
+        let copies = self.copies(offset, files);
+        if files.is_some() {
+            reply.array(2);
+            reply.int(copies.local.into());
+        }
+        reply.int(copies.replicas);
     }
 
     /// Whether the running turn of a client has written something.
@@ -399,7 +399,7 @@ impl Server<'_> {
             let blocked = self.control.clients.get(client).and_then(|session| session.blocked.as_ref());
             let Some(&Blocked { why: Waiting::Replicas { offset, wanted }, .. }) = blocked else { continue };
             let files = self.control.clients[client].file_wait;
-            if files.is_some_and(|it| it.local > 0) && !self.control.aof.is_on() {
+            if files.is_some_and(|it| it.local) && !self.control.aof.is_on() {
                 self.unblock(client, Unblocked::Refused(NO_AOF));
             } else if self.control.has_copies(offset, files, wanted) {
                 self.unblock(client, Unblocked::TimedOut);

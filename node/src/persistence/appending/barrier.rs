@@ -31,7 +31,7 @@ impl Server<'_> {
         if aof.state == State::Beginning && aof.stats.last_rewrite_failed && !aof.is_rewriting() {
             return Err("its first rewrite has failed".to_owned());
         }
-        match aof.durable() {
+        match aof.facts().durable() {
             Some(group) if group >= barrier.group => return Ok(true),
             Some(_) if aof.kept >= barrier.group => {}
             _ => return Ok(false),

@@ -274,7 +274,7 @@ impl Aof {
             && let Some(Flight { group, len, sync, progress, done: Some((mut bytes, _)), .. }) =
                 self.flights.pop_front()
         {
-            self.synced_group = self.durable().unwrap_or(self.synced_group);
+            self.synced_group = self.facts().durable().unwrap_or(self.synced_group);
             self.kept = self.kept.max(group);
             if let Some(target) = &mut self.target {
                 target.len += len as u64;

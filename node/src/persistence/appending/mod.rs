@@ -27,6 +27,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use slotproof_model::Progress;
+use slotproof_model::shard::durability::Log;
 use tokio::sync::Notify;
 
 use crate::config::{Config, key};
@@ -289,15 +290,23 @@ impl Aof {
         self.ring.notify_one();
     }
 
-    /// Whether a start would load all that is written. Before the first rewrite has succeeded, it would
-    /// load nothing. After a failed fsync the file may lack any write.
-    fn is_whole(&self) -> bool {
-        self.state == State::On && self.fsync_failure.is_none()
+    /// Returns the facts from which the model decides what the file confirms.
+    #[inline]
+    pub(crate) fn facts(&self) -> Log {
+        let (mut log, target) = (Log::default(), self.target.as_ref());
+        log.is_on = self.is_on();
+        log.is_listed = self.state == State::On && target.is_some();
+        log.may_lack_writes = self.fsync_failure.is_some() || target.is_some_and(|it| it.file.lacks_writes());
+        log.syncs_always = self.fsync == Fsync::Always;
+        log.written = self.kept;
+        log.synced = if target.is_some_and(|it| it.synced >= it.len) { self.kept } else { self.synced_group };
+        log.before_dump = self.before_dump;
+        log
     }
 
     /// Returns how far the data goes that is written, and the data that is durable.
     pub(crate) fn progress(&self) -> (Progress, Progress) {
-        let reached = if self.is_whole() { self.reached } else { Reached::default() };
+        let reached = if self.facts().is_whole() { self.reached } else { Reached::default() };
         (reached.written, reached.durable)
     }
 
@@ -325,24 +334,12 @@ impl Aof {
 
     /// Returns the last group of writes that may be acknowledged.
     pub(crate) fn kept(&self) -> u64 {
-        self.held_after().unwrap_or(self.kept)
-    }
-
-    /// Returns the group after which `always` acknowledges nothing, because a start would still load the
-    /// files from before a dump.
-    fn held_after(&self) -> Option<u64> {
-        self.before_dump.filter(|_| self.fsync == Fsync::Always && self.is_on())
+        self.facts().acknowledged()
     }
 
     /// Returns the group to which the last writes belong.
     pub(crate) fn last_group(&self) -> u64 {
         self.last_group
-    }
-
-    /// Returns the last group that survives a power failure, with all data before it.
-    pub(crate) fn durable(&self) -> Option<u64> {
-        let target = self.target.as_ref().filter(|target| self.is_whole() && !target.file.lacks_writes())?;
-        Some(if target.synced >= target.len { self.kept } else { self.synced_group })
     }
 
     /// Returns how many bytes no thread has taken yet.
@@ -393,7 +390,7 @@ impl Control {
     /// (server.c `writeCommandsDeniedByDiskError`).
     #[inline]
     pub(crate) fn refused_by_aof(&self, client: Place, command: &Command) -> Option<String> {
-        let has_no_file = self.aof.held_after().is_some() && !self.aof.gathers() && self.link().is_none();
+        let has_no_file = self.aof.facts().refuses_writes(self.link().is_none(), self.aof.gathers());
         let why = self.aof.failure().or(has_no_file.then_some("it is not rewritten since the last dump"))?;
         let queued = || self.clients[client].multi.as_ref().is_some_and(|multi| multi.writes);
         let writes = command.has(Flag::Write) || command.has(Flag::IsExec) && queued();

@@ -214,8 +214,7 @@ impl Server<'_> {
     /// Begins the append-only file again if it is on, because the whole data set has been replaced
     /// without any write. The old files stay until the first rewrite is done.
     pub(crate) fn restart_aof(&mut self) {
-        if self.control.aof.held_after().is_some() {
-            // No file will have these writes, so their replies must not leave.
+        if self.control.aof.facts().dump_drops_replies() {
             for (_, client) in std::mem::take(&mut self.control.aof.waiting) {
                 if self.control.clients.get(client).is_some_and(|session| session.outbox.has_waits()) {
                     self.control.clients[client].kill();

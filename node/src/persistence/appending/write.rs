@@ -256,7 +256,7 @@ impl Server<'_> {
         std::mem::take(&mut self.control.aof.throttled)
             .into_iter()
             .for_each(|client| self.send_released(client));
-        let state = (self.control.aof.is_on(), self.control.aof.durable());
+        let state = (self.control.aof.is_on(), self.control.aof.facts().durable());
         if std::mem::replace(&mut self.control.aof.announced, state) != state {
             self.announce_durable();
         }
