@@ -246,6 +246,76 @@ fn damage_is_refused_with_its_offset_and_changes_no_file() {
     }
 }
 
+const FIRST_FILE: &str = "appendonly.aof.1.incr.aof";
+
+/// Sets `a` to a short value, and then `a` and `b` to long ones. Returns the file too.
+fn with_long_values(fsync: &str) -> (Home, String) {
+    let home = Home::new(&["--appendfsync", fsync]);
+    let server = home.start();
+    for (key, value) in [(b"a", &b"old"[..]), (b"a", &[b'x'; 2000]), (b"b", &[0; 2000])] {
+        assert_eq!(server.client().run_args(&[b"SET", key, value]), "+OK");
+    }
+    let file = fs::read_to_string(home.path(FIRST_FILE)).expect("the file");
+    (home, file)
+}
+
+fn with_hole(file: &str) -> String {
+    [&file[..512], &"\0".repeat(512), &file[1024..]].concat()
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_hole_in_the_unsynced_end_is_set_aside() {
+    let (home, file) = with_long_values("no");
+    let file = with_hole(&file);
+    home.put(&[(FIRST_FILE, &file)]);
+    home.dir.refuses("--appendonly yes --aof-load-truncated no", "and aof-load-truncated is off");
+    assert_eq!(home.start().client().run("MGET a b"), r#"["old", (nil)]"#);
+    let parts = [
+        fs::read(home.path(FIRST_FILE)).expect("the file"),
+        home.dir.read("appendonly.aof.1.incr.end.kept-1"),
+    ];
+    assert_eq!(parts.concat(), file.as_bytes());
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_hole_before_writes_that_may_be_confirmed_stops_the_start() {
+    let of_another_server = request("SET c 3").repeat(200);
+    for (fsync, appended, next) in
+        [("always", "", ""), ("no", &*of_another_server, ""), ("no", "", &*of_another_server)]
+    {
+        let (home, file) = with_long_values(fsync);
+        let file = with_hole(&file) + appended;
+        home.put(&[(FIRST_FILE, &file), ("next", next)]);
+        let (said, offset) =
+            (home.refused(), file.find("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$2000").expect("the write"));
+        assert!(said.contains(&format!("at offset {offset}, and confirmed writes may follow")), "{said}");
+        assert_eq!(fs::read(home.path(FIRST_FILE)).expect("the file"), file.as_bytes());
+        home.put(&[(FIRST_FILE, &file[..offset]), ("next", "")]);
+        assert_eq!(home.start().client().run("MGET a b"), r#"["old", (nil)]"#);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_file_with_guards_may_be_edited() {
+    let (home, file) = with_long_values("no");
+    let long = request(&format!("SET a {}", "x".repeat(2000)));
+    for (new, len) in [
+        (long.replace('x', "y"), ":2000"),
+        (String::new(), ":3"),
+        (request(&format!("SET a {}", "\0".repeat(3000))), ":3000"),
+    ] {
+        home.put(&[(FIRST_FILE, &file.replace(&long, &new))]);
+        let server = home.start();
+        assert_eq!(["STRLEN a", "STRLEN b"].map(|it| server.client().run(it)), [len, ":2000"]);
+    }
+    // The zeros of a later value do not make a mistake a hole.
+    home.put(&[(FIRST_FILE, &file.replace("old", "older"))]);
+    assert!(home.refused().contains("Bad file format"));
+}
+
 #[test]
 fn a_manifest_that_does_not_fit_is_refused() {
     let home = Home::new(&[]);

@@ -127,6 +127,28 @@ impl DurableOffset {
     }
 }
 
+/// A node writes a *guard* at least once in this number of bytes of short requests, and before each long
+/// one. A guard is an annotation that says how much of the file is durable.
+pub const GUARD_DISTANCE: usize = 2048;
+
+/// What follows a *hole* in the last file: a sector that has zeros in place of what was written.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Hole {
+    /// Whether a later guard says that the place of the hole was durable.
+    pub was_durable: bool,
+    /// The bytes from the first to the last request that follow both the hole and the last guard.
+    pub unguarded: u64,
+}
+
+impl Hole {
+    /// Whether a start may set the file aside from the hole on, because a power failure explains it.
+    /// Otherwise the disk has lost durable data, or another server has written on and may have confirmed it.
+    pub fn may_be_cut(&self) -> bool {
+        !self.was_durable && self.unguarded <= 2 * GUARD_DISTANCE as u64
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,9 +7,9 @@ use crate::support::{TestClient, TestServer, info, wait_for};
 
 const ALWAYS: &str = "--appendonly yes --appendfsync always --hz 100";
 
-/// Returns a value that is longer than a sector.
+/// Returns a value that covers a whole sector.
 fn value(number: usize) -> String {
-    format!("{number:03}").repeat(200)
+    format!("{number:03}").repeat(350)
 }
 
 /// Makes the write with this number, which changes two keys. It waits while the node refuses writes.
@@ -123,13 +123,27 @@ fn first_rewrite(fault: Fault) -> Run {
     run
 }
 
+/// Several long and short writes wait for one fsync.
+fn late_fsync(fault: Fault) -> Run {
+    let mut run = Run::start(Fault::None, Folder::empty(), &format!("{ALWAYS} --aof-timestamp-enabled yes"));
+    run.write(1);
+    run.recorder.begin(fault);
+    assert_eq!(run.client.run("CONFIG SET appendfsync no"), "+OK");
+    write(&mut run.client, 2);
+    run.client.run_args(&[b"EVAL", b"for n = 1, 100 do redis.call('set', 'short', n) end", b"0"]);
+    write(&mut run.client, 3);
+    assert_eq!(run.client.run("CONFIG SET appendfsync everysec"), "+OK");
+    run.write_and_ask(4, "WAITAOF 1 0 0", "[:1, :0]");
+    run
+}
+
 /// The start after an earlier power failure, which has torn a transaction.
 fn recovery(fault: Fault) -> Run {
     let (folder, file) = (Folder::empty(), "appendonlydir/appendonly.aof.1.incr.aof");
     let before = folder.start(ALWAYS);
     (1..=2).for_each(|number| write(&mut before.client(), number));
     drop(before);
-    folder.write(file, &folder.read(file)[..1024]);
+    folder.write(file, &folder.read(file)[..2048]);
     let mut run = Run::start(fault, folder, ALWAYS);
     run.recorder.record().confirmed.push((0, 1));
     run.write(2);
@@ -194,7 +208,7 @@ macro_rules! tests {
     )*
 
         #[test]
-        #[ignore = "long: 100 s"]
+        #[ignore = "long: 200 s"]
         fn all_images_after_each_error_have_the_confirmed_writes() {
             $(strike_each(1, &|at| $scenario(Fault::Error(at)).check(ALL));)*
         }
@@ -205,6 +219,7 @@ tests!(
     snapshot,
     rewrite,
     first_rewrite,
+    late_fsync,
     recovery,
     full_sync_with_snapshot,
     full_sync_with_aof,

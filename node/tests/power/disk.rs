@@ -17,6 +17,8 @@ pub(super) type Image = Vec<usize>;
 const NEVER: Moment = Moment::MAX;
 /// A disk writes this number of bytes as a whole.
 const SECTOR: usize = 512;
+/// Each of the first sectors that are not durable is lost alone, up to this number in a file.
+const MAX_HOLES: usize = 16;
 /// If a moment has more images than this, only those are built in which one name differs from an extreme.
 const MAX_COMBINATIONS: usize = 256;
 
@@ -67,12 +69,20 @@ impl Edit {
         };
         let mut torn = vec![part(0, 0, size)];
         for cut in (SECTOR - at % SECTOR..len).step_by(SECTOR).take(3) {
-            torn.extend([part(0, cut, file.len()), part(0, cut, size)]);
-            torn.extend((!is_appended).then(|| part(cut, len, size)));
+            torn.extend([part(0, cut, file.len()), part(0, cut, size), part(cut, len, size)]);
         }
         torn.extend(is_appended.then(|| part(0, len.saturating_sub(1), file.len())));
         torn
     }
+}
+
+/// Returns the files in which all sectors have their latest content, except for one.
+fn with_holes(durable: &[u8], latest: &[u8]) -> Vec<Vec<u8>> {
+    let mut old = durable.to_vec();
+    Edit::SetLen(latest.len()).apply(&mut old);
+    let sectors = (0..latest.len()).step_by(SECTOR).map(|at| at..latest.len().min(at + SECTOR));
+    let changed = sectors.filter(|it| old[it.clone()] != latest[it.clone()]).take(MAX_HOLES);
+    changed.map(|it| [&latest[..it.start], &old[it.clone()], &latest[it.end..]].concat()).collect()
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -235,6 +245,9 @@ impl Disk {
             }
             files.push(self.file(place, &|made, durable| made <= change.made || durable <= now));
         }
+        let (last, time) = (files.len() - 1, files[files.len() - 1].0);
+        let holes = with_holes(&files[0].1, &files[last].1);
+        files.splice(last..last, holes.into_iter().map(|bytes| (time, bytes)));
         let is_directory = self.inodes[place].is_empty();
         let number = |(time, bytes)| {
             let next = self.contents.len() + 1;

@@ -6,7 +6,7 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use super::{BadManifest, Manifest};
@@ -228,6 +228,7 @@ pub struct AppendedFile {
     /// Notified when `end` has changed.
     moved: Condvar,
     lacks_writes: AtomicBool,
+    durable_len: AtomicU64,
 }
 
 impl AppendedFile {
@@ -235,7 +236,7 @@ impl AppendedFile {
     fn new(file: File, path: PathBuf) -> io::Result<Self> {
         let len = file.metadata()?.len();
         let (end, moved) = (Mutex::new(Some(len)), Condvar::new());
-        Ok(Self { file, path, end, moved, lacks_writes: AtomicBool::new(false) })
+        Ok(Self { file, path, end, moved, lacks_writes: AtomicBool::new(false), durable_len: len.into() })
     }
 
     /// Returns the size of the file, in bytes.
@@ -263,12 +264,12 @@ impl AppendedFile {
         drop(end);
         self.moved.notify_all();
         written?;
-        own.map_or(Ok(()), |own| self.make_durable(own))
+        own.map_or(Ok(()), |own| self.make_durable(own, at + group.len() as u64))
     }
 
     /// Makes the file durable, at least up to a length in bytes.
-    pub fn sync(&self, _length: u64) -> io::Result<()> {
-        self.make_durable(self.open_again())
+    pub fn sync(&self, length: u64) -> io::Result<()> {
+        self.make_durable(self.open_again(), length)
     }
 
     /// Continues after a failure: the next group is written at this offset. No other thread may be
@@ -282,6 +283,11 @@ impl AppendedFile {
         self.lacks_writes.load(Ordering::Relaxed)
     }
 
+    /// Returns how many bytes from the start are durable. After a failed fsync this grows no more.
+    pub(crate) fn durable_len(&self) -> u64 {
+        self.durable_len.load(Ordering::Relaxed)
+    }
+
     /// Opens the file for one fsync. The system reports only once for each descriptor that it could
     /// not write some data, and all threads that wait for this data have to know.
     fn open_again(&self) -> Option<File> {
@@ -290,11 +296,13 @@ impl AppendedFile {
 
     /// Calls fsync for a descriptor of the caller. Somebody may have removed the file, and then there
     /// is none.
-    fn make_durable(&self, own: Option<File>) -> io::Result<()> {
+    fn make_durable(&self, own: Option<File>, len: u64) -> io::Result<()> {
         let synced = own.as_ref().unwrap_or(&self.file).sync_data();
         if synced.is_err() {
             // The system may have dropped this data.
             self.lacks_writes.store(true, Ordering::Relaxed);
+        } else if !self.lacks_writes() {
+            self.durable_len.fetch_max(len, Ordering::Relaxed);
         }
         synced
     }

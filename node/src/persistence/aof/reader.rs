@@ -3,10 +3,11 @@
 //! A file may end within a request, because the process or the machine has ended while it was
 //! written. After a power failure zeros may follow, because the size of the file was on disk and its
 //! content was not. Such an incomplete end may be cut off. Anything else that is not a request is
-//! damage.
+//! damage, and so is a request with a hole (`holes.rs`).
 
 use std::fmt;
 
+use super::holes::Guard;
 use crate::persistence::version::{self, LaterVersion};
 use crate::resp::{Args, Limits, Parser};
 
@@ -44,6 +45,9 @@ pub struct AofReader {
     offset: u64,
     /// The start of the last annotation that is no time stamp or version, and the offset after it.
     annotation: Option<(Vec<u8>, u64)>,
+    /// The guard of the next request.
+    guard: Option<Guard>,
+    damage: Option<Damage>,
 }
 
 /// How many bytes of an annotation are kept.
@@ -57,8 +61,19 @@ impl AofReader {
     /// have, in bytes.
     pub fn new(offset: u64, max_bulk: i64) -> Self {
         let limits = Limits { max_bulk, unauthenticated: false };
-        let (input, annotation) = (Vec::new(), None);
-        Self { parser: Parser::default(), limits, input, start: 0, zeros: 0, current: 0, offset, annotation }
+        let (parser, input, annotation) = (Parser::default(), Vec::new(), None);
+        Self {
+            parser,
+            limits,
+            input,
+            start: 0,
+            zeros: 0,
+            current: 0,
+            offset,
+            annotation,
+            guard: None,
+            damage: None,
+        }
     }
 
     /// Takes more of the file.
@@ -81,9 +96,18 @@ impl AofReader {
     /// Reads the next request, which is then in [`AofReader::request`]. Returns false if more of
     /// the file has to arrive first.
     pub fn read(&mut self) -> Result<bool, Damage> {
+        self.read_request().inspect_err(|damage| self.damage = Some(damage.clone()))
+    }
+
+    /// Returns the error of [`AofReader::read`], if it has had one.
+    pub(crate) fn damage(&self) -> Option<Damage> {
+        self.damage.clone()
+    }
+
+    fn read_request(&mut self) -> Result<bool, Damage> {
         if self.current > 0 {
             self.skip(self.current);
-            self.current = 0;
+            (self.current, self.guard) = (0, None);
             self.parser.next();
         }
         loop {
@@ -93,12 +117,21 @@ impl AofReader {
                 // An annotation, such as the time.
                 Some(b'#') => match memchr::memchr(b'\n', rest) {
                     Some(end) => {
-                        if version::check_line(rest).is_err() {
+                        // A hole may have taken the end of the line, and requests after it.
+                        if version::check_line(rest).is_err() || rest[..end].contains(&0) {
                             return Err(Damage { offset: self.offset, is_short: false });
                         }
                         if !rest.starts_with(b"#TS:") && !rest.starts_with(version::LINE_START.as_bytes()) {
                             let text = rest[..end.min(ANNOTATION_LEN)].to_vec();
                             self.annotation = Some((text, self.offset + end as u64 + 1));
+                        }
+                        self.guard = Guard::parse(&rest[..=end]);
+                        if self.guard.is_some()
+                            && let Some((_, after)) = &mut self.annotation
+                            && *after == self.offset
+                        {
+                            // A mark still counts if the file ends with a guard after it.
+                            *after += end as u64 + 1;
                         }
                         self.skip(end + 1);
                     }
@@ -109,9 +142,10 @@ impl AofReader {
             }
         }
         let rest = &self.input[self.start..];
+        let has_hole = |length: usize| self.guard.is_some_and(|guard| guard.finds_hole(&rest[..length]));
         match self.parser.parse(rest, &self.limits) {
             Ok(None) => Ok(false),
-            Ok(Some(length)) if is_request(self.parser.args(rest), rest) => {
+            Ok(Some(length)) if is_request(self.parser.args(rest), rest) && !has_hole(length) => {
                 self.current = length;
                 Ok(true)
             }

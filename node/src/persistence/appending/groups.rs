@@ -28,6 +28,13 @@ pub(super) struct Target {
     pub(super) synced: u64,
 }
 
+impl Target {
+    /// Returns how many of the written bytes may not be durable.
+    pub(super) fn unsynced(&self) -> u64 {
+        self.len.saturating_sub(self.file.durable_len())
+    }
+}
+
 /// A group of writes on its way to the file.
 #[derive(Debug)]
 pub(super) struct Flight {

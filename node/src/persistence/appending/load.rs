@@ -2,7 +2,7 @@
 //! `aofOpenIfNeededOnServerStart`).
 
 use std::fs::OpenOptions;
-use std::io::Read;
+use std::io::{BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::disk::{File, is_full};
 use crate::engine::{Place, Shared, ShutdownRules};
 use crate::observe::Log;
 use crate::persistence::FileReader;
-use crate::persistence::aof::{AofReader, Damage, Directory, Manifest, Part, reason};
+use crate::persistence::aof::{AofReader, Damage, Directory, Manifest, Part, holes, reason};
 use crate::persistence::dump::DumpStep;
 use crate::persistence::keeping::keep_end;
 use crate::persistence::{LoadRules, load_rdb};
@@ -202,15 +202,50 @@ impl PartLoad<'_> {
         engine.control.clients.remove(client);
         drop(engine);
         let whole = result?;
-        match reader.finish() {
+        match reader.damage().map_or_else(|| reader.finish(), Err) {
             Ok(()) if !is_open => Ok(reader.offset()),
             Ok(()) => {
                 log.warning(&format!("Revert incomplete MULTI/EXEC transaction in AOF file {name}"));
-                self.cut(whole, &origin)
+                self.cut(whole, &origin, false)
             }
-            Err(Damage { is_short: true, .. }) => self.cut(whole, &origin),
-            Err(damage) => Err(self.damaged(damage.offset)),
+            Err(Damage { is_short: true, .. }) => self.cut(whole, &origin, false),
+            Err(Damage { offset, .. }) => match reader.later_version() {
+                Some(later) => Err(format!("The append only file {name} can't be loaded: {later}")),
+                None => self.check_hole(offset, max_bulk).and_then(|()| self.cut(whole, &origin, true)),
+            },
         }
+    }
+
+    /// Refuses the damaged entry at an offset, unless it has a hole that a power failure explains.
+    fn check_hole(&self, offset: u64, max_bulk: i64) -> Result<(), String> {
+        let rest = || {
+            let mut file = std::fs::File::open(self.path)?;
+            file.seek(SeekFrom::Start(offset)).map(|_| BufReader::new(file))
+        };
+        if !rest().and_then(|it| holes::is_hole(it, offset, max_bulk)).map_err(|e| self.read_error(&e))? {
+            return Err(self.damaged(offset));
+        }
+        let hole = rest().and_then(holes::survey).map_err(|e| self.read_error(&e))?;
+        let found =
+            format!("The append only file {} has a hole of zeros in the entry at offset {offset}", self.name);
+        let control = &self.shared.borrow().control;
+        // redis-check-aof finds no hole within a value, so the advice does not name it.
+        let why = if !self.is_last || !hole.may_be_cut() {
+            "confirmed writes may follow it"
+        } else if !control.config.yes(key::AOF_LOAD_TRUNCATED) {
+            "aof-load-truncated is off"
+        } else {
+            control.log.warning(&format!("{found}, as a power failure leaves it before an fsync"));
+            return Ok(());
+        };
+        Err(format!(
+            "{found}, and {why}. Use a replica or a backup. To give up all later writes instead, copy the directory, \
+             truncate the file to {offset} bytes, and empty each later file of the manifest"
+        ))
+    }
+
+    fn read_error(&self, error: &std::io::Error) -> String {
+        format!("Unrecoverable error reading the append only file {}: {}", self.name, reason(error))
     }
 
     fn damaged(&self, offset: u64) -> String {
@@ -221,8 +256,8 @@ impl PartLoad<'_> {
         )
     }
 
-    /// Repeats all requests of the file. Returns the end of the last request that belongs to no
-    /// unfinished transaction, in bytes from the start of the file.
+    /// Repeats the requests of the file, up to any damage. Returns the end of the last one that belongs
+    /// to no unfinished transaction, in bytes from the start of the file.
     async fn repeat_all(
         &self,
         file: &mut FileReader,
@@ -234,13 +269,12 @@ impl PartLoad<'_> {
             while self.repeat_some(reader, client, &mut whole)? {
                 tokio::task::yield_now().await;
             }
-            match file.next().await {
-                Ok(Some(piece)) => reader.feed(&piece),
-                Ok(None) => return Ok(whole),
-                Err(e) => {
-                    let (name, why) = (self.name, reason(&e));
-                    return Err(format!("Unrecoverable error reading the append only file {name}: {why}"));
-                }
+            if reader.damage().is_some() {
+                return Ok(whole);
+            }
+            match file.next().await.map_err(|e| self.read_error(&e))? {
+                Some(piece) => reader.feed(&piece),
+                None => return Ok(whole),
             }
         }
     }
@@ -256,16 +290,8 @@ impl PartLoad<'_> {
         let mut result = Ok(false);
         let first = reader.offset();
         for i in 1.. {
-            match reader.read() {
-                Ok(true) => {}
-                Ok(false) => break,
-                Err(Damage { offset, .. }) => {
-                    result = Err(match reader.later_version() {
-                        Some(later) => format!("The append only file {} can't be loaded: {later}", self.name),
-                        None => self.damaged(offset),
-                    });
-                    break;
-                }
+            if reader.read() != Ok(true) {
+                break;
             }
             if let Err(why) = server.repeat(client, reader.request()) {
                 let command = String::from_utf8_lossy(&reader.request()[0]).into_owned();
@@ -298,7 +324,7 @@ impl PartLoad<'_> {
 
     /// Cuts off an incomplete request or transaction at the end of the file, if that is allowed.
     /// The file ends with the mark of its `origin` then, for the next start. Returns the new size.
-    fn cut(&self, len: u64, origin: &Origin) -> Result<u64, String> {
+    fn cut(&self, len: u64, origin: &Origin, has_hole: bool) -> Result<u64, String> {
         let (name, engine) = (self.name, self.shared.borrow());
         let log = &engine.control.log;
         if !self.is_last {
@@ -317,7 +343,7 @@ impl PartLoad<'_> {
         // A damaged length looks like an early end, and whole requests may follow it.
         log.warning(&match keep_end(self.path, len) {
             Ok(kept) => format!("I keep the end of {name} as {}", kept.display()),
-            Err(e) if is_full(&e) => format!("I can't keep the end of {name}: {}", reason(&e)),
+            Err(e) if is_full(&e) && !has_hole => format!("I can't keep the end of {name}: {}", reason(&e)),
             Err(e) => {
                 return Err(format!("I can't keep the end of {name}, so I do not cut it: {}", reason(&e)));
             }

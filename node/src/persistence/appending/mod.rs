@@ -32,6 +32,7 @@ use tokio::sync::Notify;
 
 use crate::config::{Config, key};
 use crate::engine::{Command, Control, Flag, Place, PropagatedWrites, Server};
+use crate::persistence::aof::holes::Guards;
 use crate::persistence::aof::{Directory, Manifest};
 use crate::persistence::{NameLocks, version};
 
@@ -105,6 +106,7 @@ pub struct Aof {
     target: Option<Target>,
     /// Writes that no thread has taken yet.
     gathered: Vec<u8>,
+    guards: Guards,
     /// An empty buffer for the next writes.
     spare: Vec<u8>,
     /// Present if a new file begins within `gathered`: the position of its first byte, and the
@@ -199,6 +201,7 @@ impl Default for Aof {
             is_loading: false,
             target: None,
             gathered: Vec::new(),
+            guards: Guards::default(),
             spare: Vec::new(),
             cut: None,
             group: 1,
@@ -271,12 +274,13 @@ impl Aof {
             return;
         }
         let before = self.gathered.len();
+        let unsynced = self.target.as_ref().map_or(0, Target::unsynced) + self.flying() as u64;
         for piece in writes.for_file() {
             if let Some(now) = now.filter(|&now| now > self.stamped) {
                 self.stamped = now;
-                self.gathered.extend_from_slice(format!("#TS:{now}\r\n").as_bytes());
+                self.guards.annotate(&mut self.gathered, format!("#TS:{now}\r\n").as_bytes());
             }
-            self.gathered.extend_from_slice(piece);
+            self.guards.append(&mut self.gathered, piece, unsynced);
         }
         if self.gathered.len() > before {
             self.last_group = self.group;
@@ -425,9 +429,9 @@ impl Server<'_> {
             if let Some(mark) = self.mark() {
                 let aof = &mut self.control.aof;
                 if !std::mem::replace(&mut aof.has_version, true) {
-                    aof.gathered.extend(format!("{}\r\n", version::line()).bytes());
+                    aof.guards.annotate(&mut aof.gathered, format!("{}\r\n", version::line()).as_bytes());
                 }
-                aof.gathered.extend(mark);
+                aof.guards.annotate(&mut aof.gathered, &mark);
             }
             self.control.aof.reached.gathered = self.progress();
         }
