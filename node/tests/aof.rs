@@ -508,3 +508,15 @@ fn redis_accepts_the_files_and_the_other_way_round() {
         assert_eq!(values(&home.start()), expected, "its files are loaded here");
     }
 }
+
+/// A master may have sent these writes, which a client of this server cannot make.
+#[test]
+#[ignore = "slow"]
+fn what_a_master_has_accepted_is_loaded() {
+    let (home, long) =
+        (Home::new(&["--proto-max-bulk-len", "1mb"]), format!("SET a {}", "x".repeat(2_000_000)));
+    home.put(&[("f.1", &requests(&[&long, "RPUSH l a b", "LSET l 4294967297 c"]))]);
+    let server = home.start();
+    let replies = ["STRLEN a", "LSET l 4294967297 d", "LINDEX l 1"].map(|it| server.client().run(it));
+    assert_eq!(replies, [":2000000", "-ERR index out of range", "\"c\""]);
+}

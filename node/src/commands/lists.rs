@@ -187,8 +187,13 @@ fn lindex(call: &mut Call<'_>) -> Outcome {
 
 fn lset(call: &mut Call<'_>) -> Outcome {
     let args = call.args;
+    let repeats = call.session().repeats;
     let list = call.data.find_to_change::<List>(&args[1])?.ok_or("no such key")?;
-    let index = int(&args[2])?;
+    let mut index = int(&args[2])?;
+    if repeats && list.element(index).is_none() {
+        // Redis 8 and Valkey use only the low 32 bits, and propagate the whole number.
+        index = (index as i32).into();
+    }
     list.element(index).ok_or("index out of range")?;
     if let Some(list) = call.data.change::<List>(&args[1])? {
         list.set(index, &args[3]);

@@ -147,7 +147,9 @@ fn a_replica_applies_whatever_its_master_accepts() {
             names.trim_matches('"').split_whitespace().map(|name| (format!("{library}{name}"), "1"));
         let writes =
             WITH_NUMBERS.split(' ').flat_map(|write| NUMBERS.split(',').map(|n| (write.replace('#', n), n)));
-        for (write, number) in libraries.chain(writes) {
+        let indexes = [i64::MAX, i64::MIN, i64::MIN + 1, 1 << 32, (1 << 32) - 2]
+            .map(|n| (format!("LSET,l,{n},x"), "1"));
+        for (write, number) in libraries.chain(writes).chain(indexes) {
             let list = format!("RPUSH,l,2,{number},0.5");
             for request in
                 ["DEL,z,o,l,x", "ZADD,z,1,a,20,b", "XADD,x,1-0,f,v", "XADD,x,1-1,f,v", &list, &write]
@@ -167,6 +169,7 @@ fn a_replica_applies_whatever_its_master_accepts() {
                 "ZRANGE z 0 -1 WITHSCORES",
                 "ZRANGE o 0 -1 WITHSCORES",
                 "LRANGE o 0 -1",
+                "LRANGE l 0 -1",
                 "STRLEN o",
                 "XLEN x",
             ] {

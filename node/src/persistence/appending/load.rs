@@ -17,7 +17,7 @@ use super::{Control, Server, State};
 use crate::config::key;
 use crate::data::Overdue;
 use crate::disk::{File, is_full};
-use crate::engine::{Place, Shared, ShutdownRules};
+use crate::engine::{MAX_REPEATED_STRING, Place, Shared, ShutdownRules};
 use crate::observe::Log;
 use crate::persistence::FileReader;
 use crate::persistence::aof::{AofReader, Damage, Directory, Manifest, Part, holes, reason};
@@ -168,7 +168,8 @@ impl PartLoad<'_> {
         opened.map_err(|e| unreadable(&e))?;
         let garbage = Arc::clone(&self.shared.borrow().control.garbage);
         let mut file = FileReader::open(self.path, &garbage).map_err(|e| unreadable(&e))?;
-        let max_bulk = self.shared.borrow().control.config.int(key::PROTO_MAX_BULK_LEN);
+        let max_bulk =
+            self.shared.borrow().control.config.int(key::PROTO_MAX_BULK_LEN).max(MAX_REPEATED_STRING);
         let mut reader = AofReader::new(0, max_bulk);
         if head == b"REDIS" || head == b"VALKE" {
             let (reading, what) = match is_old {
