@@ -310,3 +310,23 @@ fn a_write_that_waits_for_a_rewrite_locks_nobody_out_and_is_not_confirmed_after_
     follow(&mut admin, &master);
     assert!(writer.is_closed());
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_client_that_waits_for_room_does_not_wait_for_a_rewrite() {
+    let master = TestServer::start(&["--repl-diskless-sync-delay", "0"]);
+    master.client().run("MSET a 1 b 2");
+    let home = Home::new(&["--appendfsync", "always", "--rdb-key-save-delay", "1000000000"]);
+    let server = home.start();
+    let (mut admin, mut writer) = (server.client(), server.client());
+    follow(&mut admin, &master);
+    admin.run("REPLICAOF NO ONE");
+    // The script fills the buffer of the file while a part of the next request waits.
+    let script = "local v = ('x'):rep(1024):rep(1024) for n = 1, 65 do redis.call('set', 'long', v) end";
+    writer.send_raw(format!("EVAL \"{script}\" 0\r\nSET next").as_bytes());
+    wait_for("the script has run", || admin.run("EXISTS long") == ":1");
+    writer.send_raw(b" 1\r\n");
+    wait_for("the next request has run", || admin.run("EXISTS next") == ":1");
+    assert_eq!(info(&mut admin, "aof_rewrite_in_progress"), 1);
+    assert_has_no_reply(&writer);
+}
