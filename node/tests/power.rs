@@ -35,16 +35,13 @@ fn passes(verdict: Verdict) -> bool {
     verdict.unwrap_or_else(|loss| panic!("{loss}"))
 }
 
-/// Runs a scenario with a fault at every `step`th write or fsync, until it has no further one.
-fn strike_each(step: usize, scenario: &(dyn Fn(usize) -> Verdict + Sync)) {
+/// Runs a scenario with a fault at each write or fsync, until it has no further one.
+fn strike_each(scenario: &(dyn Fn(usize) -> Verdict + Sync)) {
     /// Most runs wait for a node to try again.
     const AT_ONCE: usize = 3;
-    let first = *SEED as usize % step;
     let runs: usize = std::thread::scope(|scope| {
-        let share = |n: usize| (first + n * step..).step_by(AT_ONCE * step);
-        let start = |n| {
-            let numbers = share(n);
-            scope.spawn(move || numbers.take_while(|at| passes(scenario(*at))).count())
+        let start = |n: usize| {
+            scope.spawn(move || (n..).step_by(AT_ONCE).take_while(|at| passes(scenario(*at))).count())
         };
         let threads: [_; AT_ONCE] = std::array::from_fn(start);
         threads.into_iter().map(|thread| thread.join().expect("no loss")).sum()

@@ -10,7 +10,7 @@ use slotproof_model::wire::{add_greeting, encode};
 use slotproof_model::{Body, Epoch, Flags, Heartbeat, NodeId, Slot, key_slot};
 
 use super::data::{has_writes, write};
-use super::{ALL, Fault, Moment, Record, Recorder, Verdict, passes, sample, strike_each};
+use super::{ALL, Fault, Moment, Record, Recorder, SEED, Verdict, passes, sample, strike_each};
 use crate::slot_moves::stage::{Node, Relay, pair};
 use crate::support::folder::Folder;
 use crate::support::peer::{Peer, receive};
@@ -21,6 +21,9 @@ const AOF: &str = "--appendonly yes --appendfsync always";
 
 /// The options for the data files, and whether the first ballot gets no majority in time.
 type Move = (&'static str, bool);
+/// A fault, and the position of the node that it strikes.
+type Strike = (Fault, usize);
+const NO_FAULT: Strike = (Fault::None, 0);
 
 /// Checks that the text of a nodes.conf has all that its node has said until the last of some moments.
 fn keeps_word(record: &Record, moments: &RangeInclusive<Moment>, id: &str, conf: &str) -> Result<(), String> {
@@ -145,11 +148,12 @@ fn check_nodes(record: &mut Record, nodes: &mut [Node], options: &str, size: usi
 }
 
 /// Two masters elect the replica of one of them.
-fn election(fault: Fault, size: usize) -> Verdict {
+fn election((fault, victim): Strike, size: usize) -> Verdict {
     let recorder = Recorder::new(Fault::None);
     let start = || Node::start(&watched(&recorder, "--cluster-node-timeout 3000"));
     let ((master, other), replica) = (pair(start(), start()), start());
     replica.follow(&master, &other);
+    recorder.record().victim = Some([&master, &other, &replica][victim].dir.path().into());
     recorder.begin(fault);
     wait_for("the replica is elected", || replica.run("CLUSTER FAILOVER FORCE").contains("to a replica"));
     master.shows("INFO replication", "master_link_status:up");
@@ -160,16 +164,22 @@ fn election(fault: Fault, size: usize) -> Verdict {
 
 /// Moves a slot with a write during the copy. There are a source, a target, their replicas and a witness.
 /// Each node starts alone from its images, and all start together after some of the `outages`.
-fn handover(fault: Fault, (files, is_late): Move, size: usize, outages: usize) -> Verdict {
+fn handover(strike: Strike, (files, is_late): Move, size: usize, outages: usize) -> Verdict {
     // A source gives up if its machine is too busy.
     let (mut record, mut nodes) =
-        (0..5).find_map(|_| record_handover(fault, files, is_late)).expect("a move");
-    check_nodes(&mut record, &mut nodes, files, size)?;
+        (0..5).find_map(|_| record_handover(strike, files, is_late)).expect("a move");
+    // The disks of the other nodes work, so only some runs with an error start their images too.
+    let started = match strike {
+        (Fault::Error(at), victim) if at as u64 % 7 != *SEED % 7 => victim..victim + 1,
+        _ => 0..nodes.len(),
+    };
+    nodes.iter_mut().for_each(Node::kill);
+    check_nodes(&mut record, &mut nodes[started], files, size)?;
     check_outages(&mut record, &mut nodes, outages)
 }
 
 /// Returns `None` if the job has failed without the fault.
-fn record_handover(fault: Fault, files: &str, is_late: bool) -> Option<(Record, [Node; 5])> {
+fn record_handover((fault, victim): Strike, files: &str, is_late: bool) -> Option<(Record, [Node; 5])> {
     let recorder = Recorder::new(Fault::None);
     let options = watched(&recorder, files);
     // The stream stops at the first probe, which follows the snapshot of the target.
@@ -192,6 +202,7 @@ fn record_handover(fault: Fault, files: &str, is_late: bool) -> Option<(Record, 
         node.ok("CLUSTER SAVECONFIG");
     }
     recorder.confirm(1);
+    recorder.record().victim = Some(nodes[victim].dir.path().into());
     recorder.begin(fault);
     nodes[0].migrate(&nodes[1]);
     relay.interrupt(&nodes[0], is_late.then_some("FROZEN"), || {
@@ -270,13 +281,13 @@ fn a_voter_survives_power_failures_in_a_burst() {
 #[test]
 #[ignore = "slow"]
 fn a_voter_survives_each_error() {
-    strike_each(1, &|at| voter(Fault::Error(at), 1, 0));
+    strike_each(&|at| voter(Fault::Error(at), 1, 0));
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_voter_survives_each_kill_before_a_power_failure() {
-    strike_each(1, &|at| voter(Fault::Kill(at), 1, 0));
+    strike_each(&|at| voter(Fault::Kill(at), 1, 0));
 }
 
 #[test]
@@ -289,25 +300,25 @@ fn a_vote_without_an_fsync_is_caught() {
 #[test]
 #[ignore = "slow"]
 fn an_election_survives_power_failures() {
-    passes(election(Fault::None, 30));
+    passes(election(NO_FAULT, 30));
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_handover_with_snapshots_survives_power_failures() {
-    passes(handover(Fault::None, ("", false), 20, 3));
+    passes(handover(NO_FAULT, ("", false), 20, 3));
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_late_handover_with_aof_survives_power_failures() {
-    passes(handover(Fault::None, (AOF, true), 20, 3));
+    passes(handover(NO_FAULT, (AOF, true), 20, 3));
 }
 
 #[test]
 #[ignore = "long: 20 s"]
 fn an_election_survives_each_error() {
-    strike_each(1, &|at| election(Fault::Error(at), 0));
+    (0..3).for_each(|victim| strike_each(&|at| election((Fault::Error(at), victim), 0)));
 }
 
 #[test]
@@ -316,15 +327,24 @@ fn a_handover_survives_each_outage() {
     // Each outage waits two seconds for the masters to serve clients.
     std::thread::scope(|scope| {
         for kind in [("", false), ("", true), (AOF, false), (AOF, true)] {
-            scope.spawn(move || passes(handover(Fault::None, kind, 100, ALL)));
+            scope.spawn(move || passes(handover(NO_FAULT, kind, 100, ALL)));
         }
     });
 }
 
+/// Lets each write and fsync of each role fail.
+fn handover_with_each_error(files: &'static str) {
+    (0..5).for_each(|victim| strike_each(&|at| handover((Fault::Error(at), victim), (files, false), 0, 1)));
+}
+
 #[test]
-#[ignore = "long: 100 s"]
-fn a_handover_survives_errors() {
-    for files in ["", AOF] {
-        strike_each(7, &|at| handover(Fault::Error(at), (files, false), 0, 1));
-    }
+#[ignore = "long: 300 s"]
+fn a_handover_with_snapshots_survives_each_error() {
+    handover_with_each_error("");
+}
+
+#[test]
+#[ignore = "long: 300 s"]
+fn a_handover_with_aof_survives_each_error() {
+    handover_with_each_error(AOF);
 }

@@ -202,7 +202,7 @@ macro_rules! tests {
             #[test]
             #[ignore = "slow"]
             fn survives_each_error() {
-                super::strike_each(1, &|at| super::$scenario(super::Fault::Error(at)).check(0));
+                super::strike_each(&|at| super::$scenario(super::Fault::Error(at)).check(0));
             }
         }
     )*
@@ -210,7 +210,7 @@ macro_rules! tests {
         #[test]
         #[ignore = "long: 200 s"]
         fn all_images_after_each_error_have_the_confirmed_writes() {
-            $(strike_each(1, &|at| $scenario(Fault::Error(at)).check(ALL));)*
+            $(strike_each(&|at| $scenario(Fault::Error(at)).check(ALL));)*
         }
     };
 }

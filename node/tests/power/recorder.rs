@@ -42,6 +42,9 @@ pub(crate) struct Record {
     /// The numbers of the writes that a reply has called durable.
     pub(super) confirmed: Vec<(Moment, usize)>,
     pub(super) fault: Fault,
+    /// If present, only the operations in this directory are counted. The order among nodes differs from run
+    /// to run, so a common count would miss some operations.
+    pub(super) victim: Option<PathBuf>,
     /// The first moment at which the power may fail.
     pub(super) first: Moment,
     pub(super) has_struck: bool,
@@ -143,6 +146,7 @@ fn serve(mut node: UnixStream, record: &Mutex<Record>) -> Option<()> {
     }
     let mut guard = record.lock().ok().filter(|it| !it.is_over)?;
     let record = &mut *guard;
+    let counts = record.victim.as_ref().is_none_or(|victim| *victim == dir);
     let disk = record.disks.entry(dir.clone()).or_insert_with(|| Disk::new(&dir));
     let path = |inode: &u64| disk.path(*inode).unwrap_or_default();
     let (verb, path) = match &operation {
@@ -157,7 +161,8 @@ fn serve(mut node: UnixStream, record: &Mutex<Record>) -> Option<()> {
         _ => (format!("{operation:?}"), dir),
     };
     let (line, now) = (format!("{verb} {}", path.display()), record.log.len() + 1);
-    let number = (is_fsync || matches!(operation, Operation::Write { .. })).then_some(record.counted);
+    let number =
+        (counts && (is_fsync || matches!(operation, Operation::Write { .. }))).then_some(record.counted);
     record.counted += usize::from(number.is_some());
     record.fsyncs += usize::from(is_fsync);
     match (record.fault, operation) {
