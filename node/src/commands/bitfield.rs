@@ -194,6 +194,12 @@ impl Operation {
         let new = match self.overflow {
             _ if (least..=most).contains(&new) => new,
             Overflow::Wrap => self.within(new),
+            // In Redis and Valkey this difference overflows. A replica has to store what they store.
+            Overflow::Saturate
+                if matches!(self.action, Action::Set(_)) && most - new > i128::from(i64::MAX) =>
+            {
+                most
+            }
             Overflow::Saturate => new.clamp(least, most),
             Overflow::Fail => return None,
         };
