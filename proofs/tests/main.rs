@@ -14,6 +14,7 @@ mod exchangeable;
 mod failure_detection;
 mod faults;
 mod findings;
+mod fixes;
 mod guarded;
 mod handover;
 mod hazards;
