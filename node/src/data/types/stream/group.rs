@@ -1,9 +1,9 @@
 //! Consumer groups. Each entry that a group has delivered is pending until a consumer acknowledges
 //! it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::consumers::Consumers;
 use super::pages::Pages;
 use super::{Entries, StreamId};
 use crate::memory;
@@ -16,7 +16,7 @@ pub struct Group {
     /// How many entries were added up to that one, if that is known.
     pub entries_read: Option<i64>,
     pending: Pages<Pending>,
-    consumers: BTreeMap<Arc<[u8]>, Box<Consumer>>,
+    consumers: Consumers,
 }
 
 /// The last delivery of an entry that is not acknowledged yet.
@@ -76,13 +76,9 @@ impl Group {
 
     /// Returns a copy that shares the memory of this group.
     pub(super) fn share(&self) -> Self {
-        let consumers = self.consumers.iter().map(|(name, consumer)| {
-            let copy = Consumer { seen_ms: consumer.seen_ms, pending: consumer.pending.share() };
-            (Arc::clone(name), Box::new(copy))
-        });
         Self {
             pending: self.pending.share(),
-            consumers: consumers.collect(),
+            consumers: self.consumers.map(|it| Consumer { seen_ms: it.seen_ms, pending: it.pending.share() }),
             ..Self::new(self.last_id, self.entries_read)
         }
     }
@@ -151,7 +147,7 @@ impl Group {
 
     /// Returns the consumers, sorted by their names.
     pub fn consumers(&self) -> impl ExactSizeIterator<Item = (&[u8], &Consumer)> {
-        self.consumers.iter().map(|(name, consumer)| (&**name, &**consumer))
+        self.consumers.iter().map(|(name, consumer)| (&**name, consumer))
     }
 
     /// Returns the consumers without the one that only holds the released entries.
@@ -161,15 +157,15 @@ impl Group {
 
     /// Returns the consumer with this name.
     pub fn consumer(&self, name: &[u8]) -> Option<&Consumer> {
-        self.consumers.get(name).map(|consumer| &**consumer)
+        self.consumers.get(name).map(|(_, consumer)| consumer)
     }
 
     /// Creates a consumer. Returns false if there is one of this name.
     pub fn add_consumer(&mut self, name: &[u8], now: i64) -> bool {
-        let is_new = !self.consumers.contains_key(name);
+        let is_new = self.consumers.get(name).is_none();
         if is_new {
             let consumer = Consumer { seen_ms: now, ..Consumer::default() };
-            self.consumers.insert(name.into(), Box::new(consumer));
+            self.consumers.insert(name.into(), consumer);
         }
         is_new
     }
@@ -198,7 +194,7 @@ impl Group {
     /// Makes an entry pending for a consumer, which must exist. It may have been pending for another
     /// one.
     pub fn assign(&mut self, id: StreamId, to: &[u8], delivered_ms: i64, count: i64) {
-        let Some(name) = self.consumers.get_key_value(to).map(|(name, _)| Arc::clone(name)) else { return };
+        let Some(name) = self.consumers.get(to).map(|(name, _)| Arc::clone(name)) else { return };
         let pending = Pending { delivered_ms, count, consumer: name };
         let before = self.pending.insert(id, pending);
         if before.as_ref().is_some_and(|before| *before.consumer == *to) {
@@ -237,7 +233,7 @@ impl Group {
 
     /// Removes and returns the first consumer.
     pub(super) fn pop_consumer(&mut self) -> Option<(Arc<[u8]>, Consumer)> {
-        self.consumers.pop_first().map(|(name, consumer)| (name, *consumer))
+        self.consumers.pop_first()
     }
 }
 
@@ -294,7 +290,7 @@ impl GroupReader {
 
     fn end_consumer(&mut self) -> Option<()> {
         let Some((name, consumer)) = self.consumer.take() else { return Some(()) };
-        self.group.consumers.insert(name, Box::new(consumer)).is_none().then_some(())
+        self.group.consumers.insert(name, consumer).then_some(())
     }
 
     /// Returns the group if it is whole.

@@ -5,6 +5,7 @@
 //! parts, while clients change it.
 
 mod block;
+mod consumers;
 mod entries;
 mod group;
 mod id;
