@@ -16,6 +16,8 @@
 
 #![allow(unsafe_code)]
 
+pub(crate) mod cells;
+
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::sync::Arc;

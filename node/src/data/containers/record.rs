@@ -11,7 +11,7 @@
 
 #![allow(unsafe_code)]
 
-use std::alloc::{Layout, alloc, dealloc, handle_alloc_error, realloc};
+use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::any::Any;
 use std::fmt;
 use std::ptr::NonNull;
@@ -20,7 +20,7 @@ use super::bytes::Bytes;
 use super::element::{number_width, signed};
 use crate::data::types::value::{Str, StrRef, Typed, Value, ValueRef};
 use crate::data::{Hash, List, Set, Stream, Zset};
-use crate::memory::{of_array, prefetch, taken};
+use crate::memory::{cells, of_array, prefetch, taken};
 
 /// The expiry of a key that never expires.
 pub(crate) const NEVER: i64 = i64::MAX;
@@ -29,6 +29,7 @@ pub(crate) const NEVER: i64 = i64::MAX;
 const EMBEDDED: usize = 128;
 /// Allocators round sizes up to steps of this many bytes, including a word of their own.
 const STEP: usize = 16;
+const WORD: usize = align_of::<Head>();
 
 /// The start of every record.
 #[derive(Clone, Copy)]
@@ -36,8 +37,8 @@ const STEP: usize = 16;
 struct Head {
     used: u32,
     /// In a short record, `key` and `value` are the lengths of the key and of the value, in bytes.
-    /// In a wide record the low bits of `value` are its [`kind`]. The others count the steps that the
-    /// record is longer for embedded bytes.
+    /// In a wide record the low bits of `value` are its [`kind`]. The others count the words that the
+    /// record has behind its key, where bytes may be embedded.
     key: u16,
     value: u8,
     form: Form,
@@ -157,10 +158,45 @@ fn wide_key_at(end: usize, key: usize) -> usize {
 /// Returns the layout for `size` bytes. It has the whole last step, so that a slightly longer value
 /// still fits later.
 fn layout_for(size: usize) -> Layout {
-    let Ok(layout) = Layout::from_size_align((size + 7) / STEP * STEP + 8, align_of::<Head>()) else {
+    const { assert!(cells::LARGEST.is_multiple_of(STEP) && WORD == cells::STEP) };
+    exact_layout(if size <= cells::LARGEST {
+        size.next_multiple_of(STEP)
+    } else {
+        (size + 7) / STEP * STEP + 8
+    })
+}
+
+fn exact_layout(size: usize) -> Layout {
+    let Ok(layout) = Layout::from_size_align(size, WORD) else {
         unreachable!("a key is there already, so its length is one of memory");
     };
     layout
+}
+
+/// Returns uninitialized memory for a record.
+fn allocate(layout: Layout) -> NonNull<u8> {
+    match layout.size() {
+        size @ ..=cells::LARGEST => cells::allocate(size),
+        // SAFETY: the size is not zero.
+        _ => NonNull::new(unsafe { alloc(layout) }).unwrap_or_else(|| handle_alloc_error(layout)),
+    }
+}
+
+/// # Safety
+/// [`allocate`] must have returned the memory for this layout, and nothing may use it any more.
+unsafe fn free(memory: NonNull<u8>, layout: Layout) {
+    // SAFETY: the size tells where the memory came from.
+    unsafe {
+        match layout.size() {
+            size @ ..=cells::LARGEST => cells::free(memory, size),
+            _ => dealloc(memory.as_ptr(), layout),
+        }
+    }
+}
+
+/// Returns the memory that [`allocate`] takes, in bytes.
+fn allocated(layout: Layout) -> usize {
+    if layout.size() <= cells::LARGEST { layout.size() } else { taken(layout.size()) }
 }
 
 /// Returns the bytes of a value if they should be embedded.
@@ -169,11 +205,11 @@ fn embeddable(value: &mut dyn Wide) -> Option<&mut Bytes> {
 }
 
 /// Returns `Head::value` for a wide record whose key ends at `key_end`, with room for embedded bytes.
-fn kind_and_steps(value: &mut dyn Wide, key_end: usize) -> u8 {
-    const { assert!(EMBEDDED.div_ceil(STEP) < 1 << (8 - kind::BITS)) };
+fn kind_and_words(value: &mut dyn Wide, key_end: usize) -> u8 {
+    const { assert!(EMBEDDED.div_ceil(WORD) + 1 < 1 << (8 - kind::BITS)) };
     let len = embeddable(value).map_or(0, |bytes| bytes.len());
-    let steps = (layout_for(key_end + len).size() - layout_for(key_end).size()) / STEP;
-    value.kind() | ((steps as u8) << kind::BITS)
+    let words = layout_for(key_end + len).size() / WORD - key_end.div_ceil(WORD);
+    value.kind() | ((words as u8) << kind::BITS)
 }
 
 /// A new value for a key.
@@ -233,12 +269,17 @@ impl Head {
 
     /// Returns the layout of a short record.
     fn layout(self) -> Layout {
-        layout_for(self.body_at() + usize::from(self.key) + usize::from(self.value))
+        let size = self.body_at() + usize::from(self.key) + usize::from(self.value);
+        match self.form {
+            // The length of a number rarely changes.
+            Form::Int | Form::IntUntil if size <= cells::LARGEST => exact_layout(size.next_multiple_of(WORD)),
+            _ => layout_for(size),
+        }
     }
 
     /// Returns the layout of a wide record whose key ends at this offset.
     fn wide_layout(self, key_end: usize) -> Layout {
-        layout_for(key_end + usize::from(self.value >> kind::BITS) * STEP)
+        exact_layout((key_end.div_ceil(WORD) + usize::from(self.value >> kind::BITS)) * WORD)
     }
 }
 
@@ -288,10 +329,8 @@ impl Record {
         };
         let end = head.body_at() + size_of::<T>();
         let key_at = wide_key_at(end, key.len());
-        head.value = kind_and_steps(&mut value, key_at + key.len());
-        let layout = head.wide_layout(key_at + key.len());
-        // SAFETY: the size is not zero.
-        let Some(memory) = NonNull::new(unsafe { alloc(layout) }) else { handle_alloc_error(layout) };
+        head.value = kind_and_words(&mut value, key_at + key.len());
+        let memory = allocate(head.wide_layout(key_at + key.len()));
         // SAFETY: the memory is new, aligned and long enough for the head, the expiry, a `Wide`, the
         // length of a long key, and for the key.
         unsafe {
@@ -325,19 +364,22 @@ impl Record {
     fn embed(&mut self) {
         let (old, key_end) = (self.head(), self.wide_key_end());
         let Some(value) = self.wide_mut() else { return };
-        let new = Head { value: kind_and_steps(value, key_end), ..old };
+        let new = Head { value: kind_and_words(value, key_end), ..old };
         if new.value != old.value {
-            let layout = new.wide_layout(key_end);
+            let memory = allocate(new.wide_layout(key_end));
             // SAFETY: the record has the old layout, and `wide_mut` has detached what pointed into it.
             // Both sizes cover all up to the end of the key.
-            let memory = unsafe { realloc(self.0.cast().as_ptr(), old.wide_layout(key_end), layout.size()) };
-            self.0 = NonNull::new(memory).unwrap_or_else(|| handle_alloc_error(layout)).cast();
+            unsafe {
+                memory.copy_from_nonoverlapping(self.0.cast(), key_end);
+                free(self.0.cast(), old.wide_layout(key_end));
+            }
+            self.0 = memory.cast();
             // SAFETY: every record begins with a head.
             unsafe { self.0.write(new) };
         }
         let start = self.0.cast::<u8>();
         if let Some(bytes) = self.wide_mut().and_then(embeddable) {
-            // SAFETY: `kind_and_steps` has counted room for these bytes behind the key. It stays
+            // SAFETY: `kind_and_words` has counted room for these bytes behind the key. It stays
             // until `wide_mut` detaches them, or the record is dropped.
             unsafe { bytes.embed(start.add(key_end)) };
         }
@@ -366,9 +408,7 @@ impl Record {
     /// Creates a short record. `head` must contain the lengths of `key` and `value`.
     fn short(head: Head, expiry: i64, key: &[u8], value: &[u8]) -> Self {
         assert!(key.len() == usize::from(head.key) && value.len() == usize::from(head.value));
-        let layout = head.layout();
-        // SAFETY: the size is not zero.
-        let Some(memory) = NonNull::new(unsafe { alloc(layout) }) else { handle_alloc_error(layout) };
+        let memory = allocate(head.layout());
         let record = Self(memory.cast());
         // SAFETY: the memory is new, aligned for a head and an expiry, and as long as the layout
         // says, which is the sum of all that is written, one behind the other.
@@ -528,7 +568,7 @@ impl Record {
             (ValueRef::Zset(zset), _) => zset.memory(),
             (ValueRef::Stream(stream), _) => taken(size_of::<Stream>()) + stream.memory(),
         };
-        taken(self.layout().size()) + value
+        allocated(self.layout()) + value
     }
 
     /// Changes the value and the expiry. Returns the old value of a wide record.
@@ -539,7 +579,8 @@ impl Record {
         match content.short(expiry != NEVER, &mut number) {
             Some((form, value)) if !old.is_wide() => {
                 let new = Head { value: value.len() as u8, form, ..old };
-                if new.layout() != old.layout() || new.expires() != old.expires() {
+                let is_alike = (new.value, new.form) == (old.value, old.form);
+                if !is_alike && (new.layout() != old.layout() || new.expires() != old.expires()) {
                     *self = Self::short(new, expiry, self.key(), value);
                     return None;
                 }
@@ -637,7 +678,7 @@ impl Drop for Record {
         }
         // SAFETY: it was allocated with this layout: whatever changes the head in place leaves the
         // layout as it is.
-        unsafe { dealloc(self.0.cast().as_ptr(), layout) }
+        unsafe { free(self.0.cast(), layout) }
     }
 }
 
@@ -717,10 +758,28 @@ mod tests {
                 let copy = old.clone();
                 record.compact();
                 assert_eq!((record.key(), record.value(), old), (&*key, ValueRef::List(&list), copy));
-                assert_eq!(record.memory() == taken(record.layout().size()), len + 4 <= EMBEDDED);
+                assert_eq!(record.memory() == allocated(record.layout()), len + 4 <= EMBEDDED);
                 drop(list);
                 assert_eq!(record.memory(), crate::memory::used() - before);
             }
+        }
+    }
+
+    #[test]
+    fn short_records_are_counted_and_freed_by_any_thread() {
+        let key = |n: usize| vec![n as u8; n % 90];
+        let new = |n: usize| (n, Record::new(&key(n), Content::Int(n as i64), NEVER, 0));
+        let mut all = Vec::with_capacity(20_000);
+        let before = crate::memory::used();
+        all.extend((0..20_000).map(new));
+        assert_eq!(crate::memory::used() - before, all.iter().map(|it| it.1.memory()).sum::<usize>());
+        std::thread::scope(|scope| {
+            for part in all.chunks_mut(5000) {
+                scope.spawn(move || (0..5000).for_each(|n| part[n * 7 % 5000] = new(n)));
+            }
+        });
+        for (n, record) in all {
+            assert_eq!((record.key(), record.value()), (&*key(n), ValueRef::Str(StrRef::Int(n as i64))));
         }
     }
 
@@ -737,7 +796,7 @@ mod tests {
 
     #[test]
     fn a_value_of_similar_length_is_written_over_the_old_one() {
-        let mut record = Record::new(b"0123456789abcdef", Content::Bytes(b"0123456789"), NEVER, 0);
+        let mut record = Record::new(b"01234567", Content::Bytes(b"0123456789"), NEVER, 0);
         let place = record.key().as_ptr();
         for value in ["1", "longer", "sixteen of them!"] {
             record.replace(Content::Bytes(value.as_bytes()), NEVER);
