@@ -105,6 +105,29 @@ fn a_growing_slot_keeps_its_keys_their_order_and_a_scan() {
 }
 
 #[test]
+fn a_huge_slot_is_small_and_keeps_its_order_and_a_scan_while_it_shrinks() {
+    let name = |n: usize| format!("{{t}}{n:010}").into_bytes();
+    let (mut keyspace, mut met, mut cursor) = (filled(1), Vec::new(), 0);
+    assert!(keyspace.delete(b"k0", 0, false));
+    let before = memory::used();
+    for n in 1..=66_000 {
+        keyspace.set(&name(n), Value::Str(Str::Int(i64::MAX)), Expiry::Never, 0);
+        // Redis 8.8 takes at least 46 bytes for such a key.
+        assert!(n < 60 || memory::used() - before <= n * 46 * 5 / 4, "{n} keys");
+    }
+    for n in 1..=66_000 {
+        match n % 200 {
+            0 => cursor = keyspace.scan(cursor, 20, |key, _, _| met.push(key.to_vec())),
+            _ => assert!(keyspace.delete(&name(n), 0, false)),
+        }
+    }
+    assert_eq!(keyspace.scan(cursor, 9999, |key, _, _| met.push(key.to_vec())), 0);
+    let kept: Vec<_> = (200..=66_000).step_by(200).map(name).collect();
+    assert!(kept.iter().all(|key| met.contains(key)));
+    assert!(keyspace.keys_in_slot(key_slot(b"t")).eq(kept.iter().rev()));
+}
+
+#[test]
 fn other_threads_hash_keys_as_all_databases_do() {
     let hashed = std::thread::spawn(|| HashedKey::new(b"k")).join().expect("a hash");
     for mut keyspace in [Keyspace::new(), Keyspace::new()] {

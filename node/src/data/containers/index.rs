@@ -37,7 +37,7 @@ impl Default for Index {
 
 /// Returns the table of a hash if there are `tables` of them. The highest bits of the hash decide,
 /// in reverse order.
-fn table_of(hash: u32, tables: usize) -> usize {
+pub(super) fn table_of(hash: u32, tables: usize) -> usize {
     let all = tables.next_power_of_two();
     match hash.reverse_bits() as usize & (all - 1) {
         table if table < tables => table,
@@ -47,7 +47,7 @@ fn table_of(hash: u32, tables: usize) -> usize {
 }
 
 /// Returns the first hash after the range of a table, or `None` for the last range.
-fn end_of(table: usize, tables: usize) -> Option<u32> {
+pub(super) fn end_of(table: usize, tables: usize) -> Option<u32> {
     let all = tables.next_power_of_two();
     let is_split = table >= all / 2 || table + all / 2 < tables;
     let ranges = if is_split { all } else { all / 2 };

@@ -8,6 +8,7 @@ pub(super) mod element;
 pub(super) mod index;
 pub(super) mod ints;
 pub(crate) mod listpack;
+mod long_index;
 pub(super) mod ordered;
 mod packed_vec;
 pub(super) mod rank_list;

@@ -9,7 +9,7 @@
 //! Scans go by the hashes of the keys. The place of a key may change, its hash does not. So a scan
 //! misses no key that exists all the time, even if its value is replaced meanwhile.
 
-use super::index::Index;
+use super::long_index::LongIndex;
 use super::ordered::Ordered;
 use super::record::{Content, NEVER, Record};
 use super::short_index::{PLACE_BITS, PLACES, ShortIndex};
@@ -37,14 +37,17 @@ pub(crate) struct SlotMap {
 #[derive(Debug)]
 struct Many {
     form: Form,
+    /// The lowest [`PLACE_BITS`] of the two places of each link. Each is plus one, so that `NONE` is 0.
+    links: Vec<[u8; 3]>,
     newest: u32,
 }
 
 #[derive(Debug)]
 enum Form {
-    /// For up to [`PLACES`] keys. A link has two places, each plus one, so that `NONE` is 0.
-    Short(ShortIndex, Vec<[u8; 3]>),
-    Long(Index, Vec<Link>),
+    /// For up to [`PLACES`] keys.
+    Short(ShortIndex<u32>),
+    /// Each list has four more bits of both places of each link. So links widen without being copied.
+    Long(LongIndex, Vec<Vec<u8>>),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -119,7 +122,7 @@ impl SlotMap {
     /// Returns the place of a record with this hash for which `is_it` holds.
     fn find_by<'a>(&'a self, hash: u64, mut is_it: impl FnMut(&'a Record) -> bool) -> Option<u32> {
         match self.many.as_ref().map(|many| &many.form) {
-            Some(Form::Short(index, _)) => index.find(upper(hash), |at| is_it(&self.records[at as usize])),
+            Some(Form::Short(index)) => index.find(upper(hash), |at| is_it(&self.records[at as usize])),
             Some(Form::Long(index, _)) => index.find(upper(hash), |at| is_it(&self.records[at as usize])),
             None => super::tags::positions(&self.tags, self.len(), tag(hash))
                 .find(|&at| is_it(&self.records[at]))
@@ -143,7 +146,7 @@ impl SlotMap {
         let mut visit = |at: u32| visit(&self.records[at as usize]);
         if let Some(many) = &self.many {
             return match &many.form {
-                Form::Short(index, _) => index.scan(from, count, visit),
+                Form::Short(index) => index.scan(from, count, visit),
                 Form::Long(index, _) => index.scan(from, count, visit),
             };
         }
@@ -199,12 +202,10 @@ impl SlotMap {
             *self = Self::default();
         } else if self.records.capacity() > self.len() + self.len() / 8 + 3 {
             // Unused memory is freed early. Otherwise keys would be evicted to free memory.
-            self.records.shrink_to(self.len() + self.len() / 8);
+            self.records.shrink_to(self.len() + spare(self.len()));
             if let Some(many) = &mut self.many {
-                match &mut many.form {
-                    Form::Short(_, links) => links.shrink_to(self.records.capacity()),
-                    Form::Long(_, links) => links.shrink_to(self.records.capacity()),
-                }
+                many.links.shrink_to(self.records.capacity());
+                many.high_bits_mut().iter_mut().for_each(|bits| bits.shrink_to(self.records.capacity()));
             }
         }
         record
@@ -291,7 +292,7 @@ impl SlotMap {
 impl Many {
     /// Builds the index for records that stand in the order in which they were added.
     fn new(records: &[Record], hasher: &RandomState) -> Self {
-        let mut many = Self { form: Form::Short(ShortIndex::default(), Vec::new()), newest: NONE };
+        let mut many = Self { form: Form::Short(ShortIndex::default()), links: Vec::new(), newest: NONE };
         for len in 1..=records.len() {
             many.add(hasher.hash_one(records[len - 1].key()), &records[..len]);
         }
@@ -301,21 +302,20 @@ impl Many {
     /// Converts the short form to the one for any number of keys.
     fn lengthen(&mut self, records: &[Record], hasher: &RandomState) {
         if matches!(self.form, Form::Short(..)) {
-            let mut index = Index::default();
+            let mut index = LongIndex::default();
             for (record, at) in records.iter().zip(0..) {
                 index.insert(upper(hasher.hash_one(record.key())), at);
             }
-            self.form = Form::Long(index, (0..records.len() as u32).map(|at| self.link(at)).collect());
+            self.form = Form::Long(index, Vec::new());
         }
     }
 
     fn memory(&self) -> usize {
-        /// What the long index takes for a key on average. To measure it would walk its tables.
-        const INDEXED: usize = 16;
         taken(size_of::<Self>())
+            + of_array::<[u8; 3]>(self.links.capacity())
             + match &self.form {
-                Form::Short(index, links) => index.memory() + of_array::<[u8; 3]>(links.capacity()),
-                Form::Long(_, links) => INDEXED * links.len() + of_array::<Link>(links.capacity()),
+                Form::Short(index) => index.memory(),
+                Form::Long(index, high) => index.memory() + high.iter().map(Vec::capacity).sum::<usize>(),
             }
     }
 
@@ -323,15 +323,16 @@ impl Many {
     fn add(&mut self, hash: u64, records: &[Record]) {
         let at = records.len() as u32 - 1;
         match &mut self.form {
-            Form::Short(index, links) => {
+            Form::Short(index) => index.insert(upper(hash), at),
+            Form::Long(index, high) => {
                 index.insert(upper(hash), at);
-                push(links, [0; 3]);
-            }
-            Form::Long(index, links) => {
-                index.insert(upper(hash), at);
-                push(links, Link { newer: NONE, older: NONE });
+                if (at + 1).ilog2() == PLACE_BITS + 4 * high.len() as u32 {
+                    high.push(vec![0; at as usize]);
+                }
+                high.iter_mut().for_each(|bits| push(bits, 0));
             }
         }
+        push(&mut self.links, [0; 3]);
         self.join(at, self.newest);
         self.newest = at;
     }
@@ -348,22 +349,21 @@ impl Many {
             self.join(at, older);
         }
         match &mut self.form {
-            Form::Short(index, links) => {
-                index.remove(upper(hash), at);
-                if let Some(moved) = moved {
-                    index.remove(moved, last);
-                    index.insert(moved, at);
-                }
-                links.pop();
-            }
-            Form::Long(index, links) => {
+            Form::Short(index) => {
                 index.remove(upper(hash), at);
                 if let Some(moved) = moved {
                     index.relocate(moved, last, at);
                 }
-                links.pop();
+            }
+            Form::Long(index, high) => {
+                index.remove(upper(hash), at);
+                if let Some(moved) = moved {
+                    index.relocate(moved, last, at);
+                }
+                high.iter_mut().for_each(|bits| bits.truncate(last as usize));
             }
         }
+        self.links.pop();
     }
 
     /// Makes two places neighbours in the order. Either may be `NONE`.
@@ -378,31 +378,43 @@ impl Many {
     }
 
     fn link(&self, at: u32) -> Link {
-        match &self.form {
-            Form::Short(_, links) => {
-                let [a, b, c] = links[at as usize];
-                let both = u32::from_le_bytes([a, b, c, 0]);
-                Link { newer: (both >> PLACE_BITS).wrapping_sub(1), older: (both & PLACES).wrapping_sub(1) }
+        let [a, b, c] = self.links[at as usize];
+        let both = u32::from_le_bytes([a, b, c, 0]);
+        let (mut newer, mut older) = (both >> PLACE_BITS, both & PLACES);
+        if let Form::Long(_, high) = &self.form {
+            for (bits, shift) in high.iter().zip((PLACE_BITS..u32::BITS).step_by(4)) {
+                newer |= u32::from(bits[at as usize] >> 4) << shift;
+                older |= u32::from(bits[at as usize] & 0xf) << shift;
             }
-            Form::Long(_, links) => links[at as usize],
         }
+        Link { newer: newer.wrapping_sub(1), older: older.wrapping_sub(1) }
     }
 
     fn set_link(&mut self, at: u32, link: Link) {
+        let (newer, older) = (link.newer.wrapping_add(1), link.older.wrapping_add(1));
+        let both = (newer << PLACE_BITS) | (older & PLACES);
+        self.links[at as usize].copy_from_slice(&both.to_le_bytes()[..3]);
+        for (bits, shift) in self.high_bits_mut().iter_mut().zip((PLACE_BITS..u32::BITS).step_by(4)) {
+            bits[at as usize] = (((newer >> shift) << 4) | ((older >> shift) & 0xf)) as u8;
+        }
+    }
+
+    fn high_bits_mut(&mut self) -> &mut [Vec<u8>] {
         match &mut self.form {
-            Form::Short(_, links) => {
-                let both = (link.newer.wrapping_add(1) << PLACE_BITS) | link.older.wrapping_add(1);
-                links[at as usize].copy_from_slice(&both.to_le_bytes()[..3]);
-            }
-            Form::Long(_, links) => links[at as usize] = link,
+            Form::Short(_) => &mut [],
+            Form::Long(_, high) => high,
         }
     }
 }
 
 /// There are many slots: the usual spare room in each of them could take more memory than the keys.
+fn spare(len: usize) -> usize {
+    if len < PLACES as usize / 2 { len / 8 } else { len / 16 }
+}
+
 fn push<T>(all: &mut Vec<T>, item: T) {
     if all.len() == all.capacity() {
-        all.reserve_exact(all.len() / 8 + 3);
+        all.reserve_exact(spare(all.len()) + 3);
     }
     all.push(item);
 }
