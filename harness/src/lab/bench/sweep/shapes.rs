@@ -60,8 +60,9 @@ const CONTENTS: [(&str, Content); 5] = [
 ];
 
 /// Shapes in which rounding, spare room or the tables of a slot weigh most: a name, a request as in
-/// [`TYPES`], the number of elements, and their content. `h` is a score with a fraction.
-const EDGES: [(&str, &str, u64, Content); 12] = [
+/// [`TYPES`], the number of elements, and their content. `h` is a score with a fraction, and
+/// `;` separates requests.
+const EDGES: [(&str, &str, u64, Content); 14] = [
     ("counter", "SET k e", 1, Content::Numbers(1_700_000_000)),
     ("counter, key expiry", "SET k e EX 99999", 1, Content::Numbers(0)),
     ("bitmap of 1 byte", "SETBIT k e 1", 1, Content::Numbers(7)),
@@ -74,9 +75,16 @@ const EDGES: [(&str, &str, u64, Content); 12] = [
     ("hash, 1 x 6 bytes", "HSET k|f e", 1, Content::Texts(6)),
     ("stream, 1 x 4100 bytes", "XADD k i field e", 1, Content::Texts(4100)),
     ("empty stream with a group", "XGROUP CREATE k e 0 MKSTREAM", 1, Content::Texts(6)),
+    (
+        "empty stream with a consumer",
+        "XGROUP CREATE k e 0 MKSTREAM;XGROUP CREATECONSUMER k e e",
+        1,
+        Content::Texts(6),
+    ),
+    ("19 digits, short key", "SET k e", 1, Content::Numbers(1 << 62)),
 ];
-/// The slots of these shapes are as full as in nodes with one and with seven million keys.
-const EDGE_KEYS_IN_SLOT: [u64; 2] = [KEYS_IN_SLOT, 400];
+/// The slots of these shapes are as full as in nodes with one, seven and 130 million keys.
+const EDGE_KEYS_IN_SLOT: [u64; 3] = [KEYS_IN_SLOT, 400, 8000];
 
 pub(super) fn measure(node: &Node, plan: &Plan, only: &str) -> io::Result<Vec<Figure>> {
     let mut figures = Vec::new();
@@ -104,8 +112,9 @@ pub(super) fn measure(node: &Node, plan: &Plan, only: &str) -> io::Result<Vec<Fi
         }
     }
     for (kind, add, size, content) in EDGES {
-        let keys = (3 * ELEMENTS / size).min(MAX_KEYS);
-        for in_slot in EDGE_KEYS_IN_SLOT.into_iter().filter(|in_slot| *in_slot <= keys) {
+        let most = 3 * ELEMENTS / size;
+        for in_slot in EDGE_KEYS_IN_SLOT.into_iter().filter(|in_slot| *in_slot <= most) {
+            let keys = most.min(MAX_KEYS).max(in_slot);
             let name = format!("{kind}, {in_slot} keys in a slot");
             if name.contains(only) {
                 let shape = Shape { node, name, keys, size, content, expires: false, edge: Some(in_slot) };
@@ -145,7 +154,9 @@ impl Shape<'_> {
         };
         let all = |count: u64| Vec::from_iter(0..count);
         let three_of_four = |count: u64| Vec::from_iter((0..count).filter(|n| n % 4 != 0));
-        self.send(add, &all(self.keys), &all(self.size))?;
+        for request in add.split(';') {
+            self.send(request, &all(self.keys), &all(self.size))?;
+        }
         if self.expires {
             self.send("EXPIRE k 99999", &all(self.keys), &[0])?;
         }
@@ -175,9 +186,13 @@ impl Shape<'_> {
                 }
             }
             // Keys have 12 to 27 bytes, so that no allocator gains by its steps. Those of an edge have
-            // 17, with which a node loses most.
+            // 17, with which a node loses most, or 13, with which the peers lose nothing.
             let key = keys[nth];
-            let width = if self.edge.is_some() { 13 } else { 8 + key as usize / 4 % 16 };
+            let width = match self.edge {
+                Some(_) if self.name.contains("short key") => 9,
+                Some(_) => 13,
+                None => 8 + key as usize / 4 % 16,
+            };
             words[1 + usize::from(head.starts_with("XGROUP"))] =
                 format!("{{{:02}}}{key:0width$}", key / self.edge.unwrap_or(KEYS_IN_SLOT));
             to.push(&words);
