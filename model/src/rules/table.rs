@@ -90,7 +90,7 @@ switches! {
         /// never replaced.
         peers_without_address_fail: off on, needed world(&["H55"], "hardened-taken-address-lost-fail", "L4");
         /// A master that has stood still for longer than the node timeout confirms no write until a
-        /// majority of the masters has answered a new PING. It also waits for its replicas, for a
+        /// majority of the masters has answered a new PING. With replicas it then waits for news, for a
         /// limited time. If it is off, it confirms writes until it hears that it was replaced.
         woken_masters_wait: off on,
             needed world(&["H40g"], "hardened-woken-master", "the replaced master accepts a write");

@@ -16,7 +16,7 @@ use crate::types::slot::SlotSet;
 pub struct Waking {
     /// The nodes that have answered a new PING, and the master itself.
     pub(crate) heard: BTreeSet<NodeId>,
-    /// The replicas of the master that have not said since that they still follow it.
+    /// The replicas that the master had when it woke.
     pub(crate) replicas: BTreeSet<NodeId>,
     /// How many PONGs of each peer may still answer earlier PINGs.
     stale: BTreeMap<NodeId, u32>,
@@ -49,8 +49,8 @@ impl Waking {
     /// without a PONG on the connection to a peer.
     ///
     /// The PONG of a voter does not name the winner of an election, and its UPDATE takes the other
-    /// connection. So each replica has to answer too, and still follow this master. Otherwise the master
-    /// waits for news as long as one that is back from the minority.
+    /// connection. A replica that still follows may be about to win. So a master with replicas then waits
+    /// for news as long as one that is back from the minority.
     ///
     /// - **Source**: none, Redis has no such rule
     /// - **Switches**: `woken_masters_wait`
@@ -79,16 +79,13 @@ impl Waking {
         core.peers().iter().filter(counts).map(|peer| peer.id).filter(|id| !self.heard.contains(id)).collect()
     }
 
-    /// Notes a PONG of a peer on the connection to it. `master` is the one that its header names.
-    pub fn note_pong(&mut self, core: &NodeState, peer: NodeId, master: Option<NodeId>) {
+    /// Notes a PONG of a peer on the connection to it.
+    pub fn note_pong(&mut self, peer: NodeId) {
         if let Some(stale @ 1..) = self.stale.get_mut(&peer) {
             *stale -= 1;
             return;
         }
         self.heard.insert(peer);
-        if master == Some(core.me()) {
-            self.replicas.remove(&peer);
-        }
     }
 
     /// Decides over the writes. The shell asks at each cron, and after the core has handled a message.

@@ -4,7 +4,7 @@ use slotproof_model::shard::Waking;
 use slotproof_model::{Config, NodeId, NodeState, Rules, nodes_conf};
 
 #[test]
-fn a_replica_that_does_not_follow_costs_the_rejoin_delay_after_the_majority() {
+fn a_replica_costs_the_rejoin_delay_after_the_majority() {
     let [me, voter, third, replica] = [1, 2, 3, 4].map(NodeId::from_seed);
     let table = format!(
         "{me} :0@0 myself,master - 0 0 1 connected 0\n{voter} :0@0 master - 0 0 2 connected 1\n\
@@ -13,18 +13,17 @@ fn a_replica_that_does_not_follow_costs_the_rejoin_delay_after_the_majority() {
     );
     let saved = nodes_conf::parse_for(table.as_bytes(), false).expect("a table").expect("a node").saved;
     let core = NodeState::from_saved(&saved, &Config::default());
-    // The replica follows this master or another one, is a master, or is silent.
-    for answer in [Some(Some(me)), Some(Some(third)), Some(None), None] {
+    // A replica that answers may still win its election.
+    for answers in [true, false] {
         let mut waking = Waking::after_standstill(&core, &Rules::hardened(), |_| 0).expect("a master");
         assert_eq!(waking.unheard(&core).len(), 3);
-        if let Some(master) = answer {
-            waking.note_pong(&core, replica, master);
+        if answers {
+            waking.note_pong(replica);
         }
         assert!([0, 60_000].iter().all(|now| waking.judge(&core, *now, 1_000).holds_writes));
-        waking.note_pong(&core, voter, None);
-        let waits = answer != Some(Some(me));
+        waking.note_pong(voter);
         let held = [70_000, 70_999, 71_000].map(|now| waking.judge(&core, now, 1_000).holds_writes);
-        assert_eq!(held, [waits, waits, false], "{answer:?}");
+        assert_eq!(held, [true, true, false], "{answers}");
     }
 }
 

@@ -229,7 +229,7 @@ impl Run<'_> {
                     if let Some(waking) = &mut node.waking
                         && peer.map(|name| self.names.id(name)) == Some(header.sender)
                     {
-                        waking.note_pong(&node.core, header.sender, header.master);
+                        waking.note_pong(header.sender);
                     }
                 }
                 self.receive((from, at), end, peer, message);

@@ -44,7 +44,7 @@ impl Cluster {
         let Some(link) = self.links.get_mut(number).filter(|link| is_pong && link.outbound) else { return };
         link.unanswered = link.unanswered.saturating_sub(1);
         if let Some(waking) = self.waking.as_mut().filter(|_| link.peer == Some(header.sender)) {
-            waking.note_pong(&self.core, header.sender, header.master);
+            waking.note_pong(header.sender);
         }
     }
 

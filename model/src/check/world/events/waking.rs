@@ -22,12 +22,12 @@ impl World {
     /// Returns what a node has heard after a PONG of this peer.
     pub(crate) fn waking_after_pong(&self, s: &Rest, node: usize, peer: usize) -> WakingCell {
         let Some(mut waking) = self.waking(s, node) else { return WakingCell::default() };
-        waking.note_pong(self.core(s, node), node_id(peer), self.core(s, peer).myself().master);
+        waking.note_pong(node_id(peer));
         cell_of(&waking)
     }
 
-    /// Ends the waits that are over. The time for the replicas ends as soon as none of them can bring
-    /// news. A later end would only leave out writes.
+    /// Ends the waits that are over. The time for the replicas ends as soon as each has answered that
+    /// can. A later end would only leave out writes.
     pub(crate) fn end_wakings(&self, s: &mut Rest) {
         for node in 0..self.shape.nodes {
             let Some(waking) = self.waking(s, node) else { continue };
