@@ -124,6 +124,7 @@ fn a_damaged_record_ends_the_start_and_the_file_stays() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_reads_a_file_with_a_record() {
     let scene = Scene::new();
     scene.vote();

@@ -163,7 +163,8 @@ fn the_slow_log_contains_no_secrets() {
 
 #[test]
 fn maxmemory_evicts_keys_by_the_policy() {
-    let server = TestServer::start(&[]);
+    // Five samples can miss the key that has to go first.
+    let server = TestServer::start(&["--maxmemory-samples", "64"]);
     let mut c = server.client();
     let value = "x".repeat(10_000);
     let used = info(&mut c, "used_memory");
