@@ -97,7 +97,8 @@ fn all(args: &Torture) -> Result<bool, Box<dyn std::error::Error>> {
     tell(&report, &rounds);
     if revived > 0 {
         out::line(format_args!(
-            "{revived} deleted keys came back, because the source of a move died while its replica stood still. \
+            "{revived} deleted keys came back, because the source of a move died while its replica stood still, \
+             or its target died. \
              That is excused: no rule prevents it while keys move one by one."
         ));
     }

@@ -118,7 +118,7 @@ pub struct Outcome {
     /// The number of finished rounds for each fault.
     pub rounds: BTreeMap<AnyFault, u64>,
     /// The number of deleted keys that came back after the source of a move had died while its replica
-    /// stood still.
+    /// stood still, or after its target had died.
     pub revived: usize,
     /// The nodes, which have ended. Their traces and logs are there until this is dropped.
     pub cluster: Cluster,
@@ -287,6 +287,11 @@ impl Round<'_> {
         report.gaps_elsewhere.extend(takeover.map(|it| it.gap_elsewhere));
         if has_stale_source {
             *self.revived += revived::excuse(&mut record.operations, &hot, &failovers);
+        } else if let (&[source, target], AnyFault::Basic(Fault::MasterKilled)) = (&moving[..], fault)
+            && failovers.replaced.contains(&(target as u16))
+        {
+            let keys = revived::last_deleted_at(source as u16, &record.operations, &hot);
+            *self.revived += revived::excuse(&mut record.operations, &keys, &failovers);
         }
         Ok(check_with(record.operations, &failovers))
     }

@@ -1,5 +1,5 @@
 //! Excuses deleted keys that come back because the source of a move has died while its replica stood
-//! still.
+//! still, or because its target has died within MIGRATE.
 //!
 //! MIGRATE copies a key first, and deletes it second. A replica that has missed the deletion takes over
 //! with a second copy. A client then deletes only one of the two, and the other one comes back. No rule
@@ -8,6 +8,15 @@
 use std::collections::BTreeSet;
 
 use crate::lab::history::{Failovers, Operation, Violation, What, check, check_with};
+
+/// Returns the `moving` keys that a node still had when its last change deleted them. If the target of a MIGRATE
+/// dies before it answers, the source keeps such a key, and the target's replica can have it too.
+pub(super) fn last_deleted_at(node: u16, operations: &[Operation], moving: &[u32]) -> Vec<u32> {
+    let changes = |o: &&Operation| o.node == node && matches!(o.what, What::Write(_) | What::Delete { .. });
+    let last = |key| operations.iter().filter(|o| o.key == key).filter(changes).max_by_key(|o| o.start_ns);
+    let deletes = |o: &Operation| matches!(o.what, What::Delete { found: Some(true), .. });
+    moving.iter().copied().filter(|key| last(*key).is_some_and(deletes)).collect()
+}
 
 /// Removes from a history what shows that one of the `moving` keys exists after its deletion. Returns the
 /// number of keys that the failovers alone do not excuse.
@@ -59,6 +68,14 @@ mod tests {
         let mut history = (0..).zip(answers).map(operation).collect();
         let excused = excuse(&mut history, &[1], &Failovers::default());
         (excused, check(history).violations.len())
+    }
+
+    #[test]
+    fn the_death_of_a_target_excuses_only_deletions_at_the_source() {
+        let deletion = Delete { number: 2, found: Some(true) };
+        let history = [(1, deletion, 0, 1), (2, deletion, 1, 1), (3, deletion, 0, 1), (3, Write(3), 0, 2)]
+            .map(|(key, what, node, start_ns)| Operation { key, what, start_ns, end_ns: Some(9), node });
+        assert_eq!(last_deleted_at(0, &history, &[1, 2, 3]), [1]);
     }
 
     #[test]
