@@ -70,7 +70,7 @@ fn path_of(key: &str) -> Result<Vec<String>, ScenarioError> {
         _ if of("[faults]") => Ok(vec!["faults".into(), key.into()]),
         _ if of("[streams]") => Ok(vec!["streams".into(), key.into()]),
         _ if of("[options]") => Ok(vec!["options".into(), key.into()]),
-        None if cards::switches().iter().any(|s| s.name == key) => Ok(vec!["switches".into(), key.into()]),
+        _ if cards::switches().iter().any(|s| s.name == key) => Ok(vec!["switches".into(), key.into()]),
         Some(table) => wrong(format!(" by itself: it belongs to {table}; a path reads like node.A.epoch")),
         None => {
             let keys = language::keys().into_iter().map(|k| k.name);
