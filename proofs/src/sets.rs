@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use slotproof_model::Rules;
+use slotproof_model::check::questions::Asks;
 use slotproof_model::check::scenario::{Evidence, Scenario};
 use slotproof_model::check::world::World;
 
@@ -54,7 +55,7 @@ pub fn explore(name: &str, set: &str) -> Found {
     let most = if is_handover { MOST_STATES_OF_HANDOVERS } else { MOST_STATES };
     let world = World::new(scenario).unwrap_or_else(|e| panic!("{name} under {set}: {e}"));
     let findings = world.check(most);
-    let unwanted = findings.results.iter().filter(|it| it.asks.is_none() || !it.is_expected);
+    let unwanted = findings.results.iter().filter(|it| it.asks != Some(Asks::Reach) || !it.is_expected);
     let violated = Vec::from_iter(unwanted.filter_map(|it| Some(format!("{} {}", it.name, it.steps?))));
     let remarks = match findings.evidence {
         Evidence::CutOff => findings.evidence.to_string(),

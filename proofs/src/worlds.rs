@@ -151,6 +151,10 @@ fn line(world: &World) -> [String; 9] {
     let violated =
         if has_files(world) { links(&world.row, "../counterexamples/") } else { violated.to_string() };
     let s = &world.scenario;
+    let nevers = s.never.iter().filter(|it| it.expect.0 == Expect::Violated);
+    let nevers = nevers.map(|it| it.name.as_deref().unwrap_or("a `[[never]]`"));
+    let violated =
+        Vec::from_iter([violated.as_str()].into_iter().chain(nevers).filter(|it| !it.is_empty())).join(", ");
     let holds: Vec<&str> =
         s.expect.iter().filter(|(_, e)| **e == Expect::Holds).map(|(name, _)| name.as_str()).collect();
     let about = match s.rules.as_str() {

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use slotproof_model::check::explore::{Explorable, Explorer, Parts, spawn_bfs_counts};
+use slotproof_model::check::questions::Asks;
 use slotproof_model::check::scenario::{BUILT_IN, Expect, Scenario};
 use slotproof_model::check::world::{Findings, LEGEND, World};
 use slotproof_proofs::{
@@ -753,10 +754,10 @@ fn properties_that_hold_under_redis_hold_under_hardened_rules() {
     }
 }
 
-/// Returns what a search under the hardened rules has found beside violated properties, although the
-/// ledger shows that the rules of Redis do not have it.
+/// Returns what a search under the hardened rules has found beside violated properties. The page of the
+/// worlds shows none of this, so each `[[never]]` has to hold.
 fn added_by_hardened_rules(e: &Explored) -> Vec<String> {
-    let denied = e.world.questions().iter().filter(|question| question.expected == Some(false));
+    let denied = e.world.questions().iter().filter(|it| it.expected == Some(false) || it.asks == Asks::Never);
     let mut all: Vec<String> =
         denied.map(|q| q.name.clone()).filter(|name| e.steps(name).is_some()).collect();
     all.extend(e.report.bounds.iter().map(|bound| format!("cut off by {bound}")));

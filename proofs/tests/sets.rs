@@ -79,6 +79,12 @@ fn repeat(part: Part, sizes: RangeInclusive<usize>) {
 }
 
 #[test]
+fn a_never_that_is_expected_to_be_violated_does_not_hold() {
+    let cell = sets::explore("gossip-handshake-expires", "redis_8").cell(Evidence::Explored);
+    assert!(cell.starts_with("only one knows the other"), "{cell}");
+}
+
+#[test]
 fn only_a_complete_search_says_that_all_hold() {
     let cell = |violated: &str, remarks: &str| {
         Found { states: 1, violated: violated.into(), remarks: remarks.into() }.cell(Evidence::Explored)
