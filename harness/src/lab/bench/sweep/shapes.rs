@@ -138,20 +138,34 @@ struct Shape<'a> {
 
 impl Shape<'_> {
     fn measure(&self, add: &str, delete: &str, figures: &mut Vec<Figure>) -> io::Result<()> {
-        self.node.ask("FLUSHALL SYNC")?;
-        // The first key creates the tables of all slots.
-        self.node.ask("SET first 1 EX 99999")?;
-        let before = used_memory(self.node)?;
-        let mut note = |stage: &str, keys: u64| {
-            let value = used_memory(self.node)?.saturating_sub(before) as f64 / keys as f64;
-            figures.push(Figure {
-                name: format!("{}: {stage}", self.name),
-                unit: Unit::Bytes,
-                of_client: false,
-                value,
-            });
-            io::Result::Ok(())
+        let emptied = || {
+            self.node.ask("FLUSHALL SYNC")?;
+            // The first key creates the tables of all slots.
+            self.node.ask("SET first 1 EX 99999")?;
+            used_memory(self.node)
         };
+        let (before, mut stages) = (emptied()?, Vec::new());
+        self.run(add, delete, |stage, keys| {
+            used_memory(self.node).map(|used| stages.push((stage, used, keys)))
+        })?;
+        // Valkey sometimes has a megabyte more for a while.
+        let empty = before.min(emptied()?);
+        figures.extend(stages.into_iter().map(|(stage, used, keys)| Figure {
+            name: format!("{}: {stage}", self.name),
+            unit: Unit::Bytes,
+            of_client: false,
+            value: used.saturating_sub(empty) as f64 / keys as f64,
+        }));
+        Ok(())
+    }
+
+    /// `note` gets the name of each stage, and its number of keys.
+    fn run(
+        &self,
+        add: &str,
+        delete: &str,
+        mut note: impl FnMut(&'static str, u64) -> io::Result<()>,
+    ) -> io::Result<()> {
         let all = |count: u64| Vec::from_iter(0..count);
         let three_of_four = |count: u64| Vec::from_iter((0..count).filter(|n| n % 4 != 0));
         for request in add.split(';') {
@@ -219,7 +233,8 @@ fn used_memory(node: &Node) -> io::Result<u64> {
     for _ in 0..10_000 {
         let info = node.ask("INFO memory clients")?.text().unwrap_or_default();
         let field = |name| info_field(&info, name).and_then(|it| it.parse::<u64>().ok());
-        match field("used_memory").filter(|_| field("connected_clients") == Some(1)) {
+        let is_freeing = field("lazyfree_pending_objects") > Some(0);
+        match field("used_memory").filter(|_| field("connected_clients") == Some(1) && !is_freeing) {
             Some(used) if last == Some(used) => return Ok(used),
             used => last = used.or(last),
         }
