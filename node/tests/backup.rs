@@ -164,13 +164,13 @@ fn a_dump_has_large_values_as_they_were() {
     let options = ["--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0"];
     let server = TestServer::start(&[&options[..], &["--rdbcompression", "no"]].concat());
     let mut client = server.client();
-    let filler = "x".repeat(40);
+    let filler = "x".repeat(170);
     let hundred = |from: usize, element: &dyn Fn(usize) -> String| {
         (from..from + 100).map(element).collect::<Vec<String>>().join(" ")
     };
     // Each value is larger than the buffers of the sockets.
     let member = |i: usize| format!("{i}-{filler}{filler}");
-    let fill: Vec<String> = (0..100_000)
+    let fill: Vec<String> = (0..25_000)
         .step_by(100)
         .flat_map(|i| {
             [
