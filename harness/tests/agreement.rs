@@ -241,19 +241,29 @@ fn a_comparison_shows_the_rules_that_refuse_the_move() -> io::Result<()> {
 #[ignore = "slow"]
 fn the_table_of_worlds_agrees_with_the_tool() -> io::Result<()> {
     let (page, mut used) = (include_str!("../manual/reference/worlds.md"), BTreeSet::new());
-    for world in ["abort-during-ask", "hardened-late-claim", "hardened-old-import", "handover-chain"] {
+    for world in
+        ["abort-during-ask", "hardened-late-claim", "hardened-old-import", "handover-chain", "valkey-no-one"]
+    {
         let row = page.lines().find(|line| line.starts_with(&format!("| `{world}` "))).unwrap();
         let row = Vec::from_iter(row.trim_matches('|').split('|').map(str::trim));
         for (rules, &cell) in Rules::SETS.iter().zip(&row[9..]) {
             let json: Value = serde_json::from_str(&check(&[&[world, "--rules", rules, "--json"]])?)?;
-            let unwanted = json["questions"].as_array().unwrap().iter().filter(|it| it["expected"] == false);
+            let is_unwanted = |it: &&Value| it["expected"] == false || it["answer"] == "violated";
+            let unwanted = json["questions"].as_array().unwrap().iter().filter(is_unwanted);
             let all = json["properties"].as_array().unwrap().iter().chain(unwanted);
             let found =
                 all.filter_map(|it| Some(format!("{} {}", it["name"].as_str()?, it["steps"].as_u64()?)));
             let (found, is_sample) = (Vec::from_iter(found), json["evidence"] == "sampled");
             if cell == "own" {
-                let linked = row[8].split('[').skip(1).map(|it| it.split(']').next().unwrap());
-                assert_eq!(Vec::from_iter(linked), found, "{world}");
+                // A property has its steps and a link, and a question only its name.
+                let listed = Vec::from_iter(row[8].split_terminator(", "));
+                assert_eq!(listed.len(), found.len(), "{world}");
+                for (listed, found) in listed.into_iter().zip(&found) {
+                    match listed.strip_prefix('[') {
+                        Some(link) => assert_eq!(link.split(']').next().unwrap(), found, "{world}"),
+                        None => assert_eq!(listed, found.rsplit_once(' ').unwrap().0, "{world}"),
+                    }
+                }
                 assert_eq!(row[5].replace(',', ""), json["states"].to_string(), "{world}");
                 assert_eq!(row[7].starts_with("sampled"), is_sample, "{world}");
                 continue;
