@@ -217,7 +217,7 @@ kinds! {
 
     /// Sources of Redis's atomic migration that pause their writes, and then stall until the time of the
     /// pause is over, before they have ended the stream.
-    stalled_handoffs: StalledHandoff = of_nodes("hand-over stalled", "hand-overs stalled")
+    stalled_handoffs: StalledHandoff = of_nodes("source stalled", "sources stalled")
         .wants(Scenario::has_jobs, "an atomic migration")
         .not_tried(Scenario::has_redis_jobs, "a source that stalls at the beginning of its pause");
 
