@@ -195,18 +195,18 @@ pub fn of_hardened() -> String {
         let heading =
             headings.find(|h| h.starts_with(&format!("{id} "))).unwrap_or_else(|| panic!("no {id}"));
         let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
-        format!("[{id}](hazards.md#{})", kept.collect::<String>().to_lowercase().replace(' ', "-"))
+        format!("[{id}](../hazards.md#{})", kept.collect::<String>().to_lowercase().replace(' ', "-"))
     };
     let line = |switch: &Switch| {
         let (hazards, witness) = match switch.need {
             Some(Need::World { hazards, world, violated, .. }) => (
                 hazards.iter().map(hazard).collect(),
-                format!("[`{world}`](reference/worlds.md#{world}): {violated}"),
+                format!("[`{world}`](worlds.md#{world}): {violated}"),
             ),
             Some(Need::Speed { test, .. }) => (Vec::new(), format!("only speed: test `{test}`")),
             _ => panic!("{} has no evidence", switch.name),
         };
-        let name = format!("[`{0}`](reference/rules.md#{0})", switch.name);
+        let name = format!("[`{0}`](rules.md#{0})", switch.name);
         [name, on_or_off(switch, &Rules::hardened()), switch.text().into(), hazards.join(", "), witness]
     };
     let differing: Vec<&Switch> = Rules::hardened().differences(Rules::redis_7_0()).collect();

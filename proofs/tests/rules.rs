@@ -133,7 +133,7 @@ fn a_world_that_does_not_need_a_switch_is_no_witness() {
 
 #[test]
 fn tables_of_the_hardened_rules_are_current() {
-    pages::compare("docs/hardened.md", &[("hardened", of_hardened())]);
+    pages::compare("docs/reference/hardened-switches.md", &[("hardened", of_hardened())]);
 }
 
 #[test]
