@@ -5,6 +5,7 @@ mod during_reshard;
 mod handovers;
 mod loading;
 mod movers;
+mod old_votes;
 mod slotless;
 mod strained;
 mod taken_address;

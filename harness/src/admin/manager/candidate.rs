@@ -88,13 +88,17 @@ impl Candidate {
     }
 }
 
-/// Whether a replica with these fields of INFO is known to replace a master without slots.
-fn replaces_slotless(peer: &mut Peer, info: &Info) -> io::Result<bool> {
-    let rules = match info.field("slotproof_version") {
+/// Returns the rules of a node with these fields of INFO, if they are known.
+pub(super) fn rules(peer: &mut Peer, info: &Info) -> io::Result<Option<Rules>> {
+    Ok(match info.field("slotproof_version") {
         Some(_) => cluster_rules(peer, info)?.as_deref().and_then(Rules::named),
         None => info.version().map(|(product, version)| Rules::of(product, version).rules),
-    };
-    Ok(rules.is_some_and(|rules| rules.slotless_masters_are_replaced))
+    })
+}
+
+/// Whether a replica with these fields of INFO is known to replace a master without slots.
+fn replaces_slotless(peer: &mut Peer, info: &Info) -> io::Result<bool> {
+    Ok(rules(peer, info)?.is_some_and(|rules| rules.slotless_masters_are_replaced))
 }
 
 fn validity(peer: &mut Peer) -> io::Result<Told<Validity>> {

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use slotproof_model::NodeId;
 
-use super::candidate::{Candidate, Start};
+use super::candidate::{self, Candidate, Start};
+use super::info::Info;
 use super::masterless::is_empty_target;
 use super::survey::{Absent, Survey};
-use super::{Console, failed, within};
+use super::{Console, failed, last_election, within};
 use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::info_field;
 
@@ -40,16 +41,29 @@ impl Way {
 const LIMIT: Duration = Duration::from_secs(7);
 
 /// Lets the replica at `entry` (`host:port`) replace its master, and waits until it has. If it does
-/// not do so in time and no cause can be found, an agreed failover is tried once more.
+/// not do so in time and no cause can be found, an agreed failover is tried once more. That way also
+/// waits first, if the replica may still have the votes of its last election.
 ///
 /// # Errors
-/// When the replica refuses, or does not become a master in time. The error names the cause if it
-/// can be found.
+/// When the replica refuses, does not become a master in time, or does so at an old epoch. The error
+/// names the cause if it can be found.
 pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Access) -> io::Result<()> {
     let mut survey = Survey::take(entry, access)?;
     let id = survey.members.first().map(|m| m.id).ok_or_else(|| failed("no node answers"))?;
     // Without this answer, neither the data of the replica nor the result could be checked.
     field(survey.peer(&id)?, &["INFO", "replication"], "role")?;
+    if way == Way::Agreed
+        && let Some(left) = until_new_election(survey.peer(&id)?)?
+    {
+        console.say(format_args!(
+            "{entry} may still have the votes of its last election, and could lose writes. Waiting {} s.",
+            left.as_secs()
+        ));
+        if within(left, || Ok(console.stopped()))? {
+            return Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: the failover has not begun"));
+        }
+        survey = Survey::take(entry, access)?;
+    }
     // The master would stop its writes for a replica that cannot catch up with it.
     if way == Way::Agreed
         && let Some(why) = Candidate::ask(survey.peer(&id)?)?.unapplied
@@ -60,6 +74,8 @@ pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Acces
     if let Some(master) = survey.members.first().and_then(|m| m.master).filter(|_| way == Way::Agreed) {
         super::jobs::none_at(console, &mut survey, master)?;
     }
+    // A takeover has no election, and may keep its epoch.
+    let replaced = config_epoch(survey.peer(&id)?)?.filter(|_| way != Way::Takeover);
     let attempts = if way == Way::Agreed { 2 } else { 1 };
     for attempt in 1..=attempts {
         if attempt > 1 {
@@ -69,6 +85,12 @@ pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Acces
         let peer = survey.peer(&id)?;
         let is_master = || Ok(field(peer, &["INFO", "replication"], "role")?.as_deref() == Some("master"));
         if within(LIMIT, is_master)? {
+            if replaced.zip(config_epoch(survey.peer(&id)?)?).is_some_and(|(replaced, own)| own <= replaced) {
+                return Err(failed(format!(
+                    "{entry} was promoted by the votes of its last election, at an old epoch. It will lose the slots \
+                     again, with the writes that it confirms until then"
+                )));
+            }
             console.say(format_args!("[OK] {entry} is a master now."));
             return Ok(());
         }
@@ -76,7 +98,24 @@ pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Acces
             return Err(failed(format!("{entry} did not become a master: {why}")));
         }
     }
-    Err(failed(format!("{entry} did not become a master: its log and those of the masters say why")))
+    let why = match until_new_election(survey.peer(&id)?)? {
+        Some(left) => format!("its last election may prevent a new one for {} s more", left.as_secs()),
+        None => "its log and those of the masters say why".into(),
+    };
+    Err(failed(format!("{entry} did not become a master: {why}")))
+}
+
+/// Returns how long a replica may still remember its last election, if it does.
+fn until_new_election(peer: &mut Peer) -> io::Result<Option<Duration>> {
+    let mut ask = |words: &[&str]| Info::ask(peer, words).map(Result::unwrap_or_default);
+    let fields = [ask(&["CLUSTER", "INFO"])?, ask(&["INFO"])?];
+    let rules = candidate::rules(peer, &fields[1])?.unwrap_or_default();
+    Ok(last_election::time_left(peer, &rules, &fields)?.filter(|left| !left.is_zero()))
+}
+
+/// Returns the config epoch of a master, or that of a replica's master, unless the node refuses.
+fn config_epoch(peer: &mut Peer) -> io::Result<Option<u64>> {
+    Ok(Info::ask(peer, &["CLUSTER", "INFO"])?.ok().and_then(|info| info.number("cluster_my_epoch")))
 }
 
 /// Prints for each master that does not answer why no replica has replaced it.

@@ -11,6 +11,7 @@ mod failover;
 pub(crate) mod health;
 pub(crate) mod hidden;
 pub(crate) mod jobs;
+pub(crate) mod last_election;
 mod layout;
 pub(crate) mod masterless;
 mod members;

@@ -25,6 +25,14 @@ pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
     if let Some((nodes, why)) = unlisted.zip(facts.unlisted_jobs.values().next()) {
         notes.unchecked.push(format!("whether an atomic migration is under way at {nodes} ({why})"));
     }
+    // Each world begins with nodes that remember no election.
+    if let Some(nodes) = several(running().filter(|n| facts.old_votes.contains(&n.id))) {
+        notes.conditions.push("no replica is promoted by the votes of its last election".into());
+        notes.warnings.push(format!(
+            "Votes count for two node timeouts, and may be left at {nodes}. Only slotproof cluster failover without \
+             --force waits until they are gone"
+        ));
+    }
     let mut assume = |is_unknown: &dyn Fn(&Node) -> bool, what: &str, assumed: &str| {
         let nodes = several(running().filter(|n| is_unknown(n)));
         notes
