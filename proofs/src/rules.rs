@@ -199,10 +199,9 @@ pub fn of_hardened() -> String {
     };
     let line = |switch: &Switch| {
         let (hazards, witness) = match switch.need {
-            Some(Need::World { hazards, world, violated, .. }) => (
-                hazards.iter().map(hazard).collect(),
-                format!("[`{world}`](worlds.md#{world}): {violated}"),
-            ),
+            Some(Need::World { hazards, world, violated, .. }) => {
+                (hazards.iter().map(hazard).collect(), format!("[`{world}`](worlds.md#{world}): {violated}"))
+            }
             Some(Need::Speed { test, .. }) => (Vec::new(), format!("only speed: test `{test}`")),
             _ => panic!("{} has no evidence", switch.name),
         };

@@ -37,7 +37,6 @@ use std::ops::ControlFlow;
 pub use slotproof_model::recipe::Keep;
 use slotproof_model::{Flags, NodeId, SLOTS, Slot};
 
-pub(crate) use self::confirm::USUAL_NODE_TIMEOUT;
 pub use self::gather::Gathered;
 pub(crate) use self::guard::has_saved_journals;
 pub use self::peer::{Access, Peer};

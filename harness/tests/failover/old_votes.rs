@@ -1,10 +1,10 @@
-//! Redis keeps the votes of an election that it has won (`docs/findings/old-votes`).
+//! Redis keeps the votes of its last election (`docs/findings/old-votes`).
 
 use std::{fmt, io};
 
 use slotproof::admin::manager::{Console, Progress, Way, failover};
 use slotproof::admin::reshard::Access;
-use slotproof::lab::cluster::{Cluster, Program, wait_for};
+use slotproof::lab::cluster::{Cluster, Node, Program, wait_for};
 use slotproof::lab::tools::run;
 
 use super::{an_operator_changes_roles, created, replicas_have_data, role};
@@ -14,7 +14,7 @@ use crate::support::{
 
 const MASTER: usize = 0;
 const REPLICA: usize = 3;
-const CONDITION: &str = "if no replica is promoted by the votes of its last election";
+const CONDITION: &str = "if no election has begun at";
 
 /// An operator who stops each wait.
 struct Impatient;
@@ -30,6 +30,27 @@ impl Console for Impatient {
 
     fn stopped(&mut self) -> bool {
         true
+    }
+}
+
+/// An operator who makes the replica ask for votes again as soon as the tool waits.
+struct Rival<'a>(&'a Node);
+
+impl Console for Rival<'_> {
+    fn say(&mut self, _: fmt::Arguments<'_>) {
+        for request in ["CONFIG SET cluster-node-timeout 1000", "CLUSTER FAILOVER FORCE"] {
+            self.0.ask(request).expect("the replica answers");
+        }
+    }
+
+    fn ask(&mut self, question: &str) -> io::Result<String> {
+        unreachable!("{question}")
+    }
+
+    fn progress(&mut self, _: &Progress<'_>) {}
+
+    fn stopped(&mut self) -> bool {
+        false
     }
 }
 
@@ -49,33 +70,46 @@ fn promote(cluster: &Cluster, new: usize, old: usize) -> io::Result<()> {
 
 fn verdict(cluster: &Cluster) -> io::Result<String> {
     let entry = cluster.nodes[REPLICA].address();
-    let words = ["plan", &entry, "failover", "--crashes", "0", "--max-time", PLAN_LIMIT];
-    let text = run(&tool().to_string_lossy(), &words, "", LIMIT)?.text();
-    Ok(text.lines().find(|line| line.starts_with("SAFE")).expect(&text).into())
+    let words = ["plan", &entry, "failover", "--crashes", "0", "--max-time", PLAN_LIMIT, "--json"];
+    let out = run(&tool().to_string_lossy(), &words, "", LIMIT)?.success()?;
+    let plan: serde_json::Value = serde_json::from_str(&out.stdout)?;
+    Ok(plan["verdict"].as_str().expect("a verdict").into())
 }
 
-/// Returns a cluster whose replica has won an election, and has been replaced again. Its votes last
-/// longer than any test.
-fn there_and_back(program: &Program) -> io::Result<Cluster> {
+/// Returns a cluster in which the votes for the first replica will last longer than any test.
+fn without_elections(program: &Program) -> io::Result<Cluster> {
     let mut cluster = created([program, program])?;
     cluster.wait("all replicas have their data", replicas_have_data)?;
     cluster.nodes[REPLICA].set("cluster-node-timeout", "3600000")?;
     cluster.wait_settled()?;
-    assert!(!verdict(&cluster)?.contains(CONDITION), "there was no election yet");
+    assert!(!verdict(&cluster)?.contains(CONDITION));
+    Ok(cluster)
+}
+
+/// Returns a cluster whose replica has won an election, and has been replaced again.
+fn there_and_back(program: &Program) -> io::Result<Cluster> {
+    let cluster = without_elections(program)?;
     promote(&cluster, REPLICA, MASTER)?;
     promote(&cluster, MASTER, REPLICA)?;
     Ok(cluster)
 }
 
-fn old_votes_are_not_used(program: &Program) -> io::Result<()> {
-    let cluster = there_and_back(program)?;
-    let (replica, verdict) = (&cluster.nodes[REPLICA], verdict(&cluster)?);
-    assert!(verdict.contains(CONDITION), "{verdict}");
+fn the_plan_and_the_command_expect_old_votes(cluster: &Cluster) -> io::Result<()> {
+    let (replica, verdict) = (&cluster.nodes[REPLICA], verdict(cluster)?);
+    assert!(verdict.contains(&format!("{CONDITION} {}", replica.address())), "{verdict}");
     let error = failover(&mut Impatient, &replica.address(), Way::Agreed, &Access::default()).unwrap_err();
     assert_eq!(error.to_string(), "stopped: the failover has not begun");
     assert_eq!(role(replica)?.as_deref(), Some("slave"));
-    // The tool may miss the short time in which the replica is a master. Both errors name the cause.
-    refused(&["failover", &replica.address(), "--force"], "its last election");
+    Ok(())
+}
+
+fn old_votes_are_not_used(program: &Program) -> io::Result<()> {
+    let cluster = there_and_back(program)?;
+    let replica = &cluster.nodes[REPLICA];
+    the_plan_and_the_command_expect_old_votes(&cluster)?;
+    replica.ask("ACL SETUSER default -config")?;
+    refused(&["failover", &replica.address()], "its node timeout is not known");
+    refused(&["failover", &replica.address(), "--force"], "they may promote it only for a moment");
     Ok(())
 }
 
@@ -96,6 +130,23 @@ fn a_node_with_the_rules_of_redis_is_not_promoted_by_old_votes() -> io::Result<(
 #[ignore = "needs redis-server 7.0 and Redis 8.8"]
 fn redis_is_not_promoted_by_old_votes() -> io::Result<()> {
     [Program::Redis, redis_8()].iter().try_for_each(old_votes_are_not_used)
+}
+
+/// The votes of such an election could still come. Nothing but the counter of requests shows it.
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn an_election_that_was_not_won_counts_and_a_new_one_ends_the_wait() -> io::Result<()> {
+    let cluster = without_elections(&redis_8())?;
+    let replica = &cluster.nodes[REPLICA];
+    // Messages of type 6 are votes.
+    replica.ask("DEBUG DROP-CLUSTER-PACKET-FILTER 6")?;
+    let out = refused(&["failover", &replica.address()], "did not become a master");
+    assert!(!out.text().contains("once more"), "{}", out.text());
+    the_plan_and_the_command_expect_old_votes(&cluster)?;
+    let error =
+        failover(&mut Rival(replica), &replica.address(), Way::Agreed, &Access::default()).unwrap_err();
+    assert!(error.to_string().contains("has begun an election meanwhile"), "{error}");
+    Ok(())
 }
 
 #[test]

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use slotproof_model::NodeId;
 
-use super::candidate::{self, Candidate, Start};
+use super::candidate::{Candidate, Start};
 use super::info::Info;
 use super::masterless::is_empty_target;
 use super::survey::{Absent, Survey};
-use super::{Console, failed, last_election, within};
+use super::{Console, failed, old_votes, within};
 use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::info_field;
 
@@ -41,8 +41,8 @@ impl Way {
 const LIMIT: Duration = Duration::from_secs(7);
 
 /// Lets the replica at `entry` (`host:port`) replace its master, and waits until it has. If it does
-/// not do so in time and no cause can be found, an agreed failover is tried once more. That way also
-/// waits first, if the replica may still have the votes of its last election.
+/// not do so in time and no cause can be found, an agreed failover is tried once more. A Redis replica
+/// that has ever asked for votes is tried only once, after a wait of four node timeouts.
 ///
 /// # Errors
 /// When the replica refuses, does not become a master in time, or does so at an old epoch. The error
@@ -52,17 +52,23 @@ pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Acces
     let id = survey.members.first().map(|m| m.id).ok_or_else(|| failed("no node answers"))?;
     // Without this answer, neither the data of the replica nor the result could be checked.
     field(survey.peer(&id)?, &["INFO", "replication"], "role")?;
-    if way == Way::Agreed
-        && let Some(left) = until_new_election(survey.peer(&id)?)?
+    if let Some(master) = survey.members.first().and_then(|m| m.master)
+        && way != Way::Takeover
+        && old_votes::are_possible(survey.peer(&id)?)?
     {
-        console.say(format_args!(
-            "{entry} may still have the votes of its last election, and could lose writes. Waiting {} s.",
-            left.as_secs()
-        ));
-        if within(left, || Ok(console.stopped()))? {
-            return Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: the failover has not begun"));
+        if way == Way::Force {
+            console.say(format_args!(
+                "[WARNING] If {entry} has asked for votes in the last two node timeouts, they may promote it only \
+                 for a moment. The writes that it confirms then are lost."
+            ));
+        } else if survey.member(&master).is_none() && survey.is_suspected(&master) {
+            return Err(failed(format!(
+                "the master of {entry} seems to be down. --force does not wait for it"
+            )));
+        } else {
+            old_votes::outwait(console, survey.peer(&id)?)?;
+            survey = Survey::take(entry, access)?;
         }
-        survey = Survey::take(entry, access)?;
     }
     // The master would stop its writes for a replica that cannot catch up with it.
     if way == Way::Agreed
@@ -97,20 +103,12 @@ pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Acces
         if let Some(why) = obstacle(&mut survey, &id, Start::Command)? {
             return Err(failed(format!("{entry} did not become a master: {why}")));
         }
+        // Such a replica does not ask again so soon.
+        if old_votes::are_possible(survey.peer(&id)?)? {
+            break;
+        }
     }
-    let why = match until_new_election(survey.peer(&id)?)? {
-        Some(left) => format!("its last election may prevent a new one for {} s more", left.as_secs()),
-        None => "its log and those of the masters say why".into(),
-    };
-    Err(failed(format!("{entry} did not become a master: {why}")))
-}
-
-/// Returns how long a replica may still remember its last election, if it does.
-fn until_new_election(peer: &mut Peer) -> io::Result<Option<Duration>> {
-    let mut ask = |words: &[&str]| Info::ask(peer, words).map(Result::unwrap_or_default);
-    let fields = [ask(&["CLUSTER", "INFO"])?, ask(&["INFO"])?];
-    let rules = candidate::rules(peer, &fields[1])?.unwrap_or_default();
-    Ok(last_election::time_left(peer, &rules, &fields)?.filter(|left| !left.is_zero()))
+    Err(failed(format!("{entry} did not become a master: its log and those of the masters say why")))
 }
 
 /// Returns the config epoch of a master, or that of a replica's master, unless the node refuses.

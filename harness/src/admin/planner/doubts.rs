@@ -8,7 +8,7 @@ use slotproof_model::Flags;
 use super::cluster::Cluster;
 use super::notes::Notes;
 use super::snapshot::{Facts, Node, Snapshot};
-use crate::admin::manager::counted;
+use crate::admin::manager::{counted, old_votes};
 use crate::admin::readiness::broken_replica;
 
 /// Returns the warnings that hold for any change of this cluster.
@@ -25,13 +25,12 @@ pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
     if let Some((nodes, why)) = unlisted.zip(facts.unlisted_jobs.values().next()) {
         notes.unchecked.push(format!("whether an atomic migration is under way at {nodes} ({why})"));
     }
-    // Each world begins with nodes that remember no election.
-    if let Some(nodes) = several(running().filter(|n| facts.old_votes.contains(&n.id))) {
-        notes.conditions.push("no replica is promoted by the votes of its last election".into());
-        notes.warnings.push(format!(
-            "Votes count for two node timeouts, and may be left at {nodes}. Only slotproof cluster failover without \
-             --force waits until they are gone"
-        ));
+    // Each world begins with nodes that remember no election. A master counts, because it can become a replica.
+    let has_asked = |n: &&Node| facts.field(&n.id, old_votes::REQUESTS).is_some();
+    let keeps_votes = |n: &&Node| old_votes::are_kept(&n.server.all_rules());
+    if let Some(nodes) = several(running().filter(has_asked).filter(keeps_votes)) {
+        notes.conditions.push(format!("no election has begun at {nodes} in the last two node timeouts"));
+        notes.not_tried.push("a promotion by the votes of an election before this plan".into());
     }
     let mut assume = |is_unknown: &dyn Fn(&Node) -> bool, what: &str, assumed: &str| {
         let nodes = several(running().filter(|n| is_unknown(n)));

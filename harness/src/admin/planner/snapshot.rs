@@ -1,7 +1,7 @@
 //! The state of a cluster from which a plan starts: how each node describes itself and the others.
 //! It contains no connections, so recorded clusters can be planned too.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 
 use slotproof_model::{Flags, NodeId, SlotSet};
@@ -10,7 +10,7 @@ use super::server::Server;
 use super::settings::Settings;
 use crate::admin::manager::info::{Info, cluster_rules};
 use crate::admin::manager::parallel::side_by_side;
-use crate::admin::manager::{Member, SavedViews, Seen, Survey, last_election};
+use crate::admin::manager::{Member, SavedViews, Seen, Survey};
 
 /// The field of INFO in which a Slotproof replica names a write of its master that it could not apply.
 pub(super) const UNAPPLIED: &str = "slave_unapplied_write";
@@ -64,8 +64,6 @@ pub(super) struct Facts {
     pub(super) settings: BTreeMap<NodeId, Settings>,
     /// The nodes that have not listed their jobs, with the reasons.
     pub(super) unlisted_jobs: BTreeMap<NodeId, String>,
-    /// The replicas that may still have the votes of their last election.
-    pub(super) old_votes: BTreeSet<NodeId>,
 }
 
 impl Facts {
@@ -166,8 +164,7 @@ impl Snapshot {
         let answers = side_by_side(members, limit, |mut member| {
             let node = Node::read(&mut member).and_then(|(node, fields, settings)| {
                 let unlisted = member.peer.jobs_given(member.id, Some(&fields[1]))?.err();
-                let election = last_election::time_left(&mut member.peer, &node.server.all_rules(), &fields)?;
-                Ok((node, fields, settings, unlisted, election))
+                Ok((node, fields, settings, unlisted))
             });
             (member, node)
         });
@@ -175,8 +172,7 @@ impl Snapshot {
         let read: Vec<_>;
         (survey.members, read) = answers.into_iter().flatten().unzip();
         for node in read {
-            let (node, fields, settings, unlisted, election) = node?;
-            facts.old_votes.extend(election.map(|_| node.id));
+            let (node, fields, settings, unlisted) = node?;
             facts.unlisted_jobs.extend(unlisted.map(|why| (node.id, why)));
             facts.fields.insert(node.id, fields);
             facts.settings.insert(node.id, settings);

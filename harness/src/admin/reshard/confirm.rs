@@ -16,7 +16,7 @@ use super::{Move, Observer, Operator, Peer};
 use crate::admin::resp::Value;
 
 /// The node timeout that limits a wait if the node does not report its own.
-pub(crate) const USUAL_NODE_TIMEOUT: Duration = Duration::from_secs(15);
+const USUAL_NODE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time for which a step is repeated, in addition to three node timeouts.
 const RETRY_MARGIN: Duration = Duration::from_secs(2);
 /// The pause between two attempts. The source serves no client during a MIGRATE.

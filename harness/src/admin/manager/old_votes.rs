@@ -1,0 +1,62 @@
+//! Keeps a replica from being promoted by the votes of its last election.
+//!
+//! Redis counts them for two node timeouts, whether it has won that election or the votes came too late.
+//! If the master has a newer epoch by then, they give the replica the slots only for a moment, and the
+//! writes that it confirms are lost (`docs/findings/old-votes`). No command shows these votes or their age.
+
+use std::io;
+use std::time::Duration;
+
+use slotproof_model::{Delay, Rules};
+
+use super::info::{Info, Told, directive};
+use super::{Console, candidate, failed, within};
+use crate::admin::reshard::Peer;
+
+/// The field of CLUSTER INFO that counts a node's requests for votes. It is missing until the first one.
+/// No server that keeps votes resets it.
+pub(crate) const REQUESTS: &str = "cluster_stats_messages_auth-req_sent";
+
+/// Whether a node with these rules can win a second election with the votes of the first.
+pub(crate) fn are_kept(rules: &Rules) -> bool {
+    rules.old_votes_count && !rules.new_role_resets_election
+}
+
+/// Whether a node may have old votes, as far as it tells.
+pub(super) fn are_possible(peer: &mut Peer) -> io::Result<bool> {
+    let info = Info::ask(peer, &["INFO"])?.unwrap_or_default();
+    Ok(candidate::rules(peer, &info)?.is_none_or(|rules| are_kept(&rules)) && requests(peer)? != Ok(None))
+}
+
+/// Waits until a replica has forgotten each election that has begun until now.
+///
+/// # Errors
+/// When its node timeout is not known, the operator stops the wait, or the replica begins another election.
+pub(super) fn outwait(console: &mut dyn Console, peer: &mut Peer) -> io::Result<()> {
+    let (at, before) = (peer.address(), requests(peer)?);
+    let number = |text: String| text.parse().map_err(|_| "it is no number".to_string());
+    let node_timeout = directive(peer, "cluster-node-timeout")?.and_then(number).map_err(|why| {
+        failed(format!(
+            "{at} may still have the votes of its last election, and its node timeout is not known ({why}). Allow \
+             that, or send CLUSTER FAILOVER yourself when there was no election for four node timeouts"
+        ))
+    })?;
+    // The votes count for one such time, and no election begins in the next one.
+    let time = Duration::from_millis(Delay::ElectionTimeout.millis(node_timeout).saturating_mul(2));
+    console.say(format_args!(
+        "{at} may still have the votes of its last election, and could lose writes. Waiting {} s.",
+        time.as_secs()
+    ));
+    let has_asked_again = within(time, || match console.stopped() {
+        true => Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: the failover has not begun")),
+        false => Ok(requests(peer)? != before),
+    })?;
+    match has_asked_again {
+        true => Err(failed(format!("{at} has begun an election meanwhile, so no failover was requested"))),
+        false => Ok(()),
+    }
+}
+
+fn requests(peer: &mut Peer) -> io::Result<Told<Option<u64>>> {
+    Ok(Info::ask(peer, &["CLUSTER", "INFO"])?.map(|info| info.number(REQUESTS)))
+}
