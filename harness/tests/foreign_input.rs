@@ -215,6 +215,24 @@ fn an_error_of_a_server_stays_text() {
 }
 
 #[test]
+fn worlds_with_one_name_keep_their_own_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = |file, name| written(dir.path(), file, format!("like = 'abort-during-ask'\nname = '{name}'"));
+    let worlds = [world("1.toml", "a/b"), world("2.toml", "a-b"), world("3.toml", "A-b")];
+    let out = dir.path().join("out");
+    fs::create_dir(&out).unwrap();
+    let file = out.join("run").display().to_string();
+    let (status, text) = run(&["check", &worlds[0], &worlds[1], &worlds[2], "--svg", &file, "--itf", &file]);
+    assert_eq!(status, 0, "{text}");
+    for extension in ["svg", "itf.json"] {
+        for (stem, name) in [("a-b-S6", "a/b"), ("a-b-S6-2", "a-b"), ("A-b-S6-3", "A-b")] {
+            let text = fs::read_to_string(format!("{file}-{stem}.{extension}")).unwrap();
+            assert!(text.contains(name), "{stem}.{extension} is not of {name}");
+        }
+    }
+}
+
+#[test]
 fn the_texts_of_a_world_stay_text_in_every_output() {
     let dir = tempfile::tempdir().unwrap();
     let name = format!("/../../{HOSTILE}");
@@ -237,7 +255,7 @@ fn the_texts_of_a_world_stay_text_in_every_output() {
         assert!(!text.contains("<script>&"), "{}", file.display());
         pictures += usize::from(text.starts_with("<svg"));
     }
-    assert_eq!(pictures, 3, "of S6, S7 and the question");
+    assert_eq!(pictures, 6, "of S6, S7 and the question, for each of the two worlds");
 
     let (_, json) = run(&["check", "--json", "--quiet", &world]);
     assert_inert(&json);

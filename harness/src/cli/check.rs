@@ -8,14 +8,14 @@ use std::time::Duration;
 use clap::Args;
 use slotproof::input::read_text;
 use slotproof::report::check::limits::{self, Limit, Limits};
-use slotproof::report::check::{Checked, Method, News, Run, Status};
-use slotproof::report::picture::picture;
+use slotproof::report::check::{Method, News, Run, Status};
 use slotproof_model::Rules;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
 use slotproof_model::check::scenario::{BUILT_IN, Evidence, Expect, PROPERTIES, Scenario, ScenarioError};
-use slotproof_model::check::world::{LEGEND, Reduction, Story};
+use slotproof_model::check::world::{LEGEND, Reduction};
 use slotproof_model::check::{language, retrace};
 
+use super::files::{RunFiles, stories};
 use super::pages::Shown;
 use super::spread::{Divided, Json, Processes, is_child};
 use super::storage::DiskOptions;
@@ -109,7 +109,7 @@ pub(crate) struct Check {
     #[arg(long)]
     pub(super) json: bool,
     /// Draw the counterexample into this SVG file. If there are several, each gets a file of its
-    /// own, with the names of scenario and property added.
+    /// own, with the names of scenario and property added, and a number if these are the same.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["all", "list", "compare", "sweep"])]
     svg: Option<PathBuf>,
     /// Write the counterexample into this file in the Informal Trace Format of Apalache and Quint. Its name
@@ -228,6 +228,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
     let mut told_steps = false;
     let (mut reported, mut evidence) = (Vec::new(), Vec::new());
     let mut named: Option<String> = None;
+    let mut files = RunFiles::of(scenarios.len());
     for scenario in &scenarios {
         if interrupted.load(Ordering::Relaxed) {
             out::aside(format_args!("{} and what comes after it are left out", scenario.name));
@@ -261,10 +262,10 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
             told_steps |= !args.quiet && stories(checked).next().is_some();
         }
         if let Some(file) = args.svg.as_ref().filter(|_| !is_child()) {
-            draw(file, scenarios.len() > 1, checked)?;
+            files.draw(file, checked)?;
         }
         if let Some(file) = args.itf.as_ref().filter(|_| !is_child()) {
-            write_traces(file, scenarios.len() > 1, &run)?;
+            files.write_traces(file, &run)?;
         }
         let violated = checked.properties.iter().find(|p| p.steps.is_some());
         named = named.or(violated.or(checked.properties.first()).map(|p| p.name.clone()));
@@ -394,66 +395,6 @@ fn tell_news(args: &Check, scenario: &Scenario, news: News<'_>) {
         }
         News::Violation { .. } => {}
     }
-}
-
-/// The runs that a search has found, each once: the counterexamples by the names of their
-/// properties, then the ways to the states of questions.
-fn stories(c: &Checked) -> impl Iterator<Item = (String, &Story)> {
-    let violated = c.properties.iter().filter_map(|p| Some((p.name.clone(), p.story.as_ref()?)));
-    let asked = c.questions.iter().enumerate();
-    violated.chain(asked.filter_map(|(i, q)| Some((format!("question-{}", i + 1), q.own_story()?))))
-}
-
-/// Writes a picture of each run.
-fn draw(file: &Path, has_others: bool, c: &Checked) -> Result<(), ScenarioError> {
-    let stories: Vec<(String, &Story)> = stories(c).collect();
-    if stories.is_empty() {
-        out::aside(format_args!("{}: nothing was found that a picture could show", c.scenario));
-    }
-    for (of, story) in &stories {
-        let path =
-            file_of_run(file, [has_others.then_some(&c.scenario), (stories.len() > 1).then_some(of)], ".svg");
-        let title = format!("{} (rules: {})", c.scenario, c.rules);
-        std::fs::write(&path, picture(&title, story))
-            .map_err(|e| ScenarioError(format!("{}: {e}", path.display())))?;
-        let shown = match story.property.as_str() {
-            "" => story.complaint.clone(),
-            property => format!("how {property} is violated"),
-        };
-        out::aside(format_args!("{} shows: {shown}", path.display()));
-    }
-    Ok(())
-}
-
-/// Writes a trace for each violated property, and for each question whose state is reached.
-fn write_traces(file: &Path, has_others: bool, run: &Run) -> Result<(), ScenarioError> {
-    let (world, results) = (&run.scenario.name, &run.findings.results);
-    let count = results.iter().filter(|it| it.itf.is_some()).count();
-    if count == 0 {
-        out::aside(format_args!("{world}: nothing was found that a trace could show"));
-    }
-    let has_two_extensions = file.to_string_lossy().ends_with(".itf.json");
-    let file = if has_two_extensions { file.with_extension("") } else { file.into() };
-    let mut questions = 0;
-    for result in results {
-        questions += usize::from(result.asks.is_some());
-        let Some(trace) = &result.itf else { continue };
-        let of = result.asks.map_or(result.name.clone(), |_| format!("question-{questions}"));
-        let path = file_of_run(&file, [has_others.then_some(world), (count > 1).then_some(&of)], ".itf.json");
-        std::fs::write(&path, trace).map_err(|e| ScenarioError(format!("{}: {e}", path.display())))?;
-        out::aside(format_args!("{} has the run of: {}", path.display(), result.name));
-    }
-    Ok(())
-}
-
-/// Returns `file` with the names that tell one run from the others, and with another extension.
-fn file_of_run(file: &Path, names: [Option<&String>; 2], extension: &str) -> PathBuf {
-    let mut whole = file.file_stem().unwrap_or_default().to_os_string();
-    for name in names.into_iter().flatten() {
-        whole.push(format!("-{}", name.replace(|c: char| c == '/' || c.is_control(), "-")));
-    }
-    whole.push(extension);
-    file.with_file_name(whole)
 }
 
 /// Returns the text of a built-in scenario or of a file.

@@ -12,6 +12,7 @@ pub(crate) mod demo;
 pub(crate) mod entry;
 pub(crate) mod explain;
 pub(crate) mod explore;
+mod files;
 mod interrupt;
 mod next;
 pub(crate) mod out;

@@ -3,7 +3,6 @@
 
 mod markdown;
 
-use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 
@@ -15,6 +14,7 @@ use slotproof_model::check::world::Story;
 
 use super::check::summary;
 use super::explain::evidence::{self, Replay};
+use super::files::FileNames;
 use super::{explain, out};
 use markdown::{blocks, inline};
 
@@ -67,16 +67,12 @@ fn write(directory: &Path, all: &[Shown]) -> std::io::Result<()> {
     std::fs::write(directory.join("index.html"), index(all))
 }
 
-/// Returns a file name of its own for each search. Some file systems ignore the case of letters.
+/// Returns a file name of its own for each search.
 fn files(all: &[Shown]) -> Vec<String> {
-    let mut taken = BTreeSet::new();
-    let file = |shown: &Shown| {
-        let name = in_file_name(&shown.run.scenario.name);
-        let further = (2..=all.len()).map(|n| format!("world-{name}-{n}.html"));
-        let mut files = std::iter::once(format!("world-{name}.html")).chain(further);
-        files.find(|file| taken.insert(file.to_ascii_lowercase())).unwrap_or_default()
-    };
-    all.iter().map(file).collect()
+    let mut names = FileNames::default();
+    let file =
+        |shown: &Shown| names.take(format!("world-{}", in_file_name(&shown.run.scenario.name)), ".html");
+    all.iter().map(file).map(|name| name.to_string_lossy().into()).collect()
 }
 
 /// Returns the name of a world as a part of a file name. It can't lead into another directory.
