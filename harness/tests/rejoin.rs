@@ -3,13 +3,13 @@
 
 use std::io;
 
-use slotproof::lab::cluster::{Cluster, Node};
+use slotproof::lab::cluster::{Cluster, Node, wait_for};
 use slotproof::lab::gate::{Passage, gates_before};
 use slotproof_model::{Input, Timer};
 use slotproof_node::trace::{Event, Record, TraceReader};
 
 use crate::hardened::replayed;
-use crate::support::{done, slotproof};
+use crate::support::{done, operate, redis_8, refused, slotproof};
 
 /// Starts nodes that do not know each other.
 fn started(nodes: usize) -> io::Result<Cluster> {
@@ -119,6 +119,18 @@ fn removed_nodes_stay_out() -> io::Result<()> {
     let sizes = [0, 1, 2].map(|node| cluster.nodes[node].view().map(|view| view.len()).ok());
     assert_eq!(sizes, [Some(2), Some(2), Some(1)]);
     Ok(())
+}
+
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn a_node_that_was_just_removed_is_told_why_it_cannot_join() -> io::Result<()> {
+    let cluster = Cluster::start(3, &redis_8(), &[], false)?;
+    cluster.form(2)?;
+    let (entry, removed) = (cluster.nodes[0].address(), cluster.nodes[2].address());
+    done(&["del-node", &entry, &removed])?;
+    let add = ["add-node", &removed, &entry];
+    refused(&add, "ignored for a minute after del-node");
+    wait_for("it joins", || Ok(operate(&add, "")?.status.success()))
 }
 
 #[test]

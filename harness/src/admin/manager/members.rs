@@ -150,7 +150,8 @@ fn join(
     })?;
     if !joined {
         return Err(failed(format!(
-            "{node} was told to join, but not all nodes know each other after {JOINING:?}"
+            "{node} was told to join, but not all nodes know each other after {JOINING:?}. A node is ignored for a \
+             minute after del-node or CLUSTER FORGET. If that is the cause, run this command again"
         )));
     }
     Ok(())
