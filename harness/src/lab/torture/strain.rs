@@ -26,6 +26,7 @@ const CACHED_KEYS: usize = 4000;
 const CACHED_BYTES: usize = 1000;
 /// The number of keys that are written to a full cache during its snapshot.
 const NEW_CACHED_KEYS: usize = 200;
+const NO_CACHE: [&str; 6] = ["CONFIG", "SET", "maxmemory", "0", "maxmemory-policy", "noeviction"];
 
 /// A fault that strains a node, or takes its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -136,9 +137,19 @@ impl Striker<'_> {
         control.ask(&["CONFIG", "SET", "maxclients", MAX_CLIENTS]).map(drop)
     }
 
-    /// Only the keys of the cache have an expiry, so the keys of the clients cannot be evicted.
     fn fill_cache(&mut self, struck: &mut Struck) -> io::Result<()> {
         let master = self.one_of(with_role(self.cluster, true)?);
+        let Err(error) = self.fill_cache_of(master, struck) else { return Ok(()) };
+        // On a busy machine the master may be replaced. It then closes the connections whose writes it holds.
+        let is_closed = matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset);
+        if !is_closed || !with_role(self.cluster, false)?.contains(&master) {
+            return Err(error);
+        }
+        self.cluster.nodes[master].connect()?.ask(&NO_CACHE).map(drop)
+    }
+
+    /// Only the keys of the cache have an expiry, so the keys of the clients cannot be evicted.
+    fn fill_cache_of(&mut self, master: usize, struck: &mut Struck) -> io::Result<()> {
         let tag = probe(&self.cluster.nodes[master])?;
         let keys: Vec<String> = (0..CACHED_KEYS + NEW_CACHED_KEYS).map(|n| format!("{{{tag}}}{n}")).collect();
         let mut node = self.cluster.nodes[master].connect()?;
@@ -155,7 +166,7 @@ impl Striker<'_> {
         node.read_all(2)?;
         self.write_cached(&mut node, &keys[CACHED_KEYS..])?;
         self.wait(self.node_timeout_ms);
-        node.ask(&["CONFIG", "SET", "maxmemory", "0", "maxmemory-policy", "noeviction"])?;
+        node.ask(&NO_CACHE)?;
         let words: Vec<&str> = ["DEL"].into_iter().chain(keys.iter().map(String::as_str)).collect();
         // On a busy machine the master may have been replaced. Then the reply is an error.
         if let Value::Int(left) = node.call(&words)?
