@@ -23,6 +23,7 @@ const MET: &[(&str, &str, &[&str])] = &[
     ("FORGET during a failover", "failover-plain", &["D: FAILOVER", "A: FORGET D"]),
     ("replica migration", "failover-replica-migration", &[]),
     ("the rank of failed shards", "valkey-two-masters", &[]),
+    ("the offset 0", "failover-plain", &["D: REPLICATE B", "D: FAILOVER"]),
     ("false offsets", "shard-restart-redis", &[]),
     ("offsets during a dump", "shard-restart-redis", &[]),
     ("saving before a dump (S19)", "shard-restart-redis", &[]),

@@ -343,6 +343,7 @@ ledger! {
         shard_chain_hardened: ("shard-chain-hardened", 0, 1_993, 14, ""),
         shard_clocks_set_back: ("shard-clocks-set-back", 0, 5_995, 22, ""),
         shard_election_during_sync: ("shard-election-during-sync", 0, 803, 20, ""),
+        shard_first_replica: ("shard-first-replica", 0, 743, 24, "S6 17"),
         shard_forced_during_sync: ("shard-forced-during-sync", 0, 6_584, 25, ""),
         shard_interrupted_sync: ("shard-interrupted-sync", 0, 7_819, 22, ""),
         shard_manual_failover: ("shard-manual-failover", 0, 10_761, 23, ""),

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use slotproof_model::check::world::Extension;
 use slotproof_model::migration::{Job, JobCommand, JobEffect, JobInput, Message, Role, Stage};
 use slotproof_model::{
-    Body, Command, Denial, Effect, ElectionStage, Epoch, Input, Link, NodeState, Note, OwnRule, Peer, Reply,
-    SetSlot, Slot, Turn,
+    Body, Command, Denial, Effect, ElectionStage, Epoch, Failover, Input, Link, NodeState, Note, OwnRule,
+    Peer, Reply, SetSlot, Slot, Turn,
 };
 
 /// Returns an extension with the rule of this name, or without a rule if the name is empty.
@@ -23,6 +23,7 @@ pub(super) fn named(name: &str) -> Extension {
         "heartbeat_closes_no_circle" => Rule::OfBus(heartbeat_closes_no_circle),
         "candidate_gets_update" => Rule::OfBus(candidate_gets_update),
         "replica_keeps_import" => Rule::OfBus(replica_keeps_import),
+        "failover_needs_data" => Rule::OfBus(failover_needs_data),
         "grant_is_for_new_claim" => return Extension::new().rule(GrantIsForNewClaim),
         "request_waits_for_fail" => return Extension::new().rule(RequestWaitsForFail),
         "asks_again_with_slots" => return Extension::new().rule(AsksAgainWithSlots),
@@ -123,6 +124,16 @@ fn import_deletes_stray_keys(node: &mut Turn<'_>, input: JobInput) {
 
 fn import_ends_in_pause(node: &mut Turn<'_>) {
     node.job_effects().retain(|it| !matches!(it, JobEffect::Abort(text) if text.contains("isPausedActions")));
+}
+
+fn failover_needs_data(node: &mut Turn<'_>, input: Input) {
+    let is_plain =
+        matches!(input, Input::Command { command: Command::Failover(Failover::Agreed { .. }), .. });
+    if is_plain && node.state().myself().is_replica() && node.state().is_outdated() {
+        node.effects().push(Effect::Reply(Reply::Error("The replica is not synchronised".into())));
+    } else {
+        node.built_in(input);
+    }
 }
 
 fn own_epoch_stays(node: &mut Turn<'_>, input: Input) {

@@ -133,6 +133,14 @@ impl Deviation {
             },
         },
         Self {
+            name: "the offset 0",
+            core: "A master that stops its writes announces an offset that only a replica with its data has",
+            servers: "A master that has had no replica since its start announces 0, and an empty replica \
+                has caught up with that (H92)",
+            needs: "a manual failover and a replica that may be new or outdated, without `[streams]`",
+            is_met: |s| s.streams.is_none() && may_stop_writes(s) && may_lack_all_data(s),
+        },
+        Self {
             name: "false offsets",
             core: "A master records no offset for a replica that announces more data than it has \
                 written. A hardened one tells its other replicas",
@@ -214,6 +222,15 @@ fn crashes_in_a_pause((product, version): (Product, Version)) -> bool {
 
 fn may_stop_writes(s: &Scenario) -> bool {
     s.has_manual_failover() || s.nodes.iter().any(|it| it.writes_stopped_for.is_some())
+}
+
+fn may_lack_all_data(s: &Scenario) -> bool {
+    s.nodes.iter().any(|node| node.outdated)
+        || s.all_steps().any(|step| step.replicates())
+        || s.options.allow_replica_migration
+            && s.nodes.iter().filter(|it| it.replica_of.is_some()).count() > 1
+        || restarts(s)
+        || slots_may_move(s)
 }
 
 fn may_reach_itself(s: &Scenario) -> bool {
