@@ -9,6 +9,7 @@ mod old_votes;
 mod slotless;
 mod strained;
 mod taken_address;
+mod unready;
 
 use std::io;
 

@@ -2,8 +2,9 @@
 
 use std::io;
 use std::ops::ControlFlow;
+use std::time::Instant;
 
-use super::{End, created};
+use super::{End, created, replicas_have_data, role};
 use crate::support::{checked, done, operate, slotproof, with_rules_of_redis};
 use slotproof::admin::reshard::{Access, Move, MoveStep, Operator};
 use slotproof::lab::client::Client;
@@ -82,8 +83,18 @@ fn a_reshard_finds_the_successor(program: &Program, together: usize) -> io::Resu
     let (from, to) = (name(source)?, name(target)?);
     let replace = || {
         cluster.wait_settled()?;
+        cluster.wait("all replicas have their data", replicas_have_data)?;
+        // The tool refuses this failover on Redis. An attempt lasts five seconds, and a new one would end it.
+        let mut asked: Option<Instant> = None;
         wait_for("the replica replaces the source", || {
-            Ok(operate(&["failover", &successor.address()], "")?.status.success())
+            if role(successor)?.as_deref() == Some("master") {
+                return Ok(true);
+            }
+            if asked.is_none_or(|at| at.elapsed().as_secs() > 6) {
+                successor.ask("CLUSTER FAILOVER")?;
+                asked = Some(Instant::now());
+            }
+            Ok(false)
         })?;
         wait_for("the source follows the target", || {
             source.ask(&format!("CLUSTER REPLICATE {to}")).map(|_| true)

@@ -17,7 +17,7 @@ const REPLICA: usize = 3;
 const CONDITION: &str = "if no election has begun at";
 
 /// An operator who stops each wait.
-struct Impatient;
+pub(super) struct Impatient;
 
 impl Console for Impatient {
     fn say(&mut self, _: fmt::Arguments<'_>) {}
@@ -33,13 +33,13 @@ impl Console for Impatient {
     }
 }
 
-/// An operator who makes the replica ask for votes again as soon as the tool waits.
-struct Rival<'a>(&'a Node);
+/// An operator who sends these requests to a node as soon as the tool waits.
+pub(super) struct Meanwhile<'a>(pub(super) &'a Node, pub(super) &'a [&'a str]);
 
-impl Console for Rival<'_> {
+impl Console for Meanwhile<'_> {
     fn say(&mut self, _: fmt::Arguments<'_>) {
-        for request in ["CONFIG SET cluster-node-timeout 1000", "CLUSTER FAILOVER FORCE"] {
-            self.0.ask(request).expect("the replica answers");
+        for request in std::mem::take(&mut self.1) {
+            self.0.ask(request).expect("the node answers");
         }
     }
 
@@ -143,9 +143,22 @@ fn an_election_that_was_not_won_counts_and_a_new_one_ends_the_wait() -> io::Resu
     let out = refused(&["failover", &replica.address()], "did not become a master");
     assert!(!out.text().contains("once more"), "{}", out.text());
     the_plan_and_the_command_expect_old_votes(&cluster)?;
-    let error =
-        failover(&mut Rival(replica), &replica.address(), Way::Agreed, &Access::default()).unwrap_err();
+    let mut rival = Meanwhile(replica, &["CONFIG SET cluster-node-timeout 1000", "CLUSTER FAILOVER FORCE"]);
+    let error = failover(&mut rival, &replica.address(), Way::Agreed, &Access::default()).unwrap_err();
     assert!(error.to_string().contains("has begun an election meanwhile"), "{error}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_longer_node_timeout_ends_the_wait() -> io::Result<()> {
+    let cluster = there_and_back(&with_rules_of_redis())?;
+    let replica = &cluster.nodes[REPLICA];
+    replica.ask("CONFIG SET cluster-node-timeout 2000")?;
+    let mut console = Meanwhile(replica, &["CONFIG SET cluster-node-timeout 3600000"]);
+    let error = failover(&mut console, &replica.address(), Way::Agreed, &Access::default()).unwrap_err();
+    assert!(error.to_string().contains("has got a longer node timeout"), "{error}");
+    assert_eq!(role(replica)?.as_deref(), Some("slave"));
     Ok(())
 }
 

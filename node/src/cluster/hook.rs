@@ -198,7 +198,14 @@ impl ClusterHook for Hook {
     fn handle_master_slots(&mut self, server: &mut Server<'_>, slots: &[u8]) {
         let mut cluster = self.node.borrow_mut();
         match OwnSlots::parse(slots) {
-            Ok(slots) => drop(cluster.input(server, Input::MasterSlots(Box::new(slots)), None)),
+            Ok(told) => {
+                let (migrating, importing) = (told.migrating.clone(), told.importing.clone());
+                drop(cluster.input(server, Input::MasterSlots(Box::new(told)), None));
+                let core = &cluster.core;
+                let migrating = migrating.into_keys().filter(|slot| !core.migrating().contains_key(slot));
+                let importing = importing.into_keys().filter(|slot| !core.importing().contains_key(slot));
+                cluster.lacking_open_slot = migrating.chain(importing).next();
+            }
             Err(why) => {
                 cluster.log.warning(&format!("What my master tells of its slots is not understood: {why}"))
             }
@@ -234,7 +241,11 @@ impl ClusterHook for Hook {
     }
 
     fn info(&self, control: &Control) -> Vec<(&'static str, String)> {
-        self.node.borrow().handover_info(control)
+        let cluster = self.node.borrow();
+        let mut fields = cluster.handover_info(control);
+        let lacking = cluster.lacking_open_slot.filter(|_| cluster.core.myself().is_replica());
+        fields.extend(lacking.map(|slot| ("replica_lacks_open_slot", slot.to_string())));
+        fields
     }
 
     fn is_saved(&self) -> bool {

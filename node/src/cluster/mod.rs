@@ -84,6 +84,8 @@ pub(crate) struct Cluster {
     log: Rc<crate::observe::Log>,
     /// Why nodes.conf could not be written the last time. It is tried again each second.
     unsaved: Option<Box<str>>,
+    /// An open slot in the last report of my master that the core has not taken over.
+    lacking_open_slot: Option<slotproof_model::Slot>,
 }
 
 /// Makes the server a cluster node: reads nodes.conf, and listens on the port of the bus. The node
@@ -200,6 +202,7 @@ impl Cluster {
             crons: 0,
             log: Rc::clone(&server.control.log),
             unsaved: None,
+            lacking_open_slot: None,
         };
         cluster.read_limits(server.control);
         if let Some(loaded) = &loaded {

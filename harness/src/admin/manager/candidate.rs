@@ -129,7 +129,7 @@ fn outdated(validity: Validity, silent: Option<u64>) -> Option<String> {
 }
 
 /// A master votes if it has slots, and knows the candidate as a replica of the candidate's master.
-fn too_few_votes(survey: &Survey, replica: &Member, start: Start) -> Option<String> {
+pub(crate) fn too_few_votes(survey: &Survey, replica: &Member, start: Start) -> Option<String> {
     let with_slots: Vec<&Member> = survey.masters().filter(|m| !m.slots.is_empty()).collect();
     let all = with_slots.len() + survey.absent.iter().filter(|a| a.is_master && a.has_slots).count();
     let needed = all / 2 + 1;

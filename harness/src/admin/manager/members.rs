@@ -151,7 +151,7 @@ fn join(
     if !joined {
         return Err(failed(format!(
             "{node} was told to join, but not all nodes know each other after {JOINING:?}. A node is ignored for a \
-             minute after del-node or CLUSTER FORGET. If that is the cause, run this command again"
+             minute after del-node or CLUSTER FORGET. If that is the cause, run this command again in a minute"
         )));
     }
     Ok(())

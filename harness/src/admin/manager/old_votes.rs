@@ -31,16 +31,10 @@ pub(super) fn are_possible(peer: &mut Peer) -> io::Result<bool> {
 /// Waits until a replica has forgotten each election that has begun until now.
 ///
 /// # Errors
-/// When its node timeout is not known, the operator stops the wait, or the replica begins another election.
+/// When its node timeout is not known or grows, the operator stops the wait, or the replica begins another election.
 pub(super) fn outwait(console: &mut dyn Console, peer: &mut Peer) -> io::Result<()> {
     let (at, before) = (peer.address(), requests(peer)?);
-    let number = |text: String| text.parse().map_err(|_| "it is no number".to_string());
-    let node_timeout = directive(peer, "cluster-node-timeout")?.and_then(number).map_err(|why| {
-        failed(format!(
-            "{at} may still have the votes of its last election, and its node timeout is not known ({why}). Allow \
-             that, or send CLUSTER FAILOVER yourself when there was no election for four node timeouts"
-        ))
-    })?;
+    let node_timeout = node_timeout_of(peer)?;
     // The votes count for one such time, and no election begins in the next one.
     let time = Duration::from_millis(Delay::ElectionTimeout.millis(node_timeout).saturating_mul(2));
     console.say(format_args!(
@@ -51,10 +45,24 @@ pub(super) fn outwait(console: &mut dyn Console, peer: &mut Peer) -> io::Result<
         true => Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: the failover has not begun")),
         false => Ok(requests(peer)? != before),
     })?;
-    match has_asked_again {
-        true => Err(failed(format!("{at} has begun an election meanwhile, so no failover was requested"))),
-        false => Ok(()),
-    }
+    let change = match has_asked_again {
+        true => "has begun an election",
+        // The node measures the age of its votes by the present timeout.
+        false if node_timeout_of(peer)? > node_timeout => "has got a longer node timeout",
+        false => return Ok(()),
+    };
+    Err(failed(format!("{at} {change} meanwhile, so no failover was requested")))
+}
+
+fn node_timeout_of(peer: &mut Peer) -> io::Result<u64> {
+    let number = |text: String| text.parse().map_err(|_| "it is no number".to_string());
+    directive(peer, "cluster-node-timeout")?.and_then(number).map_err(|why| {
+        failed(format!(
+            "{} may still have the votes of its last election, and its node timeout is not known ({why}). Allow \
+             that, or send CLUSTER FAILOVER yourself when there was no election for four node timeouts",
+            peer.address()
+        ))
+    })
 }
 
 fn requests(peer: &mut Peer) -> io::Result<Told<Option<u64>>> {

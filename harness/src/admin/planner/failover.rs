@@ -14,6 +14,7 @@ use super::harmful;
 use super::snapshot::{Node, UNAPPLIED};
 use super::trial::Trial;
 use super::{Faults, Part, Way};
+use crate::admin::manager::candidate::{Start, too_few_votes};
 use crate::admin::manager::{self, Survey};
 use crate::admin::reshard::short;
 use crate::admin::resp::info_field;
@@ -75,8 +76,8 @@ impl Successor {
         }
         let is_linked = field("master_link_status") == Some("up") || survey.is_saved() && !is_suspected;
         let master = survey.member(&id);
-        let voters = survey.masters().filter(|m| !m.slots.is_empty()).count();
-        let silent_voters = survey.absent.iter().filter(|a| a.is_master && a.has_slots).count();
+        let votes = survey.member(&replica).and_then(|it| too_few_votes(survey, it, Start::Command));
+        let votes = votes.map(|why| format!("{why}. --takeover needs no votes"));
         let obstacle = match how {
             _ if field("master_link_down_since_seconds") == Some("-1") => {
                 Some("it has not reached its master since its start, so it may lack all keys")
@@ -91,10 +92,8 @@ impl Successor {
             manager::Way::Agreed if !is_linked => {
                 Some("it gets no data from its master, so it can't catch up")
             }
-            manager::Way::Agreed | manager::Way::Force if voters <= silent_voters => {
-                Some("too few masters answer for a majority. --takeover needs no votes")
-            }
-            _ => None,
+            manager::Way::Agreed | manager::Way::Force => votes.as_deref(),
+            manager::Way::Takeover => None,
         };
         if let Some(why) = obstacle {
             return Err(io::Error::other(format!("{entry} is not ready to replace its master: {why}")));
@@ -210,7 +209,7 @@ impl Part for Successor {
             format!(", while {} of its slots are open", self.open.len())
         };
         let down = if self.master_is_down {
-            ", which is down. Writes that the replica does not have are lost already"
+            ", which is down. Writes that the replica does not have are lost already: all keys, if it has not synchronised since it joined this shard"
         } else {
             ""
         };
