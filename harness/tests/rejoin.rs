@@ -9,7 +9,7 @@ use slotproof_model::{Input, Timer};
 use slotproof_node::trace::{Event, Record, TraceReader};
 
 use crate::hardened::replayed;
-use crate::support::{done, operate, redis_8, refused, slotproof};
+use crate::support::{done, operate, redis_8, refused, slotproof, valkey};
 
 /// Starts nodes that do not know each other.
 fn started(nodes: usize) -> io::Result<Cluster> {
@@ -122,15 +122,32 @@ fn removed_nodes_stay_out() -> io::Result<()> {
 }
 
 #[test]
-#[ignore = "needs Redis 8.8"]
+#[ignore = "needs Valkey 9.1"]
 fn a_node_that_was_just_removed_is_told_why_it_cannot_join() -> io::Result<()> {
+    let mut cluster = Cluster::start(3, &valkey(), &["--cluster-blacklist-ttl", "3600"], false)?;
+    cluster.form(2)?;
+    let (entry, removed) = (cluster.nodes[0].address(), cluster.nodes[2].address());
+    done(&["del-node", &entry, &removed])?;
+    let meets = cluster.nodes[0].info("cluster_stats_messages_meet_received").ok();
+    let add = ["add-node", &removed, &entry];
+    refused(&add, "when cluster-blacklist-ttl has passed");
+    assert_eq!(cluster.nodes[0].info("cluster_stats_messages_meet_received").ok(), meets);
+    // A restart empties the blacklist. All nodes end first, because gossip would fill it again.
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes.iter_mut().try_for_each(Node::restart)?;
+    wait_for("it joins", || Ok(operate(&add, "")?.status.success()))
+}
+
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn a_node_that_was_just_removed_joins_when_the_blacklist_ends() -> io::Result<()> {
     let cluster = Cluster::start(3, &redis_8(), &[], false)?;
     cluster.form(2)?;
     let (entry, removed) = (cluster.nodes[0].address(), cluster.nodes[2].address());
     done(&["del-node", &entry, &removed])?;
-    let add = ["add-node", &removed, &entry];
-    refused(&add, "ignored for a minute after del-node");
-    wait_for("it joins", || Ok(operate(&add, "")?.status.success()))
+    done(&["add-node", &removed, &entry])?;
+    assert!(cluster.all(|node| Ok(known(node)? == 3))?);
+    Ok(())
 }
 
 #[test]
