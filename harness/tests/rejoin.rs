@@ -9,7 +9,7 @@ use slotproof_model::{Input, Timer};
 use slotproof_node::trace::{Event, Record, TraceReader};
 
 use crate::hardened::replayed;
-use crate::support::{done, operate, redis_8, refused, slotproof, valkey};
+use crate::support::{done, operate, redis_8, refused, says, slotproof, valkey};
 
 /// Starts nodes that do not know each other.
 fn started(nodes: usize) -> io::Result<Cluster> {
@@ -147,6 +147,17 @@ fn a_node_that_was_just_removed_joins_when_the_blacklist_ends() -> io::Result<()
     done(&["del-node", &entry, &removed])?;
     done(&["add-node", &removed, &entry])?;
     assert!(cluster.all(|node| Ok(known(node)? == 3))?);
+    Ok(())
+}
+
+#[test]
+fn a_user_who_cannot_see_the_blacklist_is_warned() -> io::Result<()> {
+    let mut cluster = started(1)?;
+    cluster.form(1)?;
+    cluster.add(&slotproof())?;
+    cluster.nodes[0].ask("ACL SETUSER default -cluster|forget")?;
+    let out = done(&["add-node", &cluster.nodes[1].address(), &cluster.nodes[0].address()])?;
+    says(&out, &["[WARNING] CLUSTER FORGET is denied", "[OK] New node added correctly."]);
     Ok(())
 }
 

@@ -1,10 +1,10 @@
 //! The commands `add-node`, `del-node` and `call`.
 
 use std::io;
-use std::time::Duration;
 
 use slotproof_model::NodeId;
 
+use super::blacklist::{BLACKLISTED, wait_for_blacklists};
 use super::create::Newcomer;
 use super::health::{Health, report, wait_for_agreement};
 use super::shell::quote;
@@ -12,9 +12,6 @@ use super::survey::{Absent, Survey, enter, is_address};
 use super::{Console, JOINING, failed, within};
 use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
-
-/// How long a node may stay on a blacklist: the default of a minute, and a margin.
-const BLACKLISTED: Duration = Duration::from_secs(75);
 
 /// A node that is to join.
 #[derive(Clone, Debug, Default)]
@@ -137,14 +134,7 @@ fn join(
         return Err(new.is_not_empty(""));
     }
     let (id, node) = (new.id, new.peer.address());
-    if is_blacklisted(survey, id)? {
-        console.say(format_args!(">>> {node} was just removed. Waiting up to a minute, until it may join."));
-        if !within(BLACKLISTED, || Ok(!is_blacklisted(survey, id)?))? {
-            return Err(failed(format!(
-                "the cluster still ignores {node} after {BLACKLISTED:?}, as it does after del-node or CLUSTER FORGET. Run \
-                 this command again when cluster-blacklist-ttl has passed"
-            )));
-        }
+    if wait_for_blacklists(console, survey, id, &node)? {
         // Someone may have used the node meanwhile.
         *new = Newcomer::ask(enter(&node, &survey.access)?)?;
         return join(console, survey, new, has_functions);
@@ -159,33 +149,19 @@ fn join(
     let mut words = vec!["CLUSTER".to_string(), "MEET".into(), ip, port.to_string()];
     words.extend((own != 0).then(|| own.to_string()));
     new.peer.command(&words)?;
-    let joined = within(JOINING, || {
+    // Older servers do not show their blacklist, and learn of the node when it ends.
+    let joined = within(BLACKLISTED, || {
         let mut survey = survey.again()?;
         let known = survey.member(&id).is_some() && Health::of(&mut survey)?.agree();
         Ok(known && new.peer.text(&["CLUSTER", "INFO"])?.lines().any(|l| l.trim() == "cluster_state:ok"))
     })?;
     if !joined {
         return Err(failed(format!(
-            "{node} was told to join, but not all nodes know each other after {JOINING:?}. A node is ignored for a \
+            "{node} was told to join, but not all nodes know each other after {BLACKLISTED:?}. A node is ignored for a \
              minute after del-node or CLUSTER FORGET. If that is the cause, run this command again in a minute"
         )));
     }
     Ok(())
-}
-
-/// Whether a member spreads a blacklist with this node. A MEET would get past it, and the next heartbeat
-/// would remove the node again.
-///
-/// Only FORGET shows that: for an unknown node it changes nothing, and answers OK if the node is on such a
-/// list. The node must be empty, because a member that learns of it at this moment does forget it.
-fn is_blacklisted(survey: &mut Survey, id: NodeId) -> io::Result<bool> {
-    for member in &mut survey.members {
-        let knows = member.peer.view()?.saved.nodes.iter().any(|seen| seen.id == id);
-        if !knows && matches!(member.peer.call(&["CLUSTER", "FORGET", id.as_str()])?, Value::Status(_)) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 /// Copies the functions of the cluster to a new node, because every node must have them. Old
@@ -300,7 +276,7 @@ pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Acc
     for _ in 0..100 {
         match survey.peer(&id)?.command(&["CLUSTER", "RESET", "SOFT"]) {
             Err(e) if e.to_string().contains("is being decided") => {
-                std::thread::sleep(Duration::from_millis(100));
+                std::thread::sleep(std::time::Duration::from_millis(100));
             }
             done => return done,
         }

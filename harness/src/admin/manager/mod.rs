@@ -4,6 +4,7 @@
 //! Nodes may run Slotproof or Redis, and are not trusted: an invalid reply becomes an error that
 //! names the node. This module moves no keys itself: [`Operator`](crate::admin::reshard::Operator) does.
 
+mod blacklist;
 pub(crate) mod candidate;
 pub(crate) mod choose;
 mod create;
