@@ -205,6 +205,8 @@ fn uncovered_slots(kinds: &Kinds) -> io::Result<()> {
             "The following uncovered slots have no keys across the cluster:\n[43]\n",
             "Fix these slots by covering with a random node? (type 'yes' to accept): ",
             ">>> Covering slot 43 with ",
+            "[WARNING] If the cluster has forgotten a master of these slots",
+            "no forgotten master still has keys of a slot without an owner",
         ],
     );
     checked(&cluster, 0)?;

@@ -133,6 +133,10 @@ impl<'a> SlotRepairs<'a> {
         let mut groups: [Vec<u16>; 3] = Default::default();
         keys.iter().for_each(|(slot, held)| groups[held.len().min(2)].push(*slot));
         masterless::not_at_replicas(survey, &set_of(groups[0].iter().copied()))?;
+        console.say(format_args!(
+            "[WARNING] If the cluster has forgotten a master of these slots (CLUSTER FORGET), its keys will be lost. To keep \
+             them, wait a minute, and run fix with the address of that master."
+        ));
         let mut operator = self.look(survey, health, keys)?;
         let mut sizes: BTreeMap<NodeId, usize> = survey.masters().map(|m| (m.id, m.slots.len())).collect();
         let mut declined = false;

@@ -260,6 +260,12 @@ impl<'a> Patient<'a> {
             found.conditions.add(&tried.conditions);
             found.may_stop |= tried.harm() > Harm::None;
         }
+        if self.trouble.owners.is_empty() {
+            found
+                .conditions
+                .assumes
+                .push("no forgotten master still has keys of a slot without an owner".into());
+        }
         Ok(Explored::Heals(found))
     }
 
