@@ -3,6 +3,7 @@
 
 mod agreement;
 mod checks;
+mod conditions;
 mod short;
 mod theorem;
 mod ways;

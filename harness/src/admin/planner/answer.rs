@@ -315,7 +315,9 @@ impl Answer {
     pub(super) fn headline(&self, notes: &Notes) -> String {
         let against = self.faults.against();
         let far = if notes.unchecked.is_empty() { "" } else { ", as far as it could be checked" };
-        let restart = (!self.without_append_only_file.is_empty()).then_some("a restart keeps the data");
+        let may_lose =
+            !self.without_append_only_file.is_empty() || !notes.weak_files.warnings(self).is_empty();
+        let restart = may_lose.then_some("a restart keeps the data");
         let conditions = restart.into_iter().chain(notes.conditions.iter().map(String::as_str));
         let condition: String = conditions.map(|text| format!(", if {text}")).collect();
         let except =

@@ -7,13 +7,14 @@ use slotproof_model::Flags;
 
 use super::cluster::Cluster;
 use super::notes::Notes;
+use super::restarts::WeakFiles;
 use super::snapshot::{Facts, Node, Snapshot};
 use crate::admin::manager::{counted, old_votes};
 use crate::admin::readiness::broken_replica;
 
 /// Returns the warnings that hold for any change of this cluster.
 pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
-    let mut notes = Notes::default();
+    let mut notes = Notes { weak_files: WeakFiles::of(snapshot, facts), ..Notes::default() };
     let running = || snapshot.nodes.iter().filter(|n| !n.is_down);
     for replica in running() {
         let master = || replica.master.map_or("?", |master| snapshot.address(&master));

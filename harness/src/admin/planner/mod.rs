@@ -33,6 +33,7 @@ mod repair;
 mod replace;
 mod report;
 mod request;
+mod restarts;
 mod saved;
 mod server;
 mod settings;

@@ -211,12 +211,7 @@ impl<'a> Moves<'a> {
     fn one_way(&self, atomic: Option<Atomic>, by_way: &ByWay, limits: &Limits) -> io::Result<Report> {
         let way = Way { tool: self.tool, atomic, ..Way::default() };
         let own = if atomic.is_some() { &by_way.atomic } else { &by_way.key_by_key };
-        let mut notes = own.clone();
-        notes.warnings.splice(..0, self.notes.warnings.clone());
-        notes.unchecked.splice(..0, self.notes.unchecked.clone());
-        notes.cannot_tell.clone_from(&self.notes.cannot_tell);
-        notes.not_tried.splice(..0, self.notes.not_tried.clone());
-        notes.losses.splice(..0, self.notes.losses.clone());
+        let mut notes = self.notes.clone().and(own.clone());
         let mut pairs = slots::pairs(self.moves);
         let change = pairs.iter().map(|pair| pair.sentence(&self.cluster)).collect();
         pairs.retain(|pair| atomic.is_none() || !handover::is_between(&self.cluster, [pair.from, pair.to]));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::restarts::WeakFiles;
 use super::server::RulesUsed;
 use super::theorem::Theorem;
 use super::tried::Tried;
@@ -23,6 +24,27 @@ pub(super) struct Notes {
     pub(super) conditions: Vec<String>,
     /// Whether a replica may replace a master of a hand-over, which loses the writes that it lacks.
     pub(super) may_fail_over: bool,
+    pub(super) weak_files: WeakFiles,
     pub(super) rules: BTreeSet<RulesUsed>,
     pub(super) theorem: Option<Theorem>,
+}
+
+impl Notes {
+    /// Adds the notes of one way to move slots to those of the cluster. It names each field, so that no
+    /// condition of a verdict is left behind.
+    pub(super) fn and(self, way: Self) -> Self {
+        Self {
+            obstacles: [self.obstacles, way.obstacles].concat(),
+            warnings: [self.warnings, way.warnings].concat(),
+            unchecked: [self.unchecked, way.unchecked].concat(),
+            cannot_tell: [self.cannot_tell, way.cannot_tell].concat(),
+            losses: [self.losses, way.losses].concat(),
+            not_tried: [self.not_tried, way.not_tried].concat(),
+            conditions: [self.conditions, way.conditions].concat(),
+            may_fail_over: self.may_fail_over || way.may_fail_over,
+            weak_files: self.weak_files,
+            rules: &self.rules | &way.rules,
+            theorem: way.theorem.or(self.theorem),
+        }
+    }
 }

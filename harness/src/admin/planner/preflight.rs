@@ -19,9 +19,7 @@ pub(super) struct ByWay {
 pub(super) fn note(readiness: Readiness, hands_over: bool, notes: &mut Notes, by_way: &mut ByWay) {
     for reason in readiness.reasons {
         if reason.weight == Weight::Assumed {
-            for notes in [&mut *notes, &mut by_way.atomic, &mut by_way.key_by_key] {
-                add_new(&mut notes.conditions, &["the nodes have the same users, commands and functions"]);
-            }
+            add_new(&mut notes.conditions, &["the nodes have the same users, commands and functions"]);
         }
         let of_atomic = reason.concerns(true) && !(hands_over && reason.is_transient());
         match (of_atomic, reason.concerns(false)) {

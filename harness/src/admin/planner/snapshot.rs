@@ -62,6 +62,8 @@ type Fields = [Info; 2];
 pub(super) struct Facts {
     fields: BTreeMap<NodeId, Fields>,
     pub(super) settings: BTreeMap<NodeId, Settings>,
+    /// The value of `appendfsync` at each node that has an append-only file and reports it.
+    pub(super) fsync_policies: BTreeMap<NodeId, String>,
     /// The nodes that have not listed their jobs, with the reasons.
     pub(super) unlisted_jobs: BTreeMap<NodeId, String>,
 }
@@ -164,7 +166,8 @@ impl Snapshot {
         let answers = side_by_side(members, limit, |mut member| {
             let node = Node::read(&mut member).and_then(|(node, fields, settings)| {
                 let unlisted = member.peer.jobs_given(member.id, Some(&fields[1]))?.err();
-                Ok((node, fields, settings, unlisted))
+                let policy = if node.is_volatile { None } else { member.peer.directive("appendfsync")? };
+                Ok((node, fields, settings, unlisted, policy))
             });
             (member, node)
         });
@@ -172,7 +175,8 @@ impl Snapshot {
         let read: Vec<_>;
         (survey.members, read) = answers.into_iter().flatten().unzip();
         for node in read {
-            let (node, fields, settings, unlisted) = node?;
+            let (node, fields, settings, unlisted, policy) = node?;
+            facts.fsync_policies.extend(policy.map(|policy| (node.id, policy)));
             facts.unlisted_jobs.extend(unlisted.map(|why| (node.id, why)));
             facts.fields.insert(node.id, fields);
             facts.settings.insert(node.id, settings);

@@ -1,0 +1,88 @@
+//! A verdict SAFE has a condition if the cluster differs from its worlds, as when a restart can lose writes.
+
+use std::io;
+
+use serde_json::Value as Json;
+
+use super::{described_with, directive, plan};
+use crate::support::script::bulk;
+
+const REDIS: &str = "redis_version:7.0.15\r\naof_enabled:1\r\n";
+const VALKEY: &str = "redis_version:7.2.4\r\nvalkey_version:9.1.2\r\naof_enabled:1\r\n";
+const OWN: &str = "redis_version:7.0.15\r\nslotproof_version:0.1.0\r\naof_enabled:1\r\n";
+const CONDITION: &str = ", if a restart keeps the data";
+
+fn answer(line: &str) -> io::Result<(String, String)> {
+    let out = plan(&Vec::from_iter(line.split(' ').chain(["--json"])))?;
+    let json: Json = serde_json::from_str(&out.stdout).map_err(|_| io::Error::other(out.text()))?;
+    Ok((json["verdict"].as_str().expect("a verdict").into(), json["warnings"].to_string()))
+}
+
+#[test]
+#[ignore = "slow"]
+fn safe_has_a_condition_if_the_file_can_lack_acknowledged_writes() -> io::Result<()> {
+    let (slow_disk, power) = (Some("and a slow disk"), Some("A power failure can lose the last writes"));
+    for (info, policy, faults, warning) in [
+        (REDIS, Some("everysec"), "--crashes 1", slow_disk),
+        (VALKEY, Some("everysec"), "--crashes 1", slow_disk),
+        (REDIS, None, "--crashes 1", slow_disk),
+        (REDIS, Some("everysec"), "--crashes 0", None),
+        (REDIS, Some("always"), "--crashes 1", None),
+        (REDIS, Some("no"), "--crashes 1", None),
+        (OWN, Some("everysec"), "--crashes 1", None),
+        (OWN, Some("everysec"), "--crashes 0 --power-failures 1", power),
+        (OWN, Some("no"), "--crashes 0 --power-failures 1", power),
+        (OWN, Some("always"), "--crashes 0 --power-failures 1", None),
+    ] {
+        let (entry, _) = described_with(3, &[], info, move |_, request| {
+            policy.filter(|_| request == "CONFIG GET appendfsync").map(directive)
+        })?;
+        let to = super::id(1);
+        let (verdict, warnings) =
+            answer(&format!("{entry} reshard --to {to} --ranges 0 --migration key-by-key {faults}"))?;
+        let case = format!("{info:?} {policy:?} {faults}: {verdict} {warnings}");
+        assert!(verdict.starts_with("SAFE"), "{case}");
+        assert_eq!(verdict.contains(CONDITION), warning.is_some(), "{case}");
+        assert_eq!(warnings.contains("appendfsync"), warning.is_some(), "{case}");
+        assert!(warning.is_none_or(|text| warnings.contains(text)), "{case}");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_replica_without_a_file_is_named_before_it_is_promoted() -> io::Result<()> {
+    for has_file in [true, false] {
+        let (entry, _) = described_with(3, &[0], OWN, move |node, request| match request {
+            "INFO replication" => Some(bulk("master_link_status:up\r\n")),
+            "INFO" if node == 3 => {
+                let info = format!("{OWN}master_link_status:up\r\n");
+                Some(bulk(&if has_file { info } else { info.replace("aof_enabled:1", "aof_enabled:0") }))
+            }
+            _ => None,
+        })?;
+        let survey = slotproof::admin::manager::Survey::take(&entry, &Default::default())?;
+        let replica = survey.find(&super::id(3)).expect("it answers").address();
+        let (verdict, warnings) = answer(&format!("{replica} failover"))?;
+        assert!(verdict.starts_with("SAFE"), "{verdict}");
+        assert_eq!(verdict.contains(CONDITION), !has_file, "{verdict}");
+        assert_eq!(
+            warnings.contains(&format!("does not keep the data of {replica}")),
+            !has_file,
+            "{warnings}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn a_reshard_has_the_conditions_of_its_cluster() -> io::Result<()> {
+    let (entry, _) = described_with(3, &[], REDIS, |node, request| {
+        let fields =
+            "cluster_state:ok\r\ncluster_current_epoch:3\r\ncluster_stats_messages_auth-req_sent:2\r\n";
+        (node == 1 && request == "CLUSTER INFO").then(|| bulk(fields))
+    })?;
+    let (verdict, _) = answer(&format!("{entry} reshard --to {} --ranges 0 --crashes 0", super::id(1)))?;
+    assert!(verdict.starts_with("SAFE without a fault, if no election has begun at "), "{verdict}");
+    Ok(())
+}
