@@ -248,3 +248,26 @@ fn a_node_that_cannot_take_the_place_is_refused_before_it_joins() -> io::Result<
     refused(&["replace", &old, &new], "The old node must answer");
     Ok(())
 }
+
+#[test]
+#[ignore = "slow"]
+fn the_old_master_stays_until_the_new_one_has_its_keys_in_its_file() -> io::Result<()> {
+    let (cluster, _) = cluster(&slotproof())?;
+    let (old, new) = (&cluster.nodes[MASTER], &cluster.nodes[NEW]);
+    new.ask("CONFIG SET appendonly yes")?;
+    new.ask("CONFIG SET rdb-key-save-delay 3000000")?;
+    let (from, to) = (old.address(), new.address());
+    let words = ["replace", &from, &to, "--no-plan", PAUSE[0], PAUSE[1], "--stall-time"];
+    done(&["add-node", &to, &from, "--slave", "--master-id", &old.id()?])?;
+    follow(new, old)?;
+    refused(&[&words[..], &["1s"]].concat(), "has not rewritten its append-only file");
+    assert_eq!(master_of(&cluster, NEW)?, old.id()?);
+    // A rewrite keeps the delay with which it has begun.
+    for setting in ["rdb-key-save-delay 0", "appendonly no", "appendonly yes"] {
+        new.ask(&format!("CONFIG SET {setting}"))?;
+    }
+    done(&[&words[..], &["50s"]].concat())?;
+    assert_eq!(old.view()?.len(), 1);
+    assert!(new.ask("INFO persistence")?.text().is_some_and(|it| it.contains("aof_rewrite_in_progress:0")));
+    Ok(())
+}

@@ -27,7 +27,7 @@ pub(super) struct Replacing {
     /// Longest pause of writes for comparing keys that change all the time.
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = limits::duration)]
     pause_time: Duration,
-    /// Stop if a replica makes no progress for this time.
+    /// Stop if a replica makes no progress for this time, or needs longer to rewrite its append-only file.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = limits::duration)]
     stall_time: Duration,
     /// Replace the node even if one crash meanwhile can lose keys or hide them from clients.

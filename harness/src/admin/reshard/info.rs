@@ -100,6 +100,18 @@ impl Info {
         ["rdb_bgsave_in_progress", "aof_rewrite_in_progress"].iter().any(|name| self.field(name) == Some("1"))
     }
 
+    /// Whether the append-only file awaits a rewrite. After `CONFIG SET appendonly yes` or a full
+    /// synchronisation it lacks the keys until then, and INFO does not tell that from another rewrite.
+    pub(crate) fn awaits_rewrite(&self) -> bool {
+        let signs = [
+            ("aof_rewrite_in_progress", "1"),
+            ("aof_rewrite_scheduled", "1"),
+            ("aof_last_bgrewrite_status", "err"),
+        ];
+        self.field("aof_enabled") == Some("1")
+            && signs.iter().any(|(name, sign)| self.field(name) == Some(sign))
+    }
+
     /// Returns the time since the node has finished its last snapshot.
     pub(crate) fn since_save(&self) -> Option<Duration> {
         let number = |name| self.field(name)?.parse().ok();

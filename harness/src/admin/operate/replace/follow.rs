@@ -90,6 +90,32 @@ pub(crate) fn synchronise(
     }
 }
 
+/// Waits until a replica that has just got its data has it in its append-only file too, if it has one.
+///
+/// # Errors
+/// When that takes longer than `limit`.
+pub(super) fn wait_for_file(
+    console: &mut dyn Console,
+    replica: &mut Peer,
+    limit: Duration,
+) -> io::Result<()> {
+    let (name, begun, mut told) = (replica.address(), Instant::now(), Instant::now());
+    while ask(replica, "persistence")?.awaits_rewrite() {
+        if begun.elapsed() >= limit {
+            return Err(failed(format!(
+                "{name} has not rewritten its append-only file within {limit:?} (--stall-time), so a restart could \
+                 lose its keys. See INFO persistence there"
+            )));
+        }
+        if told.elapsed() >= PROGRESS_PERIOD {
+            console.status(format_args!("{name} rewrites its append-only file."));
+            told = Instant::now();
+        }
+        std::thread::park_timeout(SYNC_PAUSE);
+    }
+    Ok(())
+}
+
 /// Waits until a replica has applied all writes that its master has made so far.
 ///
 /// # Errors

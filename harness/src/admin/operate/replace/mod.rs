@@ -33,7 +33,7 @@ pub struct ReplaceOptions {
     pub compare: bool,
     /// The longest pause of writes for comparing keys that change all the time.
     pub pause_time: Duration,
-    /// How long a replica may make no progress.
+    /// How long a replica may make no progress, or take to rewrite its append-only file.
     pub stall_time: Duration,
 }
 
@@ -145,6 +145,7 @@ fn copy(
     let explained = |e: io::Error| io::Error::new(e.kind(), format!("{e}\n{stays}"));
     console.say(format_args!(">>> Waiting until {new} has the data of {source}"));
     follow::synchronise(console, &mut master, &mut replica, options.stall_time).map_err(explained)?;
+    follow::wait_for_file(console, &mut replica, options.stall_time).map_err(explained)?;
     if !options.compare {
         console.say(format_args!("[WARNING] The keys are not compared."));
         return Ok(());
