@@ -10,6 +10,9 @@ use crate::support::script::bulk;
 const REDIS: &str = "redis_version:7.0.15\r\naof_enabled:1\r\n";
 const VALKEY: &str = "redis_version:7.2.4\r\nvalkey_version:9.1.2\r\naof_enabled:1\r\n";
 const OWN: &str = "redis_version:7.0.15\r\nslotproof_version:0.1.0\r\naof_enabled:1\r\n";
+const REWRITING: &str = "redis_version:7.0.15\r\naof_enabled:1\r\naof_rewrite_in_progress:1\r\n";
+const SCHEDULED: &str = "redis_version:7.0.15\r\naof_enabled:1\r\naof_rewrite_scheduled:1\r\n";
+const FAILED: &str = "redis_version:7.0.15\r\naof_enabled:1\r\naof_last_bgrewrite_status:err\r\n";
 const CONDITION: &str = ", if a restart keeps the data";
 
 fn answer(line: &str) -> io::Result<(String, String)> {
@@ -25,7 +28,11 @@ fn safe_has_a_condition_if_the_file_can_lack_acknowledged_writes() -> io::Result
     for (info, policy, faults, warning) in [
         (REDIS, Some("everysec"), "--crashes 1", slow_disk),
         (VALKEY, Some("everysec"), "--crashes 1", slow_disk),
-        (REDIS, None, "--crashes 1", slow_disk),
+        (REDIS, None, "--crashes 1", Some("The plan assumes `everysec`")),
+        (REWRITING, Some("always"), "--crashes 1", Some("awaits a rewrite")),
+        (SCHEDULED, Some("always"), "--crashes 1", Some("awaits a rewrite")),
+        (FAILED, Some("always"), "--crashes 1", Some("awaits a rewrite")),
+        (OWN, Some("always, except in a rewrite"), "--crashes 0 --power-failures 1", power),
         (REDIS, Some("everysec"), "--crashes 0", None),
         (REDIS, Some("always"), "--crashes 1", None),
         (REDIS, Some("no"), "--crashes 1", None),
@@ -34,8 +41,12 @@ fn safe_has_a_condition_if_the_file_can_lack_acknowledged_writes() -> io::Result
         (OWN, Some("no"), "--crashes 0 --power-failures 1", power),
         (OWN, Some("always"), "--crashes 0 --power-failures 1", None),
     ] {
-        let (entry, _) = described_with(3, &[], info, move |_, request| {
-            policy.filter(|_| request == "CONFIG GET appendfsync").map(directive)
+        let (entry, _) = described_with(3, &[], info, move |_, request| match request {
+            "CONFIG GET appendfsync" => policy?.split(',').next().map(directive),
+            "CONFIG GET no-appendfsync-on-rewrite" => {
+                Some(directive(if policy?.contains(',') { "yes" } else { "no" }))
+            }
+            _ => None,
         })?;
         let to = super::id(1);
         let (verdict, warnings) =
@@ -43,7 +54,7 @@ fn safe_has_a_condition_if_the_file_can_lack_acknowledged_writes() -> io::Result
         let case = format!("{info:?} {policy:?} {faults}: {verdict} {warnings}");
         assert!(verdict.starts_with("SAFE"), "{case}");
         assert_eq!(verdict.contains(CONDITION), warning.is_some(), "{case}");
-        assert_eq!(warnings.contains("appendfsync"), warning.is_some(), "{case}");
+        assert_eq!(warnings.contains("append"), warning.is_some(), "{case}");
         assert!(warning.is_none_or(|text| warnings.contains(text)), "{case}");
     }
     Ok(())

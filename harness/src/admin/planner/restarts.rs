@@ -1,33 +1,60 @@
 //! Names the nodes whose restart can lose acknowledged writes, although the masters have append-only files.
 //! In a world a restart keeps all keys, so `SAFE` has that as a condition.
 
+use std::io;
+
 use super::answer::Answer;
 use super::doubts::several;
 use super::snapshot::{Facts, Node, Snapshot};
+use crate::admin::reshard::Peer;
+
+/// When the append-only file of a node gets a write. The default stands for a node that does not tell.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Policy {
+    /// With `everysec`, Redis and Valkey reply before they write to the file while an fsync is slow.
+    avoids_everysec: bool,
+    /// Whether each write is on the disk before its reply.
+    always_syncs: bool,
+    is_known: bool,
+}
+
+impl Policy {
+    /// # Errors
+    /// When the connection fails.
+    pub(super) fn read(peer: &mut Peer) -> io::Result<Self> {
+        let Some(when) = peer.directive("appendfsync")? else { return Ok(Self::default()) };
+        let always_syncs =
+            when == "always" && peer.directive("no-appendfsync-on-rewrite")?.as_deref() == Some("no");
+        Ok(Self { avoids_everysec: when != "everysec", always_syncs, is_known: true })
+    }
+}
 
 /// The running nodes with each weakness, as a part of a sentence.
 #[derive(Clone, Debug, Default)]
 pub(super) struct WeakFiles {
     /// Replicas without an append-only file. The change or a fault can make them masters.
     missing: Option<String>,
-    /// With `everysec`, Redis and Valkey reply before they write to the file while an fsync is slow.
+    unfinished: Option<String>,
     written_late: Option<String>,
-    /// Only `always` puts a write on the disk before its reply.
     synced_late: Option<String>,
+    is_assumed: bool,
 }
 
 impl WeakFiles {
-    /// A policy that a node does not report counts as `everysec`, which is weak against both faults.
     pub(super) fn of(snapshot: &Snapshot, facts: &Facts) -> Self {
         let running = || snapshot.nodes.iter().filter(|n| !n.is_down);
         let with_file = || running().filter(|n| !n.is_volatile);
-        let policy = |node: &Node| facts.fsync_policies.get(&node.id).map_or("everysec", String::as_str);
+        let policy = |node: &Node| facts.policies.get(&node.id).copied().unwrap_or_default();
         Self {
             missing: several(running().filter(|n| n.is_volatile && !n.is_master())),
-            written_late: several(
-                with_file().filter(|n| !n.server.is_slotproof() && policy(n) == "everysec"),
+            unfinished: several(
+                running().filter(|n| facts.info(&n.id).is_some_and(|it| it.awaits_rewrite())),
             ),
-            synced_late: several(with_file().filter(|n| policy(n) != "always")),
+            written_late: several(
+                with_file().filter(|n| !n.server.is_slotproof() && !policy(n).avoids_everysec),
+            ),
+            synced_late: several(with_file().filter(|n| !policy(n).always_syncs)),
+            is_assumed: with_file().any(|n| !policy(n).is_known),
         }
     }
 
@@ -36,20 +63,32 @@ impl WeakFiles {
         // The plan of a hand-over has no worlds, and compares the files itself.
         let [crashes, loses_power] =
             [answer.faults.crashes, answer.faults.power_failures].map(|n| n > 0 && answer.has_worlds());
+        let restarts = crashes || loses_power;
         // Masters without files have a warning already.
-        let names_replicas = (crashes || loses_power) && answer.without_append_only_file.is_empty();
+        let names_replicas = restarts && answer.without_append_only_file.is_empty();
+        let assumed =
+            if self.is_assumed { ". The plan assumes `everysec` where CONFIG GET is refused" } else { "" };
         let missing = self.missing.iter().filter(|_| names_replicas).map(|nodes| {
             format!("After a promotion, a restart does not keep the data of {nodes}: `appendonly` is off")
+        });
+        let unfinished = self.unfinished.iter().filter(|_| restarts).map(|nodes| {
+            format!(
+                "The append-only file of {nodes} awaits a rewrite. If it is the first since `appendonly yes` or a \
+                 full synchronisation, a restart can lose all keys. Wait for its end"
+            )
         });
         let written_late = self.written_late.iter().filter(|_| crashes).map(|nodes| {
             format!(
                 "With `appendfsync everysec` and a slow disk, a restart of {nodes} can lose two seconds of writes, \
-                 also keys that have just moved there. `always` prevents that"
+                 with any keys that have moved in that time. `always` on all nodes prevents that{assumed}"
             )
         });
         let synced_late = self.synced_late.iter().filter(|_| loses_power).map(|nodes| {
-            format!("A power failure can lose the last writes of {nodes}, unless `appendfsync` is `always`")
+            format!(
+                "A power failure can lose the last writes of {nodes}. `appendfsync always` with \
+                 `no-appendfsync-on-rewrite no` prevents that{assumed}"
+            )
         });
-        missing.chain(written_late).chain(synced_late).collect()
+        missing.chain(unfinished).chain(written_late).chain(synced_late).collect()
     }
 }

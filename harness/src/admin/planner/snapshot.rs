@@ -6,6 +6,7 @@ use std::io;
 
 use slotproof_model::{Flags, NodeId, SlotSet};
 
+use super::restarts::Policy;
 use super::server::Server;
 use super::settings::Settings;
 use crate::admin::manager::info::{Info, cluster_rules};
@@ -62,8 +63,8 @@ type Fields = [Info; 2];
 pub(super) struct Facts {
     fields: BTreeMap<NodeId, Fields>,
     pub(super) settings: BTreeMap<NodeId, Settings>,
-    /// The value of `appendfsync` at each node that has an append-only file and reports it.
-    pub(super) fsync_policies: BTreeMap<NodeId, String>,
+    /// Only for the nodes that have an append-only file.
+    pub(super) policies: BTreeMap<NodeId, Policy>,
     /// The nodes that have not listed their jobs, with the reasons.
     pub(super) unlisted_jobs: BTreeMap<NodeId, String>,
 }
@@ -166,7 +167,7 @@ impl Snapshot {
         let answers = side_by_side(members, limit, |mut member| {
             let node = Node::read(&mut member).and_then(|(node, fields, settings)| {
                 let unlisted = member.peer.jobs_given(member.id, Some(&fields[1]))?.err();
-                let policy = if node.is_volatile { None } else { member.peer.directive("appendfsync")? };
+                let policy = (!node.is_volatile).then(|| Policy::read(&mut member.peer)).transpose()?;
                 Ok((node, fields, settings, unlisted, policy))
             });
             (member, node)
@@ -176,7 +177,7 @@ impl Snapshot {
         (survey.members, read) = answers.into_iter().flatten().unzip();
         for node in read {
             let (node, fields, settings, unlisted, policy) = node?;
-            facts.fsync_policies.extend(policy.map(|policy| (node.id, policy)));
+            facts.policies.extend(policy.map(|policy| (node.id, policy)));
             facts.unlisted_jobs.extend(unlisted.map(|why| (node.id, why)));
             facts.fields.insert(node.id, fields);
             facts.settings.insert(node.id, settings);
