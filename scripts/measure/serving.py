@@ -44,7 +44,7 @@ def requests(programs: Programs) -> Blocks:
         plain, tool = Path(place) / "no-uring", shlex.quote(programs.tool)
         plain.write_text(f'#!/bin/sh\n[ "$1" = --version ] && exec {tool} "$1"\nexec {tool} node "$@" --io-uring no\n')
         plain.chmod(0o755)
-        rows = costs(bench(programs, "--requests", 500_000, further=(plain,)))
+        rows = costs(bench(programs, "--rounds", 7, "--requests", 500_000, further=(plain,)))
     heading = ["", *titles(programs), "share", "Slotproof, `io-uring no`"]
 
     def unevenness(has_pipeline: bool) -> str:
@@ -101,7 +101,7 @@ def redis_benchmark(programs: Programs) -> Blocks:
                     figures[f"`{fsync}`, pipeline {pipeline}"] = load(node.port, "set", pipeline, count) / 1e3
         return figures
 
-    times = in_turns(programs.current, 5, in_memory)
+    times = in_turns(programs.current, 11, in_memory)
     rates = in_turns(programs.current, 3, with_file)
     return {
         "redis-benchmark": table(["", *titles(programs), "share"], [with_share(*row) for row in times.items()]),
@@ -184,7 +184,7 @@ def saving(programs: Programs) -> Blocks:
 
 
 def hand_over(programs: Programs) -> Blocks:
-    servers = bench(programs, "--atomic", "--rounds", 5, "--keys", 300_000, "--slots", 1000)["contestants"]
+    servers = bench(programs, "--atomic", "--rounds", 11, "--keys", 300_000, "--slots", 1000)["contestants"]
     rows = []
     for kind, title in [("", "without replicas or files"), ("replicated_", "with replicas, files and writes")]:
         rates = [[one["keys_per_second"] / 1e3 for one in it[kind + "rounds"]] for it in servers]
