@@ -74,7 +74,7 @@ impl WeakFiles {
         let unfinished = self.unfinished.iter().filter(|_| restarts).map(|nodes| {
             format!(
                 "The append-only file of {nodes} awaits a rewrite. If it is the first since `appendonly yes` or a \
-                 full synchronisation, a restart can lose all keys. Wait for its end"
+                 full synchronisation, a restart can lose all keys. Wait for it, or repeat a failed one by BGREWRITEAOF"
             )
         });
         let written_late = self.written_late.iter().filter(|_| crashes).map(|nodes| {

@@ -103,13 +103,13 @@ impl Info {
     /// Whether the append-only file awaits a rewrite. After `CONFIG SET appendonly yes` or a full
     /// synchronisation it lacks the keys until then, and INFO does not tell that from another rewrite.
     pub(crate) fn awaits_rewrite(&self) -> bool {
-        let signs = [
-            ("aof_rewrite_in_progress", "1"),
-            ("aof_rewrite_scheduled", "1"),
-            ("aof_last_bgrewrite_status", "err"),
-        ];
-        self.field("aof_enabled") == Some("1")
-            && signs.iter().any(|(name, sign)| self.field(name) == Some(sign))
+        let has_failed = self.field("aof_last_bgrewrite_status") == Some("err");
+        self.field("aof_enabled") == Some("1") && (self.is_rewriting() || has_failed)
+    }
+
+    /// Whether a rewrite of the append-only file runs, or is scheduled.
+    pub(crate) fn is_rewriting(&self) -> bool {
+        ["aof_rewrite_in_progress", "aof_rewrite_scheduled"].iter().any(|name| self.field(name) == Some("1"))
     }
 
     /// Returns the time since the node has finished its last snapshot.

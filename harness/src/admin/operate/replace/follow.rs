@@ -90,17 +90,22 @@ pub(crate) fn synchronise(
     }
 }
 
-/// Waits until a replica that has just got its data has it in its append-only file too, if it has one.
+/// Waits until a node that has just got its data has it in its append-only file too, if it has one.
 ///
 /// # Errors
-/// When that takes longer than `limit`.
-pub(super) fn wait_for_file(
-    console: &mut dyn Console,
-    replica: &mut Peer,
-    limit: Duration,
-) -> io::Result<()> {
-    let (name, begun, mut told) = (replica.address(), Instant::now(), Instant::now());
-    while ask(replica, "persistence")?.awaits_rewrite() {
+/// When that takes longer than `limit`, or the rewrite has failed and is not repeated.
+pub(super) fn wait_for_file(console: &mut dyn Console, node: &mut Peer, limit: Duration) -> io::Result<()> {
+    let (name, begun, mut told) = (node.address(), Instant::now(), Instant::now());
+    loop {
+        let info = ask(node, "persistence")?;
+        if !info.awaits_rewrite() {
+            return Ok(());
+        }
+        if !info.is_rewriting() {
+            return Err(failed(format!(
+                "the last rewrite of the append-only file of {name} has failed. See its log, and send it BGREWRITEAOF"
+            )));
+        }
         if begun.elapsed() >= limit {
             return Err(failed(format!(
                 "{name} has not rewritten its append-only file within {limit:?} (--stall-time), so a restart could \
@@ -113,7 +118,6 @@ pub(super) fn wait_for_file(
         }
         std::thread::park_timeout(SYNC_PAUSE);
     }
-    Ok(())
 }
 
 /// Waits until a replica has applied all writes that its master has made so far.

@@ -117,6 +117,8 @@ fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOption
             manager::del_node(console, &it.survey.entry, it.old.as_str(), &access)
         }
         _ => {
+            // Another program, or an election, may have promoted the new node.
+            follow::wait_for_file(console, &mut connect(&mut it.survey, &it.new)?, options.stall_time)?;
             gather_replicas(console, it, options)?;
             manager::del_node(console, &it.survey.entry, it.old.as_str(), &access)
         }
