@@ -110,8 +110,8 @@ const LAYERS: &[Layers] = &[
 const PLANNER: Layers = Layers {
     package: "harness",
     folder: "admin/planner",
-    order: "harmful < settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
-            < evidence < tried < laboratory < theorem < notes < doubts < answer < comparison < report < summary < saved < part < remedy < study \
+    order: "harmful < fsync < settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
+            < evidence < tried < laboratory < theorem < restarts < notes < doubts < answer < comparison < report < summary < saved < part < remedy < study \
             < preflight < unforwarded < handover < failover < members < slots < moves < replace < repair < effort < guard < mod",
     exceptions: &[],
 };

@@ -292,6 +292,15 @@ impl Answer {
         ))
     }
 
+    /// Warns of the other files from which a node may not start again with all its keys. The plan of a
+    /// hand-over has no worlds, and compares the files itself.
+    pub(super) fn file_warnings(&self, notes: &Notes) -> Vec<String> {
+        match self.has_worlds() {
+            true => notes.weak_files.warnings(self.faults, self.without_append_only_file.is_empty()),
+            false => Vec::new(),
+        }
+    }
+
     fn why_unknown(&self) -> String {
         let first = |is_it: fn(&Tried) -> bool| {
             self.trials.iter().filter(|it| is_it(it)).find_map(|it| it.bounds.first())
@@ -315,8 +324,7 @@ impl Answer {
     pub(super) fn headline(&self, notes: &Notes) -> String {
         let against = self.faults.against();
         let far = if notes.unchecked.is_empty() { "" } else { ", as far as it could be checked" };
-        let may_lose =
-            !self.without_append_only_file.is_empty() || !notes.weak_files.warnings(self).is_empty();
+        let may_lose = !self.without_append_only_file.is_empty() || !self.file_warnings(notes).is_empty();
         let restart = may_lose.then_some("a restart keeps the data");
         let conditions = restart.into_iter().chain(notes.conditions.iter().map(String::as_str));
         let condition: String = conditions.map(|text| format!(", if {text}")).collect();

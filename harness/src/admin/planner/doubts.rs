@@ -9,7 +9,8 @@ use super::cluster::Cluster;
 use super::notes::Notes;
 use super::restarts::WeakFiles;
 use super::snapshot::{Facts, Node, Snapshot};
-use crate::admin::manager::{counted, old_votes};
+use super::words::several;
+use crate::admin::manager::old_votes;
 use crate::admin::readiness::broken_replica;
 
 /// Returns the warnings that hold for any change of this cluster.
@@ -91,13 +92,4 @@ pub(super) fn assume_silent_replicas_run(snapshot: &mut Snapshot, notes: &mut No
         let replica = &mut snapshot.nodes[n];
         (replica.is_down, replica.no_failover, replica.server) = (false, false, server);
     }
-}
-
-/// Names the first of some nodes, and counts the others. Returns `None` if there is no node.
-pub(super) fn several<'a>(mut nodes: impl Iterator<Item = &'a Node>) -> Option<String> {
-    let first = &nodes.next()?.address;
-    Some(match nodes.count() {
-        0 => first.clone(),
-        others => format!("{first} and {}", counted(others, "other node")),
-    })
 }

@@ -19,6 +19,7 @@ mod effort;
 mod evidence;
 mod failover;
 mod faults;
+mod fsync;
 mod guard;
 mod handover;
 mod harmful;

@@ -62,7 +62,7 @@ impl Report {
                 .not_tried
                 .push("the ways in which a server differs from the rules that stand in for it".into());
         }
-        notes.warnings.extend(notes.weak_files.warnings(&answer));
+        notes.warnings.extend(answer.file_warnings(&notes));
         let (verdict, worlds) = (answer.headline(&notes), Totals::of(&answer.searches()));
         let evidence = match &notes.theorem {
             Some(theorem) if !theorem.applies => Evidence::None,

@@ -1,33 +1,9 @@
 //! Names the nodes whose restart can lose acknowledged writes, although the masters have append-only files.
 //! In a world a restart keeps all keys, so `SAFE` has that as a condition.
 
-use std::io;
-
-use super::answer::Answer;
-use super::doubts::several;
+use super::faults::Faults;
 use super::snapshot::{Facts, Node, Snapshot};
-use crate::admin::reshard::Peer;
-
-/// When the append-only file of a node gets a write. The default stands for a node that does not tell.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Policy {
-    /// With `everysec`, Redis and Valkey reply before they write to the file while an fsync is slow.
-    avoids_everysec: bool,
-    /// Whether each write is on the disk before its reply.
-    always_syncs: bool,
-    is_known: bool,
-}
-
-impl Policy {
-    /// # Errors
-    /// When the connection fails.
-    pub(super) fn read(peer: &mut Peer) -> io::Result<Self> {
-        let Some(when) = peer.directive("appendfsync")? else { return Ok(Self::default()) };
-        let always_syncs =
-            when == "always" && peer.directive("no-appendfsync-on-rewrite")?.as_deref() == Some("no");
-        Ok(Self { avoids_everysec: when != "everysec", always_syncs, is_known: true })
-    }
-}
+use super::words::several;
 
 /// The running nodes with each weakness, as a part of a sentence.
 #[derive(Clone, Debug, Default)]
@@ -58,14 +34,12 @@ impl WeakFiles {
         }
     }
 
-    /// Returns a warning for each weakness that the faults of a plan can meet.
-    pub(super) fn warnings(&self, answer: &Answer) -> Vec<String> {
-        // The plan of a hand-over has no worlds, and compares the files itself.
-        let [crashes, loses_power] =
-            [answer.faults.crashes, answer.faults.power_failures].map(|n| n > 0 && answer.has_worlds());
+    /// Returns a warning for each weakness that these faults can meet. Masters without files have a
+    /// warning of their own, which makes that about replicas needless.
+    pub(super) fn warnings(&self, faults: Faults, masters_have_files: bool) -> Vec<String> {
+        let (crashes, loses_power) = (faults.crashes > 0, faults.power_failures > 0);
         let restarts = crashes || loses_power;
-        // Masters without files have a warning already.
-        let names_replicas = restarts && answer.without_append_only_file.is_empty();
+        let names_replicas = restarts && masters_have_files;
         let assumed =
             if self.is_assumed { ". The plan assumes `everysec` where CONFIG GET is refused" } else { "" };
         let missing = self.missing.iter().filter(|_| names_replicas).map(|nodes| {

@@ -6,7 +6,7 @@ use std::io;
 
 use slotproof_model::{Flags, NodeId, SlotSet};
 
-use super::restarts::Policy;
+use super::fsync::Policy;
 use super::server::Server;
 use super::settings::Settings;
 use crate::admin::manager::info::{Info, cluster_rules};

@@ -4,7 +4,8 @@
 use slotproof_model::check::world::Story;
 use slotproof_model::{SLOTS, SlotSet};
 
-use crate::admin::manager::ranges_text;
+use super::snapshot::Node;
+use crate::admin::manager::{counted, ranges_text};
 
 /// The addresses and slots for which the names and slots of a small world stand.
 #[derive(Clone, Debug, Default)]
@@ -80,6 +81,15 @@ pub(super) fn shown(slots: &SlotSet) -> String {
         1..=4 => ranges_text(slots),
         _ => format!("{} slots", slots.len()),
     }
+}
+
+/// Names the first of some nodes, and counts the others. Returns `None` if there is no node.
+pub(super) fn several<'a>(mut nodes: impl Iterator<Item = &'a Node>) -> Option<String> {
+    let first = &nodes.next()?.address;
+    Some(match nodes.count() {
+        0 => first.clone(),
+        others => format!("{first} and {}", counted(others, "other node")),
+    })
 }
 
 #[cfg(test)]

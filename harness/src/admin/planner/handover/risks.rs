@@ -12,11 +12,11 @@ use super::job::{Job, named};
 use crate::admin::manager::{Survey, counted};
 use crate::admin::planner::Faults;
 use crate::admin::planner::cluster::Cluster;
-use crate::admin::planner::doubts::several;
 use crate::admin::planner::harmful;
 use crate::admin::planner::notes::Notes;
 use crate::admin::planner::snapshot::{Facts, Node};
 use crate::admin::planner::tried::{Cause, Finding, Harm, Tried};
+use crate::admin::planner::words::several;
 
 /// With fewer nodes, a majority needs each of them.
 const ENOUGH_VOTERS: usize = 3;
