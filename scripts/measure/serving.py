@@ -101,7 +101,7 @@ def redis_benchmark(programs: Programs) -> Blocks:
                     figures[f"`{fsync}`, pipeline {pipeline}"] = load(node.port, "set", pipeline, count) / 1e3
         return figures
 
-    times = in_turns(programs.current, 11, in_memory)
+    times = in_turns(programs.current, 5, in_memory)
     rates = in_turns(programs.current, 3, with_file)
     return {
         "redis-benchmark": table(["", *titles(programs), "share"], [with_share(*row) for row in times.items()]),

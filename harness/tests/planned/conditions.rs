@@ -28,7 +28,7 @@ fn safe_has_a_condition_if_the_file_can_lack_acknowledged_writes() -> io::Result
     for (info, policy, faults, warning) in [
         (REDIS, Some("everysec"), "--crashes 1", slow_disk),
         (VALKEY, Some("everysec"), "--crashes 1", slow_disk),
-        (REDIS, None, "--crashes 1", Some("The plan assumes `everysec`")),
+        (REDIS, None, "--crashes 1", Some("`appendfsync everysec` (assumed)")),
         (REWRITING, Some("always"), "--crashes 1", Some("awaits a rewrite")),
         (SCHEDULED, Some("always"), "--crashes 1", Some("awaits a rewrite")),
         (FAILED, Some("always"), "--crashes 1", Some("awaits a rewrite")),

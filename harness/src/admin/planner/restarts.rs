@@ -40,8 +40,7 @@ impl WeakFiles {
         let (crashes, loses_power) = (faults.crashes > 0, faults.power_failures > 0);
         let restarts = crashes || loses_power;
         let names_replicas = restarts && masters_have_files;
-        let assumed =
-            if self.is_assumed { ". The plan assumes `everysec` where CONFIG GET is refused" } else { "" };
+        let assumed = if self.is_assumed { " (assumed)" } else { "" };
         let missing = self.missing.iter().filter(|_| names_replicas).map(|nodes| {
             format!("After a promotion, a restart does not keep the data of {nodes}: `appendonly` is off")
         });
@@ -53,14 +52,14 @@ impl WeakFiles {
         });
         let written_late = self.written_late.iter().filter(|_| crashes).map(|nodes| {
             format!(
-                "With `appendfsync everysec` and a slow disk, a restart of {nodes} can lose two seconds of writes, \
-                 with any keys that have moved in that time. `always` on all nodes prevents that{assumed}"
+                "With `appendfsync everysec`{assumed} and a slow disk, a restart of {nodes} can lose two seconds of \
+                 writes and moved keys. `always` prevents that"
             )
         });
         let synced_late = self.synced_late.iter().filter(|_| loses_power).map(|nodes| {
             format!(
-                "A power failure can lose the last writes of {nodes}. `appendfsync always` with \
-                 `no-appendfsync-on-rewrite no` prevents that{assumed}"
+                "A power failure can lose the last writes of {nodes}{assumed}. `appendfsync always` with \
+                 `no-appendfsync-on-rewrite no` prevents that"
             )
         });
         missing.chain(unfinished).chain(written_late).chain(synced_late).collect()
