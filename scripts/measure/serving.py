@@ -44,7 +44,7 @@ def requests(programs: Programs) -> Blocks:
         plain, tool = Path(place) / "no-uring", shlex.quote(programs.tool)
         plain.write_text(f'#!/bin/sh\n[ "$1" = --version ] && exec {tool} "$1"\nexec {tool} node "$@" --io-uring no\n')
         plain.chmod(0o755)
-        rows = costs(bench(programs, "--rounds", 7, "--requests", 500_000, further=(plain,)))
+        rows = costs(bench(programs, "--requests", 500_000, further=(plain,)))
     heading = ["", *titles(programs), "share", "Slotproof, `io-uring no`"]
 
     def unevenness(has_pipeline: bool) -> str:
