@@ -27,10 +27,10 @@ impl WeakFiles {
                 running().filter(|n| facts.info(&n.id).is_some_and(|it| it.awaits_rewrite())),
             ),
             written_late: several(
-                with_file().filter(|n| !n.server.is_slotproof() && !policy(n).avoids_everysec),
+                with_file().filter(|n| !n.server.is_slotproof() && policy(n).may_be_everysec()),
             ),
             synced_late: several(with_file().filter(|n| !policy(n).always_syncs)),
-            is_assumed: with_file().any(|n| !policy(n).is_known),
+            is_assumed: with_file().any(|n| policy(n).fsync.is_none()),
         }
     }
 

@@ -12,6 +12,7 @@ use super::job::{Job, named};
 use crate::admin::manager::{Survey, counted};
 use crate::admin::planner::Faults;
 use crate::admin::planner::cluster::Cluster;
+use crate::admin::planner::fsync::{Fsync, Policy};
 use crate::admin::planner::harmful;
 use crate::admin::planner::notes::Notes;
 use crate::admin::planner::snapshot::{Facts, Node};
@@ -21,16 +22,13 @@ use crate::admin::planner::words::several;
 /// With fewer nodes, a majority needs each of them.
 const ENOUGH_VOTERS: usize = 3;
 
-/// The values of `appendfsync`, from the least durable one.
-const FSYNC_POLICIES: [&str; 3] = ["no", "everysec", "always"];
-
 /// The data files of a node, from the least durable ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Files {
     None,
     Snapshots,
-    /// Holds the position in [`FSYNC_POLICIES`], if the node shows its policy.
-    AppendOnly(Option<usize>),
+    /// Holds the policy, if the node shows it.
+    AppendOnly(Option<Fsync>),
 }
 
 /// The risks of the jobs of one change.
@@ -92,17 +90,14 @@ impl Files {
             None if node.is_volatile => peer
                 .directive("save")?
                 .map(|times| if times.is_empty() { Self::None } else { Self::Snapshots }),
-            None | Some("aof") => {
-                let value = peer.directive("appendfsync")?;
-                Some(Self::AppendOnly(FSYNC_POLICIES.iter().position(|name| value.as_deref() == Some(name))))
-            }
+            None | Some("aof") => Some(Self::AppendOnly(Policy::read(peer)?.fsync)),
             Some(_) => None,
         })
     }
 
     /// Whether these files can be less durable than others. A policy that is not known can be any.
     fn may_be_weaker(self, other: Self) -> bool {
-        let best = Self::AppendOnly(Some(FSYNC_POLICIES.len() - 1));
+        let best = Self::AppendOnly(Some(Fsync::Always));
         self < if other == Self::AppendOnly(None) { best } else { other }
     }
 
@@ -112,7 +107,7 @@ impl Files {
             Self::Snapshots => "snapshots".into(),
             Self::AppendOnly(None) => "an append-only file whose appendfsync is not known".into(),
             Self::AppendOnly(Some(policy)) => {
-                format!("an append-only file with appendfsync {}", FSYNC_POLICIES[policy])
+                format!("an append-only file with appendfsync {}", policy.name())
             }
         }
     }
