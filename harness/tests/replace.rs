@@ -274,3 +274,31 @@ fn the_old_master_stays_until_the_new_one_has_its_keys_in_its_file() -> io::Resu
     assert!(new.ask("INFO persistence")?.text().is_some_and(|it| it.contains("aof_rewrite_in_progress:0")));
     Ok(())
 }
+
+#[test]
+#[ignore = "slow"]
+fn the_old_master_stays_if_the_new_one_could_not_rewrite_its_file() -> io::Result<()> {
+    let (cluster, _) = cluster(&slotproof())?;
+    let (old, new) = (&cluster.nodes[MASTER], &cluster.nodes[NEW]);
+    let (from, to) = (old.address(), new.address());
+    let info = || Ok::<_, io::Error>(new.ask("INFO")?.text().expect("text").to_string());
+    new.ask("CONFIG SET appendonly yes")?;
+    done(&["add-node", &to, &from, "--slave", "--master-id", &old.id()?])?;
+    follow(new, old)?;
+    let idle = ["aof_rewrite_in_progress:0", "aof_rewrite_scheduled:0"];
+    wait_for("it has its file", || info().map(|info| idle.iter().all(|it| info.contains(it))))?;
+    // A directory takes the name of the temporary file.
+    let pid = info()?.lines().find_map(|line| Some(line.strip_prefix("process_id:")?.to_string()));
+    let obstacle = new.dir.join(format!("temp-rewriteaof-bg-{}.aof", pid.expect("it is in INFO")));
+    std::fs::create_dir(&obstacle)?;
+    new.ask("BGREWRITEAOF")?;
+    wait_for("the rewrite fails", || Ok(info()?.contains("aof_last_bgrewrite_status:err")))?;
+    let words = ["replace", &from, &to, "--no-plan", PAUSE[0], PAUSE[1]];
+    refused(&words, "has failed. See its log, and send it BGREWRITEAOF");
+    assert_eq!(master_of(&cluster, NEW)?, old.id()?);
+    std::fs::remove_dir(&obstacle)?;
+    new.ask("BGREWRITEAOF")?;
+    done(&words)?;
+    assert_eq!(old.view()?.len(), 1);
+    Ok(())
+}
