@@ -3,9 +3,11 @@
 use std::io;
 
 use serde_json::Value as Json;
+use slotproof::lab::cluster::Cluster;
 
 use super::{described_with, directive, plan};
 use crate::support::script::bulk;
+use crate::support::slotproof;
 
 const REDIS: &str = "redis_version:7.0.15\r\naof_enabled:1\r\n";
 const VALKEY: &str = "redis_version:7.2.4\r\nvalkey_version:9.1.2\r\naof_enabled:1\r\n";
@@ -82,6 +84,28 @@ fn a_replica_without_a_file_is_named_before_it_is_promoted() -> io::Result<()> {
             !has_file,
             "{warnings}"
         );
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_files_of_a_replica_that_does_not_answer_are_not_trusted() -> io::Result<()> {
+    let alone = Cluster::start(1, &slotproof(), &["--appendonly", "yes"], false)?;
+    for is_silent in [false, true] {
+        let (entry, _) = described_with(3, &[1], REDIS, move |node, request| match request {
+            _ if is_silent && node == 3 => Some("-NOAUTH no\r\n".into()),
+            "CONFIG GET appendfsync" => Some(directive("always")),
+            _ => None,
+        })?;
+        let to = super::id(2);
+        let reshard = format!("reshard --to {to} --ranges 0 --migration key-by-key");
+        for change in [&reshard, &format!("add-node {}", alone.nodes[0].address())] {
+            let (verdict, warnings) = answer(&format!("{entry} {change}"))?;
+            assert!(verdict.starts_with("SAFE"), "{change}: {verdict}");
+            assert_eq!(verdict.contains(CONDITION), is_silent, "{change}: {verdict}");
+            assert_eq!(warnings.contains("no answer shows the files"), is_silent, "{change}: {warnings}");
+        }
     }
     Ok(())
 }

@@ -3,8 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use slotproof_model::Flags;
-
 use super::cluster::Cluster;
 use super::notes::Notes;
 use super::restarts::WeakFiles;
@@ -72,15 +70,7 @@ pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
 /// Takes replicas for running that do not answer this tool, unless the cluster has marked them as
 /// failed. Such a replica may still replace its master.
 pub(super) fn assume_silent_replicas_run(snapshot: &mut Snapshot, notes: &mut Notes) {
-    let mut silent = Vec::new();
-    for (n, replica) in snapshot.nodes.iter().enumerate().filter(|(_, n)| n.is_down) {
-        let Some(master) = replica.master.and_then(|id| snapshot.node(&id)).filter(|m| !m.is_down) else {
-            continue;
-        };
-        if master.view.iter().any(|seen| seen.id == replica.id && !seen.flags.any(Flags::FAIL)) {
-            silent.push((n, master.server.clone()));
-        }
-    }
+    let silent = Vec::from_iter(snapshot.silent_replicas().map(|(n, master)| (n, master.server.clone())));
     let nodes = several(silent.iter().map(|(n, _)| &snapshot.nodes[*n]));
     notes.warnings.extend(nodes.map(|nodes| {
         format!(

@@ -241,6 +241,16 @@ impl Snapshot {
         all
     }
 
+    /// Returns the positions of the replicas that do not answer, but that their master has not marked as
+    /// failed. Each has that master with it.
+    pub(super) fn silent_replicas(&self) -> impl Iterator<Item = (usize, &Node)> {
+        self.nodes.iter().enumerate().filter(|(_, n)| n.is_down).filter_map(|(n, replica)| {
+            let master = self.node(&replica.master?).filter(|m| !m.is_down)?;
+            let runs = master.view.iter().any(|seen| seen.id == replica.id && !seen.flags.any(Flags::FAIL));
+            runs.then_some((n, master))
+        })
+    }
+
     /// Returns the address of a node.
     pub fn address(&self, id: &NodeId) -> &str {
         self.node(id).map_or("?", |n| &n.address)
