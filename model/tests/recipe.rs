@@ -2,7 +2,8 @@
 
 use slotproof_model::NodeId;
 use slotproof_model::recipe::{
-    Attempt, Epochs, Keep, Masters, Method, Script, Settlement, SlotMove, Step, Trouble, split_at_recovery,
+    Attempt, Epochs, Holding, Keep, LastCopy, Masters, Method, Script, Settlement, SlotMove, Step, Trouble,
+    split_at_recovery,
 };
 
 fn nodes() -> [NodeId; 3] {
@@ -92,4 +93,48 @@ fn no_different_value_is_destroyed_without_an_option() {
     assert_eq!(Settlement::while_moving(false, false), Settlement::Leave);
     assert_eq!(Settlement::while_gathering(false, Keep::default()), Settlement::Leave);
     assert_eq!(Settlement::while_gathering(true, Keep::Misplaced), Settlement::DeleteAtSender);
+}
+
+#[test]
+fn a_removal_empties_no_replica_that_may_have_the_last_copy() {
+    use LastCopy::{FewerKeys, NoMaster, OtherHistory};
+    let [a, b, c] = nodes();
+    let node = |id, master, keys, is_linked| {
+        let mut it = Holding::default();
+        (it.master, it.keys, it.is_linked) = (master, keys, is_linked);
+        (id, it)
+    };
+    let at = |history: &str, offset, (id, mut it): (NodeId, Holding)| {
+        it.position = Some((history.into(), offset));
+        (id, it)
+    };
+    let (full, few, empty) = (Some(2), Some(1), Some(0));
+    let master = |keys| node(a, None, keys, false);
+    let [linked, cut_off] = [true, false].map(|is_linked| move || node(b, Some(a), full, is_linked));
+    let below = || node(c, Some(b), full, true);
+    for (leaver, answering, lost) in [
+        (b, vec![master(full), linked()], None),
+        (b, vec![master(empty), linked()], None),
+        (b, vec![master(full), cut_off()], Some((b, OtherHistory))),
+        (b, vec![master(few), cut_off()], Some((b, FewerKeys))),
+        (a, vec![master(empty), cut_off()], Some((b, FewerKeys))),
+        (b, vec![master(None), cut_off()], Some((b, FewerKeys))),
+        (b, vec![at("x", 5, master(few)), at("x", 5, cut_off())], None),
+        (b, vec![at("x", 4, master(few)), at("x", 5, cut_off())], Some((b, FewerKeys))),
+        (b, vec![at("y", 9, master(few)), at("x", 5, cut_off())], Some((b, FewerKeys))),
+        (b, vec![linked()], Some((b, NoMaster))),
+        (a, vec![cut_off()], Some((b, NoMaster))),
+        (c, vec![cut_off()], None),
+        (b, vec![cut_off(), node(c, Some(a), full, false)], Some((b, NoMaster))),
+        (b, vec![node(b, Some(a), None, false)], Some((b, NoMaster))),
+        (b, vec![node(b, Some(a), empty, false)], None),
+        (c, vec![master(full), linked(), below()], None),
+        (c, vec![master(empty), cut_off(), below()], Some((c, FewerKeys))),
+        (b, vec![master(few), node(b, Some(a), few, false), below()], Some((c, FewerKeys))),
+        (c, vec![linked(), below()], Some((c, NoMaster))),
+        (c, vec![node(b, Some(c), full, true), below()], Some((b.max(c), NoMaster))),
+    ] {
+        let answering = answering.into_iter().collect();
+        assert_eq!(LastCopy::lost_with(leaver, &answering), lost, "{leaver}: {answering:?}");
+    }
 }

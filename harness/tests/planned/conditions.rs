@@ -3,6 +3,7 @@
 use std::io;
 
 use serde_json::Value as Json;
+use slotproof::admin::manager::Survey;
 use slotproof::lab::cluster::Cluster;
 
 use super::{described_with, directive, plan};
@@ -74,7 +75,7 @@ fn a_replica_without_a_file_is_named_before_it_is_promoted() -> io::Result<()> {
             }
             _ => None,
         })?;
-        let survey = slotproof::admin::manager::Survey::take(&entry, &Default::default())?;
+        let survey = Survey::take(&entry, &Default::default())?;
         let replica = survey.find(&super::id(3)).expect("it answers").address();
         let (verdict, warnings) = answer(&format!("{replica} failover"))?;
         assert!(verdict.starts_with("SAFE"), "{verdict}");
@@ -106,6 +107,71 @@ fn the_files_of_a_replica_that_does_not_answer_are_not_trusted() -> io::Result<(
             assert_eq!(verdict.contains(CONDITION), is_silent, "{change}: {verdict}");
             assert_eq!(warnings.contains("no answer shows the files"), is_silent, "{change}: {warnings}");
         }
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_file_of_a_node_that_joins_counts() -> io::Result<()> {
+    let (entry, _) = described_with(3, &[], OWN, |_, request| match request {
+        "CONFIG GET appendfsync" => Some(directive("always")),
+        "CONFIG GET no-appendfsync-on-rewrite" => Some(directive("no")),
+        _ => None,
+    })?;
+    for policy in ["always", "everysec"] {
+        let alone =
+            Cluster::start(1, &slotproof(), &["--appendonly", "yes", "--appendfsync", policy], false)?;
+        let new = alone.nodes[0].address();
+        let (verdict, warnings) =
+            answer(&format!("{entry} add-node {new} --slave --crashes 0 --power-failures 1"))?;
+        assert_eq!(verdict.contains(CONDITION), policy != "always", "{policy}: {verdict}");
+        assert_eq!(warnings.contains(&new), policy != "always", "{policy}: {warnings}");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_failover_names_the_nodes_that_do_not_answer() -> io::Result<()> {
+    for silent in [&[][..], &[1], &[5], &[1, 5]] {
+        let (entry, _) = described_with(4, &[0, 1], OWN, move |node, request| match request {
+            _ if silent.contains(&node) => Some("-NOAUTH no\r\n".into()),
+            "INFO replication" => Some(bulk("master_link_status:up\r\n")),
+            _ => None,
+        })?;
+        let survey = Survey::take(&entry, &Default::default())?;
+        let replica = survey.find(&super::id(4)).expect("it answers").address();
+        let (verdict, warnings) = answer(&format!("{replica} failover --crashes 0"))?;
+        for text in ["as far as it could be checked", "are not lost already"] {
+            assert_eq!(verdict.contains(text), silent.contains(&1), "{silent:?}: {verdict}");
+        }
+        assert_eq!(warnings.contains("is not marked as failed runs"), silent.contains(&5), "{warnings}");
+        let removal = plan(&[&entry, "del-node", &replica, "--crashes", "0"])?;
+        assert_eq!(
+            removal.stderr.contains("no other node suspects it"),
+            !silent.is_empty(),
+            "{}",
+            removal.text()
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn a_replica_without_a_link_is_compared_with_its_master_before_it_leaves() -> io::Result<()> {
+    for (history, keys, text) in [
+        ("old", 1, "SAFE without a fault: "),
+        ("new", 1, "may have the only copy"),
+        ("new", 2, "has nothing that its master has lost: "),
+    ] {
+        let (entry, _) = described_with(3, &[0], VALKEY, move |node, request| {
+            let (history, keys) = if node == 3 { ("old", 2) } else { (history, keys) };
+            let fields = format!("master_replid:{history}\r\nmaster_repl_offset:9\r\ndb1:keys={keys}\r\n");
+            (request == "INFO").then(|| bulk(&format!("{VALKEY}master_link_status:down\r\n{fields}")))
+        })?;
+        let out = plan(&[&entry, "del-node", &super::id(3), "--crashes", "0"])?;
+        assert!(out.text().contains(text), "{history} {keys}: {}", out.text());
     }
     Ok(())
 }

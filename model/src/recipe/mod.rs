@@ -11,7 +11,7 @@
 //! | the guards for Redis and Valkey | [`Method::Guarded`], [`Dissent`], [`Fate`], [`OldCopies`] |
 //! | the wait for epochs | [`Epochs`] |
 //! | the repair of a slot | [`Trouble`] |
-//! | decisions for which a world lacks the facts | [`Settlement`], [`Course`], [`Exclusion`] |
+//! | decisions for which a world lacks the facts | [`Settlement`], [`Course`], [`Exclusion`], [`LastCopy`] |
 //!
 //! ```
 //! use slotproof_model::NodeId;
@@ -29,6 +29,7 @@ mod choices;
 mod epochs;
 mod journal;
 mod old_copies;
+mod removal;
 mod repair;
 mod script;
 mod slot_move;
@@ -39,6 +40,7 @@ pub use choices::{Course, Exclusion, Keep, Readmission, Settlement};
 pub use epochs::Epochs;
 pub use journal::{Fate, is_replicated};
 pub use old_copies::OldCopies;
+pub use removal::{Holding, LastCopy};
 pub use repair::{Diagnosis, Masters, Need, Trouble, share_out, split_at_recovery};
 pub use script::{Attempt, Script};
 pub use slot_move::{Method, Reaction, SlotMove, Stage};

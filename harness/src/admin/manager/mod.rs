@@ -48,6 +48,7 @@ pub(crate) use members::{admit, replicate};
 pub use plan::{Transfer, balance, portions};
 pub use refusal::WayOn;
 pub use removal::del_node;
+pub(crate) use removal::removable;
 pub use saved::SavedViews;
 pub use shell::quote;
 pub(crate) use strangers::{bus_port, introduce};

@@ -1,11 +1,14 @@
-//! The command `del-node`.
+//! The command `del-node`, and the checks that it shares with its plan.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use slotproof_model::NodeId;
+use slotproof_model::recipe::{Holding, LastCopy};
 
+use super::info::Info;
 use super::shell::quote;
-use super::survey::{Absent, Survey, is_address};
+use super::survey::{Member, Survey, is_address};
 use super::{Console, failed};
 use crate::admin::reshard::Access;
 
@@ -13,58 +16,27 @@ use crate::admin::reshard::Access;
 /// only forgotten. Other nodes that do not answer are left out if the cluster has lost them too.
 ///
 /// # Errors
-/// When there is no such node, when it has slots or is getting some, and when a node refuses.
+/// When there is no such node, when it has slots or is getting some, when the last copy of a key may be
+/// deleted, and when a node refuses.
 pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Access) -> io::Result<()> {
     console.say(format_args!(">>> Removing node {node} from cluster {entry}"));
     let mut survey = Survey::take(entry, access)?;
-    let (id, address) = named(&survey, node)?;
-    if survey.missed().any(|absent| absent.id == id) {
-        return Err(failed(format!(
-            "[ERR] Node {address} does not answer, and owns slots or was getting some. Start it, or let a replica replace it: \
-             slotproof cluster info {0} says why none has. If it has no replica and is gone for good, slotproof cluster fix {0} \
-             --fix-with-unreachable-masters gives up its keys. Then run this command again",
-            quote(entry)
-        )));
-    }
-    let owns = |n: &super::Seen| n.id == id && !n.slots.is_empty();
-    let member = survey.member(&id);
-    if member.is_some_and(|m| !m.slots.is_empty()) {
-        return Err(failed(format!("[ERR] Node {address} is not empty! Reshard data away and try again.")));
-    }
-    if let Some(viewer) = survey.members.iter().find(|m| m.view.iter().any(owns)) {
-        return Err(failed(format!(
-            "[ERR] {} still believes that {address} owns slots. First: slotproof cluster fix {}",
-            viewer.address(),
-            quote(entry)
-        )));
-    }
+    let (id, address) = without_slots(&survey, node)?;
     super::jobs::none_at(console, &mut survey, id)?;
-    super::jobs::no_last_copy_at(&mut survey, id)?;
-    // A node that its peers still hear would tell them about the removed node again.
-    let silent: Vec<&Absent> = survey.absent.iter().filter(|a| a.id != id).collect();
-    if let Some(other) = silent.iter().find(|a| !survey.is_suspected(&a.id)) {
-        return Err(failed(format!(
-            "a node that should forget {address} does not answer, and no other node suspects it: {}. If it has ended, run this \
-             command again after the node timeout",
-            other.why
-        )));
+    if let Some(condition) = may_leave(&mut survey, id, &address)? {
+        console.say(format_args!("[WARNING] This keeps all keys only if {condition}."));
     }
-    for other in silent {
+    if survey.members.len() + survey.absent.len() == 1 {
         console.say(format_args!(
-            "[WARNING] {0} does not answer, so it cannot forget {address}. Remove it too. If it starts again instead, \
-             run this command again.",
-            other.address
+            "[WARNING] {address} knows no other node. If a cluster still lists it, run this command with a node of that cluster."
         ));
     }
-    let keys = match survey.peer(&id) {
-        Ok(peer) => peer.shown_keys()?,
-        Err(_) => 0,
-    };
-    if keys > 0 && member_is_master(&survey, &id) {
-        return Err(failed(format!(
-            "[ERR] Node {address} has no slots, but {keys} keys. It cannot be reset. First: slotproof cluster fix {}",
-            quote(entry)
-        )));
+    for other in survey.absent.iter().filter(|a| a.id != id) {
+        console.say(format_args!(
+            "[WARNING] {0} does not answer, so it cannot forget {address}. If it starts again, run this \
+             command again.",
+            other.address
+        ));
     }
     console.detail(format_args!(">>> Sending CLUSTER FORGET messages to the cluster..."));
     let others: Vec<NodeId> = survey.members.iter().map(|m| m.id).filter(|other| *other != id).collect();
@@ -106,6 +78,121 @@ pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Acc
     survey.peer(&id)?.command(&["CLUSTER", "RESET", "SOFT"])
 }
 
+/// Returns the node with this name or address and any condition of [`may_leave`], if `del-node` would remove
+/// it. It does not look for jobs.
+pub(crate) fn removable(survey: &mut Survey, node: &str) -> io::Result<(NodeId, Option<String>)> {
+    let (id, address) = without_slots(survey, node)?;
+    Ok((id, may_leave(survey, id, &address)?))
+}
+
+/// Like [`named`], but fails if the node has slots in any view.
+fn without_slots(survey: &Survey, node: &str) -> io::Result<(NodeId, String)> {
+    let entry = &survey.entry;
+    let (id, address) = named(survey, node)?;
+    if survey.missed().any(|absent| absent.id == id) {
+        return Err(failed(format!(
+            "[ERR] Node {address} does not answer, and owns slots or was getting some. Start it, or let a replica replace it: \
+             slotproof cluster info {0} says why none has. If it has no replica and is gone for good, slotproof cluster fix {0} \
+             --fix-with-unreachable-masters gives up its keys. Then run this command again",
+            quote(entry)
+        )));
+    }
+    let owns = |n: &super::Seen| n.id == id && !n.slots.is_empty();
+    let member = survey.member(&id);
+    if member.is_some_and(|m| !m.slots.is_empty()) {
+        return Err(failed(format!("[ERR] Node {address} is not empty! Reshard data away and try again.")));
+    }
+    if let Some(viewer) = survey.members.iter().find(|m| m.view.iter().any(owns)) {
+        return Err(failed(format!(
+            "[ERR] {} still believes that {address} owns slots. First: slotproof cluster fix {}",
+            viewer.address(),
+            quote(entry)
+        )));
+    }
+    Ok((id, address))
+}
+
+/// Fails if the removal of a node could delete the last copy of a key, or would not last. If the nodes cannot
+/// tell, it returns the condition under which no key is lost.
+fn may_leave(survey: &mut Survey, id: NodeId, address: &str) -> io::Result<Option<String>> {
+    super::jobs::no_last_copy_at(survey, id)?;
+    let (holdings, entry) = (holdings(survey, id)?, quote(&survey.entry));
+    if holdings.get(&id).is_some_and(|it| it.master.is_none() && it.keys > Some(0)) {
+        return Err(failed(format!(
+            "[ERR] Node {address} has no slots, but keys. It cannot be reset. First: slotproof cluster fix {entry}"
+        )));
+    }
+    let doubt = LastCopy::lost_with(id, &holdings);
+    if let Some((replica, sign)) = doubt.filter(|(_, sign)| sign.forbids_removal()) {
+        return Err(failed(last_copy(survey, id, replica, sign)));
+    }
+    // A node that its peers still hear would tell them about the removed node again.
+    match survey.absent.iter().find(|a| a.id != id && !survey.is_suspected(&a.id)) {
+        Some(other) if !survey.is_saved() => Err(failed(format!(
+            "a node that should forget {address} does not answer, and no other node suspects it: {}. If it has ended, run this \
+             command again after the node timeout",
+            other.why.trim_end_matches('.')
+        ))),
+        _ => Ok(doubt.map(|(replica, _)| {
+            format!(
+                "the replica {}, which shows no link, has nothing that its master has lost",
+                survey.called(&replica)
+            )
+        })),
+    }
+}
+
+/// Says why a replica must keep its keys, and what to do.
+fn last_copy(survey: &Survey, leaver: NodeId, replica: NodeId, sign: LastCopy) -> String {
+    let node = quote(&survey.called(&replica));
+    // After RESET the replica knows no other node.
+    let entry = survey.members.iter().find(|m| m.id != replica).map_or(node.clone(), |m| quote(&m.address()));
+    let why = match sign {
+        LastCopy::NoMaster => "no master of its shard answers",
+        _ => "it shows no link to its master, which has fewer keys or is loading them",
+    };
+    let discard = if replica == leaver { "RESET" } else { "REPLICATE with the ID of another master" };
+    let advice = match survey.is_saved() {
+        true => "Plan this on the live cluster".into(),
+        false => format!(
+            "Bring the master back with its data. Or promote the replica, which loses what only the master has: \
+             slotproof cluster failover {node} --takeover, then slotproof cluster fix {entry}\n\
+             To give the replica's keys up, send it CLUSTER {discard}. Then: slotproof cluster del-node {entry} {leaver}"
+        ),
+    };
+    format!(
+        "[ERR] This would empty the replica {node}, which may have the only copy of its keys: {why}.\n{advice}"
+    )
+}
+
+/// Asks a node, its replicas and the chain of its masters about their data.
+fn holdings(survey: &mut Survey, id: NodeId) -> io::Result<BTreeMap<NodeId, Holding>> {
+    let chain = std::iter::successors(Some(id), |it| survey.member(it)?.master);
+    let (chain, is_saved) = (Vec::from_iter(chain.take(survey.members.len())), survey.is_saved());
+    let shard = survey.members.iter_mut().filter(|m| m.master == Some(id) || chain.contains(&m.id));
+    shard.map(|member| Ok((member.id, holding(member, is_saved)?))).collect()
+}
+
+fn holding(member: &mut Member, is_saved: bool) -> io::Result<Holding> {
+    let mut it = Holding::default();
+    it.master = member.master.filter(|_| !member.is_master());
+    if is_saved {
+        // Saved views show neither keys nor links. Their plan says so, and is never SAFE.
+        it.is_linked = true;
+        return Ok(it);
+    }
+    let info = Info::ask(&mut member.peer, &["INFO"])?.unwrap_or_default();
+    it.is_linked = info.field("master_link_status") == Some("up");
+    it.position = info.field("master_replid").map(String::from).zip(info.number("master_repl_offset"));
+    it.keys = match info.field("loading") {
+        Some("1") => None,
+        // INFO also counts the keys that Redis 8 hides.
+        Some(_) => Some(info.keys_of_all_databases()),
+        None => Some(info.keys_of_all_databases().max(member.peer.shown_keys()?)),
+    };
+    Ok(it)
+}
+
 /// Returns the name and the address of the node with this name or address, or of the only node whose
 /// name begins like this. The node need not answer.
 fn named(survey: &Survey, text: &str) -> io::Result<(NodeId, String)> {
@@ -123,8 +210,4 @@ fn named(survey: &Survey, text: &str) -> io::Result<(NodeId, String)> {
             Err(failed(format!("[ERR] {text} stands for {} and for {}: use the whole ID", first.0, second.0)))
         }
     }
-}
-
-fn member_is_master(survey: &Survey, id: &NodeId) -> bool {
-    survey.member(id).is_some_and(super::Member::is_master)
 }

@@ -3,12 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use slotproof_model::NodeId;
+
 use super::cluster::Cluster;
 use super::notes::Notes;
 use super::restarts::WeakFiles;
 use super::snapshot::{Facts, Node, Snapshot};
 use super::words::several;
-use crate::admin::manager::old_votes;
+use crate::admin::manager::{Survey, old_votes};
 use crate::admin::readiness::broken_replica;
 
 /// Returns the warnings that hold for any change of this cluster.
@@ -65,6 +67,22 @@ pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
             .push("nodes that differ from each other in a directive which they do not show".into());
     }
     notes
+}
+
+/// Names the masters that do not answer, because no world has their keys. `gone` is the node that the
+/// change replaces or removes.
+pub(super) fn name_silent_masters(snapshot: &Snapshot, survey: &Survey, gone: NodeId, notes: &mut Notes) {
+    let silent = || snapshot.nodes.iter().filter(|n| n.is_down && n.is_master() && n.id != gone);
+    let missed = BTreeSet::from_iter(survey.missed().map(|absent| absent.id));
+    if let Some(nodes) = several(silent().filter(|n| missed.contains(&n.id))) {
+        notes.conditions.push(format!("the keys of {nodes} are not lost already"));
+        notes.warnings.push(format!(
+            "There is no answer from {nodes}. The plan does not cover the keys of a master that does not answer"
+        ));
+    }
+    if let Some(nodes) = several(silent().filter(|n| !survey.is_suspected(&n.id))) {
+        notes.unchecked.push(format!("what {nodes} will do: a master that no node suspects may still run"));
+    }
 }
 
 /// Takes replicas for running that do not answer this tool, unless the cluster has marked them as

@@ -23,7 +23,7 @@ use crate::admin::resp::info_field;
 #[derive(Clone, Debug)]
 pub(super) struct Successor {
     replica: NodeId,
-    master: NodeId,
+    pub(super) master: NodeId,
     how: manager::Way,
     /// Whether the master does not answer.
     master_is_down: bool,

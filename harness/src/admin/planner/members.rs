@@ -60,11 +60,12 @@ pub(super) fn add(survey: &mut Survey, wanted: &Add, limits: &Limits, way: Way) 
         None if wanted.replica => survey.neediest_master(&id).map(|m| m.id),
         None => None,
     };
-    let (mut snapshot, facts) = Cluster::read(survey)?;
-    let notes = doubts::notes(&snapshot, &facts);
-    let (joining, _) = Cluster::read(&mut new)?;
+    let (mut snapshot, mut facts) = Cluster::read(survey)?;
+    let (joining, of_joiner) = Cluster::read(&mut new)?;
     snapshot.nodes.extend(joining.snapshot.nodes);
     snapshot.settings.extend(joining.settings);
+    facts.extend(of_joiner);
+    let notes = doubts::notes(&snapshot, &facts);
     study::answer(&snapshot, &survey.entry, &[Box::new(Joiner { id, host, master })], (limits, way), notes)
 }
 
@@ -163,32 +164,6 @@ fn delays_left_out(snapshot: &Cluster) -> Vec<&'static str> {
     let meet =
         "the MEET that Valkey repeats after the node timeout, if only one of two nodes knows the other";
     ["a slow replica"].into_iter().chain(repeated_meet(snapshot).first().map(|_| meet)).collect()
-}
-
-impl Leaver {
-    /// Finds the member with this name or address, or the node with this name that does not answer.
-    ///
-    /// # Errors
-    /// When there is no such node, or it is a master with slots or keys.
-    pub(super) fn find(survey: &mut Survey, name: &str) -> io::Result<Self> {
-        if let Some(absent) = survey.absent.iter().find(|a| a.id.as_str() == name.to_lowercase()) {
-            let why = format!("{} has slots: start it, or let a replica replace it", absent.address);
-            return if absent.has_slots { Err(io::Error::other(why)) } else { Ok(Self { id: absent.id }) };
-        }
-        let member = survey.find(name).ok_or_else(|| io::Error::other(format!("there is no node {name}")))?;
-        if !member.slots.is_empty() {
-            let (address, slots) = (member.address(), member.slots.len());
-            return Err(io::Error::other(format!("{address} has {slots} slots: move them away first")));
-        }
-        let (id, address) = (member.id, member.address());
-        if member.is_master() && !survey.is_saved() && has_keys(survey.peer(&id)?)? {
-            let entry = &survey.entry;
-            return Err(io::Error::other(format!(
-                "{address} has no slots, but keys. First: slotproof plan {entry} fix"
-            )));
-        }
-        Ok(Self { id })
-    }
 }
 
 impl Part for Leaver {

@@ -114,18 +114,31 @@ pub fn report_for(
     let way = Way { tool, ..Way::default() };
     let (mut survey, health) = at_rest(entry, access)?;
     let how = (limits, tool, strategy);
-    let part: Box<dyn Part> = match change {
+    let (gone, part, condition): (_, Box<dyn Part>, _) = match change {
         Change::Reshard(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
         Change::Rebalance(wanted) => return plan_moves(survey, &health, |it| wanted.moves(it), how),
         Change::AddNode(wanted) => {
             in_order(&survey, &health)?;
             return members::add(&mut survey, wanted, limits, way);
         }
-        Change::DelNode(name) => Box::new(members::Leaver::find(&mut survey, name)?),
-        Change::Failover(way) => Box::new(failover::Successor::find(&mut survey, *way)?),
+        Change::DelNode(name) => {
+            let (id, condition) = manager::removable(&mut survey, name)?;
+            (id, Box::new(members::Leaver { id }), condition)
+        }
+        Change::Failover(way) => {
+            let successor = failover::Successor::find(&mut survey, *way)?;
+            (successor.master, Box::new(successor), None)
+        }
     };
-    let (snapshot, facts) = Cluster::read(&mut survey)?;
-    study::answer(&snapshot, entry, &[part], (limits, way), doubts::notes(&snapshot, &facts))
+    let (mut snapshot, facts) = Cluster::read(&mut survey)?;
+    let mut notes = doubts::notes(&snapshot, &facts);
+    notes.conditions.extend(condition);
+    doubts::name_silent_masters(&snapshot, &survey, gone, &mut notes);
+    // The worlds of a removal have no elections.
+    if matches!(change, Change::Failover(_)) {
+        doubts::assume_silent_replicas_run(&mut snapshot, &mut notes);
+    }
+    study::answer(&snapshot, entry, &[part], (limits, way), notes)
 }
 
 /// Like [`report_for`], for `reshard --ranges`: these slots move to the master `to`.
@@ -169,7 +182,11 @@ impl SavedCluster {
             Change::AddNode(_) => {
                 Err(io::Error::other("saved views do not show the new node: plan this on the live cluster"))
             }
-            Change::DelNode(name) => self.plan_saved_part(|it| members::Leaver::find(it, name), limits, tool),
+            Change::DelNode(name) => self.plan_saved_part(
+                |it| Ok(members::Leaver { id: manager::removable(it, name)?.0 }),
+                limits,
+                tool,
+            ),
             Change::Failover(way) => {
                 self.plan_saved_part(|it| failover::Successor::find(it, *way), limits, tool)
             }

@@ -70,6 +70,14 @@ pub(super) struct Facts {
 }
 
 impl Facts {
+    /// Adds the facts of further nodes.
+    pub(super) fn extend(&mut self, Self { fields, settings, policies, unlisted_jobs }: Self) {
+        self.fields.extend(fields);
+        self.settings.extend(settings);
+        self.policies.extend(policies);
+        self.unlisted_jobs.extend(unlisted_jobs);
+    }
+
     /// Returns the reply of a node to INFO.
     pub(super) fn info(&self, node: &NodeId) -> Option<&Info> {
         self.fields.get(node).map(|[_, info]| info)
@@ -242,11 +250,13 @@ impl Snapshot {
     }
 
     /// Returns the positions of the replicas that do not answer, but that their master has not marked as
-    /// failed. Each has that master with it.
+    /// failed. If it does not answer either, the other nodes decide. Each has its master with it.
     pub(super) fn silent_replicas(&self) -> impl Iterator<Item = (usize, &Node)> {
         self.nodes.iter().enumerate().filter(|(_, n)| n.is_down).filter_map(|(n, replica)| {
-            let master = self.node(&replica.master?).filter(|m| !m.is_down)?;
-            let runs = master.view.iter().any(|seen| seen.id == replica.id && !seen.flags.any(Flags::FAIL));
+            let master = self.node(&replica.master?)?;
+            let judges = self.nodes.iter().filter(|it| !it.is_down && (master.is_down || it.id == master.id));
+            let mut views = judges.flat_map(|it| &it.view);
+            let runs = views.any(|seen| seen.id == replica.id && !seen.flags.any(Flags::FAIL));
             runs.then_some((n, master))
         })
     }

@@ -91,8 +91,13 @@ impl Info {
 
     /// Returns the number of all keys in database 0. A node without keys has no line for it.
     pub(crate) fn keys(&self) -> usize {
-        let number = |line: &str| line.strip_prefix("keys=")?.split(',').next()?.parse().ok();
-        self.field("db0").and_then(number).unwrap_or(0)
+        self.field("db0").and_then(keys_in).unwrap_or(0)
+    }
+
+    /// Like [`Self::keys`], with the further databases that Valkey 9 can have.
+    pub(crate) fn keys_of_all_databases(&self) -> usize {
+        let lines = self.0.iter().filter(|(name, _)| name.starts_with("db"));
+        lines.filter_map(|(_, line)| keys_in(line)).fold(0, usize::saturating_add)
     }
 
     /// Whether the node writes all its data to a file at the moment.
@@ -135,6 +140,11 @@ impl Info {
     pub(crate) fn hides_keys(&self) -> bool {
         self.version().is_some_and(|(product, version)| product == Product::Redis && version >= [8, 3, 0])
     }
+}
+
+/// Returns the number of keys in the line of a database.
+fn keys_in(line: &str) -> Option<usize> {
+    line.strip_prefix("keys=")?.split(',').next()?.parse().ok()
 }
 
 /// Returns the product and version of a server with these fields of INFO. Returns `None` for

@@ -4,6 +4,7 @@ use std::io;
 use std::net::TcpListener;
 use std::path::Path;
 
+use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program};
 
 use super::{formed, get, has, slotproof_says};
@@ -35,6 +36,51 @@ fn two_dead_nodes_are_removed() -> io::Result<()> {
 #[ignore = "needs Valkey 9.1"]
 fn two_dead_nodes_of_valkey_are_removed() -> io::Result<()> {
     two_dead_nodes(&valkey())
+}
+
+fn last_copy(program: &Program) -> io::Result<()> {
+    let mut cluster = formed(&vec![program.clone(); 5], &["--cluster-replica-no-failover", "yes"])?;
+    let (master, key) = (cluster.nodes[0].id()?, key_of(0, 0));
+    let [dead, entry, first, second] = [0, 1, 3, 4].map(|n| cluster.nodes[n].address());
+    cluster.nodes[0].ask(&format!("SET {key} kept"))?;
+    for replica in &cluster.nodes[3..] {
+        replica.ask(&format!("CLUSTER REPLICATE {master}"))?;
+        cluster.wait("it has the key", |_| Ok(replica.ask("DBSIZE")? == Value::Int(1)))?;
+    }
+    cluster.wait_settled()?;
+    cluster.nodes[0].kill();
+    cluster.wait("the master has failed", |c| {
+        c.all(|n| Ok(n.view()?.iter().any(|seen| seen.id == master && seen.flags.contains(",fail"))))
+    })?;
+    let why = format!("{first}, which may have the only copy");
+    let out = refused(&["del-node", &first, &first], &why);
+    assert!(
+        !out.text().contains(&format!("del-node {first}")),
+        "it knows no node after RESET: {}",
+        out.text()
+    );
+    let plan = slotproof_says(&["plan", "del-node", &entry, &first])?;
+    assert!(plan.status.code() == Some(2) && plan.stderr.contains(&why), "{}", plan.text());
+
+    // These are the two ways out that the error names.
+    cluster.nodes[4].ask("CLUSTER RESET")?;
+    let plan = slotproof_says(&["plan", "del-node", &entry, &second, "--crashes", "0"])?;
+    has(&plan, &format!("There is no answer from {dead}"));
+    done(&["del-node", &entry, &second])?;
+    done(&["failover", &first, "--takeover"])?;
+    cluster.wait("the key is served", |c| Ok(get(&c.nodes[3], &key)?.as_deref() == Some("kept")))
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_replica_of_a_dead_master_is_not_emptied() -> io::Result<()> {
+    last_copy(&slotproof())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn the_replica_of_a_dead_master_of_valkey_is_not_emptied() -> io::Result<()> {
+    last_copy(&valkey())
 }
 
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
