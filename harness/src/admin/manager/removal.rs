@@ -169,11 +169,12 @@ fn last_copy(survey: &Survey, leaver: NodeId, replica: NodeId, sign: LastCopy) -
 fn holdings(survey: &mut Survey, id: NodeId) -> io::Result<BTreeMap<NodeId, Holding>> {
     let chain = std::iter::successors(Some(id), |it| survey.member(it)?.master);
     let (chain, is_saved) = (Vec::from_iter(chain.take(survey.members.len())), survey.is_saved());
+    let has_master = chain.iter().any(|it| survey.member(it).is_some_and(Member::is_master));
     let shard = survey.members.iter_mut().filter(|m| m.master == Some(id) || chain.contains(&m.id));
-    shard.map(|member| Ok((member.id, holding(member, is_saved)?))).collect()
+    shard.map(|member| Ok((member.id, holding(member, is_saved, has_master)?))).collect()
 }
 
-fn holding(member: &mut Member, is_saved: bool) -> io::Result<Holding> {
+fn holding(member: &mut Member, is_saved: bool, has_master: bool) -> io::Result<Holding> {
     let mut it = Holding::default();
     it.master = member.master.filter(|_| !member.is_master());
     if is_saved {
@@ -188,6 +189,8 @@ fn holding(member: &mut Member, is_saved: bool) -> io::Result<Holding> {
         Some("1") => None,
         // INFO also counts the keys that Redis 8 hides.
         Some(_) => Some(info.keys_of_all_databases()),
+        // DBSIZE leaves out the slots that a dead master was getting, and all databases but the first.
+        None if !has_master => None,
         None => Some(info.keys_of_all_databases().max(member.peer.shown_keys()?)),
     };
     Ok(it)
