@@ -178,14 +178,18 @@ fn a_replica_without_a_link_is_compared_with_its_master_before_it_leaves() -> io
 
 #[test]
 fn only_info_shows_that_the_replica_of_a_silent_master_is_empty() -> io::Result<()> {
-    for (has_info, is_silent) in [(false, true), (true, true), (false, false)] {
+    for (has_info, is_silent, expected) in [
+        (false, true, "as a user with +info"),
+        (true, true, "no other node suspects it"),
+        (false, false, "the masters that stay have them all"),
+    ] {
         let (entry, _) = described_with(3, &[1], VALKEY, move |node, request| match request {
             _ if is_silent && node == 1 => Some("-NOAUTH no\r\n".into()),
             "INFO" if node == 3 && !has_info => Some("-NOPERM no\r\n".into()),
             _ => None,
         })?;
         let text = plan(&[&entry, "del-node", &super::id(3), "--crashes", "0"])?.text();
-        assert_eq!(text.contains("may have the only copy"), is_silent && !has_info, "{text}");
+        assert!(text.contains(expected), "{has_info} {is_silent}: {text}");
     }
     Ok(())
 }

@@ -116,7 +116,8 @@ fn without_slots(survey: &Survey, node: &str) -> io::Result<(NodeId, String)> {
 /// tell, it returns the condition under which no key is lost.
 fn may_leave(survey: &mut Survey, id: NodeId, address: &str) -> io::Result<Option<String>> {
     super::jobs::no_last_copy_at(survey, id)?;
-    let (holdings, entry) = (holdings(survey, id)?, quote(&survey.entry));
+    let (Shard { holdings, without_info }, entry) = (shard(survey, id)?, quote(&survey.entry));
+    let without_info = without_info.map(|node| survey.called(&node));
     if holdings.get(&id).is_some_and(|it| it.master.is_none() && it.keys > Some(0)) {
         return Err(failed(format!(
             "[ERR] Node {address} has no slots, but keys. It cannot be reset. First: slotproof cluster fix {entry}"
@@ -124,7 +125,14 @@ fn may_leave(survey: &mut Survey, id: NodeId, address: &str) -> io::Result<Optio
     }
     let doubt = LastCopy::lost_with(id, &holdings);
     if let Some((replica, sign)) = doubt.filter(|(_, sign)| sign.forbids_removal()) {
-        return Err(failed(last_copy(survey, id, replica, sign)));
+        return Err(failed(match without_info {
+            Some(node) => format!(
+                "[ERR] This would empty the replica {}, which may have the only copy of its keys. {node} refuses INFO, \
+                 which counts them. Run this command again as a user with +info",
+                survey.called(&replica)
+            ),
+            None => last_copy(survey, id, replica, sign),
+        }));
     }
     // A node that its peers still hear would tell them about the removed node again.
     match survey.absent.iter().find(|a| a.id != id && !survey.is_suspected(&a.id)) {
@@ -133,6 +141,11 @@ fn may_leave(survey: &mut Survey, id: NodeId, address: &str) -> io::Result<Optio
              command again after the node timeout",
             other.why.trim_end_matches('.')
         ))),
+        _ if without_info.is_some() => Ok(without_info.map(|node| {
+            format!(
+                "the masters that stay have them all ({node} refuses INFO, which shows links and hidden keys)"
+            )
+        })),
         _ => Ok(doubt.map(|(replica, _)| {
             format!(
                 "the replica {}, which shows no link, has nothing that its master has lost",
@@ -165,35 +178,43 @@ fn last_copy(survey: &Survey, leaver: NodeId, replica: NodeId, sign: LastCopy) -
     )
 }
 
-/// Asks a node, its replicas and the chain of its masters about their data.
-fn holdings(survey: &mut Survey, id: NodeId) -> io::Result<BTreeMap<NodeId, Holding>> {
+/// What a node, its replicas and the chain of its masters say about their data.
+#[derive(Default)]
+struct Shard {
+    holdings: BTreeMap<NodeId, Holding>,
+    /// One of them that refuses INFO.
+    without_info: Option<NodeId>,
+}
+
+fn shard(survey: &mut Survey, id: NodeId) -> io::Result<Shard> {
     let chain = std::iter::successors(Some(id), |it| survey.member(it)?.master);
     let (chain, is_saved) = (Vec::from_iter(chain.take(survey.members.len())), survey.is_saved());
     let has_master = chain.iter().any(|it| survey.member(it).is_some_and(Member::is_master));
-    let shard = survey.members.iter_mut().filter(|m| m.master == Some(id) || chain.contains(&m.id));
-    shard.map(|member| Ok((member.id, holding(member, is_saved, has_master)?))).collect()
-}
-
-fn holding(member: &mut Member, is_saved: bool, has_master: bool) -> io::Result<Holding> {
-    let mut it = Holding::default();
-    it.master = member.master.filter(|_| !member.is_master());
-    if is_saved {
-        // Saved views show neither keys nor links. Their plan says so, and is never SAFE.
-        it.is_linked = true;
-        return Ok(it);
+    let mut shard = Shard::default();
+    for member in survey.members.iter_mut().filter(|m| m.master == Some(id) || chain.contains(&m.id)) {
+        let it = shard.holdings.entry(member.id).or_default();
+        it.master = member.master.filter(|_| !member.is_master());
+        if is_saved {
+            // Saved views show neither keys nor links. Their plan says so, and is never SAFE.
+            it.is_linked = true;
+            continue;
+        }
+        let info = Info::ask(&mut member.peer, &["INFO"])?.unwrap_or_else(|_| {
+            shard.without_info = Some(member.id);
+            Info::default()
+        });
+        it.is_linked = info.field("master_link_status") == Some("up");
+        it.position = info.field("master_replid").map(String::from).zip(info.number("master_repl_offset"));
+        it.keys = match info.field("loading") {
+            Some("1") => None,
+            // INFO also counts the keys that Redis 8 hides.
+            Some(_) => Some(info.keys_of_all_databases()),
+            // DBSIZE leaves out the slots that a dead master was getting, and all databases but the first.
+            None if !has_master => None,
+            None => Some(info.keys_of_all_databases().max(member.peer.shown_keys()?)),
+        };
     }
-    let info = Info::ask(&mut member.peer, &["INFO"])?.unwrap_or_default();
-    it.is_linked = info.field("master_link_status") == Some("up");
-    it.position = info.field("master_replid").map(String::from).zip(info.number("master_repl_offset"));
-    it.keys = match info.field("loading") {
-        Some("1") => None,
-        // INFO also counts the keys that Redis 8 hides.
-        Some(_) => Some(info.keys_of_all_databases()),
-        // DBSIZE leaves out the slots that a dead master was getting, and all databases but the first.
-        None if !has_master => None,
-        None => Some(info.keys_of_all_databases().max(member.peer.shown_keys()?)),
-    };
-    Ok(it)
+    Ok(shard)
 }
 
 /// Returns the name and the address of the node with this name or address, or of the only node whose
