@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 use slotproof::admin::manager::Survey;
 use slotproof::lab::cluster::Cluster;
 
-use super::{described_with, directive, plan};
+use super::{LIMIT, described_with, directive, plan, run, tool};
 use crate::support::script::bulk;
 use crate::support::slotproof;
 
@@ -188,7 +188,8 @@ fn only_info_shows_that_the_replica_of_a_silent_master_is_empty() -> io::Result<
             "INFO" if node == 3 && !has_info => Some("-NOPERM no\r\n".into()),
             _ => None,
         })?;
-        let text = plan(&[&entry, "del-node", &super::id(3), "--crashes", "0"])?.text();
+        let words = ["cluster", "del-node", &entry, &super::id(3)];
+        let text = run(&tool().to_string_lossy(), &words, "", LIMIT)?.text();
         assert!(text.contains(expected), "{has_info} {is_silent}: {text}");
     }
     Ok(())
