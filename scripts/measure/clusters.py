@@ -93,3 +93,13 @@ def losses(programs: Programs) -> Blocks:
         "confirmed": table(["fault", *(cell for it in servers for cell in [f"{it.title}: lost", "back"])], confirmed),
         "unconfirmed": table([column, *(it.title for it in servers)], unconfirmed),
     }
+
+
+def repairs(programs: Programs) -> Blocks:
+    """The races of a repair need more rounds than one fault gets in `losses`."""
+    fault, rows = "mover-killed", []
+    columns = ["confirmed keys lost", "deleted keys back", "unconfirmed changes lost", "repair failed", "not struck"]
+    for server in peers(programs):
+        cells = movers(programs, server, "--rounds", 300, "--clusters", 16, "--faults", fault)[fault]
+        rows.append([server.title, *(cells[column] for column in columns)])
+    return {"repairs": table(["server", *columns], rows)}
