@@ -6,6 +6,9 @@
 //! `b8132e00` are of two masters, with and without a hand-over. In `upgrades/OLD-NEW`, two masters
 //! of one release meet, and are replaced in turn by those of a later one.
 
+#[path = "released/3b75ccbe.rs"]
+mod of_3b75ccbe;
+
 use std::fs;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};

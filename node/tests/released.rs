@@ -4,6 +4,8 @@
 //! that changes a format adds a folder.
 
 mod b8132e00;
+#[path = "released/3b75ccbe.rs"]
+mod of_3b75ccbe;
 
 use std::path::Path;
 
