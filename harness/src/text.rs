@@ -37,13 +37,18 @@ fn is_active(c: char) -> bool {
 
 /// Joins lines, and breaks the long ones between words. The rest of such a line is indented.
 pub(crate) fn wrapped(lines: &[String]) -> String {
+    wrapped_under(lines, 4)
+}
+
+/// Like [`wrapped`], and indents the rest of a long line by `indent` columns, at least one.
+pub(crate) fn wrapped_under(lines: &[String], indent: usize) -> String {
     let mut rows = Vec::new();
     for line in lines.iter().flat_map(|text| text.lines()) {
         let mut words = line.split(' ');
         let mut row = words.next().unwrap_or_default().to_string();
         for word in words {
             if row.chars().count() + word.chars().count() >= WIDTH {
-                rows.push(std::mem::replace(&mut row, "   ".into()));
+                rows.push(std::mem::replace(&mut row, " ".repeat(indent.saturating_sub(1))));
             }
             row.extend([" ", word]);
         }

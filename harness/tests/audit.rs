@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::support::script::{Heard, bulk, scripted};
-use crate::support::{Kinds, key_of, ours, refused, started, theirs, tool};
+use crate::support::{Kinds, key_of, no_code_stands_alone, ours, refused, started, theirs, tool};
 use slotproof::admin::audit::{Kind, Report, audit};
 use slotproof::admin::reshard::Access;
 use slotproof::lab::cluster::{Cluster, Node};
@@ -122,6 +122,7 @@ fn named(names: &[&str], text: &str, change: impl Fn(&mut Vec<Fake>)) {
     let report = audit(&entry, &access).expect("a report");
     let (seen, details) = found(&report);
     assert_eq!(seen, names, "{details}");
+    no_code_stands_alone(&report.to_string());
     assert!(details.contains(text), "no {text:?} in {details}");
 }
 
@@ -291,11 +292,11 @@ fn a_refused_directive_is_unknown() -> io::Result<()> {
 #[ignore = "slow"]
 fn hosts_and_versions_that_are_a_risk_are_found() {
     case(&[Kind::ShardOnOneHost], "are on host 127.0.0.1", |n| n[3].host = "127.0.0.1");
-    case(&[Kind::MajorityOnOneHost], "1 of 3 masters would be left to vote, and 2 have to", |n| {
+    case(&[Kind::MajorityOnOneHost], "1 of 3 masters would be left to vote, and 2 votes are needed", |n| {
         n[1].host = "127.0.0.1";
     });
     case(&[Kind::KnownBug], "Redis 7.0.15 at 1 node", |n| n[2].info = "redis_version:7.0.15\r\n");
-    case(&[Kind::KnownBug], "H33 (not in 8.0.5)", |n| {
+    case(&[Kind::KnownBug], "never wins (H33, fixed in 8.0.5)", |n| {
         n[2].info = "redis_version:7.2.4\r\nvalkey_version:8.0.4\r\n";
     });
 }

@@ -1,4 +1,4 @@
-//! Tests of what an installation needs: a version, completions and man pages.
+//! Tests of what an installation needs: a version, help, completions and man pages.
 
 use std::io;
 use std::time::Duration;
@@ -33,5 +33,45 @@ fn completions_and_man_pages_know_the_commands() -> io::Result<()> {
     let file = dir.path().join("file");
     std::fs::write(&file, "")?;
     assert_eq!(says(&["man", &file.to_string_lossy()])?.status.code(), Some(1));
+    Ok(())
+}
+
+/// Words that no help may use, each with the word to use instead.
+const BANNED: &[(&[&str], &str)] = &[
+    (&["node ends", "master ends", "replica ends", "source ends", "target ends"], "crashes"),
+    (&["dies", "died", "death", "deaths"], "fails permanently"),
+    (&["for good", "for ever"], "permanently, forever"),
+    (&["a cut", "cuts", "cut out", "cut in", "cut off from", "connections are cut"], "partition"),
+    (&["rights"], "permissions"),
+    (&["the way", "other way", "ways"], "method"),
+    (&["scenario", "scenarios", "small model", "small models"], "world"),
+    (&["stale header", "stale headers", "outdated heartbeat", "outdated heartbeats"], "stale heartbeat"),
+    (&["stands still"], "stalls"),
+    (&["is over", "was over", "runs out"], "times out"),
+    (&["mend", "all the same", "anew"], "fix, anyway, again"),
+];
+
+#[test]
+fn no_help_uses_a_banned_word() -> io::Result<()> {
+    let mut commands = vec![String::new(), " reshard".into()];
+    let mut mistakes = Vec::new();
+    let mut read = Vec::new();
+    while let Some(command) = commands.pop() {
+        let help = says(&Vec::from_iter(command.split_whitespace().chain(["--help"])))?.success()?.stdout;
+        let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+        let names = listed.map_while(|line| line.strip_prefix("  ")?.split(' ').next());
+        let names = names.filter(|name| !["", "help"].contains(name));
+        commands.extend(names.map(|name| format!("{command} {name}")));
+        // Flags, placeholders, paths and names in backticks keep their marks, so they never match.
+        let words = help.split_whitespace().map(|word| word.trim_matches(['.', ',', ':', ';', '(', ')']));
+        let prose = format!(" {} ", Vec::from_iter(words).join(" ").to_lowercase());
+        for (banned, better) in BANNED {
+            let used = banned.iter().filter(|word| prose.contains(&format!(" {word} ")));
+            mistakes.extend(used.map(|word| format!("slotproof{command}: write {better:?} for {word:?}")));
+        }
+        read.push(command);
+    }
+    assert!(read.contains(&" cluster fix".into()), "{read:?}");
+    assert!(mistakes.is_empty(), "{mistakes:#?}");
     Ok(())
 }

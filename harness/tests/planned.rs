@@ -13,7 +13,8 @@ use std::net::TcpListener;
 
 use crate::support::script::{Heard, bulk, scripted};
 use crate::support::{
-    LIMIT, PLAN_LIMIT, done, operate, ours, refused, says, slotproof, started, tool, with_rules_of_redis,
+    LIMIT, PLAN_LIMIT, done, no_code_stands_alone, operate, ours, refused, says, slotproof, started, tool,
+    with_rules_of_redis,
 };
 use slotproof::admin::resp::Value;
 use slotproof::lab::cluster::{Cluster, Node, Program};
@@ -21,7 +22,11 @@ use slotproof::lab::tools::{Output, run};
 
 /// Runs `slotproof plan --verbose WORDS...` with its usual time limit.
 fn plan_in_time(words: &[&str]) -> io::Result<Output> {
-    run(&tool().to_string_lossy(), &[&["plan", "--verbose"], words].concat(), "", LIMIT)
+    let out = run(&tool().to_string_lossy(), &[&["plan", "--verbose"], words].concat(), "", LIMIT)?;
+    if !words.contains(&"--json") {
+        no_code_stands_alone(&out.stdout);
+    }
+    Ok(out)
 }
 
 /// Runs `slotproof plan --verbose WORDS...` to the end.
@@ -152,7 +157,7 @@ fn planned(replicas: &[usize], info: &'static str, options: &[&str]) -> io::Resu
 fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
     says(
         &planned(&[0], OWN, &["--migration", "key-by-key"])?.success()?,
-        &["ends for good while keys move, and its replica", "replaces it, and that replica is slow: "],
+        &["fails permanently while keys move, and its replica", "replaces it, and that replica is slow: "],
     );
     for info in [REDIS, VALKEY] {
         let out = planned(&[0], info, &[])?;
@@ -163,7 +168,7 @@ fn a_reshard_survives_the_end_of_its_source() -> io::Result<()> {
     for part in [
         "\nNOT SAFE against one crash: clients do not find keys until the cluster is repaired.",
         "\n    Read: slotproof explain S6m H11\n",
-        "\nEach of these ways avoids a part of it",
+        "\nEach of these remedies avoids a part of it",
         "\n    - Use slotproof cluster in place of redis-cli",
     ] {
         assert!(out.stdout.contains(part), "no {part:?} in {}", out.text());
@@ -193,7 +198,7 @@ fn a_search_that_is_not_complete_is_not_called_safe() -> io::Result<()> {
     let entry = described(3, &[0, 1], OWN)?;
     let words = [&entry, "reshard", "--from", &id(0), "--to", &id(1), "--migration", "key-by-key"];
     let out = plan_in_time(&[&words[..], &["--max-time", "0s"]].concat())?;
-    says(&out, &["\nUNKNOWN against one crash: ", "(the time was over)"]);
+    says(&out, &["\nUNKNOWN against one crash: ", "(the search timed out)"]);
     assert!(out.status.code() == Some(3) && !out.stdout.contains("SAFE"), "{}", out.text());
     Ok(())
 }
@@ -206,10 +211,10 @@ fn a_reshard_survives_the_end_of_its_target_only_with_hardened_rules() -> io::Re
     says(
         &out,
         &[
-            " ends for good: ",
-            " ends and starts again: ",
-            " ends until after the node timeout: ",
-            "another master ends for good, and its replica",
+            " fails permanently: ",
+            " crashes and restarts: ",
+            " crashes and restarts only after the node timeout: ",
+            "another master fails permanently, and its replica",
             "replaces it, and that replica is slow: ",
         ],
     );
@@ -262,7 +267,7 @@ fn plan_changes(program: &Program) -> io::Result<()> {
     }
     let faults = ["--crashes", "0", "--power-failures", "1", "--cuts", "1"];
     let out = plan(&[&[&*first, "del-node", &empty], &faults[..]].concat())?;
-    let verdict = "SAFE against one power failure or one cut of the network";
+    let verdict = "SAFE against one power failure or one network partition";
     assert!(out.stdout.contains(verdict), "{}", out.text());
     says(&plan(&[&first, "del-node", &empty, "--crashes", "2"])?.success()?, &["\nSAFE against 2 crashes"]);
     assert_eq!(owners()?, before, "a plan changes nothing");

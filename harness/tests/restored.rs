@@ -556,7 +556,7 @@ fn a_node_stays_out_while_its_copy_runs() -> io::Result<()> {
 fn without_master() -> io::Result<(Cluster, usize)> {
     let (mut cluster, other) = with_backup_of_replica("15000")?;
     cluster.nodes[0].restart()?;
-    logs(&cluster, 0, "To join all the same: CONFIG SET cluster-start-asks-peers no")?;
+    logs(&cluster, 0, "To join anyway: CONFIG SET cluster-start-asks-peers no")?;
     cluster.nodes[0].ask("CONFIG SET cluster-start-asks-peers no")?;
     cluster.wait("it has joined", |c| c.nodes[0].id().map(|_| true))?;
     let (first, second) = (cluster.nodes[0].id()?, cluster.nodes[other].id()?);

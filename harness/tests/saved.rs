@@ -112,8 +112,8 @@ fn a_damaged_or_ambiguous_text_is_refused_with_its_line() {
     let stranger = format!("{} 127.0.0.9:7000@17000 master - 0 0 0 connected\n", id(9));
     for (text, why) in [
         ("ERR This instance has cluster support disabled".into(), "it has no line of CLUSTER NODES"),
-        (view(0)[5..].into(), "line 1: the line of a node is cut"),
-        (each_line(&view(0), |line| line[..80].into()), "line 1: the line of a node is cut"),
+        (view(0)[5..].into(), "line 1: the line of a node is truncated"),
+        (each_line(&view(0), |line| line[..80].into()), "line 1: the line of a node is truncated"),
         (view(0).replace("myself,", ""), "no node has the flag myself"),
         (view(0).replace("-16383", "-16384"), "line 1: \"16001-16384\" does not fit"),
         (view(0).replace("0-5460", "0-5461"), "lines 5 and 6 both have slot 5461"),

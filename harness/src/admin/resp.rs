@@ -88,7 +88,7 @@ impl Connection {
     /// Like [`Self::open`], with TLS if `tls` is present.
     pub fn open_with(address: &str, patience: Duration, tls: Option<&Tls>) -> io::Result<Self> {
         let (host, port) = split_address(address)
-            .ok_or_else(|| io::Error::other(format!("{address:?} is no address: host:port is one")))?;
+            .ok_or_else(|| io::Error::other(format!("{address:?} is not an address: use host:port")))?;
         let mut last = io::Error::other(format!("{host:?} has no address"));
         for target in (host, port).to_socket_addrs()? {
             let limit = patience.min(CONNECT_LIMIT);

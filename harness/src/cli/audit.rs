@@ -19,9 +19,9 @@ Exit status:
 /// Read every node of a cluster and report what is wrong. Nothing is changed.
 ///
 /// The report names facts on which nodes disagree, slots that are open or have no owner, and keys
-/// that no client finds. It lists atomic migrations that run, are stuck or have failed. It also names
-/// replicas without data, and hosts whose loss would cost a whole shard or the majority of the
-/// masters. `slotproof cluster fix` repairs most of these faults.
+/// that no client finds. It lists atomic migrations that run, are stuck or have failed. It also
+/// names replicas without data, and hosts whose loss would cost a whole shard or the majority of
+/// the masters. `slotproof cluster fix` repairs most of these problems.
 #[derive(Args, Debug)]
 #[command(after_help = STATUSES)]
 pub(crate) struct Audit {
@@ -35,11 +35,12 @@ pub(crate) struct Audit {
     /// Print the report as one JSON object.
     #[arg(long)]
     json: bool,
-    /// Leave out findings of this kind, for example shard-on-one-host. May be given several times,
-    /// or with commas.
+    /// Leave out problems or risks of this kind, for example shard-on-one-host. May be given
+    /// several times, or with commas.
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = kind)]
     ignore: Vec<String>,
-    /// How long a node may take for one reply, like 10s. A node that takes longer is a finding.
+    /// How long a node may take for one reply, like 10s. A node that takes longer is reported as a
+    /// problem.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = limits::duration)]
     timeout: Duration,
 }
@@ -74,7 +75,7 @@ pub(crate) fn run(args: &Audit) -> ExitCode {
 /// Describes a kind of finding, for `slotproof explain`.
 pub(super) fn explain(name: &str) -> Option<String> {
     let about = kinds().into_iter().find(|about| about.name.eq_ignore_ascii_case(name))?;
-    let level = if about.level == Level::Fault { "fault" } else { "risk" };
+    let level = if about.level == Level::Fault { "problem" } else { "risk" };
     let mut text = format!(
         "{}, a {level} that slotproof audit reports\n\n{}\n\nTo do: {}.\n",
         about.name, about.meaning, about.remedy

@@ -135,8 +135,9 @@ pub(super) struct Moves {
     #[arg(long, alias = "cluster-timeout", value_name = "MS",
           value_parser = clap::value_parser!(u64).range(1..=86_400_000))]
     timeout: Option<u64>,
-    /// Number of keys that one MIGRATE moves. By default it begins with 10, and grows up to 1000
-    /// while a MIGRATE takes few milliseconds.
+    /// Number of keys that one MIGRATE moves. By default a batch begins with 10 keys, and grows up
+    /// to 1000 while a MIGRATE takes under 2 ms. Between masters of Valkey or Redis of which one
+    /// has a replica, it stays at 10, or has 200 while a replica of the source lags.
     #[arg(long, alias = "cluster-pipeline", value_name = "KEYS",
           value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pipeline: Option<u32>,
@@ -160,9 +161,10 @@ impl From<&Moves> for MoveOptions {
 // How slots move, and what is explored before.
 #[derive(Args, Debug)]
 pub(super) struct Planning {
-    /// How slots move: atomic, key-by-key, or auto. Atomic is the hand-over of Slotproof, or the migration
-    /// of Valkey 9 or Redis 8.4. With auto, slots move by hand-over if all their nodes have it, and
-    /// between masters of Valkey or Redis key by key, with guards. --timeout, --pipeline and --replace choose key-by-key.
+    /// The method of moving slots: atomic, key-by-key, or auto. Atomic is the hand-over of
+    /// Slotproof, or the migration of Valkey 9 or Redis 8.4. With auto, slots move by hand-over if
+    /// all their nodes have it, and between masters of Valkey or Redis key by key, with guards.
+    /// --timeout, --pipeline and --replace choose key-by-key.
     #[arg(long, value_name = "WAY", default_value_t = Strategy::Auto)]
     migration: Strategy,
     /// Cancel a job of an atomic migration that makes no progress for this time.
@@ -233,13 +235,13 @@ pub(super) struct SlotList(pub(super) Vec<u16>);
 
 fn slot_ranges(text: &str) -> Result<SlotList, String> {
     let slots = slotproof::admin::reshard::ranges(text);
-    slots.map(SlotList).ok_or_else(|| "ranges of slots from 0 to 16383 are wanted, such as 0-99,200".into())
+    slots.map(SlotList).ok_or_else(|| "use ranges of slots from 0 to 16383, such as 0-99,200".into())
 }
 
 /// Reads `ID=WEIGHT`.
 fn weight(text: &str) -> Result<(String, f64), String> {
     let (name, weight) = text.split_once('=').ok_or("ID=WEIGHT is wanted")?;
-    let weight: f64 = weight.parse().map_err(|_| format!("{weight:?} is no number"))?;
+    let weight: f64 = weight.parse().map_err(|_| format!("{weight:?} is not a number"))?;
     if weight.is_finite() && weight >= 0.0 {
         Ok((name.into(), weight))
     } else {

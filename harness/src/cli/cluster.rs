@@ -45,7 +45,9 @@ enum Command {
         #[arg(long, alias = "cluster-yes")]
         yes: bool,
     },
-    /// Report what is wrong with a cluster. The exit status is 0 only if nothing is.
+    /// Check that all nodes answer and agree, that each slot has an owner and is not open, and that
+    /// no key is misplaced and no job is stuck. The exit status is 0 if these checks find no
+    /// problem. `slotproof audit` checks more, such as the links and the data of replicas.
     Check {
         #[command(flatten)]
         at: Entry,
@@ -98,8 +100,8 @@ enum Command {
         #[command(flatten)]
         how: Fixing,
     },
-    /// Let the given replica replace its master. No acknowledged write is lost, unless --force or
-    /// --takeover is given.
+    /// Let the given replica replace its master. No acknowledged write is lost, unless one of the
+    /// two crashes meanwhile, or --force or --takeover is given.
     Failover {
         /// The replica: host:port, or host port.
         #[command(flatten)]

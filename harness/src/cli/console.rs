@@ -64,13 +64,13 @@ impl Terminal {
 
 fn interrupt() {
     if STATE.compare_exchange(MOVING, STOPPING, Ordering::SeqCst, Ordering::SeqCst).is_ok() {
-        out::mistake("stopping after this step; press Ctrl-C again to end at once");
+        out::mistake("stopping after this step; press Ctrl-C again to exit at once");
         return;
     }
     if STATE.load(Ordering::SeqCst) == STOPPING {
         out::mistake(
-            "ended in the middle of a step. slotproof cluster check shows what is open, and fix finishes it. \
-             To finish create or add-node, run the same command again",
+            "stopped in the middle of a step. slotproof cluster check shows what is open, and fix finishes \
+             it. To finish create or add-node, run the same command again",
         );
     }
     std::process::exit(INTERRUPTED.into());

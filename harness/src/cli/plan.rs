@@ -30,7 +30,7 @@ Exit status:
   0  safe: clients find every key that they have written
   1  not safe
   2  wrong arguments, the change is not possible, or a node does not answer
-  3  nothing was found, but the time was over, a node has refused a check, the theorem of the hand-over does not apply, or only saved views were read";
+  3  nothing was found, but a search was cut off, a node has refused a check, the theorem of the hand-over does not apply, or only saved views were read";
 
 /// The exit status if not everything was explored.
 const NOT_FINISHED: u8 = 3;
@@ -51,9 +51,10 @@ const OF_FIX: [(&str, Option<&str>); 8] = [
 ///
 /// Write `plan` in the place of `cluster` in the command that you mean to run.
 ///
-/// The cluster is not changed. Its state becomes the start of small models, in which the orders of
-/// messages, commands, requests of clients and faults are explored. The answer lists what they leave out.
-/// A hand-over between Slotproof nodes needs no search: the plan checks the assumptions of its theorem.
+/// The cluster is not changed. Its state becomes the start of worlds: models of a few nodes, in
+/// which the orders of messages, commands, requests of clients and faults are explored. The answer
+/// lists what they leave out. A hand-over between Slotproof nodes needs no search: the plan checks
+/// the assumptions of its theorem.
 #[derive(Args, Debug)]
 #[command(after_help = STATUSES)]
 pub(crate) struct Plan {
@@ -77,17 +78,17 @@ pub(crate) struct Plan {
     /// what was on its disk.
     #[arg(long, value_name = "N", default_value_t = 0, global = true, value_parser = clap::value_parser!(u8).range(0..=3))]
     power_failures: u8,
-    /// Number of times that a node may be cut off from the others in one run, each time for less
-    /// than the node timeout.
+    /// Number of times that a node may be partitioned from the others in one run, each time for
+    /// less than the node timeout.
     #[arg(long, value_name = "N", default_value_t = 0, global = true, value_parser = clap::value_parser!(u8).range(0..=3))]
     cuts: u8,
     /// The tool that would make the change: slotproof, redis-cli or valkey-cli. They send different
     /// commands.
     #[arg(long, value_name = "TOOL", default_value = "slotproof", global = true)]
     by: Tool,
-    /// The way in which slots move: atomic, key-by-key, or auto. With auto the verdict is about the way
-    /// that the tool would take: the hand-over between Slotproof nodes, the guarded move between
-    /// masters of Valkey or Redis, and otherwise the safer of both.
+    /// The method of moving slots: atomic, key-by-key, or auto. With auto the verdict is about the
+    /// method that the tool would use: the hand-over between Slotproof nodes, the guarded move
+    /// between masters of Valkey or Redis, and otherwise the safer of both.
     #[arg(long, value_name = "WAY", default_value = "auto", global = true)]
     migration: Strategy,
     /// Time limit for all searches together, for example 45s.
@@ -99,7 +100,7 @@ pub(crate) struct Plan {
     /// Print the answer as one JSON object.
     #[arg(long, global = true)]
     json: bool,
-    /// Write the small models as scenario files into this directory. `slotproof check` can explore
+    /// Write the worlds of the plan as files into this directory. `slotproof check` can explore
     /// them. A hand-over has none.
     #[arg(long, value_name = "DIR", global = true)]
     worlds: Option<PathBuf>,
@@ -274,7 +275,7 @@ fn work(args: &Plan) -> io::Result<ExitCode> {
     }?;
     if is_given("no_plan") {
         out::aside(
-            "This plan is for the command without --no-plan, which skips checks and may take another way.",
+            "This plan is for the command without --no-plan, which skips checks and may use another method.",
         );
     }
     let words = args.words(if saved.is_some() { &report.answer.entry } else { &entry }, node);

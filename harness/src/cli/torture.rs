@@ -14,7 +14,8 @@ use slotproof::lab::torture::{AnyFault, Outcome, Plan, Report, movers, run_among
 use super::out;
 
 /// Inject faults into a real cluster while clients write, and check that no data is lost. Nodes are
-/// killed, paused, crowded and promoted, connections are cut, and disks and caches are filled.
+/// killed, paused, flooded with clients and promoted, the network is partitioned, and disks and
+/// caches are filled.
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Torture {
@@ -97,9 +98,9 @@ fn all(args: &Torture) -> Result<bool, Box<dyn std::error::Error>> {
     tell(&report, &rounds);
     if revived > 0 {
         out::line(format_args!(
-            "{revived} deleted keys came back, because the source of a move died while its replica stood still, \
-             or its target died. \
-             That is excused: no rule prevents it while keys move one by one."
+            "{revived} deleted keys came back, because the source of a move crashed while its replica was \
+             stalled, or its target crashed. That is expected: no rule prevents it while keys move one by \
+             one."
         ));
     }
     if !args.no_replay {
@@ -109,7 +110,8 @@ fn all(args: &Torture) -> Result<bool, Box<dyn std::error::Error>> {
                 replayed.violations.iter().take(10).for_each(|v| out::line(format_args!("VIOLATED: {v}")));
                 if let [first, ..] = &replayed.unavoidable[..] {
                     out::line(format_args!(
-                        "{} times a node counted a master that had just been replaced (slotproof explain H53): {first}",
+                        "{} times a node counted the failure report of a master that had just been \
+                         replaced (slotproof explain H53): {first}",
                         replayed.unavoidable.len()
                     ));
                 }
@@ -136,7 +138,8 @@ fn all(args: &Torture) -> Result<bool, Box<dyn std::error::Error>> {
 
 /// Prints the last line, and returns `good`.
 fn conclude(good: bool, begun: Instant, seed: u64) -> bool {
-    let verdict = if good { "Nothing was lost without an excuse" } else { "NOT everything is as expected" };
+    let verdict =
+        if good { "Nothing was lost that the guarantees cover" } else { "NOT everything is as expected" };
     out::line(format_args!("{verdict}, after {:.0} s (seed {seed}).", begun.elapsed().as_secs_f64()));
     good
 }

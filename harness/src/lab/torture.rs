@@ -178,7 +178,7 @@ pub fn run_among(
             *report.rounds.entry(fault).or_default() += 1;
         }
         told(&format!(
-            "{name}: {} changes, {} confirmed, {} lost with an excuse, {} violations",
+            "{name}: {} changes, {} confirmed, {} lost as the guarantees allow, {} violations",
             report.changes,
             report.confirmed,
             report.excused.changes,

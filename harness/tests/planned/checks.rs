@@ -248,7 +248,7 @@ fn a_replica_that_lacks_a_write_is_not_counted_on() -> io::Result<()> {
     both_refuse(&entry, &id(0), &id(2), &[why, "del-node"])?;
     let out =
         plan(&[&[&entry, "reshard"][..], &moving(&id(0), &id(1)), &["--migration", "key-by-key"]].concat())?;
-    says(&out, &[why, "another master ends for good, and is not replaced"]);
+    says(&out, &[why, "another master fails permanently, and is not replaced"]);
     let replica = out.stdout.split("The replica ").nth(1).and_then(|rest| rest.split(' ').next());
     let out = plan(&[replica.expect("it is named"), "failover", "--force"])?;
     assert!(out.status.code() == Some(2) && out.stderr.contains("cannot be promoted"), "{}", out.text());

@@ -181,7 +181,7 @@ fn only_info_shows_that_the_replica_of_a_silent_master_is_empty() -> io::Result<
     for (has_info, is_silent, expected) in [
         (false, true, "as a user with +info"),
         (true, true, "no other node suspects it"),
-        (false, false, "the masters that stay have them all"),
+        (false, false, "the remaining masters have all keys"),
     ] {
         let (entry, _) = described_with(3, &[1], VALKEY, move |node, request| match request {
             _ if is_silent && node == 1 => Some("-NOAUTH no\r\n".into()),

@@ -6,7 +6,9 @@ use serde_json::Value as Json;
 use slotproof::lab::tools::{Output, run};
 
 use super::{OWN, REDIS, described, id};
-use crate::support::{LIMIT, PLAN_LIMIT, fits_a_screen, ours, says, slotproof, started, tool};
+use crate::support::{
+    LIMIT, PLAN_LIMIT, fits_a_screen, no_code_stands_alone, ours, says, slotproof, started, tool,
+};
 
 fn answer(line: &str) -> io::Result<Output> {
     run(&tool().to_string_lossy(), &Vec::from_iter(line.split_whitespace()), "", LIMIT)
@@ -17,6 +19,7 @@ fn answer(line: &str) -> io::Result<Output> {
 fn short(line: &str) -> io::Result<Output> {
     let mut out = answer(line)?;
     fits_a_screen(&out);
+    no_code_stands_alone(&out.stdout);
     out.stdout = out.stdout.replace("\n    ", " ");
     Ok(out)
 }
@@ -46,7 +49,7 @@ fn the_condition_of_a_verdict_stands_below_it_also_with_sixteen_masters() -> io:
             "have moved there are lost",
         ],
     );
-    says(&out, &["\nNot covered:\n  - the end of a master without a replica"]);
+    says(&out, &["\nNot covered:\n  - a permanent failure of a master without a replica"]);
     says(&answer(&format!("{line} --verbose"))?, &[&both, "\nNot tried:\n    - "]);
     Ok(())
 }
@@ -60,10 +63,14 @@ fn each_risk_has_its_line() -> io::Result<()> {
     let (out, whole) = (short(&line)?, json(&line)?);
     says(
         &out,
-        &[whole["verdict"].as_str().expect("a verdict"), "\n  - Lost key: ", "for good while keys move"],
+        &[
+            whole["verdict"].as_str().expect("a verdict"),
+            ", a key can be lost (slotproof explain H",
+            "permanently while keys move",
+        ],
     );
     for loss in whole["migration"]["ways"][0]["losses"].as_array().expect("a list") {
-        says(&out, &[&format!(": {}", loss["fault"].as_str().expect("a fault"))]);
+        says(&out, &[&format!("\n  - If {}", loss["fault"].as_str().expect("a fault"))]);
     }
     assert!(next(&out).starts_with("plan reshard") && next(&out).contains("--verbose"), "{}", out.text());
     Ok(())

@@ -115,8 +115,8 @@ fn an_older_node_matters_only_in_the_two_shards_and_its_risk_can_be_accepted() -
 fn crashes_are_counted_against_the_targets_nodes_and_the_voters() -> io::Result<()> {
     for (masters, replicas, survived, harm, text) in [
         (5, &[0, 0, 1][..], 1, "key-lost", "has 1 replica, and"),
-        (5, &[0], 1, "key-lost", "does not end for good"),
-        (3, &[0, 1, 2], 2, "unreachable", "unless the crashes would harm them"),
+        (5, &[0], 1, "key-lost", "does not fail permanently"),
+        (3, &[0, 1, 2], 2, "unreachable", "unless the crashes would harm these keys"),
         (2, &[0, 1], 1, "unreachable", "while fewer than three have slots"),
     ] {
         let entry = described(masters, replicas, OWN)?;
@@ -155,7 +155,7 @@ fn a_target_with_weaker_files_is_named() -> io::Result<()> {
     })?;
     let json = judged(&entry, &[], "SAFE")?;
     assert!(json["warnings"].to_string().contains("with appendfsync no"));
-    assert!(json["verdict"].to_string().contains("does not start again from its weaker files"), "{json}");
+    assert!(json["verdict"].to_string().contains("does not restart from its weaker files"), "{json}");
     Ok(())
 }
 

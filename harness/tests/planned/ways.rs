@@ -149,7 +149,7 @@ fn a_directive_that_is_not_shown_is_tried_with_both_values() -> io::Result<()> {
         })?;
         let (json, _) = planned(&entry, &[])?;
         assert_eq!(json["warnings"].to_string().contains("require-full-coverage"), value.is_none());
-        let is_death = |it: &&Json| it["fault"] == "another master ends for good, and is not replaced";
+        let is_death = |it: &&Json| it["fault"] == "another master fails permanently, and is not replaced";
         let world = json["trials"].as_array().and_then(|all| all.iter().find(is_death));
         Ok::<_, io::Error>(world.and_then(|it| it["states"].as_u64()).expect("a number"))
     };

@@ -53,7 +53,7 @@ fn users(servers: &[&str]) -> String {
         ("app", "~{*}:* +@all -@dangerous".into()),
         ("auditor", listed(&["audit"])),
         ("resharder", listed(&["plan", "reshard by hand-over", "reshard key by key"])),
-        ("replacer", rights(REPLACING_PAGE, &["Rights"], servers)),
+        ("replacer", rights(REPLACING_PAGE, &["Permissions"], servers)),
         ("replica", listed(&["replica", "migration"])),
     ];
     let lines = users.map(|(name, rights)| format!("user {name} on >{name} {rights}\n"));

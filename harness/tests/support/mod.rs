@@ -147,3 +147,35 @@ pub(crate) fn checked(cluster: &Cluster, keys: usize) -> io::Result<()> {
     }
     Ok(())
 }
+
+/// Checks that each code such as H47 or S6m is in brackets after its meaning, or is an argument of
+/// `slotproof explain`.
+#[track_caller]
+pub(crate) fn no_code_stands_alone(text: &str) {
+    assert_eq!(bare_code(text), None, "a code stands without its meaning in {text}");
+}
+
+fn bare_code(text: &str) -> Option<&str> {
+    let mut before = "";
+    for word in text.split_whitespace() {
+        let name = word.trim_matches(['(', ')', ',', '.', ':', ';', '`']);
+        let number = name.strip_prefix(['H', 'S', 'L']).map(|rest| rest.trim_end_matches(char::is_lowercase));
+        if number.is_none_or(|number| number.parse::<u8>().is_err()) {
+            before = word;
+            continue;
+        }
+        let follows_meaning = word.starts_with('(') && !before.is_empty() && !before.ends_with([':', '-']);
+        if !follows_meaning && before != "explain" {
+            return Some(name);
+        }
+    }
+    None
+}
+
+#[test]
+fn a_code_without_its_meaning_is_noticed() {
+    assert_eq!(bare_code("Breaks: S6m AckedKeyReachable"), Some("S6m"));
+    assert_eq!(bare_code("a key is lost (H02), H03"), Some("H03"));
+    assert_eq!(bare_code("Risk: (H02)"), Some("H02"));
+    assert_eq!(bare_code("clients find every key (S6). Read: slotproof explain S6 H40b"), None);
+}

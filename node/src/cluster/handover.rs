@@ -166,9 +166,9 @@ impl Cluster {
             |id: &NodeId| self.core.peer(id).is_some_and(|peer| !peer.is_pfail() && !peer.is_fail());
         let silent: Vec<String> = terms.voters().filter(|id| !answers(id)).map(|id| id.to_string()).collect();
         format!(
-            "Hand-over {} of {} slots is not decided, and their clients wait. It needs {} of its {} voters, with room \
-             on their disks. Out of reach: {}. If a majority is lost for good, CLUSTER CANCELSLOTMIGRATIONS FORCE \
-             decides without it, and may lose writes.",
+            "Hand-over {} of {} slots is not decided, and their clients wait. It needs {} of its {} \
+             voters, with room on their disks. Out of reach: {}. If a majority has failed permanently, \
+             CLUSTER CANCELSLOTMIGRATIONS FORCE decides without it, and may lose writes.",
             terms.job,
             terms.slots.len(),
             terms.majority(),

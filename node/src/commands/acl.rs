@@ -10,7 +10,7 @@ use crate::resp::{Reply, parse_i64};
 
 /// The commands of this family.
 pub(super) const SPECS: &[Spec] = &[Spec::new("acl", -2, "", "slow", acl_help)
-    .about("server", "6.0.0", "Manages users and their rights.")
+    .about("server", "6.0.0", "Manages users and their permissions.")
     .subs(SUBS)];
 
 const OPEN: &str = "noscript loading stale";

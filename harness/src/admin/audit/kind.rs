@@ -122,7 +122,7 @@ impl From<Further> for About {
                 Fault,
                 "A replica has a connection to its master, and does not keep up. A failover loses what it lacks.",
                 &["S6m"],
-                "See whether the replica is paused or overloaded, and whether its network is too slow",
+                "Check whether the replica is paused or overloaded, and whether its network is too slow",
             ),
             Further::ReplicaNotReady => (
                 "replica-not-ready",
@@ -134,7 +134,7 @@ impl From<Further> for About {
             Further::StuckMigration => (
                 "stuck-migration",
                 Fault,
-                "A job of an atomic migration has not ended, and does not advance.",
+                "A job of an atomic migration has not finished, and does not advance.",
                 &["L5"],
                 "slotproof cluster fix ENTRY cancels it, and the slots stay with their owner. Do not cancel it at the source by \
                  hand: that can lose writes",
@@ -144,7 +144,8 @@ impl From<Further> for About {
                 Fault,
                 "A target has taken slots after the source had given up the job. Writes that the source accepted in between are lost.",
                 &["S6"],
-                "Check the writes to these slots from the time of the job. The finding ends after a day",
+                "Check the writes to these slots from the time of the job. The audit reports this problem \
+                 for one day",
             ),
             Further::FailedMigration => (
                 "failed-migration",
@@ -212,9 +213,10 @@ impl Kind {
                 "A node of the cluster does not answer.",
                 &["L4"],
                 &[],
-                "Start the node. If it runs at a new address, slotproof cluster fix ENTRY --node HOST:PORT introduces it again \
-                 with CLUSTER MEET. If it is gone for good, remove it: slotproof cluster del-node ENTRY ID. \
-                 slotproof cluster info ENTRY says why no replica has replaced a master",
+                "Start the node. If it runs at a new address, slotproof cluster fix ENTRY --node HOST:PORT \
+                 introduces it again with CLUSTER MEET. If it has failed permanently, remove it: slotproof \
+                 cluster del-node ENTRY ID. slotproof cluster info ENTRY says why no replica has replaced a \
+                 master",
             ),
             Self::RefusedRequest => (
                 "refused-request",
@@ -230,7 +232,7 @@ impl Kind {
                 "A node says that the cluster is down, and refuses the commands of clients.",
                 &["L1"],
                 &[],
-                "Repair the other findings first: slots without owner, and masters that do not answer",
+                "Repair the other problems first: slots without owner, and masters that do not answer",
             ),
             Self::MisplacedKeys => (
                 "misplaced-keys",
@@ -287,8 +289,8 @@ impl Kind {
                 "A node has recorded another config epoch for a master than the master has itself.",
                 &["L2", "S4"],
                 &["H33", "H46"],
-                "See that the cluster bus (by default port + 10000) is open between the two nodes. If the recorded epoch is the greater \
-                 one, run CLUSTER BUMPEPOCH at the master",
+                "Check that the cluster bus (by default port + 10000) is open between the two nodes. If \
+                 the recorded epoch is the greater one, run CLUSTER BUMPEPOCH at the master",
             ),
             Self::EqualEpochs => (
                 "equal-epochs",
@@ -296,7 +298,8 @@ impl Kind {
                 "Masters have the same config epoch. If two of them claim one slot, nothing says whose claim is newer.",
                 &["L3", "S1"],
                 &["H07", "H31"],
-                "See that the masters reach each other: then one of them takes a new epoch by itself. CLUSTER BUMPEPOCH does it by hand",
+                "Check that the masters reach each other: then one of them takes a new epoch by itself. \
+                 CLUSTER BUMPEPOCH does it by hand",
             ),
             Self::UnknownNode => (
                 "unknown-node",
@@ -313,7 +316,8 @@ impl Kind {
                 "A node that answers is suspected, or marked as failed, by other nodes.",
                 &["L6"],
                 &["H39"],
-                "See that the cluster bus (by default port + 10000) is open between the two nodes, in both directions",
+                "Check that the cluster bus (by default port + 10000) is open between the two nodes, in \
+                 both directions",
             ),
             Self::ReplicaWithoutMaster => (
                 "replica-without-master",
@@ -334,7 +338,8 @@ impl Kind {
             Self::ReplicaWithoutData => (
                 "replica-without-data",
                 Fault,
-                "A replica is empty and its master is not. If the master dies, the data of the shard is lost.",
+                "A replica is empty and its master is not. If the master fails permanently, the data of \
+                 the shard is lost.",
                 &["S6"],
                 &["H40e"],
                 "The log of the replica says how far its synchronisation is",
@@ -342,7 +347,7 @@ impl Kind {
             Self::MasterWithoutReplica => (
                 "master-without-replica",
                 Risk,
-                "No replica of a master answers. If the master dies, its slots are not served.",
+                "No replica of a master answers. If the master fails permanently, its slots are not served.",
                 &["L4"],
                 &[],
                 "slotproof cluster add-node NEW ENTRY --master-id ID",
@@ -366,7 +371,7 @@ impl Kind {
             Self::KnownBug => (
                 "known-bug",
                 Risk,
-                "The version of a node has known faults of the cluster protocol.",
+                "The version of a node has known bugs in the cluster protocol.",
                 &[],
                 // Each detail names its own hazards.
                 &[],

@@ -7,6 +7,7 @@
 mod addresses;
 mod facts;
 mod kind;
+pub(super) mod meanings;
 mod migrations;
 mod ready;
 mod report;
@@ -79,8 +80,9 @@ fn look(entry: &str, access: &Access) -> io::Result<Audit> {
         let role = if absent.is_master { "master" } else { "replica" };
         let mut text = format!("the {role} {} does not answer: {}", absent.id, absent.why);
         if !survey.is_suspected(&absent.id) {
-            text += ". No node suspects it. Unless it has only just ended, it runs and clients are sent to an address \
-                     that does not answer: see its cluster-announce-ip and cluster-announce-port";
+            text += ". No node suspects it. Unless it has only just crashed, it runs and clients are sent \
+                     to an address that does not answer: see its cluster-announce-ip and \
+                     cluster-announce-port";
         }
         findings.add(Kind::UnreachableNode, Detail::at(&[&absent.address], text));
     }

@@ -7,11 +7,10 @@ use serde::Serialize;
 
 use super::facts::AllFacts;
 use super::kind::{About, Kind, Level, kinds};
+use super::meanings;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{SavedViews, Survey};
-
-/// The page that names the properties.
-const PROPERTIES: &str = include_str!("../../../manual/properties.md");
+use crate::text::wrapped_under;
 
 /// At most `MAX_DETAILS` cases of a finding are kept, and at most `MAX_SHOWN` are printed as text.
 pub(super) const MAX_DETAILS: usize = 1000;
@@ -139,30 +138,25 @@ impl Report {
     }
 }
 
-/// Returns the number and name of a property, like `S6 AckedKeyReachable`.
-fn property(id: &'static str) -> &'static str {
-    let headings = PROPERTIES.lines().filter_map(|line| line.strip_prefix("## "));
-    let is_its = |heading: &&str| heading.split(' ').next() == Some(id);
-    headings.into_iter().find(is_its).unwrap_or(id)
-}
-
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let level = match self.level {
-            Level::Fault => "FAULT",
+            Level::Fault => "PROBLEM",
             Level::Risk => "RISK",
         };
         writeln!(f, "[{level}] {}: {}", self.kind, self.meaning)?;
         for detail in self.details.iter().take(MAX_SHOWN) {
-            writeln!(f, "    - {}", detail.text)?;
+            let line = format!("    - {}", detail.text);
+            // A list of known bugs takes several lines. Other cases stay on one, for grep.
+            let text = if detail.hazards.is_empty() { line } else { wrapped_under(&[line], 6) };
+            writeln!(f, "{text}")?;
         }
         if self.count > MAX_SHOWN {
             writeln!(f, "    - and {} more; --json shows up to {MAX_DETAILS}", self.count - MAX_SHOWN)?;
         }
-        if !self.properties.is_empty() {
-            let verb = if self.level == Level::Fault { "Breaks" } else { "At stake" };
-            let names: Vec<&str> = self.properties.iter().map(|id| property(id)).collect();
-            writeln!(f, "    {verb}: {}.", names.join(", "))?;
+        for code in &self.properties {
+            let label = if self.level == Level::Fault { "Broken guarantee" } else { "Guarantee at risk" };
+            writeln!(f, "    {label}: {}.", meanings::property(code))?;
         }
         writeln!(f, "    To do: {}.", self.remedy)?;
         let names: Vec<&str> = self.properties.iter().chain(&self.hazards).copied().collect();
@@ -205,7 +199,7 @@ impl Report {
         let count = |level| findings.iter().filter(|f| f.level == level).count();
         match (count(Level::Fault), count(Level::Risk)) {
             (0, 0) => write!(f, "Nothing was found."),
-            (faults, risks) => write!(f, "Kinds of faults: {faults}. Kinds of risks: {risks}."),
+            (faults, risks) => write!(f, "Kinds of problems: {faults}. Kinds of risks: {risks}."),
         }?;
         SavedViews::caveat(cannot_tell).map_or(Ok(()), |text| write!(f, "\n{text}"))
     }
@@ -216,10 +210,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_properties_have_names() {
+    fn all_properties_have_meanings() {
         for id in kinds().iter().flat_map(|about| about.properties) {
-            assert!(property(id).len() > id.len(), "{id}");
+            assert!(meanings::property(id).len() > id.len(), "{id}");
         }
-        assert_eq!(property("S6"), "S6 AckedKeyReachable");
+        assert_eq!(meanings::property("S6"), "clients find every key (S6)");
     }
 }

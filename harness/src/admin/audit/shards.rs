@@ -149,7 +149,8 @@ fn majority(survey: &Survey, findings: &mut Findings) {
         if left < needed {
             let nodes: Vec<String> = masters.iter().map(|id| survey.called(id)).collect();
             let text = format!(
-                "without host {host}, {left} of {all} masters would be left to vote, and {needed} have to: {} {} there",
+                "without host {host}, {left} of {all} masters would be left to vote, and {needed} votes \
+                 are needed: {} {} there",
                 listed(&nodes),
                 if nodes.len() == 1 { "is" } else { "are" }
             );

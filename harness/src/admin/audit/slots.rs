@@ -42,8 +42,10 @@ pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findin
         }
         if facts.hidden > 0 {
             let holder = survey.called(holder);
-            let text =
-                format!("{}. The other findings leave them out", hidden::sentence(&holder, facts.hidden));
+            let text = format!(
+                "{}. The rest of this report does not count these keys",
+                hidden::sentence(&holder, facts.hidden)
+            );
             findings.add(
                 Kind::MisplacedKeys,
                 Detail { keys: Some(facts.hidden), ..Detail::at(&[&holder], text) },

@@ -6,6 +6,7 @@ use slotproof_model::rules::{Coverage, KnownBug, Product, Rules, Version};
 
 use super::facts::AllFacts;
 use super::kind::Kind;
+use super::meanings;
 use super::report::{Detail, Findings};
 use crate::admin::manager::{Survey, counted};
 use crate::admin::reshard::info::version;
@@ -22,13 +23,15 @@ pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings
         if bugs.is_empty() {
             continue;
         }
-        let list = bugs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        let list = bugs.iter().copied().map(meanings::known_bug).collect::<Vec<_>>().join("; ");
         let ([a, b, c], n) = (version, counted(nodes.len(), "node"));
         let mut text = format!("{product:?} {a}.{b}.{c} at {n}, for example {}: {list}", nodes[0]);
         if Rules::of(product, version).coverage == Coverage::Newer {
             let [a, b] = product.newest_known();
-            text +=
-                &format!(". This list ends at {product:?} {a}.{b}, so the server may have others or fewer");
+            text += &format!(
+                ". This list covers versions up to {product:?} {a}.{b}, so the server may have other bugs \
+                 or fewer"
+            );
         }
         let hazards = bugs.iter().map(|bug| bug.hazard).collect();
         findings.add(Kind::KnownBug, Detail { nodes, text, hazards, ..Detail::default() });

@@ -67,8 +67,9 @@ impl Candidate {
     pub(crate) fn obstacle(&self, survey: &Survey, replica: &Member, start: Start) -> Option<String> {
         if !self.replaces_slotless && replica.master.is_some_and(|master| is_empty_target(survey, &master)) {
             return Some(format!(
-                "no replica is elected in place of a master without slots. Start that master again. If it is gone for \
-                 good, slotproof cluster fix {} --fix-with-unreachable-masters saves the keys that have moved there",
+                "no replica is elected in place of a master without slots. Start that master again. If it \
+                 has failed permanently, slotproof cluster fix {} --fix-with-unreachable-masters saves the \
+                 keys that have moved there",
                 quote(&survey.entry)
             ));
         }

@@ -128,8 +128,8 @@ fn prepare(
     jobs::none_at(console, survey, master)?;
     if let Some(slot) = unknown_open_slot(survey, replica, master)? {
         return Err(failed(format!(
-            "slot {slot} is open at the master, and {entry} does not know that. Clients could lose its keys, so no \
-             failover was requested. Let the move end, or finish it: slotproof cluster fix {}",
+            "slot {slot} is open at the master, and {entry} does not know that. Clients could lose its \
+             keys, so no failover was requested. Wait for the move, or finish it: slotproof cluster fix {}",
             quote(&entry)
         )));
     }

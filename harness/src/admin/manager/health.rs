@@ -299,7 +299,7 @@ pub(crate) fn report_hidden(console: &mut dyn Console, survey: &mut Survey) -> i
             Ok(keys) => {
                 let text = hidden::sentence(&master.address(), keys);
                 console.say(format_args!(
-                    "[WARNING] {text}. What is said above about single slots leaves them out."
+                    "[WARNING] {text}. The lines above about single slots do not count these keys."
                 ));
                 found = true;
             }

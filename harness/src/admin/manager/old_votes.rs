@@ -55,11 +55,12 @@ pub(super) fn outwait(console: &mut dyn Console, peer: &mut Peer) -> io::Result<
 }
 
 fn node_timeout_of(peer: &mut Peer) -> io::Result<u64> {
-    let number = |text: String| text.parse().map_err(|_| "it is no number".to_string());
+    let number = |text: String| text.parse().map_err(|_| "it is not a number".to_string());
     directive(peer, "cluster-node-timeout")?.and_then(number).map_err(|why| {
         failed(format!(
-            "{} may still have the votes of its last election, and its node timeout is not known ({why}). Allow \
-             that, or send CLUSTER FAILOVER yourself when there was no election for four node timeouts",
+            "{} may still have the votes of its last election, and its node timeout is not known ({why}). \
+             Allow CONFIG GET, or send CLUSTER FAILOVER yourself when there was no election for four node \
+             timeouts",
             peer.address()
         ))
     })

@@ -91,9 +91,10 @@ fn without_slots(survey: &Survey, node: &str) -> io::Result<(NodeId, String)> {
     let (id, address) = named(survey, node)?;
     if survey.missed().any(|absent| absent.id == id) {
         return Err(failed(format!(
-            "[ERR] Node {address} does not answer, and owns slots or was getting some. Start it, or let a replica replace it: \
-             slotproof cluster info {0} says why none has. If it has no replica and is gone for good, slotproof cluster fix {0} \
-             --fix-with-unreachable-masters gives up its keys. Then run this command again",
+            "[ERR] Node {address} does not answer, and owns slots or was getting some. Start it, or let a \
+             replica replace it: slotproof cluster info {0} says why none has. If it has no replica and has \
+             failed permanently, slotproof cluster fix {0} --fix-with-unreachable-masters gives up its \
+             keys. Then run this command again",
             quote(entry)
         )));
     }
@@ -137,13 +138,14 @@ fn may_leave(survey: &mut Survey, id: NodeId, address: &str) -> io::Result<Optio
     // A node that its peers still hear would tell them about the removed node again.
     match survey.absent.iter().find(|a| a.id != id && !survey.is_suspected(&a.id)) {
         Some(other) if !survey.is_saved() => Err(failed(format!(
-            "a node that should forget {address} does not answer, and no other node suspects it: {}. If it has ended, run this \
-             command again after the node timeout",
+            "a node that should forget {address} does not answer, and no other node suspects it: {}. If it \
+             has crashed, run this command again after the node timeout",
             other.why.trim_end_matches('.')
         ))),
         _ if without_info.is_some() => Ok(without_info.map(|node| {
             format!(
-                "the masters that stay have them all ({node} refuses INFO, which shows links and hidden keys)"
+                "the remaining masters have all keys ({node} refuses INFO, which shows links and hidden \
+                 keys)"
             )
         })),
         _ => Ok(doubt.map(|(replica, _)| {

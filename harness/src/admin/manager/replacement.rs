@@ -48,7 +48,8 @@ impl Replacement {
     pub(crate) fn find(old: &str, new: &str, access: &Access) -> io::Result<Option<Self>> {
         let leaver = Member::at(old, access).map_err(|e| {
             failed(format!(
-                "{e}\nThe old node must answer. If it is gone for good, use slotproof cluster add-node and del-node"
+                "{e}\nThe old node must answer. If it has failed permanently, use slotproof cluster \
+                 add-node and del-node"
             ))
         })?;
         let mut newcomer = Newcomer::ask(enter(new, access)?)?;

@@ -404,8 +404,9 @@ impl Survey {
     /// Says what an operator can do about nodes that do not answer.
     pub(crate) fn ways_back(&self) -> String {
         format!(
-            "Start a node that does not run. If nodes run at new addresses, slotproof cluster fix {0} --node HOST:PORT,... \
-             introduces them again with CLUSTER MEET. slotproof cluster del-node {0} ID removes a node that is gone for good",
+            "Start a node that does not run. If nodes run at new addresses, slotproof cluster fix {0} \
+             --node HOST:PORT,... introduces them again with CLUSTER MEET. slotproof cluster del-node {0} \
+             ID removes a node that has failed permanently",
             super::shell::quote(&self.entry)
         )
     }

@@ -143,7 +143,8 @@ impl<'a> Migration<'a> {
                 }
                 _ if is_disturbed && jobs < MAX_JOBS && !self.console.stopped() => {
                     self.console.say(format_args!(
-                        "[WARNING] A master has ended or was replaced during {}. The slots have not moved, so a new job follows.",
+                        "[WARNING] A master has crashed or was replaced during {}. The slots have not \
+                         moved, so a new job follows.",
                         watch.named(self.survey)
                     ));
                     place = self.until_ready(transfer, place)?;
@@ -278,7 +279,7 @@ impl<'a> Migration<'a> {
             }
         }
         Err(failed(format!(
-            "the nodes of {} answer only at times. {}",
+            "the nodes of {} answer only intermittently. {}",
             watch.named(self.survey),
             watch.said(self.survey)
         )))
@@ -311,8 +312,9 @@ impl<'a> Migration<'a> {
         }
         if may_lose && (owner != watch.to || watch.was_silent && ended != Some(Phase::Done)) {
             self.console.say(format_args!(
-                "[WARNING] A master has ended or was replaced while it handed over or took the slots. This can lose keys \
-                 (slotproof explain H01 H02 H03). The slots had {} before, and have {} at {to}.",
+                "[WARNING] A master has crashed or was replaced while it handed over or took the slots. \
+                 This can lose keys (slotproof explain H01 H02 H03). The slots had {} before, and have {} \
+                 at {to}.",
                 counted(watch.keys, "key"),
                 held.into_values().fold(0, usize::saturating_add)
             ));

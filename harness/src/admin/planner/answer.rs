@@ -242,7 +242,7 @@ impl Answer {
         }
         text.extend(self.advice().map(|line| format!("\n    {line}")));
         for fault in self.faults_without_remedy() {
-            text += &format!("\n    {}, no way was found to avoid it.", if_fault(fault));
+            text += &format!("\n    {}, no remedy was found.", if_fault(fault));
         }
         let open = || self.trials.iter().filter(|t| self.safe && !t.complete && t.has_world());
         for fault in BTreeSet::from_iter(open().map(|t| &t.fault)) {
@@ -280,6 +280,7 @@ impl Answer {
         } else {
             format!(" and {}", counted(others.len(), "other master"))
         };
+        let unmet = if self.safe && self.complete { " So SAFE does not cover such a restart." } else { "" };
         let moved = match self.complete && !self.has_worlds() {
             true => {
                 "also changes of keys that have just moved there. A target that saves snapshots saves one before it takes the slots"
@@ -287,8 +288,7 @@ impl Answer {
             false => "also keys that have just moved there. Set `appendonly yes` first",
         };
         Some(format!(
-            "[WARNING] A restart does not keep the data of {first}{others}: `appendonly` is off. What came after the last snapshot \
-             is lost then, {moved}."
+            "[WARNING] A restart does not keep the data of {first}{others}: `appendonly` is off.{unmet} A restart loses the writes since the last snapshot, {moved}."
         ))
     }
 
@@ -330,12 +330,12 @@ impl Answer {
         let condition: String = conditions.map(|text| format!(", if {text}")).collect();
         let except =
             match notes.may_fail_over || self.trials.iter().any(|tried| tried.unreplicated_writes_lost) {
-                true => ", except what a master had not sent to its replica when it ended",
+                true => ", except what a master had not sent to its replica when it crashed",
                 false => "",
             };
         let unless = match self.harmful_in_any_case().is_empty() {
             true => "",
-            false => ", unless the crashes would harm them without this change too",
+            false => ", unless the crashes would harm these keys without this change too",
         };
         let (first, named) = match (self.safe, self.without_faults >= Harm::Unreachable) {
             (true, _) if !self.complete => {
@@ -433,7 +433,7 @@ impl Answer {
             }
             let same = || shown[n..].iter().filter(is_same);
             if same().count() > 1 {
-                writeln!(f, "    This holds for several parts of the change. The first one is shown.")?;
+                writeln!(f, "    This applies to several parts of the change. The first one is shown.")?;
             }
             if same().any(|tried| tried.unreplicated_writes_lost) {
                 writeln!(
@@ -444,7 +444,11 @@ impl Answer {
             // Whatever interrupts a MIGRATE, a deleted key comes back in the same way.
             let is_new = shown[..n].iter().all(|earlier| earlier.harm() != Harm::KeyReturns);
             if worst.harm > Harm::KeyReturns || worst.harm == Harm::KeyReturns && is_new {
-                writeln!(f, "    {} ({}). The shortest way there:", worst.complaint, worst.property)?;
+                writeln!(
+                    f,
+                    "    {} ({}). The shortest run that leads to this:",
+                    worst.complaint, worst.property
+                )?;
                 write!(f, "{worst}")?;
             }
             if worst.harm == Harm::Unreachable && tried.has_world() {
@@ -458,15 +462,16 @@ impl Answer {
             0 => {}
             1 if self.one_way_avoids_all() => writeln!(f, "\nThis avoids it, and was searched too:")?,
             1 => writeln!(f, "\nThis avoids a part of it, and was searched against that part:")?,
-            _ => {
-                writeln!(f, "\nEach of these ways avoids a part of it, and was searched against that part:")?
-            }
+            _ => writeln!(
+                f,
+                "\nEach of these remedies avoids a part of it, and was searched against that part:"
+            )?,
         }
         for (n, remedy) in self.remedies.iter().enumerate() {
             writeln!(f, "    - {} ({} states, {}).", remedy.text, remedy.states, self.evidence_of_remedy(n))?;
         }
         for fault in self.faults_without_remedy() {
-            writeln!(f, "    {}, no way was found to avoid it.", if_fault(fault))?;
+            writeln!(f, "    {}, no remedy was found.", if_fault(fault))?;
         }
         let in_any_case = self.harmful_in_any_case();
         if !in_any_case.is_empty() {
@@ -522,7 +527,8 @@ impl Answer {
         if self.decided > 0 {
             writeln!(
                 f,
-                "    {} more worlds were not needed: a part of their faults is not safe already",
+                "    {} more worlds were not needed: the change is already unsafe with only some of their \
+                 faults",
                 self.decided
             )?;
         }

@@ -126,7 +126,9 @@ pub(super) fn compare(atomic: &Outcome, key_by_key: &Outcome) -> (Safer, String,
         _ => Safer::Unknown,
     };
     let reason = match safer {
-        Safer::Neither if atomic.worst() == key_by_key.worst() => format!("in both ways {}", atomic.worst()),
+        Safer::Neither if atomic.worst() == key_by_key.worst() => {
+            format!("with both methods {}", atomic.worst())
+        }
         _ => format!("atomically, {}; key by key, {}", atomic.worst(), key_by_key.worst()),
     };
     let is_better = order.then(key_by_key.is_settled().cmp(&atomic.is_settled())).is_le();
@@ -144,9 +146,9 @@ impl Comparison {
         let result = match self.safer {
             Safer::Atomic => "The atomic migration is safer on this cluster",
             Safer::KeyByKey => "Key by key is safer on this cluster",
-            Safer::Neither => "Neither way is safer on this cluster",
-            Safer::Unknown => "It is not known which way is safer on this cluster",
-            Safer::NotCompared => "The other way was not explored",
+            Safer::Neither => "Neither method is safer on this cluster",
+            Safer::Unknown => "It is not known which method is safer on this cluster",
+            Safer::NotCompared => "The other method was not explored",
         };
         let way = match self.protocol {
             None => "key by key",
@@ -161,7 +163,7 @@ impl Comparison {
     pub(super) fn lines(&self) -> Vec<String> {
         let mut lines = self.choice();
         for other in self.ways.iter().filter(|it| it.way != self.planned && !it.losses.is_empty()) {
-            lines.push(format!("What the other way can do (--migration {} shows the steps):", other.way));
+            lines.push(format!("What the other method can do (--migration {} shows the steps):", other.way));
             let named = other.losses.iter().take(MAX_NAMED);
             lines.extend(named.map(|it| format!("    {}: {}.", if_fault(&it.fault), it.harm.sentence())));
             if other.losses.len() > MAX_NAMED {

@@ -46,7 +46,7 @@ impl Crash {
     }
 
     pub(super) fn of_operator() -> Self {
-        Self::new(("operator", End::Operator), Vec::new(), "the operator's program ends at any moment")
+        Self::new(("operator", End::Operator), Vec::new(), "the operator's program crashes at any moment")
     }
 }
 

@@ -34,7 +34,8 @@ pub(super) struct Successor {
 }
 
 /// What no world has in which a master is replaced and returns.
-pub(super) const NEW_MASTER_ENDS: &str = "the end of a new master before the former one has connected to it (real servers do not promote the former one then)";
+pub(super) const NEW_MASTER_ENDS: &str = "a crash of a new master before the former one has connected to \
+    it (real servers do not promote the former one then)";
 
 /// The mark of slots that are open at the master.
 const OPEN: u8 = 1;
@@ -141,10 +142,10 @@ impl Successor {
                 _ => false,
             };
             if !is_needed {
-                add(End::Death, "ends for good meanwhile");
+                add(End::Death, "fails permanently meanwhile");
             }
-            add(End::Restart, "ends meanwhile and starts again at once");
-            add(End::Return, "ends meanwhile until after the node timeout");
+            add(End::Restart, "crashes meanwhile and restarts at once");
+            add(End::Return, "crashes meanwhile and restarts only after the node timeout");
         }
         all
     }
@@ -257,13 +258,13 @@ impl Part for Successor {
     fn delays_left_out(&self, _: &Cluster, _: &Way) -> Vec<&'static str> {
         vec![
             "requests of clients together with a late heartbeat",
-            "a slow replica, or another slow node that lets the failover run out of time",
+            "a slow replica, or another slow node that makes the failover time out",
         ]
     }
 
     fn left_out(&self, snapshot: &Cluster, crashes: u8, _: &Way) -> Vec<&'static str> {
         let mut all = vec![
-            "requests of clients during a restart or the end of another node than the master",
+            "requests of clients during a restart or the permanent failure of a node other than the master",
             "an election in another shard at the same time",
             NEW_MASTER_ENDS,
         ];

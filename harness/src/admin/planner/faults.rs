@@ -36,7 +36,7 @@ impl Faults {
         let kinds = [
             (self.crashes, "crash", "crashes"),
             (self.power_failures, "power failure", "power failures"),
-            (self.cuts, "cut of the network", "cuts of the network"),
+            (self.cuts, "network partition", "network partitions"),
         ];
         let counted = |(times, one, many): (u8, &str, &str)| match times {
             0 => None,
@@ -59,7 +59,7 @@ impl Faults {
                 self.crashes > 0 && self.power_failures > 0,
                 "such a loss by crashes and power failures together",
             ),
-            (self.cuts > 0, "failovers because of a cut that lasts longer than the node timeout"),
+            (self.cuts > 0, "failovers because of a partition that lasts longer than the node timeout"),
             (self.crashes > 1, NO_MAJORITY),
             (self.power_failures > 0, NOT_ON_DISK),
             (true, "the time and the memory that the copy takes"),
@@ -72,7 +72,7 @@ impl Faults {
         let kinds = [
             (self.crashes, "crashes", "--crashes"),
             (self.power_failures, "power failures", "--power-failures"),
-            (self.cuts, "cuts of the network", "--cuts"),
+            (self.cuts, "network partitions", "--cuts"),
         ];
         let left_out = kinds.iter().filter(|(times, ..)| *times == 0);
         let mut all: Vec<String> =
@@ -80,12 +80,12 @@ impl Faults {
         let mut add = |is_left_out: bool, what: &str| all.extend(is_left_out.then(|| what.to_string()));
         add(
             self.crashes > 0,
-            "nodes that start again after the node timeout, but before the cluster has come to rest",
+            "nodes that restart after the node timeout, but before the cluster has come to rest",
         );
         add(self.crashes > 1, NO_MAJORITY);
         add(self.power_failures > 0, "nodes without power for longer than the node timeout");
         add(self.power_failures > 0, NOT_ON_DISK);
-        add(self.cuts > 0, "cuts that last longer than the node timeout");
+        add(self.cuts > 0, "partitions that last longer than the node timeout");
         let different = kinds.iter().filter(|(times, ..)| *times > 0).count();
         add(different > 1, "faults of different kinds in one run");
         add(

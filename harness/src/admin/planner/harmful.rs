@@ -1,17 +1,19 @@
 //! The events that a plan does not try although they are known to do harm. They limit a verdict SAFE, so
 //! a short answer names each of them.
 
-pub(super) const LONE_MASTER: &str = "the end of a master without a replica, whose keys are lost in any case";
+pub(super) const LONE_MASTER: &str =
+    "a permanent failure of a master without a replica, whose keys are lost anyway";
 pub(super) const NEW_LONE_MASTER: &str =
-    "the end of a new master without a replica, which loses the keys that have moved there";
+    "a permanent failure of a new master without a replica, which loses the keys that have moved there";
 pub(super) const ONE_OF_TWO_MASTERS: &str =
-    "the end of one of only two masters with slots, whose replica no majority can elect";
-pub(super) const HALF_OF_VOTERS: &str = "the end of half of the voters of a job, among them a master that no replica can replace: its slots stay frozen then";
-pub(super) const ONLY_COPY: &str = "the end of the replica for good, which has the only copy of the keys";
+    "a permanent failure of one of only two masters with slots, whose replica no majority can elect";
+pub(super) const HALF_OF_VOTERS: &str = "a permanent failure of half of the voters of a job, among them a \
+    master that no replica can replace: its slots stay frozen then";
+pub(super) const ONLY_COPY: &str = "a permanent failure of the replica, which has the only copy of the keys";
 pub(super) const UNREPLACED_MASTER: &str =
-    "the end of the master for good, whose replica does not replace it by itself";
+    "a permanent failure of the master, whose replica does not replace it by itself";
 pub(super) const EXPIRED_PAUSE: &str =
-    "a pause of the writes that runs out while both masters run, which loses writes (H03; --cuts 1 tries it)";
+    "a pause of the writes that expires while both masters run, which loses writes (H03; --cuts 1 tries it)";
 pub(super) const LATE_CANCEL: &str =
     "CANCELSLOTMIGRATIONS after the source has granted the slots, which loses writes (H03)";
 pub(super) const NO_MAJORITY: &str =

@@ -105,7 +105,7 @@ impl Laboratory {
     fn search(&self, scenario: &Scenario, time: Duration) -> io::Result<Run> {
         let wrong = |e| {
             let text = scenario.to_toml().unwrap_or_default();
-            io::Error::other(format!("the plan's scenario is wrong: {e}\n{text}"))
+            io::Error::other(format!("the plan's world is wrong: {e}\n{text}"))
         };
         scenario.validate().map_err(wrong)?;
         let limits = Limits { time: Some(time), states: Some(self.max_states), ..Limits::default() };

@@ -78,8 +78,8 @@ fn has_keys(node: &mut Peer) -> io::Result<bool> {
 fn trials(quiet: &Draft<'_>, faults: Faults) -> Vec<Trial> {
     let mut trials = vec![Trial::new("", quiet)];
     let running: Vec<NodeId> = quiet.cast.nodes.iter().filter(|n| !n.is_down).map(|n| n.id).collect();
-    let restart = Crash::new(("any", End::Restart), running.clone(), "a node ends and starts again at once");
-    let death = |id: NodeId| Crash::new(("any", End::Death), vec![id], "a node ends for good");
+    let restart = Crash::new(("any", End::Restart), running.clone(), "a node crashes and restarts at once");
+    let death = |id: NodeId| Crash::new(("any", End::Death), vec![id], "a node fails permanently");
     let all: Vec<Crash> =
         [Crash::of_operator(), restart].into_iter().chain(running.into_iter().map(death)).collect();
     for crashes in combinations(&all, faults.crashes) {

@@ -167,12 +167,13 @@ impl<'a> Moves<'a> {
         preflight::refuse(&obstacles.cloned().collect::<Vec<_>>())?;
         let only = match (&self.atomic, asked, by_way.key_by_key.obstacles.first()) {
             (Err(why), ..) => Some((None, why.clone())),
-            (Ok(_), Some(way), _) => {
-                Some((atomic.filter(|_| way == Strategy::Atomic), "the options allow only this one".into()))
-            }
+            (Ok(_), Some(way), _) => Some((
+                atomic.filter(|_| way == Strategy::Atomic),
+                "the options allow only this method".into(),
+            )),
             (Ok(Atomic::HandOver), None, _) if fixed.is_none() => Some((
                 atomic,
-                "these nodes have the hand-over, and --migration key-by-key plans the other way".into(),
+                "these nodes have the hand-over, and --migration key-by-key plans the other method".into(),
             )),
             (Ok(_), None, Some(why)) => {
                 Some((atomic, format!("key by key it would be refused, because {why}")))

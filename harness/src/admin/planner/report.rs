@@ -60,7 +60,7 @@ impl Report {
         if notes.rules.iter().any(|used| !used.exact) {
             answer
                 .not_tried
-                .push("the ways in which a server differs from the rules that stand in for it".into());
+                .push("the differences between a server and the rules that stand in for it".into());
         }
         notes.warnings.extend(answer.file_warnings(&notes));
         let (verdict, worlds) = (answer.headline(&notes), Totals::of(&answer.searches()));

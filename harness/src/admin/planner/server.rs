@@ -56,7 +56,7 @@ impl fmt::Display for RulesUsed {
             return Ok(());
         }
         f.write_str(
-            " These rules only stand in for those of this server, which may have other faults or fewer.",
+            " These rules only stand in for those of this server, which may have other bugs or fewer.",
         )
     }
 }
@@ -79,7 +79,7 @@ impl std::str::FromStr for Server {
             _ => ("", ""),
         };
         parse_version(version)
-            .ok_or("it is slotproof, or has a version as in redis-7.0.15 and valkey-9.1.0")?;
+            .ok_or("use slotproof, or a name with a version such as redis-7.0.15 or valkey-9.1.0")?;
         Ok(Self::new(|name| (name == field).then_some(version), Some("hardened")))
     }
 }

@@ -55,7 +55,7 @@ impl FromStr for Strategy {
 
     fn from_str(name: &str) -> Result<Self, String> {
         let found = [Self::Auto, Self::Atomic, Self::KeyByKey].into_iter().find(|it| it.to_string() == name);
-        found.ok_or_else(|| "it is auto, atomic or key-by-key".into())
+        found.ok_or_else(|| "use auto, atomic or key-by-key".into())
     }
 }
 
@@ -77,7 +77,7 @@ impl FromStr for Tool {
             "slotproof" => Ok(Self::Slotproof),
             "redis-cli" => Ok(Self::RedisCli),
             "valkey-cli" => Ok(Self::ValkeyCli),
-            _ => Err("it is slotproof, redis-cli or valkey-cli".into()),
+            _ => Err("use slotproof, redis-cli or valkey-cli".into()),
         }
     }
 }

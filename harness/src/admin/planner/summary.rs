@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 
+use super::answer::if_fault;
 use super::comparison::Comparison;
 use super::evidence::add_new;
 use super::harmful;
@@ -48,7 +49,7 @@ impl Report {
         if let Some(totals) = self.answer.totals() {
             let count = self.conditions.assumes.len() + self.conditions.about_rules.len();
             let limits =
-                (count > 0).then(|| format!(" They have {} (--verbose).", counted(count, "condition")));
+                (count > 0).then(|| format!(" They rest on {} (--verbose).", counted(count, "condition")));
             lines.push(totals + &limits.unwrap_or_default());
         }
         let mut open = Vec::new();
@@ -85,22 +86,26 @@ impl Report {
             (heading, risks) = ("Risks, the worst first; a node stands for all in its role", folded(risks));
         }
         let others = folded(answer.harmful_in_any_case().into_iter().map(risk));
-        [list(heading, &risks, MAX_RISKS), list("Risks without the change too", &others, MAX_OTHERS)].concat()
+        [
+            list(heading, &risks, MAX_RISKS),
+            list("Risks that exist without the change too", &others, MAX_OTHERS),
+        ]
+        .concat()
     }
 }
 
-/// Says which fault in which moment costs what.
+/// Names a fault and its moment, then its effect, and then the hazard that explains it.
 fn risk(tried: &Tried) -> String {
     let cost = match tried.harm() {
-        Harm::KeyLost => "Lost key",
-        Harm::Unreachable => "Unreachable key",
-        Harm::KeyReturns => "Deleted key returns",
+        Harm::KeyLost => "a key can be lost",
+        Harm::Unreachable => "a key can become unreachable",
+        Harm::KeyReturns => "a deleted key can come back",
         other => other.sentence(),
     };
-    let fault = if tried.fault.is_empty() { "without any fault" } else { &tried.fault };
-    let moment = tried.moment.as_ref().map(|step| format!(", after \"{step}\""));
-    let hazard = tried.hazard.map(|name| format!(" ({name})"));
-    format!("{cost}: {fault}{}{}", moment.unwrap_or_default(), hazard.unwrap_or_default())
+    let cause = if_fault(&tried.fault);
+    let moment = tried.moment.as_ref().map(|step| format!(" (after \"{step}\")"));
+    let hazard = tried.hazard.map(|name| format!(" (slotproof explain {name})"));
+    format!("{cause}{}, {cost}{}", moment.unwrap_or_default(), hazard.unwrap_or_default())
 }
 
 /// Keeps the first of all texts that differ only in the addresses of nodes, and counts the others.

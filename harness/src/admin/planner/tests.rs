@@ -221,10 +221,11 @@ fn a_power_failure_can_undo_a_move_of_redis() {
     let text = answer.to_string();
     for part in [
         "\nNOT SAFE against one power failure: a key is lost that a client has written.",
-        "\nIf a node loses power and starts again at once: ",
+        "\nIf a node loses power and restarts at once: ",
         "\n    Read: slotproof explain S6 H21\n",
         "\n    - Start the nodes with cluster-rules hardened",
-        "\nNot tried:\n    - crashes (plan --crashes 1 tries them)\n    - cuts of the network (plan --cuts 1 tries them)\n    - ",
+        "\nNot tried:\n    - crashes (plan --crashes 1 tries them)\n    - network partitions (plan --cuts \
+         1 tries them)\n    - ",
     ] {
         assert!(text.contains(part), "no {part:?} in {text}");
     }
@@ -244,7 +245,7 @@ fn a_power_failure_can_undo_a_later_slot_only() {
     let two = planned(&snapshot, 2, By::Slotproof, ONE_POWER_FAILURE);
     let unsafe_worlds = two.trials.iter().filter(|t| t.harm() >= Harm::Unreachable);
     let faults: Vec<&str> = unsafe_worlds.map(|t| t.fault.as_str()).collect();
-    assert_eq!(faults, ["a node loses power after other slots have moved and starts again at once"], "{two}");
+    assert_eq!(faults, ["a node loses power after other slots have moved and restarts at once"], "{two}");
 }
 
 /// A cut hides the answer to a MIGRATE. Both nodes have the key then, so it can come back after a
@@ -255,14 +256,14 @@ fn a_cut_can_break_off_a_migrate() {
     assert!(answer.complete && answer.without_faults < Harm::KeyReturns, "{answer}");
     assert!(answer.with_faults >= Harm::KeyReturns, "{answer}");
     let text = answer.to_string();
-    assert!(text.contains("SAFE against one cut of the network"), "{text}");
-    assert!(text.contains("cuts that last longer than the node timeout"), "{text}");
+    assert!(text.contains("SAFE against one network partition"), "{text}");
+    assert!(text.contains("partitions that last longer than the node timeout"), "{text}");
 }
 
 #[test]
 fn a_verdict_names_all_faults() {
     let faults = Faults { crashes: 1, power_failures: 1, cuts: 2 };
-    assert_eq!(faults.against(), "against one crash, one power failure or 2 cuts of the network");
+    assert_eq!(faults.against(), "against one crash, one power failure or 2 network partitions");
     let not_tried = faults.not_tried();
     assert!(not_tried.iter().any(|what| what == "faults of different kinds in one run"), "{not_tried:?}");
     assert!(!not_tried.iter().any(|what| what.contains("tries them")), "{not_tried:?}");
@@ -433,7 +434,8 @@ fn a_new_master_is_replaced_before_it_has_a_slot_if_the_rules_allow_it() {
     for (rules, is_replaced) in [("hardened", true), ("redis_7_0", false)] {
         let snapshot = cluster(&[(0..300, 1), (0..0, 4), (300..600, 2), (600..900, 3)], &[1], rules);
         let mut worlds = pair(&snapshot, 10).trials(&snapshot, ONE_CRASH, &Way::default());
-        worlds.retain(|it| it.round == Round::First && it.fault.contains("ends for good while keys move"));
+        worlds
+            .retain(|it| it.round == Round::First && it.fault.contains("fails permanently while keys move"));
         let (fault, harm, _) = verdict(&explored(&worlds)[0]);
         assert_eq!(fault.ends_with("only if it has a slot by then"), !is_replaced, "{fault}");
         assert_eq!(harm < Harm::Unreachable, is_replaced, "{rules}: {harm:?}");
@@ -556,7 +558,13 @@ fn a_world_that_breaks_a_property_of_the_checker_is_not_called_safe() {
     quiet.scenario.clients = 0;
     quiet.scenario.expect.clear();
     let report = studied(&snapshot, |_| vec![quiet.clone()]);
-    says(&report, &["\nUNKNOWN ", "because S16 is violated"]);
+    says(
+        &report,
+        &[
+            "\nUNKNOWN ",
+            "because the property that the effects of each step match the node's state (S16) is violated",
+        ],
+    );
 }
 
 /// The source keeps other slots while it gives some to the first target, and none after the second.

@@ -104,7 +104,7 @@ impl Faults {
     /// the sentence that describes the fault.
     pub(super) fn power(self, quiet: &Draft<'_>, when: &str) -> Option<Trial> {
         (self.power_failures > 0).then(|| {
-            let fault = format!("a node loses power{when} and starts again at once");
+            let fault = format!("a node loses power{when} and restarts at once");
             let world = quiet.with_short_fault(|it| &mut it.power_failures, self.power_failures);
             let hazard = can_forget_setslot(quiet).then_some("H21");
             Trial { hazard, ..Trial::new(fault, &world) }
@@ -117,7 +117,7 @@ impl Faults {
     /// such a message is like one that arrives later. While one direction of a connection is cut,
     /// the messages of both may be lost, and no MIGRATE gets through.
     pub(super) fn cut(self, quiet: &Draft<'_>) -> Option<Trial> {
-        let fault = "a node is cut off from the others for less than the node timeout";
+        let fault = "a node is partitioned from the others for less than the node timeout";
         (self.cuts > 0).then(|| Trial::new(fault, &quiet.with_short_fault(|it| &mut it.cuts_out, self.cuts)))
     }
 }

@@ -10,6 +10,7 @@ use super::draft::{DESTROYED, GOAL, MISSED};
 use super::evidence::{Conditions, add_new};
 use super::trial::{Round, Trial};
 use super::words::Words;
+use crate::admin::audit::meanings;
 use crate::report::check::Run;
 use crate::report::check::limits::Limit;
 
@@ -182,17 +183,19 @@ impl Finding {
 
 /// Returns the reasons for which a search does not show that the change does no other harm.
 fn gaps(run: &Run) -> Vec<String> {
+    let standing = |it: &Judged| match it.asks {
+        None => format!("the property that {} is {}", meanings::property(&it.name), it.word()),
+        Some(_) => format!("{} is {}", it.name, it.word()),
+    };
     let of_result = |it: &Judged| match (it.standing, it.asks) {
         (Standing::NotFound(_), _) if it.name == GOAL => Some(NEVER_MADE.into()),
-        (Standing::NotJudged, _) => Some(format!("{} is {}", it.name, it.word())),
+        (Standing::NotJudged, _) => Some(standing(it)),
         // The checker adds properties that say whether the world itself works.
-        (Standing::Found, None) if harm_of(&it.name).is_none() => {
-            Some(format!("{} is {}", it.name, it.word()))
-        }
+        (Standing::Found, None) if harm_of(&it.name).is_none() => Some(standing(it)),
         _ => None,
     };
     match (run.stopped_by, run.findings.evidence) {
-        (Some(Limit::Time), _) => vec!["the time was over".into()],
+        (Some(Limit::Time), _) => vec!["the search timed out".into()],
         (Some(Limit::States | Limit::Memory), _) => vec!["more states would take too much memory".into()],
         (Some(limit), _) => vec![limit.to_string()],
         (None, Evidence::CutOff) => run.findings.cut_off_by.clone(),

@@ -21,8 +21,8 @@ impl Check<'_> {
         let (from, to) = (&source.address, &target.address);
         if keys.refused > 0 {
             let question = format!(
-                "how large {} at {from} are, because it refuses to measure them (MEMORY USAGE, or TYPE and the \
-                 commands for lengths). A large key can cost it its role",
+                "how large {} at {from} are, because it refuses to measure them (MEMORY USAGE, or TYPE and \
+                 the commands for lengths). A large key can block it until a replica replaces it",
                 counted(keys.refused, "key")
             );
             self.answer.doubt(Lack::Room, source.id, question);

@@ -50,17 +50,30 @@ impl Check<'_> {
         let (host, port) = route;
         match reached {
             Reached::Yes => {}
-            Reached::NoAnswer(error) => self.answer.refuse(Lack::Route, target.id, format!(
-                "{from} gets no answer from {host}:{port} within {} ms ({error}). A MIGRATE would block it, and could cost it its \
-                 role. Check the firewall and the address that {to} announces. With tls-cluster yes, allow CONFIG GET, so \
-                 that this tool finds the port for TLS",
-                timeout.as_millis()
-            )),
+            Reached::NoAnswer(error) => self.answer.refuse(
+                Lack::Route,
+                target.id,
+                format!(
+                    "{from} gets no answer from {host}:{port} within {} ms ({error}). A MIGRATE would \
+                     block it, and could cause a failover. Check the firewall and the address that {to} \
+                     announces. With tls-cluster yes, allow CONFIG GET, so that this tool finds the port \
+                     for TLS",
+                    timeout.as_millis()
+                ),
+            ),
             Reached::Refused(answer) => {
-                self.answer.refuse(Lack::Route, target.id, format!("{to} does not answer a test of MIGRATE from {from} as it should: {answer}"));
+                self.answer.refuse(
+                    Lack::Route,
+                    target.id,
+                    format!("{to} does not answer a test of MIGRATE from {from} as it should: {answer}"),
+                );
             }
             Reached::NotTried(answer) => {
-                self.answer.doubt(Lack::Route, target.id, format!("whether {from} reaches {to}, because it answers MIGRATE with: {answer}"));
+                self.answer.doubt(
+                    Lack::Route,
+                    target.id,
+                    format!("whether {from} reaches {to}, because it answers MIGRATE with: {answer}"),
+                );
             }
         }
         Ok(())

@@ -47,10 +47,8 @@ pub(crate) fn of_replacement(replacement: &mut Replacement) -> io::Result<Readin
         if source.id == old.id {
             check.replicas_read_dumps(old, new)?;
             if matches!(old.info.version(), Some((Product::Redis, [(8..), ..]))) {
-                let text = format!(
-                    "A node of Redis 8.6 or 8.8 can hang after a failover, also {} (H84)",
-                    old.address
-                );
+                let text =
+                    format!("If {} runs Redis 8.6 or 8.8, it can hang after a failover (H84)", old.address);
                 check.answer.warn(Lack::KnownBug, old.id, text);
             }
         }

@@ -226,7 +226,7 @@ impl Operator {
                     false => "",
                 };
                 return Err(io::Error::other(format!(
-                    "{address} has ended, and no replica has replaced it{why}"
+                    "{address} is down, and no replica has replaced it{why}"
                 )));
             }
             pause(it, observer, NEWS_PAUSE)?;

@@ -32,8 +32,8 @@ pub enum Fault {
     Paused,
     /// An operator lets a replica replace its master.
     RolesChanged,
-    /// Single connections of the bus are cut. Other connections between the same nodes may still
-    /// work.
+    /// A partition blocks single connections of the bus. Other connections between the same nodes
+    /// may still work.
     LinksCut,
     /// Messages on single connections of the bus are delayed.
     LinksDelayed,

@@ -172,7 +172,7 @@ fn a_restored_cluster_comes_up_after_one_question() -> io::Result<()> {
     cluster.wait("both stay out", |c| Ok(stays_out(&c.nodes[0])? && stays_out(&c.nodes[1])?))?;
 
     let (outside, inside) = (cluster.nodes[0].address(), cluster.nodes[2].address());
-    has(&slotproof_says(&["audit", &inside])?, "[FAULT] node-stays-out");
+    has(&slotproof_says(&["audit", &inside])?, "[PROBLEM] node-stays-out");
     for entry in [&outside, &inside] {
         has(&slotproof_says(&["audit", entry])?, "an old backup");
         has(&refused(&["check", entry], "an old backup"), "cluster-start-asks-peers");

@@ -36,9 +36,9 @@ pub(crate) fn refuse_old_backup(saved: &Saved, durable: &[u8], path: &str) -> Re
     let Ok(Some(durable)) = nodes_conf::parse(durable) else { return Ok(()) };
     match conf::old_backup(saved, &durable.saved) {
         Some((name, old, new)) => Err(format!(
-            "The cluster config file {path} is an old backup: its {name} epoch is {old}, and this node has had {new}. \
-             To start with the latest state, empty the file and keep {path}.durable. To start with the backup all \
-             the same, remove {path}.durable."
+            "The cluster config file {path} is an old backup: its {name} epoch is {old}, and this node has \
+             had {new}. To start with the latest state, empty the file and keep {path}.durable. To start \
+             with the backup anyway, remove {path}.durable."
         )),
         None => Ok(()),
     }

@@ -167,7 +167,7 @@ impl Inquiry {
                 Admission::Wait(why) => explain(why, gap.as_ref(), &self.remarks),
             };
             let text =
-                format!("{text}. To join all the same: CONFIG SET {} no", key::CLUSTER_START_ASKS_PEERS.name);
+                format!("{text}. To join anyway: CONFIG SET {} no", key::CLUSTER_START_ASKS_PEERS.name);
             shared.borrow_mut().control.replication.set_stays_out(Some((kind, &text)));
             if logged.as_ref().is_none_or(|(what, when)| *what != text || when.elapsed() > REMINDER) {
                 log.warning(&text);
@@ -277,7 +277,7 @@ fn until(why: &Objection) -> &'static str {
              files. If this restore is intended, run `slotproof cluster fix`"
         }
         Objection::NoWitness => "before one of them starts",
-        Objection::ManualFailover(_) => "before that is over",
+        Objection::ManualFailover(_) => "before that failover has finished or timed out",
         Objection::NoAnswer(_) => "before it answers, is down, or has replaced me",
     }
 }

@@ -57,7 +57,7 @@ impl Cluster {
         server.settle_standstill(verdict.holds_writes, verdict.drops_replies);
         if verdict.is_over {
             self.waking = None;
-            self.log.notice("The wait after my standstill is over.");
+            self.log.notice("The wait after my stall has finished.");
         }
     }
 

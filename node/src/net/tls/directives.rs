@@ -76,7 +76,7 @@ impl Tls {
         warnings.iter().take(MAX_WARNINGS).for_each(|warning| log.warning(&format!("WARNING: {warning}")));
         if warnings.len() > MAX_WARNINGS {
             log.warning(&format!(
-                "WARNING: the files of TLS have {} more faults",
+                "WARNING: the files of TLS have {} more errors",
                 warnings.len() - MAX_WARNINGS
             ));
         }

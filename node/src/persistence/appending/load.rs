@@ -346,7 +346,10 @@ impl PartLoad<'_> {
             Ok(kept) => format!("I keep the end of {name} as {}", kept.display()),
             Err(e) if is_full(&e) && !has_hole => format!("I can't keep the end of {name}: {}", reason(&e)),
             Err(e) => {
-                return Err(format!("I can't keep the end of {name}, so I do not cut it: {}", reason(&e)));
+                return Err(format!(
+                    "I can't keep the end of {name}, so I do not truncate it: {}",
+                    reason(&e)
+                ));
             }
         });
         let mark =

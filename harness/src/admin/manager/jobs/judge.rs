@@ -128,7 +128,7 @@ impl Job {
             let is_copying = (Phase::Copying..Phase::Done).contains(&import.phase);
             if failures >= MAX_ATTEMPTS || failures > 0 && !is_copying {
                 let attempts = counted(usize::try_from(failures).unwrap_or(usize::MAX), "failed attempt");
-                return Some(format!("the target tries again without end, after {attempts}"));
+                return Some(format!("the target retries forever, after {attempts}"));
             }
         }
         let has_left = |(id, record): &&(NodeId, Option<&Record>)| {
@@ -160,8 +160,9 @@ impl Job {
             Phase::CatchingUp if self.records.iter().any(|r| r.is_import && r.saves) => None,
             Phase::Starting | Phase::CatchingUp => Some(waits),
             Phase::HandingOver => Some(format!(
-                "{waits}. A majority of its voters must decide, and the target's shard must run: start the nodes that are down. If they are lost for good, \
-                 send CLUSTER CANCELSLOTMIGRATIONS FORCE to its masters"
+                "{waits}. A majority of its voters must decide, and the target's shard must run: start the \
+                 nodes that are down. If they have failed permanently, send CLUSTER CANCELSLOTMIGRATIONS \
+                 FORCE to its masters"
             )),
             _ => None,
         }
@@ -184,7 +185,7 @@ impl Job {
             };
             let replica = survey.called(&tracker.at);
             return Some(Status::Stuck(format!(
-                "the replica {replica} waits for its end, and its master {why}"
+                "the replica {replica} waits for the end of the job, and its master {why}"
             )));
         }
         let is_recent = self.records.iter().any(|r| r.unchanged.is_none_or(|time| time < RECENT));

@@ -150,8 +150,9 @@ pub(crate) fn no_last_copy_at(survey: &mut Survey, node: NodeId) -> io::Result<(
     };
     if is_open(node) == Some(true) && is_open(master) != Some(false) {
         return Err(io::Error::other(format!(
-            "{} has not finished a hand-over, and may have the only copy of its keys. Try again when the target serves the slots. \
-             If the target is gone for good, send this node CLUSTER FAILOVER TAKEOVER, and forget the target",
+            "{} has not finished a hand-over, and may have the only copy of its keys. Try again when the \
+             target serves the slots. If the target has failed permanently, send this node CLUSTER FAILOVER \
+             TAKEOVER, and forget the target",
             survey.called(&node)
         )));
     }

@@ -76,7 +76,8 @@ fn refused_login(
         return Ok(Some(format!("{name} refuses CLUSTER MIGRATESLOTS ({})", short(&e))));
     }
     let mut doubt = |why: String| {
-        doubts.push(format!("It is not known whether {name} has the rights for a job at {other} ({why})"));
+        doubts
+            .push(format!("It is not known whether {name} has the permissions for a job at {other} ({why})"));
         Ok(None)
     };
     let password = match directive(source, auth)? {
@@ -105,7 +106,7 @@ fn refused_login(
             reply if reply.is_denied() => return doubt(format!("ACL DRYRUN: {}", refusal(&reply))),
             _ => continue,
         };
-        return Ok(Some(format!("{name} logs in at {other} without the rights for a job ({why})")));
+        return Ok(Some(format!("{name} logs in at {other} without the permissions for a job ({why})")));
     }
     Ok(None)
 }

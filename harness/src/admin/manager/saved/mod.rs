@@ -132,7 +132,7 @@ impl SavedViews {
         let mut all = vec!["whether the text is whole and still true, and which nodes run".to_string()];
         if let others @ 1.. = survey.members.len() - self.views.len() {
             all.push(format!(
-                "the view and the open slots of {}: others speak for them",
+                "the view and the open slots of {}: the views of other nodes are used instead",
                 counted(others, "node")
             ));
         }

@@ -132,8 +132,8 @@ fn lines(mut words: &[Word]) -> Result<Vec<Line>, String> {
         }
         if REMAINS.iter().any(|part| fields(words, part).is_some()) {
             return Err(format!(
-                "line {number}: the line of a node is cut or changed. It needs the whole ID, address, flags, master, \
-                 two times, epoch and link state"
+                "line {number}: the line of a node is truncated or changed. It needs the whole ID, \
+                 address, flags, master, two times, epoch and link state"
             ));
         }
         if let Some(((mut vars, _), last)) = fields(words, &VARS).zip(lines.last_mut()) {

@@ -165,8 +165,8 @@ impl Pair<'_> {
 
     fn too_slow(&self, key: &[u8]) -> io::Error {
         failed(format!(
-            "it is not known whether {} has the key {} right: it could not be read in a pause of {:?}. --pause-time allows \
-             a longer pause, and --no-compare leaves the comparison out",
+            "it is not known whether {} has the correct value of the key {}: it could not be read in a \
+             pause of {:?}. --pause-time allows a longer pause, and --no-compare leaves the comparison out",
             self.replica.address(),
             names(&[key.to_vec()]),
             self.options.pause_time

@@ -48,7 +48,7 @@ fn state(replica: &mut Peer) -> io::Result<Info> {
         return Err(failed(format!("{} could not apply a write of its master: {write}", replica.address())));
     }
     if info.field("role") == Some("master") {
-        return Err(failed(format!("{} is no replica any more", replica.address())));
+        return Err(failed(format!("{} is no longer a replica", replica.address())));
     }
     Ok(info)
 }
@@ -127,7 +127,7 @@ pub(super) fn wait_for_file(console: &mut dyn Console, node: &mut Peer, limit: D
 pub(super) fn catch_up(master: &mut Peer, replica: &mut Peer, stall_time: Duration) -> io::Result<()> {
     let (at_master, mut growth) = (ask(master, "replication")?, Growth::new());
     let wanted = at_master.number("master_repl_offset").filter(|_| at_master.field("role") == Some("master"));
-    let wanted = wanted.ok_or_else(|| failed(format!("{} is no master any more", master.address())))?;
+    let wanted = wanted.ok_or_else(|| failed(format!("{} is no longer a master", master.address())))?;
     let mut pause = STREAM_PAUSE;
     loop {
         let info = state(replica)?;

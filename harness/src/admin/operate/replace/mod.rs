@@ -80,7 +80,7 @@ pub fn replace(
         }
         step(console, &mut now, options)?;
     }
-    Err(failed("the roles of the nodes keep changing. Run this command again when the cluster is calm"))
+    Err(failed("the roles of the nodes keep changing. Run this command again when the cluster is stable"))
 }
 
 fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOptions) -> io::Result<()> {
@@ -105,7 +105,7 @@ fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOption
             agree(&it.survey, follows).map_err(|e| {
                 let remove = format!("slotproof cluster del-node {} {}", quote(&new), it.old);
                 failed(format!(
-                    "{e}\n{new} is the master. If {old} does not answer again, end it and run {remove}"
+                    "{e}\n{new} is the master. If {old} does not answer again, kill it and run {remove}"
                 ))
             })
         }

@@ -31,7 +31,7 @@ const NOT_CHECKABLE: [&str; 8] = [
     "no node that all others have forgotten comes back to one of the shards",
     "no operator sends CANCELSLOTMIGRATIONS FORCE or RESET, forgets a live node, or assigns these slots by SETSLOT or ADDSLOTS",
     "a replica that joins later knows the slots of its master before it is elected",
-    "no heartbeat from before a move is so late that its epoch does not show that",
+    "no heartbeat from before a move arrives so late that its epoch does not reveal it as stale",
     "no claim with a greater epoch is under way from a node that has owned these slots before",
     "the node does what was proved: its core is checked within bounds, and its files and streams are only tested",
     "what was checked still holds when each job begins",

@@ -119,28 +119,32 @@ impl Risks<'_> {
         let (from, to, warnings) = (&source[0].address, &target[0].address, &mut self.notes.warnings);
         if source.len() == 1 {
             warnings.push(format!(
-                "{from} has no replica. If it ends for good, the keys that have not left it are lost, as without a move"
+                "{from} has no replica. If it fails permanently, the keys that have not left it are lost, \
+                 as without a move"
             ));
         }
         if target.len() == 1 {
             let before = if source.len() == 1 { "" } else { ", although their source has a replica" };
             warnings.push(format!(
-                "{to} has no replica. If it ends for good, the keys that have moved there are lost{before}"
+                "{to} has no replica. If it fails permanently, the keys that have moved there are \
+                 lost{before}"
             ));
         } else if target.len() < source.len() {
             warnings.push(format!(
-                "{to} has {}, and {from} has {}. The keys that have moved survive the end of fewer nodes than before",
+                "{to} has {}, and {from} has {}. The keys that have moved survive the permanent failure of \
+                 fewer nodes than before",
                 counted(target.len() - 1, "replica"),
                 source.len() - 1
             ));
         }
         if target.len() > 1 && target[1..].iter().all(|n| n.no_failover) {
             warnings.push(format!(
-                "No replica replaces {to} by itself. If it ends for good, clients miss its keys until CLUSTER FAILOVER FORCE"
+                "No replica replaces {to} by itself. If it fails permanently, clients miss its keys until \
+                 CLUSTER FAILOVER FORCE"
             ));
             self.notes
                 .conditions
-                .extend((self.faults.crashes > 0).then(|| format!("{to} does not end for good")));
+                .extend((self.faults.crashes > 0).then(|| format!("{to} does not fail permanently")));
         }
     }
 
@@ -158,12 +162,12 @@ impl Risks<'_> {
             if shard.len() == 1 && !(is_added && is_smaller && crashes > 1) {
                 self.notes
                     .conditions
-                    .extend(is_added.then(|| format!("{} does not end for good", shard[0].address)));
+                    .extend(is_added.then(|| format!("{} does not fail permanently", shard[0].address)));
                 continue;
             }
-            let fault = format!("the whole shard of {} ends for good", shard[0].address);
+            let fault = format!("the whole shard of {} fails permanently", shard[0].address);
             let moves = is_added.then(|| taken(source, target));
-            let steps = moves.into_iter().chain(struck(shard, "ends for good")).collect();
+            let steps = moves.into_iter().chain(struck(shard, "fails permanently")).collect();
             self.add(fault, shard.len(), is_added, lost("no node of that shard is left", steps));
         }
     }
@@ -174,8 +178,8 @@ impl Risks<'_> {
         let asks = |n: &Node| self.cluster.settings_of(n).start_asks_peers();
         if let Some(nodes) = several(target.iter().copied().filter(|n| target.len() > 1 && !asks(n))) {
             self.notes.warnings.push(format!(
-                "cluster-start-asks-peers is off or not shown at {nodes}. If such a master starts again, its replicas do not give \
-                 it what its files lack"
+                "cluster-start-asks-peers is off or not shown at {nodes}. If such a master restarts, its \
+                 replicas do not give it what its files lack"
             ));
         }
         let [old, new] = [source, target].map(|shard| {
@@ -187,7 +191,7 @@ impl Risks<'_> {
         let mut pairs = std::iter::once(masters).chain(old.iter().copied().zip(new.iter().copied()));
         let restarts = usize::from(self.faults.crashes.max(self.faults.power_failures));
         if let Some(((better, one), (worse, other))) = pairs.find(|(old, new)| new.0.may_be_weaker(old.0)) {
-            let condition = format!("the shard of {to} does not start again from its weaker files");
+            let condition = format!("the shard of {to} does not restart from its weaker files");
             self.notes.conditions.extend((target.len() <= restarts).then_some(condition));
             self.notes.warnings.push(format!(
                 "As data files, {one} has {}, and {other} has {}. The keys that have moved are only as durable as the other \
@@ -205,10 +209,10 @@ impl Risks<'_> {
         // A replica must be promoted before it starts again, which takes the end of its master.
         let faults = if masters.1.0 == Files::None { restarts } else { self.faults.crashes.into() };
         if !empty.is_empty() && was_kept && nodes.len() <= faults {
-            let steps = [taken(source, target)].into_iter().chain(struck(&others, "ends"));
-            let steps = steps.chain(struck(&empty, "ends, and starts again empty"));
+            let steps = [taken(source, target)].into_iter().chain(struck(&others, "crashes"));
+            let steps = steps.chain(struck(&empty, "crashes, and restarts empty"));
             let why = format!("the shard of {from} has data files, and {} has none", empty[0].address);
-            let fault = format!("the shard of {to} starts again without data files");
+            let fault = format!("the shard of {to} restarts without data files");
             let crashes = nodes.len().min(self.faults.crashes.into());
             self.add(fault, crashes, true, lost(&why, steps.collect()));
         }
@@ -219,9 +223,10 @@ impl Risks<'_> {
         let (from, to) = (&job.source[0].address, &job.target[0].address);
         if job.voters() < ENOUGH_VOTERS {
             self.notes.warnings.push(format!(
-                "Only {from} and {to} vote on their hand-over, so a decision needs both. If one of them ends meanwhile, no key is lost \
-                 by the move, but clients may wait for the moving slots until it runs again. If it is lost for good, send \
-                 CLUSTER CANCELSLOTMIGRATIONS FORCE to the other. A replica or a third Slotproof master avoids this"
+                "Only {from} and {to} vote on their hand-over, so a decision needs both. If one of them \
+                 crashes meanwhile, no key is lost by the move, but clients may wait for the moving slots \
+                 until it runs again. If it has failed permanently, send CLUSTER CANCELSLOTMIGRATIONS FORCE \
+                 to the other. A replica or a third Slotproof master avoids this"
             ));
         }
         let is_replaced = |n: &&&Node| job.masters[0] >= ENOUGH_VOTERS && self.followed.contains(&n.id);
@@ -237,9 +242,10 @@ impl Risks<'_> {
             return;
         };
         let (voters, deaths) = (job.voters() + joined, half(joined));
-        let newcomers =
-            std::iter::repeat("a node that an earlier job has made a replica ends for good (fault)".into());
-        let ends = struck(&spare, "ends for good").chain(newcomers).take(deaths);
+        let newcomers = std::iter::repeat(
+            "a node that an earlier job has made a replica fails permanently (fault)".into(),
+        );
+        let ends = struck(&spare, "fails permanently").chain(newcomers).take(deaths);
         let finding = Finding {
             harm: Harm::Unreachable,
             property: "L1".into(),
@@ -253,7 +259,7 @@ impl Risks<'_> {
                 .collect(),
         };
         let fault =
-            format!("{deaths} of the {voters} voters end for good while {from} hands slots over to {to}");
+            format!("{deaths} of the {voters} voters fail permanently while {from} hands slots over to {to}");
         self.add(fault, deaths, true, finding);
     }
 
@@ -265,13 +271,15 @@ impl Risks<'_> {
         }
         if before >= ENOUGH_VOTERS {
             self.notes.warnings.push(format!(
-                "{} gives its last slot away, and two masters with slots remain. If one of them ends, no majority can \
-                 elect its replica",
+                "{} gives its last slot away, and two masters with slots remain. If one of them crashes, \
+                 no majority can elect its replica",
                 job.source[0].address
             ));
         }
         if self.faults.crashes > 0 {
-            self.notes.conditions.push("no master ends for good while fewer than three have slots".into());
+            self.notes
+                .conditions
+                .push("no master fails permanently while fewer than three have slots".into());
             self.notes.not_tried.push(harmful::ONE_OF_TWO_MASTERS.into());
         }
     }

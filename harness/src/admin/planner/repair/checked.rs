@@ -107,9 +107,9 @@ impl Checker {
         let not_explored = |why: &str| (None, Verdict::NotExplored(why.into()));
         let left = self.time.saturating_sub(self.spent);
         let snapshot = match (&self.snapshot, trouble.diagnosis()) {
-            _ if left.is_zero() => return not_explored("there is no time for it"),
+            _ if left.is_zero() => return not_explored("the time limit was reached"),
             (_, Diagnosis::StaleSource(_)) => {
-                return not_explored("in a model only an owner migrates a slot");
+                return not_explored("in a world only an owner migrates a slot");
             }
             (Err(why), _) => return not_explored(why),
             (Ok(snapshot), _) => snapshot,
@@ -128,7 +128,7 @@ impl Checker {
             }
             Ok(Explored::Harms(finding)) => finding.harm,
             Ok(Explored::Incomplete) => return not_explored("its search was cut off"),
-            Err(_) => return not_explored("no model can start from this state"),
+            Err(_) => return not_explored("no world can start from this state"),
         };
         let keep = laboratory.left().saturating_sub(self.time / SEARCH_SHARE);
         match patient.search(&mut laboratory, keep) {

@@ -189,8 +189,9 @@ fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::R
     }
     if let Some(absent) = survey.missed().find(|absent| masterless::is_empty_target(&survey, &absent.id)) {
         return Err(io::Error::other(format!(
-            "keys were moving to a master that does not answer: {}. Start it. If it is gone for good, slotproof cluster \
-             fix {entry} --fix-with-unreachable-masters takes these keys from its replica",
+            "keys were moving to a master that does not answer: {}. Start it. If it has failed \
+             permanently, slotproof cluster fix {entry} --fix-with-unreachable-masters takes these keys \
+             from its replica",
             absent.why
         )));
     }
@@ -381,7 +382,7 @@ impl fmt::Display for Repair {
             if t.commands.is_empty() {
                 write!(
                     f,
-                    "\n    No safe repair was found: there is none, or the time was over (--max-time)."
+                    "\n    No safe repair was found: there is none, or the search timed out (--max-time)."
                 )?;
                 continue;
             }

@@ -124,8 +124,8 @@ impl<'a> Worlds<'a> {
         let ids = |nodes: &[&Node]| nodes.iter().map(|n| n.id).collect::<Vec<_>>();
         let masters = [&[pair.from, pair.to][..], &ids(self.observers)].concat();
         let text = match self.way.atomic {
-            None => "a master ends and starts again at once",
-            Some(_) => "a master ends and starts again, perhaps after the pause of the writes has run out",
+            None => "a master crashes and restarts at once",
+            Some(_) => "a master crashes and restarts, perhaps after the pause of the writes has expired",
         };
         let restart = Crash::new(("master", End::Restart), masters, text);
         let mut all = vec![Crash::of_operator(), restart];
@@ -136,12 +136,16 @@ impl<'a> Worlds<'a> {
         {
             let (address, replicas) = (snapshot.address(&master), ids(&snapshot.replicas_of(&master)));
             if self.may_die(&master) {
-                add((role, End::Death), &[master], format!("{address} ends for good"));
+                add((role, End::Death), &[master], format!("the {role} {address} fails permanently"));
             }
-            add((role, End::Return), &[master], format!("{address} ends until after the node timeout"));
+            add(
+                (role, End::Return),
+                &[master],
+                format!("the {role} {address} crashes and restarts only after the node timeout"),
+            );
             let replica = replicas.first().map_or("", |id| snapshot.address(id));
-            add((of_replica, End::Death), &replicas, format!("the replica {replica} ends for good"));
-            add((of_replica, End::Return), &replicas, format!("the replica {replica} ends and starts again"));
+            add((of_replica, End::Death), &replicas, format!("the replica {replica} fails permanently"));
+            add((of_replica, End::Return), &replicas, format!("the replica {replica} crashes and restarts"));
         }
         // A replica of another master takes a new epoch while the target does.
         let (replaced, alone): (Vec<NodeId>, Vec<NodeId>) =
@@ -149,11 +153,11 @@ impl<'a> Worlds<'a> {
         for (role, nodes, how) in
             [("other", replaced, "its replica replaces it"), ("alone", alone, "is not replaced")]
         {
-            add((role, End::Death), &nodes, format!("another master ends for good, and {how}"));
+            add((role, End::Death), &nodes, format!("another master fails permanently, and {how}"));
             add(
                 (role, End::Return),
                 &nodes,
-                format!("another master ends until after the node timeout, and {how}"),
+                format!("another master crashes and restarts only after the node timeout, and {how}"),
             );
         }
         all
@@ -359,6 +363,7 @@ impl<'a> Worlds<'a> {
         let (fault, hazard) = match crashes.victims(End::Death)[..] {
             [master] if crashes.count() == 1 => {
                 let address = self.snapshot.address(&master);
+                let role = if master == self.pair.to { "target" } else { "source" };
                 let replica = self.snapshot.replica_of(&master).map_or("?", |n| &n.address);
                 let condition = match (self.may_have_successor(&master), self.is_replaceable(&master)) {
                     (true, true) => "",
@@ -366,7 +371,8 @@ impl<'a> Worlds<'a> {
                     (false, _) => " only if it has a slot by then",
                 };
                 let text = format!(
-                    "{address} ends for good {when}, and its replica {replica} replaces it{condition}"
+                    "the {role} {address} fails permanently {when}, and its replica {replica} replaces \
+                     it{condition}"
                 );
                 (text, Some(hazard))
             }

@@ -40,12 +40,12 @@ impl Pair {
                 .push(healthy(&format!("the replica {} is slow", replica.address), &self.draft(&cast, way)));
         }
         if faults.cuts > 0 {
-            let fault = "the hand-over is so slow that the pause of the writes runs out";
+            let fault = "the hand-over is so slow that the pause of the writes expires";
             let world = quiet.with_short_fault(|it| &mut it.expired_pauses, faults.cuts);
             trials.push(Trial { hazard: Some("H03"), ..Trial::new(fault, &world) });
         }
         if faults.cuts > 0 && atomic == Atomic::Redis {
-            let fault = "the source stands still until the pause of the writes has run out";
+            let fault = "the source stalls until the pause of the writes has expired";
             let world = quiet.with_short_fault(|it| &mut it.stalled_handoffs, faults.cuts);
             trials.push(Trial { hazard: Some("H04"), ..Trial::new(fault, &world) });
         }
@@ -71,7 +71,7 @@ pub(super) fn not_in_worlds(atomic: Atomic, tool: Tool, faults: Faults, has_repl
         (has_replicas, "a master that an operator replaces while slots move (CLUSTER FAILOVER)"),
         (
             tool == Tool::Slotproof && faults.crashes > 0,
-            "the new job that the tool starts after a master has ended",
+            "the new job that the tool starts after a master has crashed",
         ),
     ];
     all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.into()).collect()

@@ -97,9 +97,9 @@ impl Part for Pair {
             snapshot.nodes.iter().filter(may_replace).map(|n| n.address.as_str()).collect();
         if !replicas.is_empty() {
             let text = format!(
-                "Set cluster-replica-no-failover to yes at {} while the slots move. If a master ends meanwhile, start it again: \
-                 its slots are not served until then. This does not help if a master ends for good, so it does not \
-                 make the verdict SAFE",
+                "Set cluster-replica-no-failover to yes at {} while the slots move. If a master crashes \
+                 meanwhile, start it again: its slots are not served until then. This does not help after a \
+                 permanent failure, so the verdict stays NOT SAFE",
                 replicas.join(", ")
             );
             ways.push((text, Way { no_failover: true, ..way.clone() }));
@@ -120,8 +120,9 @@ impl Part for Pair {
         if masters.iter().any(|id| awaited_replica(snapshot, id).is_some()) {
             all.extend([
                 "a slow replica that is marked as failed, for which its master stops waiting",
-                "a slow replica together with another fault than the end of its master for good",
-                "a slow replica together with messages under way, when the target takes the slot and ends",
+                "a slow replica together with a fault other than the permanent failure of its master",
+                "a slow replica together with messages under way, when the target takes the slot and fails \
+                 permanently",
             ]);
         }
         if masters
@@ -135,7 +136,7 @@ impl Part for Pair {
 
     fn left_out(&self, snapshot: &Cluster, crashes: u8, way: &Way) -> Vec<&'static str> {
         let mut all = vec![
-            "requests of clients while the target is replaced, or a replica starts again",
+            "requests of clients while the target is replaced, or a replica restarts",
             "requests of clients together with commands, while another master is replaced",
         ];
         if way.atomic.is_some() {

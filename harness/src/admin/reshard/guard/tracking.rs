@@ -172,7 +172,7 @@ impl Tracker {
         }
         self.read_reports()?;
         match (self.copies.is_full(), self.copies.keys().next()) {
-            (true, _) => Err(io::Error::other("they were too many to track")),
+            (true, _) => Err(io::Error::other("there were too many keys to track")),
             (_, Some(_)) => Err(io::Error::other("it is not certain that the target serves them")),
             _ => Ok(deleted),
         }
