@@ -8,6 +8,7 @@ use serde_json::Value;
 use slotproof::lab::tools::run;
 use slotproof_model::Rules;
 use slotproof_model::check::compare::Comparison;
+use slotproof_model::check::meanings::{MEANINGS, property_in_words};
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 
@@ -44,24 +45,34 @@ fn of_json(json: &Value) -> Words {
         .collect()
 }
 
-fn of_summary(line: &str) -> Words {
-    let groups = line.split("; ").skip(1).map(|group| group.split_once(": ").unwrap());
-    groups
-        .flat_map(|(word, names)| names.split(' ').map(move |it| (it.replace("(!)", ""), word.into())))
-        .collect()
+/// Returns the code that follows the meaning of a property.
+fn code_in(line: &str) -> String {
+    line.rsplit_once('(').unwrap().1.split_once(')').unwrap().0.into()
+}
+
+/// Reads the lines below the summary, up to the first note or answer.
+fn of_terminal(output: &str) -> Words {
+    let lines = output.lines().skip_while(|line| !line.contains(" states, depth ")).skip(1);
+    let is_property =
+        |title: &str| MEANINGS.iter().any(|(code, _)| title.starts_with(&property_in_words(code)));
+    let results =
+        lines.map_while(|line| line.trim().split_once(": ").filter(|(_, title)| is_property(title)));
+    results.map(|(word, title)| (code_in(title), word.into())).collect()
 }
 
 fn of_page(page: &str) -> Words {
     let overview = page.split_once("<pre>").unwrap().1.split_once("</pre>").unwrap().0;
     let groups = overview.split("\n\n").skip(1).map(|group| group.split_once('\n').unwrap());
-    let name = |line: &str| line.split_whitespace().next().unwrap().to_string();
-    groups.flat_map(|(word, lines)| lines.lines().map(move |it| (name(it), word.to_lowercase()))).collect()
+    groups.flat_map(|(word, lines)| lines.lines().map(move |it| (code_in(it), word.to_lowercase()))).collect()
 }
 
 fn of_column(table: &str, column: usize) -> Words {
     let rows =
         table.lines().map(|it| Vec::from_iter(it.split("  ").map(str::trim).filter(|c| !c.is_empty())));
-    let word = |cell: &str| cell.trim_end_matches(|c: char| c.is_ascii_digit() || " *".contains(c)).into();
+    let word = |cell: &str| {
+        let with_steps = cell.rsplit_once(" in ").filter(|(_, steps)| steps.contains(" step"));
+        with_steps.map_or(cell.trim_end_matches(" *"), |(word, _)| word).into()
+    };
     rows.filter(|row| row.len() == 3).map(|row| (row[0].into(), word(row[column]))).collect()
 }
 
@@ -82,9 +93,13 @@ fn agree(text: &str, is_sample: bool, sets: [&str; 2], most: usize) -> io::Resul
         let (library, cells) = (World::new(scenario).unwrap().check(most), of_column(&table, column));
 
         let words = of_json(&json);
-        assert_eq!([&of_summary(summary), &of_page(&page)], [&words; 2]);
+        assert_eq!([&of_terminal(&terminal), &of_page(&page)], [&words; 2]);
         for (name, word) in &words {
-            assert_eq!([&cells[name], library.result(name).unwrap().word()], [word; 2], "{name}");
+            assert_eq!(
+                [&cells[&property_in_words(name)], library.result(name).unwrap().word()],
+                [word; 2],
+                "{name}"
+            );
         }
         let (in_json, evidence) = match (json["complete"] == true, is_sample) {
             (false, _) => ("cut-off", "cut off"),
@@ -141,7 +156,7 @@ fn a_verdict_says_where_its_rules_are_not_those_of_the_server() -> io::Result<()
     assert!(under("abort-during-ask", "valkey_99_0_0")?.contains("the rules of Valkey 9.1 stand in"));
     assert!(under("abort-during-ask", "valkey_9_1")?.contains(r#""about_rules":[]"#));
     for world in ["shard-restart-redis", "migration-full-disk", "failover-taken-address"] {
-        assert!(under(world, "redis_7_0")?.contains("unlike real servers"), "{world}");
+        assert!(under(world, "redis_7_0")?.contains("differs from real servers"), "{world}");
         assert!(under(world, "hardened")?.contains(r#""about_rules":[]"#), "{world}");
     }
     Ok(())
@@ -158,15 +173,15 @@ const QUESTIONS: &str = "like = 'abort-during-ask'\n\
     reach = [{ name = 'q1', state = 'B.importing(1) == A' }, { name = 'q2', state = 'B.claims(1)' }]\n\
     never = [{ name = 'q3', state = 'A.migrating(1) == B' }, { name = 'q4', state = '!A.claims(1)' }]\n";
 
-/// The word of an answer in tables, its word in JSON, and a part of its sentence.
-const ANSWERS: [[&str; 3]; 7] = [
-    ["yes", "yes", "can happen"],
-    ["no", "no", "t happen: "],
-    ["not in the sample", "no", "does not happen in the sample"],
-    ["violated", "violated", "must not happen and does"],
-    ["holds", "holds", "never happens"],
-    ["holds in the sample", "holds", "does not happen in the sample"],
-    ["open", "open", "not all states were explored"],
+/// The word of an answer in the library, in tables and in JSON, and a part of its sentence.
+const ANSWERS: [[&str; 4]; 7] = [
+    ["yes", "can happen", "yes", "can happen"],
+    ["no", "can't happen", "no", "t happen: "],
+    ["not in the sample", "not in the sample", "no", "does not happen in the sample"],
+    ["violated", "happens", "violated", "must not happen and does"],
+    ["holds", "never happens", "holds", "never happens"],
+    ["holds in the sample", "not in the sample", "holds", "does not happen in the sample"],
+    ["open", "not found yet", "open", "not all states were explored"],
 ];
 
 /// Compares one way to search with the columns of a sweep and with the library, also in the questions.
@@ -191,12 +206,13 @@ fn method_agrees(method: &[&str], limits: &[usize]) -> io::Result<BTreeSet<&'sta
         let mut words = Words::new();
         for result in library.results.iter().filter(|it| it.is_listed) {
             let (name, word) = (&result.name, result.word());
-            assert_eq!(cells[name], word, "{name}");
             if result.asks.is_none() {
+                assert_eq!(cells[&property_in_words(name)], word, "{name}");
                 words.insert(name.clone(), word.into());
                 continue;
             }
-            let [_, in_json, sentence] = ANSWERS.into_iter().find(|row| row[0] == word).unwrap();
+            let [_, in_table, in_json, sentence] = ANSWERS.into_iter().find(|row| row[0] == word).unwrap();
+            assert_eq!(cells[name], in_table, "{name}");
             let answer = json["questions"].as_array().unwrap().iter().find(|it| it["name"] == **name);
             assert_eq!(answer.unwrap()["answer"], in_json, "{name}");
             for output in [&terminal, &page] {
@@ -205,7 +221,7 @@ fn method_agrees(method: &[&str], limits: &[usize]) -> io::Result<BTreeSet<&'sta
             }
             used.insert(word);
         }
-        assert_eq!([&of_json(&json), &of_summary(summary)], [&words; 2]);
+        assert_eq!([&of_json(&json), &of_terminal(&terminal)], [&words; 2]);
     }
     Ok(used)
 }
@@ -261,7 +277,11 @@ fn the_table_of_worlds_agrees_with_the_tool() -> io::Result<()> {
                 for (listed, found) in listed.into_iter().zip(&found) {
                     match listed.strip_prefix('[') {
                         Some(link) => assert_eq!(link.split(']').next().unwrap(), found, "{world}"),
-                        None => assert_eq!(listed, found.rsplit_once(' ').unwrap().0, "{world}"),
+                        None => assert_eq!(
+                            listed,
+                            format!("happens: {}", found.rsplit_once(' ').unwrap().0),
+                            "{world}"
+                        ),
                     }
                 }
                 assert_eq!(row[5].replace(',', ""), json["states"].to_string(), "{world}");
@@ -270,7 +290,7 @@ fn the_table_of_worlds_agrees_with_the_tool() -> io::Result<()> {
             }
             let wanted = match (found.is_empty(), json["untried"][0].is_null()) {
                 (true, true) if is_sample => "none found (sampled)".into(),
-                (true, true) => "all hold".into(),
+                (true, true) => "none in any order".into(),
                 (true, false) => "none found (not all tried)".into(),
                 (false, true) => found.join(", "),
                 (false, false) => found.join(", ") + " (not all tried)",
@@ -291,7 +311,7 @@ fn explain_names_the_conditions_of_the_verdict() -> io::Result<()> {
         let line = verdict.lines().map(str::trim).find(|line| line.starts_with(label)).unwrap();
         assert!(explained.contains(line), "{explained}");
     }
-    assert!(tool_says(&["explain", "deviations"])?.1.contains("\nown messages\n"));
+    assert!(tool_says(&["explain", "deviations"])?.1.contains("\nhow a node treats its own messages\n"));
     Ok(())
 }
 
@@ -314,7 +334,8 @@ fn a_saved_counterexample_is_replayed_under_its_rules() -> io::Result<()> {
     };
     let (_, saved) = tool_says(&["check", "hardened-import", "--rules", "redis_7_0"])?;
     let (status, text) = replay(&saved)?;
-    assert!(status == Some(0) && text.contains("The model does the same. L2"), "{text}");
+    let same = format!("The model does the same, and the property that {}", property_in_words("L2"));
+    assert!(status == Some(0) && text.contains(&same), "{text}");
     let (status, text) = replay(&saved.replace("rules: redis_7_0\n", ""))?;
     assert!(status == Some(1) && text.contains("name them with --rules"), "{text}");
     Ok(())
@@ -340,7 +361,11 @@ fn the_tool_and_the_library_say_the_same_about_a_changed_switch() -> io::Result<
         (format!("{world} --switch {switch}=false"), 2, "changes nothing"),
         (format!("{world} --switch {switch}"), 2, "NAME=true"),
         (format!("{world} --switch none=true"), 2, "no switch"),
-        ("valkey-unknown-slots --switch slotless_claims_are_checked=true".into(), 1, "L4 (unlisted)"),
+        (
+            "valkey-unknown-slots --switch slotless_claims_are_checked=true".into(),
+            1,
+            "a failed master is replaced (L4) (unlisted)",
+        ),
         ("--family none".into(), 2, "no family"),
         ("--family handover-any-long-fault --max-states 1".into(), 2, "only long worlds"),
         ("--family failure-detection --list".into(), 0, "fd-3-crash"),

@@ -81,7 +81,7 @@ fn a_checkpoint_of_another_search_is_refused_by_name() -> io::Result<()> {
         ("gossip-2 --resume --without MEET", "has other options: it has all steps"),
         ("gossip-2 --resume --max-states 9", "this search has at most 9 states"),
         ("gossip-2 --resume --partial-order", "this search has the partial-order reduction"),
-        ("gossip-2 gossip-2-reset", "--checkpoint is for one scenario"),
+        ("gossip-2 gossip-2-reset", "--checkpoint is for one world"),
     ] {
         assert_refused(&check(&format!("{words} --checkpoint DIR"), folder)?, why);
     }

@@ -137,7 +137,10 @@ fn a_hardened_target_outbids_its_source_and_another_loses_the_keys() -> io::Resu
     let (keys, report) = ring(&slotproof(), Some("redis_7_0"))?;
     assert_eq!(keys, 0, "the hazard is there by the rules of redis");
     let violated = report.expect("there are rules").violations;
-    assert!(violated.iter().any(|v| v.contains("S10: 20 keys of slot 6000 are deleted")), "{violated:?}");
+    assert!(
+        violated.iter().any(|v| v.contains("(S10) is violated: 20 keys of slot 6000 are deleted")),
+        "{violated:?}"
+    );
     Ok(())
 }
 

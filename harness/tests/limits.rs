@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use slotproof::lab::cluster::{Process, signal};
 use slotproof::lab::tools::{Output, run};
+use slotproof_model::check::meanings::{property_as_subject, property_in_words};
 
 use crate::support::tool;
 
@@ -52,7 +53,7 @@ fn exit_statuses_tell_how_a_check_ended() -> io::Result<()> {
 fn a_mistake_in_one_scenario_does_not_stop_the_others() -> io::Result<()> {
     let ended = check("gossip-2 no-such-world gossip-collision-2 --quiet")?;
     assert_eq!(ended.status.code(), Some(2), "{}", ended.text());
-    assert!(ended.stderr.contains("no scenario \"no-such-world\""), "{}", ended.text());
+    assert!(ended.stderr.contains("no world \"no-such-world\""), "{}", ended.text());
     for name in ["gossip-2 ", "gossip-collision-2 "] {
         assert!(ended.stdout.lines().any(|line| line.starts_with(name)), "{name}: {}", ended.text());
     }
@@ -65,7 +66,8 @@ fn a_limit_on_states_gives_the_same_partial_result_for_any_number_of_threads() -
     let text = check("gossip-3-chain --max-states 20000")?.stdout;
     assert!(text.contains("20000 states") && text.contains("cut off (--max-states)"), "{text}");
     assert!(text.contains("no violation up to depth 16, which is complete"), "{text}");
-    assert!(text.contains("not judged: L1 L2 S1") && !text.contains("holds"), "{text}");
+    let unjudged = ["L1", "L2", "S1"].map(|code| format!("  not judged: {}\n", property_in_words(code)));
+    assert!(text.contains(&unjudged.concat()) && !text.contains("holds"), "{text}");
 
     let [one, two] = ["1", "2"].map(|threads| {
         let output = check(&format!("gossip-3-chain --max-states 20000 --json --threads {threads}"));
@@ -91,10 +93,19 @@ fn the_first_violation_is_told_and_ends_the_search() -> io::Result<()> {
     assert_eq!(ended.status.code(), Some(3), "{}", ended.text());
     // One run violates both properties. They are judged where runs end, and not in every state.
     let met = |name| {
-        format!("migration-two-operators: {name} is violated in 8 steps (expected); the search ends\n")
+        format!(
+            "migration-two-operators: {} is violated in 8 steps (expected); the search ends\n",
+            property_as_subject(name)
+        )
     };
     assert_eq!(ended.stderr, met("L2") + &met("L5"));
-    assert!(ended.stdout.contains("(expected) L2 is violated: "), "{}", ended.text());
+    assert!(
+        ended.stdout.contains(
+            "(expected) the property that all nodes come to agree on owners and epochs (L2) is violated: "
+        ),
+        "{}",
+        ended.text()
+    );
     assert!(ended.stdout.contains("cut off (--first)"), "{}", ended.text());
     Ok(())
 }
@@ -109,7 +120,7 @@ fn an_interrupted_search_tells_how_far_it_came() -> io::Result<()> {
     let mut stderr = BufReader::new(child.0.stderr.take().expect("piped"));
     let mut line = String::new();
     stderr.read_line(&mut line)?;
-    assert!(line.contains("L2 is violated in 8 steps (expected); the search goes on"), "{line}");
+    assert!(line.contains("the property that all nodes come to agree on owners and epochs (L2) is violated in 8 steps (expected); the search goes on"), "{line}");
     signal(child.0.id(), "INT")?;
     let mut stdout = String::new();
     child.0.stdout.take().expect("piped").read_to_string(&mut stdout)?;

@@ -106,7 +106,13 @@ fn replay(words: &[&str]) -> io::Result<Output> {
 #[ignore = "slow"]
 fn a_node_that_stays_out_is_started_and_not_taken_for_dead() -> io::Result<()> {
     let out = replay(&[&file("liar-old-slots-hardened/L1").to_string_lossy(), "--live"])?.success()?;
-    says(&out, &["A is started again, and refuses to join", "L1 stays violated: no node claims slot 0"]);
+    says(
+        &out,
+        &[
+            "A is started again, and refuses to join",
+            "the property that every slot gets one owner (L1) stays violated: no node claims slot 0",
+        ],
+    );
     Ok(())
 }
 
@@ -118,7 +124,13 @@ fn a_wrong_step_is_refused() -> io::Result<()> {
     let shown = path.to_string_lossy();
     std::fs::write(&path, &text)?;
     let good = replay(&[&shown])?.success()?;
-    assert!(good.stdout.contains("The model does the same. S6 is violated"), "{}", good.text());
+    assert!(
+        good.stdout.contains(
+            "The model does the same, and the property that clients find every key (S6) is violated"
+        ),
+        "{}",
+        good.text()
+    );
     std::fs::write(&path, text.replace("SETSLOT 1 MIGRATING B", "SETSLOT 1 MIGRATING A"))?;
     let wrong = replay(&[&shown])?;
     assert_eq!(wrong.status.code(), Some(1), "{}", wrong.text());
@@ -151,7 +163,7 @@ fn the_answer_to_a_question_is_replayed() -> io::Result<()> {
     ask("A.claims(0)")?;
     let other = replay(&[&story, "--world", &world])?;
     assert_eq!(other.status.code(), Some(1), "{}", other.text());
-    assert!(other.stdout.contains("not so after the last step"), "{}", other.text());
+    assert!(other.stdout.contains("the last step does not reach this state"), "{}", other.text());
     Ok(())
 }
 
@@ -179,10 +191,14 @@ fn a_forgotten_effect_is_reported_although_the_world_does_not_ask() -> io::Resul
     std::fs::write(&world, "like = 'failover-plain'\nmutation = 'forgets_to_cancel'")?;
     let checked = run(&tool().to_string_lossy(), &["check", &world], "", Duration::from_secs(60))?;
     assert_eq!(checked.status.code(), Some(1), "{}", checked.text());
-    assert!(checked.stdout.contains("S16 is violated: "), "{}", checked.text());
+    assert!(
+        checked.stdout.contains("the property that a node's effects match its state (S16) is violated: "),
+        "{}",
+        checked.text()
+    );
     std::fs::write(&story, checked.stdout)?;
     let again = replay(&[&story, "--world", &world])?.success()?;
-    assert!(again.stdout.contains("The model does the same. S16 is violated"), "{}", again.text());
+    assert!(again.stdout.contains("The model does the same, and the property that a node's effects match its state (S16) is violated"), "{}", again.text());
     Ok(())
 }
 

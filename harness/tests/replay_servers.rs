@@ -48,7 +48,7 @@ fn a_seed_decides_the_walks() -> io::Result<()> {
         replay(&format!("--walks 20 --seed {seed} --only failover- --rules valkey_9_1"), &[])?.success()
     };
     let first = walks(1)?;
-    says(&first, &["**0 of 20 ", "| a vote arrives |", "| the time of an election runs out |"]);
+    says(&first, &["**0 of 20 ", "| a vote arrives |", "| an election expires |"]);
     assert_eq!(walks(1)?.stdout, first.stdout);
     assert_ne!(walks(2)?.stdout.replace("seed 2", "seed 1"), first.stdout);
     Ok(())
@@ -61,7 +61,7 @@ fn wrong_arguments_are_refused() -> io::Result<()> {
         ("--walks 1", "name the rules with --rules"),
         ("--walks 1 --rules valkey", "no rules \"valkey\""),
         ("--worlds --only nothing- --rules redis_8", "no world begins with"),
-        ("--worlds no-such-world --rules redis_8", "no scenario"),
+        ("--worlds no-such-world --rules redis_8", "no world"),
         ("--walks 1 --steps 0 --rules redis_8", "--steps"),
     ] {
         let out = replay(words, &[])?;
@@ -101,7 +101,13 @@ fn does_what_its_rules_say(server: Program) -> io::Result<()> {
         let walks = live("--walks 3 --seed 1 --steps 14 --worlds failover-plain");
         (stories.join().expect("it does not panic"), walks)
     });
-    says(&stories?, &["| `shard-restart` | S18 (", "(100.0 %) happen step by step"]);
+    says(
+        &stories?,
+        &[
+            "| `shard-restart` | the master serves each confirmed write (S18) [",
+            "(100.0 %) happen step by step",
+        ],
+    );
     says(&walks?, &["**3 of 3 (100.0 %) happen step by step**", "| a request for votes arrives |"]);
     Ok(())
 }

@@ -167,7 +167,11 @@ fn a_violation_is_shrunk_to_a_short_story() {
     assert_eq!((parts("found_with"), parts("shrunk_to")), ([14, 8, 4], [6, 1, 0]), "{story}");
     let lines: Vec<&str> = list(&story["lines"]).iter().filter_map(|line| line["text"].as_str()).collect();
     assert!(lines.len() <= 15 && lines.iter().any(|line| line.ends_with(" FAIL")), "{lines:#?}");
-    assert!(lines[lines.len() - 1].starts_with("L6 is violated: "), "{lines:#?}");
+    assert!(
+        lines[lines.len() - 1]
+            .starts_with("the property that no running node stays suspected (L6) is violated: "),
+        "{lines:#?}"
+    );
 }
 
 #[test]

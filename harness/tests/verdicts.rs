@@ -36,7 +36,10 @@ fn a_violation_that_only_a_spent_budget_causes_is_named() {
     let spent = asked(0);
     let complaint = spent.properties[0].complaint.as_deref().expect("violated");
     assert!(complaint.ends_with("`more_elections` is spent)"), "{complaint}");
-    for result in ["S6m is violated only because", "`stays` happens only because"] {
+    for result in [
+        "the property that only replication lag loses writes (S6m) is violated only because",
+        "`stays` happens only because",
+    ] {
         assert!(notes(&spent).contains(result), "{}", notes(&spent));
     }
     assert!(asked(1).as_expected());
@@ -102,7 +105,7 @@ fn a_repeated_manual_failover_succeeds_while_all_messages_flow() {
 
 #[test]
 fn a_proof_about_a_manual_failover_names_what_it_assumes() {
-    let slow = "a manual failover that runs out of time";
+    let slow = "a manual failover that times out";
     assert!(notes(&checked("like = 'failover-plain'")).contains(slow));
     assert!(!notes(&checked("like = 'failover-slow'")).contains(slow));
     let connected = "before the former master A has connected";

@@ -82,7 +82,7 @@ pub enum Mutation {
     NeverAsksForVotes,
     /// A step keeps and announces its promises although they could not be saved (S15).
     PromisesUnsaved,
-    /// A reply that waits for a replica leaves without one when its time is over (S6m).
+    /// A reply that waits for a replica leaves without one when it times out (S6m).
     ConfirmsAtTimeLimit,
     /// A promoted replica lets a replica continue its former history beyond the point where it has left
     /// that history (S17).
@@ -133,7 +133,7 @@ pub enum Mutation {
     SkipsTargetReplicas,
     /// The source of a hand-over does not save its record (S10).
     RecordIsNotDurable,
-    /// The source of a hand-over serves the slots again when its time limit is over (S6).
+    /// The source of a hand-over serves the slots again when its timeout expires (S6).
     ThawsAtTimeLimit,
     /// The target of a hand-over takes the slots without the votes of a majority (S6).
     TargetDecidesAlone,

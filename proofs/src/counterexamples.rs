@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use slotproof_model::check::meanings::{property_as_subject, property_in_words};
 use slotproof_model::check::retrace::version_line;
 use slotproof_model::check::world::{Findings, Story};
 
@@ -27,7 +28,7 @@ pub fn text(e: &Explored, property: &str) -> String {
 }
 
 fn story_as_file(e: &Explored, story: &Story) -> String {
-    let (scenario, property) = (e.world.scenario(), &story.property);
+    let (scenario, property) = (e.world.scenario(), property_as_subject(&story.property));
     format!(
         "{}: {}\nrules: {}\n{}\n\n{property} is violated: {}\n\n{}",
         scenario.name,
@@ -129,9 +130,20 @@ pub fn links(row: &Row, to: &str) -> String {
     links.collect::<Vec<_>>().join(", ")
 }
 
+/// Is like [`links`], with the meaning of each property.
+pub(crate) fn links_in_words(row: &Row, to: &str) -> Vec<String> {
+    let link = |(violated, path): (&str, String)| {
+        let (code, steps) = violated.split_once(' ').expect("a property and its steps");
+        let unit = if steps == "1" { "step" } else { "steps" };
+        format!("[{}]({to}{path}) in {steps} {unit}", property_in_words(code))
+    };
+    files(row).into_iter().map(link).collect()
+}
+
 /// Returns a table of all worlds with counterexamples.
 pub fn index(rows: &[Row]) -> String {
     let violated = rows.iter().filter(|row| !row.4.is_empty());
-    let lines = violated.map(|row| [format!("`{}`", row.0), built_in(row.0).about, links(row, "")]);
-    table(["world", "about", "violated, in how many steps"], lines)
+    let lines = violated
+        .map(|row| [format!("`{}`", row.0), built_in(row.0).about, links_in_words(row, "").join("<br>")]);
+    table(["world", "about", "violated properties"], lines)
 }

@@ -1,12 +1,13 @@
 //! The rules of the protocol as a page: each with its source, switches, worlds and seeded faults.
 
 use slotproof_model::check::cards::{Card, cards};
+use slotproof_model::check::meanings::{failure_in_words, property_as_subject};
 use slotproof_model::check::scenario::BUILT_IN;
 use slotproof_model::rules::{Need, Rules, Switch};
 
 use crate::Row;
 use crate::built_in;
-use crate::counterexamples::links;
+use crate::counterexamples::links_in_words;
 use crate::pages::{read, table};
 use crate::seeded::{BY_PROOF, Caught, story_file};
 
@@ -18,13 +19,10 @@ pub const NOT_SHOWN: [(&str, &str); 5] = [
         "the properties excuse the writes of a replaced master. `slotproof check hardened-woken-master --rules redis_7_0` \
          prints the steps",
     ),
-    (
-        "is_best_candidate",
-        "the fault breaks no property. `slotproof check valkey-late-fail` prints the steps",
-    ),
+    ("is_best_candidate", "the bug breaks no property. `slotproof check valkey-late-fail` prints the steps"),
     (
         "doubts_slotless_claim",
-        "the fault breaks no property. `slotproof check valkey-unknown-slots` prints the steps",
+        "the bug breaks no property. `slotproof check valkey-unknown-slots` prints the steps",
     ),
     (
         "parse",
@@ -33,7 +31,7 @@ pub const NOT_SHOWN: [(&str, &str); 5] = [
     ),
     (
         "set_config_epoch",
-        "the only known fault was mended in Redis 3.0.0 ([H32](../hazards.md#h32-set-config-epoch-leaves-the-current-epoch-behind)). \
+        "the only known bug was fixed in Redis 3.0.0: the current epoch stayed behind ([H32](../hazards.md#h32-set-config-epoch-leaves-the-current-epoch-behind)). \
          The same test compares the answers with those of Redis",
     ),
 ];
@@ -105,7 +103,7 @@ pub fn entry(card: &Card, rows: &[Row], caught: &[Caught]) -> String {
             }
             let row = caught.iter().find(|row| row.is_on_card(named));
             let place = row.map_or(String::new(), |row| format!(" in {}", row.links()));
-            format!("`{}`, caught by {}{place}", named.0, named.1)
+            format!("`{}`, caught by {}{place}", named.0, property_as_subject(&named.1))
         });
         text.push_str(&format!("- **Seeded faults**: {}\n", faults.collect::<Vec<_>>().join("; ")));
     }
@@ -129,7 +127,9 @@ fn with_links(source: &str) -> String {
 
 fn with_counterexamples(world: &str, rows: &[Row]) -> String {
     let row = rows.iter().find(|row| row.0 == world && !row.4.is_empty());
-    let links = row.map_or(String::new(), |row| format!(" ({})", links(row, "../counterexamples/")));
+    let links = row.map_or(String::new(), |row| {
+        format!(" (violated: {})", links_in_words(row, "../counterexamples/").join(", "))
+    });
     format!("{}{links}", link(world))
 }
 
@@ -195,18 +195,23 @@ pub fn of_hardened() -> String {
         let heading =
             headings.find(|h| h.starts_with(&format!("{id} "))).unwrap_or_else(|| panic!("no {id}"));
         let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
-        format!("[{id}](../hazards.md#{})", kept.collect::<String>().to_lowercase().replace(' ', "-"))
+        let title = &heading[id.len() + 1..];
+        format!(
+            "[{title} ({id})](../hazards.md#{})",
+            kept.collect::<String>().to_lowercase().replace(' ', "-")
+        )
     };
     let line = |switch: &Switch| {
         let (hazards, witness) = match switch.need {
-            Some(Need::World { hazards, world, violated, .. }) => {
-                (hazards.iter().map(hazard).collect(), format!("[`{world}`](worlds.md#{world}): {violated}"))
-            }
+            Some(Need::World { hazards, world, violated, .. }) => (
+                hazards.iter().map(hazard).collect(),
+                format!("[`{world}`](worlds.md#{world}): {}", failure_in_words(violated)),
+            ),
             Some(Need::Speed { test, .. }) => (Vec::new(), format!("only speed: test `{test}`")),
             _ => panic!("{} has no evidence", switch.name),
         };
         let name = format!("[`{0}`](rules.md#{0})", switch.name);
-        [name, on_or_off(switch, &Rules::hardened()), switch.text().into(), hazards.join(", "), witness]
+        [name, on_or_off(switch, &Rules::hardened()), switch.text().into(), hazards.join("<br>"), witness]
     };
     let differing: Vec<&Switch> = Rules::hardened().differences(Rules::redis_7_0()).collect();
     by_subject(&differing, ["switch", "hardened", "if it is on", "hazard", "witness"], line)

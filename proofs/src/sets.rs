@@ -67,11 +67,11 @@ pub fn explore(name: &str, set: &str) -> Found {
 
 /// Returns the cell of a search that has ended without a violation.
 pub(crate) fn all_hold(evidence: Evidence) -> &'static str {
-    if evidence == Evidence::Explored { "all hold" } else { "none found (sampled)" }
+    if evidence == Evidence::Explored { "none in any order" } else { "none found (sampled)" }
 }
 
 impl Found {
-    /// Returns the result as a cell of a table. It says "all hold" only of a complete search.
+    /// Returns the result as a cell of a table. It says "none in any order" only of a complete search.
     pub fn cell(&self, at_best: Evidence) -> String {
         match (self.violated.as_str(), self.remarks.as_str()) {
             ("", "") => all_hold(at_best).into(),

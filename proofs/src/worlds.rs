@@ -1,7 +1,10 @@
 //! The built-in worlds as tables, with the counts of the ledger.
 
+use std::collections::BTreeSet;
+
 use slotproof_model::Rules;
 use slotproof_model::check::language;
+use slotproof_model::check::meanings::{MEANINGS, property_in_words};
 use slotproof_model::check::scenario::{Class, Evidence, Expect, Scenario};
 
 use crate::counterexamples::links;
@@ -122,9 +125,18 @@ pub fn in_full(rows: &[Row], further: &[Row], left: &[(&str, &str)]) -> String {
         });
         let long = more.iter().filter(|w| w.scenario.long && folder_of(w.row.0) == family);
         let lines = lines.chain(long.map(only_with_all));
-        text.push_str(&format!("## {about}\n\n{}\n", table(columns, lines)));
+        let table = table(columns, lines);
+        text.push_str(&format!("## {about}\n\n{}\n{table}\n", legend(&table)));
     }
     text
+}
+
+/// Lists the meanings of the codes in a table that is too wide to have them in its cells.
+fn legend(table: &str) -> String {
+    let words = BTreeSet::from_iter(table.split(|c: char| !c.is_ascii_alphanumeric()));
+    let used = MEANINGS.iter().filter(|(code, _)| words.contains(code));
+    let items = Vec::from_iter(used.map(|(code, _)| format!("- {}\n", property_in_words(code))));
+    format!("The table names these [properties](../properties.md) by their codes:\n\n{}", items.concat())
 }
 
 fn joined<T, const N: usize>(first: [T; 9], second: [T; 4]) -> [T; N] {
@@ -152,9 +164,9 @@ fn line(world: &World) -> [String; 9] {
         if has_files(world) { links(&world.row, "../counterexamples/") } else { violated.to_string() };
     let s = &world.scenario;
     let nevers = s.never.iter().filter(|it| it.expect.0 == Expect::Violated);
-    let nevers = nevers.map(|it| it.name.as_deref().unwrap_or("a `[[never]]`"));
+    let nevers = nevers.map(|it| format!("happens: {}", it.name.as_deref().unwrap_or("a forbidden state")));
     let violated =
-        Vec::from_iter([violated.as_str()].into_iter().chain(nevers).filter(|it| !it.is_empty())).join(", ");
+        Vec::from_iter([violated].into_iter().chain(nevers).filter(|it| !it.is_empty())).join(", ");
     let holds: Vec<&str> =
         s.expect.iter().filter(|(_, e)| **e == Expect::Holds).map(|(name, _)| name.as_str()).collect();
     let about = match s.rules.as_str() {
@@ -187,7 +199,7 @@ fn moves(s: &Scenario) -> String {
     let counts = [
         (s.operators.len(), "operator", "operators"),
         (s.operators.iter().map(|o| o.script.len()).sum(), "line of a script", "lines of scripts"),
-        (of_operators, "death of an operator", "deaths of an operator"),
+        (of_operators, "crash of an operator", "crashes of an operator"),
         (s.clients + s.client_kinds.iter().map(|c| c.count).sum::<usize>(), "client", "clients"),
         (s.keys.len(), "key", "keys"),
     ];

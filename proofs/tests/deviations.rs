@@ -5,33 +5,37 @@ use slotproof_model::check::world::World;
 use slotproof_proofs::{built_in, pages};
 
 const PAGE: &str = "docs/compatibility.md";
-const PAUSED_MASTER: &str = "the crash of a paused master";
+const PAUSED_MASTER: &str = "whether a paused master crashes when it loses a slot";
 
 /// Each deviation with a world that can meet it, and the lines of a script that this world needs for that.
 const MET: &[(&str, &str, &[&str])] = &[
-    ("own messages", "valkey-own-ping", &[]),
-    ("own messages", "gossip-2", &["A: MEET A"]),
-    ("second nodes", "gossip-second-node", &[]),
-    ("full disks", "migration-full-disk", &[]),
-    ("the choice of gossip", "fd-slotless", &[]),
-    ("the expiry of reports", "fd-slotless", &[]),
-    ("saving after a collision", "gossip-3-restart", &[]),
-    ("new epochs", "liar-old-slots", &[]),
-    ("following with slots", "failover-replica-with-slots", &[]),
-    ("open slots of replicas", "failover-target", &[]),
-    ("promotion by an UPDATE", "valkey-failover", &[]),
-    ("FORGET during a failover", "failover-plain", &["D: FAILOVER", "A: FORGET D"]),
-    ("replica migration", "failover-replica-migration", &[]),
-    ("the rank of failed shards", "valkey-two-masters", &[]),
-    ("the offset 0", "failover-plain", &["D: REPLICATE B", "D: FAILOVER"]),
-    ("false offsets", "shard-restart-redis", &[]),
-    ("offsets during a dump", "shard-restart-redis", &[]),
-    ("saving before a dump (S19)", "shard-restart-redis", &[]),
-    ("dumps during a failover", "shard-forced-during-sync", &[]),
-    ("the history after a restart", "shard-restart-redis", &[]),
-    ("SETSLOTSRANGE", "abort-during-ask", &["A: SETSLOTSRANGE 1 1 STABLE"]),
-    ("the streams of jobs", "atomic-valkey", &[]),
-    ("the lag and trim of Redis", "atomic-redis", &[]),
+    ("how a node treats its own messages", "valkey-own-ping", &[]),
+    ("how a node treats its own messages", "gossip-2", &["A: MEET A"]),
+    ("how two nodes with one name are treated", "gossip-second-node", &[]),
+    ("what a node does when its disk is full", "migration-full-disk", &[]),
+    ("which peers a heartbeat gossips about", "fd-slotless", &[]),
+    ("when failure reports expire", "fd-slotless", &[]),
+    ("when a node saves its epoch after a collision", "gossip-3-restart", &[]),
+    ("how a new config epoch is chosen", "liar-old-slots", &[]),
+    ("what happens if a node with slots is to become a replica", "failover-replica-with-slots", &[]),
+    ("when a replica closes its open slots", "failover-target", &[]),
+    ("what a replica does if an UPDATE calls it a master", "valkey-failover", &[]),
+    ("what FORGET does during a manual failover", "failover-plain", &["D: FAILOVER", "A: FORGET D"]),
+    ("which orphaned master a replica moves to", "failover-replica-migration", &[]),
+    ("which failed shard has its election first", "valkey-two-masters", &[]),
+    (
+        "which offset a master announces for a manual failover",
+        "failover-plain",
+        &["D: REPLICATE B", "D: FAILOVER"],
+    ),
+    ("whether a master believes a replica's impossible offset", "shard-restart-redis", &[]),
+    ("which offset a replica announces during a full synchronisation", "shard-restart-redis", &[]),
+    ("whether a replica saves its data before a full synchronisation", "shard-restart-redis", &[]),
+    ("whether a replica loads a dump during a manual failover", "shard-forced-during-sync", &[]),
+    ("whether a restarted master needs a full synchronisation", "shard-restart-redis", &[]),
+    ("whether the command SETSLOTSRANGE exists", "abort-during-ask", &["A: SETSLOTSRANGE 1 1 STABLE"]),
+    ("which commands an atomic migration forwards and accepts", "atomic-valkey", &[]),
+    ("when a source of Redis pauses its writes and deletes moved keys", "atomic-redis", &[]),
     (PAUSED_MASTER, "atomic-redis", &[]),
 ];
 

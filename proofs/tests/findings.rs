@@ -22,11 +22,11 @@ A hears the PONG that B broadcast
 operator at A: CLUSTER SETSLOT 1 NODE B
 operator at C: CLUSTER SETSLOT 4 NODE C
 A hears the PONG that C broadcast
-C receives UPDATE about B (epoch 4, slots {1-2,4}) of A
+C receives UPDATE about B (epoch 4, slots {1-2,4}) from A
 operator at B: CLUSTER SETSLOT 4 NODE C
-A hears a PING of B
-C hears a PING of B
-B hears a PING of C
+A hears a PING from B
+C hears a PING from B
+B hears a PING from C
 ",
         "
 A: current epoch 4, ok; self epoch 1 {0}; B epoch 4 {1-2,4}; C epoch 3 {3}; not claimed {4}
@@ -52,9 +52,9 @@ operator at B: CLUSTER SETSLOT 1 IMPORTING A
 operator at A: CLUSTER SETSLOT 1 MIGRATING B
 a client wants to change k at A -> ASK B
 a client follows its ASK to B: SET k
-A crashes (power)
+A loses power
 A starts from its nodes.conf
-at A, the first two seconds are over
+at A, the startup delay expires
 ",
         "
 A: current epoch 3, ok; self epoch 1 {0-1}; B epoch 2 {2}; C epoch 3 {3}
@@ -77,7 +77,7 @@ fn a_roll_back_brings_a_deleted_key_back() {
         "
 operator at B: CLUSTER SETSLOT 1 IMPORTING A
 operator at A: CLUSTER SETSLOT 1 MIGRATING B
-operator dies
+operator crashes
 operator comes back and begins at step 4
 a client wants to change k at A -> ASK B
 operator at A: CLUSTER SETSLOT 1 STABLE

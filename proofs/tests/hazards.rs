@@ -34,17 +34,17 @@ operator at B: CLUSTER SETSLOT 1 IMPORTING A
 operator at A: CLUSTER SETSLOT 1 MIGRATING B
 operator: no key is left to move
 operator at A: CLUSTER SETSLOT 1 NODE B
-B hears a PING of A
-C hears a PING of A
-A hears a PING of B
-operator dies, and never comes back
+B hears a PING from A
+C hears a PING from A
+A hears a PING from B
+operator fails permanently
 ",
         "
 A: current epoch 3, ok; self epoch 1 {0}; B epoch 2 {1-2}; C epoch 3 {3}; not claimed {1}
 B: current epoch 3, ok; A epoch 1 {0-1}; self epoch 2 {2}; C epoch 3 {3}; [1<-A]; not claimed {1}
 C: current epoch 3, ok; A epoch 1 {0-1}; B epoch 2 {2}; self epoch 3 {3}; not claimed {1}
 k (slot 1, not there for clients):
-operator: gone for good
+operator: failed permanently
 ",
     );
 }
@@ -58,11 +58,11 @@ fn h09_without_importing_the_observer_never_believes_the_new_owner() {
         "L2",
         "
 operator at B: CLUSTER SETSLOT 1 NODE B
-B hears a PING of A
+B hears a PING from A
 operator at A: CLUSTER SETSLOT 1 NODE B
-B hears a PING of A
-C hears a PING of A
-A hears a PING of B
+B hears a PING from A
+C hears a PING from A
+A hears a PING from B
 ",
         "
 A: current epoch 3, ok; self epoch 3 {0}; B epoch 1 {1-2}; C epoch 2 {3}; not claimed {1}
@@ -208,7 +208,7 @@ A hears the PONG that B broadcast
 C hears the PONG that B broadcast
 A crashes
 A starts from its nodes.conf
-at A, the first two seconds are over
+at A, the startup delay expires
 ",
         "
 A: current epoch 4, ok; self epoch 1 {0}; B epoch 4 {1-2}; C epoch 3 {3}; [1<-B]
@@ -234,7 +234,7 @@ operator at A: CLUSTER SETSLOT 1 MIGRATING B
 operator: no key is left to move
 operator at B: CLUSTER SETSLOT 1 NODE B
 A hears the PONG that B broadcast
-C hears a PING of A
+C hears a PING from A
 C hears the PONG that B broadcast
 operator at A: CLUSTER SETSLOT 1 NODE B
 ",
@@ -262,13 +262,13 @@ operator at A: CLUSTER SETSLOT 1 MIGRATING B
 operator: no key is left to move
 operator at B: CLUSTER SETSLOT 1 NODE B
 operator at A: CLUSTER SETSLOT 1 NODE B
-C hears a PING of A
+C hears a PING from A
 what A wrote becomes durable
-B crashes (power)
+B loses power
 B starts from its nodes.conf
-B hears a PING of A
-A hears a PING of B
-at B, the first two seconds are over
+B hears a PING from A
+A hears a PING from B
+at B, the startup delay expires
 ",
         "
 A: current epoch 3, ok; self epoch 1 {0}; B epoch 3 {1-2}; C epoch 2 {3}; not claimed {1}
@@ -297,7 +297,7 @@ operator at A: CLUSTER SETSLOT 1 MIGRATING B
 operator: no key is left to move
 operator at B: CLUSTER SETSLOT 1 NODE B
 operator at A: CLUSTER SETSLOT 1 NODE B
-A crashes (power)
+A loses power
 A starts from its nodes.conf
 ",
         "
@@ -323,7 +323,7 @@ operator at B: CLUSTER SETSLOT 1 IMPORTING A
 operator at A: CLUSTER SETSLOT 1 MIGRATING B
 operator: no key is left to move
 operator at B: CLUSTER SETSLOT 1 NODE B
-operator dies
+operator crashes
 operator comes back and begins at step 7
 operator at C: CLUSTER SETSLOT 1 IMPORTING A
 operator at A: CLUSTER SETSLOT 1 MIGRATING C
@@ -332,10 +332,10 @@ operator: no key is left to move
 operator at C: CLUSTER SETSLOT 1 NODE C
 C hears the PONG that B broadcast
 operator at A: CLUSTER SETSLOT 1 NODE C
-A hears a PING of C
+A hears a PING from C
 operator at B: CLUSTER SETSLOT 1 NODE C
-C hears a PING of B
-B hears a PING of C
+C hears a PING from B
+B hears a PING from C
 ",
         "
 A: current epoch 4, ok; self epoch 1 {0}; B epoch 4 {2}; C epoch 3 {1,3}; not claimed {1}
@@ -357,7 +357,7 @@ fn h22_another_target_and_the_key_stays_at_the_first() {
 operator at B: CLUSTER SETSLOT 1 IMPORTING A
 operator at A: CLUSTER SETSLOT 1 MIGRATING B
 operator: MIGRATE, A sends k to B
-operator dies
+operator crashes
 operator comes back and begins at step 7
 operator at C: CLUSTER SETSLOT 1 IMPORTING A
 B executes RESTORE-ASKING of k
@@ -426,9 +426,9 @@ fn h40b_an_old_heartbeat_brings_a_forgotten_node_back() {
         "
 operator at A: CLUSTER FORGET C
 operator at B: CLUSTER FORGET C
-at A, C may be learned again
-A hears an old PING of B, with gossip about C
-A hears a PING of C
+at A, the blacklist entry of C expires
+A hears a stale PING from B, with gossip about C
+A hears a PING from C
 operator at C: CLUSTER RESET SOFT
 ",
         "

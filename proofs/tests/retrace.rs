@@ -4,7 +4,9 @@
 use std::fs;
 use std::path::Path;
 
-use slotproof_model::check::retrace::{follow, read};
+use slotproof_model::check::meanings::property_as_subject;
+use slotproof_model::check::old_phrases::OLD_PHRASES;
+use slotproof_model::check::retrace::{Departure, Told, follow, read, version_line};
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 use slotproof_proofs::built_in;
@@ -25,13 +27,65 @@ fn retrace(is_wanted: impl Fn(&str) -> bool) {
             assert_eq!(stories.len(), 1, "{}", file.display());
             let rules = model.scenario().rules_in_words();
             assert_eq!(stories[0].rules.as_ref(), Some(&rules), "{}", file.display());
-            if let (_, Some(departure)) = follow(&model, &stories[0]) {
-                panic!("{}: {departure}", file.display());
-            }
+            assert_is_current(&model, &stories[0], &text, &file);
             followed += 1;
         }
     }
     assert!(followed > 0, "there are files");
+}
+
+/// Asserts that a text fits its world, and has the heading that this version writes.
+fn assert_is_current(world: &World, told: &Told, text: &str, file: &Path) {
+    if let (_, Some(departure)) = follow(world, told) {
+        panic!("{}: {departure}", file.display());
+    }
+    let scenario = world.scenario();
+    let property = &told.properties[0].0;
+    let heading = format!(
+        "{}: {}\nrules: {}\n{}\n\n{} is violated: ",
+        scenario.name,
+        scenario.about,
+        scenario.rules_in_words(),
+        version_line(),
+        property_as_subject(property)
+    );
+    assert!(text.starts_with(&heading), "{} should begin with\n{heading}", file.display());
+}
+
+/// The texts are those of release 3b75ccbe, each beside its world. Some are random walks, because
+/// no counterexample of a built-in world has their steps.
+#[test]
+fn each_phrase_of_version_1_is_still_read() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../harness/tests/released/3b75ccbe/phrases");
+    let files = fs::read_dir(directory).expect("a folder").map(|entry| entry.expect("an entry").path());
+    let mut all = String::new();
+    for file in files.filter(|file| file.extension().is_some_and(|it| it == "txt")) {
+        let text = fs::read_to_string(&file).expect("a text");
+        let world = fs::read_to_string(file.with_extension("toml")).expect("its world");
+        let world = World::new(Scenario::parse(&world).expect("a world file")).expect("a world");
+        let told = read(&text).expect("a text");
+        assert_eq!(read(&text.replace("counterexample version 1\n", "")).as_ref(), Ok(&told));
+        let end = told[0].properties.is_empty().then_some(Departure::NoProperty);
+        assert_eq!(follow(&world, &told[0]).1, end, "{}", file.display());
+        all += &text.replace("  (fault)", "");
+    }
+    for phrase in OLD_PHRASES.iter().map(|(old, _)| *old).chain(["then for ever:", " is violated: "]) {
+        let has_phrase = |line: &str| phrase.split('*').all(|piece| line.contains(piece));
+        assert!(all.split_inclusive('\n').any(has_phrase), "no stored text has {phrase:?}");
+    }
+}
+
+#[test]
+fn steps_are_left_out_by_their_old_and_their_current_words() {
+    let states = |text: &str| {
+        let mut scenario = built_in("abort-during-ask");
+        scenario.operators[0].deaths = 1;
+        let world = World::new(scenario).expect("a world");
+        world.without(vec![text.into()]).check(1_000).states
+    };
+    let without_failures = states("operator fails permanently");
+    assert!(without_failures < states("no such step"));
+    assert_eq!(states("dies, and never comes back"), without_failures);
 }
 
 fn is_about_gossip(world: &str) -> bool {

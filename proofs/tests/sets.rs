@@ -89,7 +89,7 @@ fn only_a_complete_search_says_that_all_hold() {
     let cell = |violated: &str, remarks: &str| {
         Found { states: 1, violated: violated.into(), remarks: remarks.into() }.cell(Evidence::Explored)
     };
-    assert_eq!(cell("", ""), "all hold");
+    assert_eq!(cell("", ""), "none in any order");
     let ended = Found { states: 1, violated: String::new(), remarks: String::new() };
     assert_eq!(ended.cell(Evidence::Sampled), "none found (sampled)");
     assert_eq!(cell("", "cut off"), "none found (cut off)");

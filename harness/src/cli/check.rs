@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use slotproof::input::read_text;
 use slotproof::report::check::limits::{self, Limit, Limits};
-use slotproof::report::check::{Method, News, Run, Status};
+use slotproof::report::check::{Method, News, Run, Status, property_as_subject};
 use slotproof_model::Rules;
 use slotproof_model::check::limits::MAX_WORLD_BYTES;
 use slotproof_model::check::scenario::{BUILT_IN, Evidence, Expect, PROPERTIES, Scenario, ScenarioError};
@@ -24,54 +24,59 @@ use super::{explain, interrupt, out, pages, switched};
 
 const STATUSES: &str = "\
 Exit status:
-  0  everything came as the scenarios expect
-  1  something did not, or a bound of a scenario was hit
-  2  wrong arguments, or a mistake in a file; other files are explored all the same
+  0  all results are those that the worlds expect
+  1  a result is not, or a search has reached a bound of its world
+  2  wrong arguments, or a mistake in a file; other files are explored anyway
   3  a limit or Ctrl-C ended a search, and nothing unexpected was found until then
 The tables of --compare and --sweep show what was found, and are not compared with what a file expects.
 With --switch, 1 says that a world may be worse, and 3 that one was sampled, cut off or is in doubt.
 To see the counterexample of a property that it calls unlisted, add the property to [expect].";
+
+/// Says how a world can count the writes that replication lag loses.
+pub(super) const HOW_TO_COUNT_LAG: &str = "They count if [expect] asks whether clients find every key (S6), \
+    and not whether only replication lag loses writes (S6m).";
 
 /// The exit status if an argument or a file has a mistake.
 const MISTAKE: u8 = 2;
 /// The exit status if a limit has ended a search.
 pub(super) const NOT_FINISHED: u8 = 3;
 
-/// Explore all states of scenarios, and compare the results with the expected ones.
+/// Explore all states of worlds, and compare the results with the expected ones.
 #[derive(Args, Debug)]
 #[command(after_help = STATUSES)]
 pub(crate) struct Check {
-    /// Names of built-in scenarios, or scenario files. Without any, all built-in scenarios run,
+    /// Names of built-in worlds, or world files. Without any, all built-in worlds run,
     /// except for the long ones, which need --all.
+    #[arg(value_name = "WORLDS")]
     scenarios: Vec<String>,
-    /// Take the built-in scenarios of a family: gossip, failure-detection, slot-migration, failover, or the
+    /// Take the built-in worlds of a family: gossip, failure-detection, slot-migration, failover, or the
     /// first words of their names, such as atomic-valkey. The long ones need --all.
     #[arg(long, value_name = "NAME", conflicts_with = "scenarios")]
     family: Option<String>,
-    /// List the scenarios, and do not run them.
+    /// List the worlds, and do not run them.
     #[arg(long)]
     list: bool,
-    /// Explore each scenario also with the greater bounds that it lists in `also_with`, and include
-    /// the long scenarios. This takes long and needs gigabytes of memory.
+    /// Explore each world also with the greater bounds that it lists in `also_with`, and include
+    /// the long worlds. This takes long and needs gigabytes of memory.
     #[arg(long)]
     pub(super) all: bool,
-    /// Explain a key of the scenario language in one line; `all` lists every key. `slotproof
+    /// Explain a key of world files in one line; `all` lists every key. `slotproof
     /// explain` says more.
     #[arg(long, value_name = "KEY")]
     explain: Option<String>,
-    /// Use these rules of the protocol instead of those that the scenario names: redis_7_0, redis_8,
+    /// Use these rules of the protocol instead of those that the world names: redis_7_0, redis_8,
     /// valkey_9_1, hardened, or those of a release, such as valkey_8_0_2.
     #[arg(long, value_name = "NAME")]
     pub(super) rules: Option<String>,
-    /// Explore each scenario under several sets of rules, and print one table: `--compare
+    /// Explore each world under several sets of rules, and print one table: `--compare
     /// redis_7_0,redis_8,valkey_9_1,hardened`.
     #[arg(long, value_name = "RULES", value_delimiter = ',', conflicts_with_all = ["rules", "list", "all"])]
     pub(super) compare: Vec<String>,
-    /// Explore each scenario with several values of one key of its file, and print one table:
+    /// Explore each world with several values of one key of its file, and print one table:
     /// `--sweep stale_headers=0..2`, `--sweep crashes=1,3` or `--sweep node.A.epoch=1..4`.
     #[arg(long, value_name = "KEY=VALUES", value_parser = table::sweep, conflicts_with_all = ["list", "all"])]
     pub(super) sweep: Option<Sweep>,
-    /// Explore each scenario also with this value of a switch, and say what is fixed, what is newly broken,
+    /// Explore each world also with this value of a switch, and say what is fixed, what is newly broken,
     /// and what was only sampled: `--switch votes_repeat=true`. May be given several times.
     #[arg(long, value_name = "NAME=BOOL", value_parser = switched::switch)]
     #[arg(conflicts_with_all = ["list", "compare", "sweep", "svg", "html", "checkpoint", "first"])]
@@ -89,13 +94,13 @@ pub(crate) struct Check {
     /// same, and a counterexample may not be the shortest.
     #[arg(long, conflicts_with_all = ["list", "html"])]
     partial_order: bool,
-    /// Stop exploring a scenario at its first violation.
+    /// Stop exploring a world at its first violation.
     #[arg(long)]
     first: bool,
-    /// Stop exploring a scenario when this number of states is stored.
+    /// Stop exploring a world when this number of states is stored.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     max_states: Option<u32>,
-    /// Stop exploring a scenario after this time, for example `90s` or `5m`.
+    /// Stop exploring a world after this time, for example `90s` or `5m`.
     #[arg(long, value_name = "DURATION", value_parser = limits::duration)]
     max_time: Option<Duration>,
     /// Keep the process within this amount of memory, for example `500M` or `2G`. States that do not
@@ -105,18 +110,18 @@ pub(crate) struct Check {
     max_memory: Option<u64>,
     #[command(flatten)]
     pub(super) disk: DiskOptions,
-    /// Print JSON instead of text, one line for each scenario.
+    /// Print JSON instead of text, one line for each world.
     #[arg(long)]
     pub(super) json: bool,
     /// Draw the counterexample into this SVG file. If there are several, each gets a file of its
-    /// own, with the names of scenario and property added, and a number if these are the same.
+    /// own, with the names of world and property added, and a number if these are the same.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["all", "list", "compare", "sweep"])]
     svg: Option<PathBuf>,
     /// Write the counterexample into this file in the Informal Trace Format of Apalache and Quint. Its name
     /// ends with `.itf.json`. Several files are named like those of --svg.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["all", "list", "compare", "sweep", "switch"])]
     itf: Option<PathBuf>,
-    /// Write a report into this directory: `index.html` lists all scenarios, and each has a page
+    /// Write a report into this directory: `index.html` lists all worlds, and each has a page
     /// with pictures. With `--all` or `--compare` the sets of rules stand side by side.
     #[arg(long, value_name = "DIR", conflicts_with = "list")]
     pub(super) html: Option<PathBuf>,
@@ -296,7 +301,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
     })
 }
 
-/// Explores one scenario, in this process alone or together with others.
+/// Explores one world, in this process alone or together with others.
 fn explore(
     args: &Check,
     scenario: &Scenario,
@@ -347,7 +352,7 @@ pub(super) fn for_other_rules(limits: &Limits, states: usize) -> Limits {
     Limits { states: limits.states.or(Some((4 * states).max(1_000_000))), ..limits.clone() }
 }
 
-/// Explores one scenario, and shows only the progress.
+/// Explores one world, and shows only the progress.
 pub(super) fn explore_quietly(
     args: &Check,
     scenario: &Scenario,
@@ -390,14 +395,15 @@ fn tell_news(args: &Check, scenario: &Scenario, news: News<'_>) {
             let expected = if expected { "expected" } else { "NOT EXPECTED" };
             let goes_on = if args.first { "ends" } else { "goes on" };
             out::aside(format_args!(
-                "{name}: {property} is violated in {steps} steps ({expected}); the search {goes_on}"
+                "{name}: {} is violated in {steps} steps ({expected}); the search {goes_on}",
+                property_as_subject(property)
             ));
         }
         News::Violation { .. } => {}
     }
 }
 
-/// Returns the text of a built-in scenario or of a file.
+/// Returns the text of a built-in world or of a file.
 pub(super) fn text_of(name: &str) -> Result<String, ScenarioError> {
     let path = Path::new(name);
     let is_file = path.extension().is_some_and(|e| e == "toml") || path.is_file();
@@ -407,7 +413,7 @@ pub(super) fn text_of(name: &str) -> Result<String, ScenarioError> {
     read_text(path, MAX_WORLD_BYTES).map_err(|e| ScenarioError(format!("{name}: {e}")))
 }
 
-/// Reads a scenario, and returns it with its name. If it has a mistake, prints the mistake and returns
+/// Reads a world, and returns it with its name. If it has a mistake, prints the mistake and returns
 /// `None`.
 fn read(name: String) -> Option<(String, Scenario)> {
     let located = |e| ScenarioError(format!("{name}: {e}"));
@@ -435,10 +441,16 @@ fn advise(scenario: &Scenario) {
     }
 }
 
-/// Prints a summary in one line, then the counterexamples.
+/// Prints a summary, the result of each property, and the counterexamples.
 fn tell(run: &Run, args: &Check) {
     let (c, quiet) = (&run.checked, args.quiet);
     out::line(summary(run));
+    for (word, properties) in run.groups() {
+        for property in properties {
+            let note = if property.is_expected { "" } else { ", NOT EXPECTED" };
+            out::line(format_args!("  {word}: {}{note}", property.title()));
+        }
+    }
     if args.rules.is_some() && !quiet && stories(c).next().is_some() {
         // `slotproof replay` reads this line.
         out::line(format_args!("rules: {}", run.scenario.rules_in_words()));
@@ -448,9 +460,8 @@ fn tell(run: &Run, args: &Check) {
     }
     run.notes().iter().for_each(|(label, text)| out::line(format_args!("  {label}: {text}")));
     if c.questions.iter().any(|q| q.leaves_out_excused) {
-        out::line(
-            "           Answers below leave it out where they say so. With S6 in place of S6m it counts",
-        );
+        out::line("           The answers below leave such writes out where they say so.");
+        out::line(format_args!("           {HOW_TO_COUNT_LAG}"));
     }
     for question in &c.questions {
         let note = if question.expected { "" } else { "NOT EXPECTED: " };
@@ -465,7 +476,10 @@ fn tell(run: &Run, args: &Check) {
             let same = p.name == run.name || p.same_run_as.as_ref() == Some(&run.name);
             if let Some(complaint) = p.complaint.as_ref().filter(|_| same) {
                 let note = if p.expected { "expected" } else { "NOT EXPECTED" };
-                out::line(format_args!("  ({note}) {} is violated: {complaint}", p.name));
+                out::line(format_args!(
+                    "  ({note}) {} is violated: {complaint}",
+                    property_as_subject(&p.name)
+                ));
             }
         }
         let steps = run.story.as_ref().map_or(String::new(), |story| story.steps().to_string());
@@ -473,9 +487,10 @@ fn tell(run: &Run, args: &Check) {
     }
 }
 
+/// Returns the size, the evidence and the status of a search, in one line.
 pub(crate) fn summary(run: &Run) -> String {
     let c = &run.checked;
-    let mut text = format!(
+    format!(
         "{:<30} {:>9} states, depth {:>2}, {} at stale_headers={}, {:.1} s, {} MB: {}",
         c.scenario,
         c.states,
@@ -485,14 +500,7 @@ pub(crate) fn summary(run: &Run) -> String {
         c.seconds,
         c.rss_bytes >> 20,
         if c.is_finished() { run.status.to_string() } else { so_far(run) },
-    );
-    for (word, properties) in run.groups() {
-        text += &format!("; {word}:");
-        text.extend(
-            properties.iter().map(|it| format!(" {}{}", it.name, if it.is_expected { "" } else { "(!)" })),
-        );
-    }
-    text
+    )
 }
 
 /// Says what is certain after a search that a limit has ended.

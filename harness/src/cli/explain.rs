@@ -1,10 +1,11 @@
-//! `slotproof explain`: describes a property, a hazard, a world, a rule, a set of rules, a switch
-//! or a key of the scenario language.
+//! `slotproof explain`: describes a word of the glossary, a property, a hazard, a world, a rule, a set
+//! of rules, a switch or a key of world files.
 //!
 //! Every text has one source: the pages of `docs/`, the doc comments of the rules and of the
 //! scenario language, and the scenarios themselves.
 
 pub(super) mod evidence;
+mod glossary;
 
 use std::process::ExitCode;
 
@@ -12,6 +13,7 @@ use clap::Args;
 use slotproof_model::Rules;
 use slotproof_model::check::cards::{self, Card};
 use slotproof_model::check::language;
+use slotproof_model::check::meanings::{failure_in_words, property_as_subject, property_in_words};
 use slotproof_model::check::questions;
 use slotproof_model::check::scenario::{BUILT_IN, Deviation, Expect, Scenario};
 use slotproof_model::check::world::Standing;
@@ -26,16 +28,16 @@ const FINDINGS: &str = include_str!("../../manual/findings.md");
 const WORLDS: &str = include_str!("../../manual/reference/worlds.md");
 
 const REDIS: &str = "\
-The rules of Redis 7.0.15, with their known problems. Worlds have these rules, unless they name others.
+The rules of Redis 7.0.15, with their known bugs. Worlds have these rules, unless they name others.
 A Slotproof node follows them if its directive `cluster-rules` is `redis_7_0`.";
 const REDIS_8: &str = "\
-The rules of Redis 8.8, with their known problems and its atomic migration.
+The rules of Redis 8.8, with their known bugs and its atomic migration.
 Another release has a name with three numbers, such as redis_7_2_4.";
 const VALKEY: &str = "\
-The rules of Valkey 9.1.0, with their known problems and its atomic migration.
+The rules of Valkey 9.1.0, with their known bugs and its atomic migration.
 Another release has a name with three numbers, such as valkey_8_0_2.";
 const HARDENED: &str = "\
-The rules of Redis 7.0.15, with fixes for known problems. docs/hardened.md says which faults they prevent.
+The rules of Redis 7.0.15, with fixes for known bugs. docs/hardened.md says which bugs they prevent.
 A Slotproof node follows them by default. It can share a cluster with nodes of Redis.";
 
 /// The greatest number of similar words that are suggested for an unknown one.
@@ -43,12 +45,12 @@ const MAX_SUGGESTIONS: usize = 5;
 /// The greatest number of entries that are listed because their text contains a word.
 const MAX_MENTIONS: usize = 12;
 
-/// Explain a property, a hazard, a world, a rule, a set of rules, a switch or a key of the scenario
-/// language.
+/// Explain a word of the glossary, a property, a hazard, a world, a rule, a set of rules, a switch or
+/// a key of world files.
 #[derive(Args, Debug)]
 pub(crate) struct Explain {
-    /// The words to explain, for example S6, H12, abort-during-ask, not_claiming, hardened or
-    /// deaths. Words that stand together in a text are one subject, for example manual failover.
+    /// The words to explain, for example shard, S6, H12, abort-during-ask, not_claiming or
+    /// hardened. Words that stand together in a text are one subject, for example manual failover.
     /// Without any word, all subjects are listed.
     words: Vec<String>,
 }
@@ -87,12 +89,12 @@ fn subjects(words: &[String]) -> Vec<String> {
     let whole = words.join(" ");
     let is_in_texts = || !mentions(&whole).is_empty() && words.iter().any(|word| explain(word).is_none());
     let is_one = words.len() > 1 && (explain(&whole).is_some() || is_in_texts());
-    if is_one { vec![whole] } else { words.to_vec() }
+    if is_one { vec![whole] } else { glossary::join_terms(words) }
 }
 
 /// Returns a hint how to learn what a property means, or `None` without a property.
 pub(crate) fn hint(property: Option<&str>) -> Option<String> {
-    property.map(|name| format!("slotproof explain {name} says what {name} means"))
+    property.map(|name| format!("`slotproof explain {name}` describes {}", property_as_subject(name)))
 }
 
 /// An entry of a page: a heading that begins with a number such as `S6`, and the text below it.
@@ -111,6 +113,15 @@ impl Entry {
 
     fn first_paragraph(&self) -> &'static str {
         self.text.trim().split("\n\n").next().unwrap_or_default()
+    }
+
+    /// Returns the meaning in a few words, and then the code.
+    fn label(&self) -> String {
+        if self.id.starts_with('H') {
+            format!("{} ({})", self.title, self.id)
+        } else {
+            property_in_words(self.id)
+        }
     }
 
     fn full(&self) -> String {
@@ -146,8 +157,14 @@ fn is_number(word: &str) -> bool {
     form && !digits.is_empty() && digits.len() <= 2 && digits.bytes().all(|b| b.is_ascii_digit())
 }
 
-/// Returns the text about a subject. Its name may have spaces in place of `_` and `-`.
+/// Returns the text about a subject: its meaning in the glossary, and all else that has this name.
 pub(super) fn explain(subject: &str) -> Option<String> {
+    let texts = Vec::from_iter([glossary::explain(subject), by_name(subject)].into_iter().flatten());
+    (!texts.is_empty()).then(|| texts.join("\n"))
+}
+
+/// Returns the text about the things with this name, which may have spaces in place of `_` and `-`.
+fn by_name(subject: &str) -> Option<String> {
     let subject = language::current_name(subject);
     let name = subject.replace(' ', "_");
     let of_world = || world(&subject.replace(' ', "-"));
@@ -166,11 +183,13 @@ pub(super) fn explain(subject: &str) -> Option<String> {
 fn deviations() -> String {
     let entry = |Deviation { name, core, servers, needs, .. }: &Deviation| {
         format!(
-            "\n{name}\n    here: {core}.\n    real servers: {servers}.\n    named in a world with {needs}\n"
+            "\n{name}\n    the model: {core}.\n    real servers: {servers}.\n    a verdict names it if the world has {needs}\n"
         )
     };
     let entries: String = Deviation::ALL.iter().map(entry).collect();
-    format!("deviations: what nodes do under all rules, unlike Redis or Valkey\n{entries}")
+    format!(
+        "deviations: the details in which the model differs from Redis or Valkey, under all rules\n{entries}"
+    )
 }
 
 /// Returns the entries whose text contains these words, each as a line with its name and its
@@ -204,10 +223,10 @@ fn mentions(words: &str) -> Vec<String> {
         switches.push(format!("    {} (switch): {}", item.name, first_sentence(&item.text)));
     }
     for key in language::keys().into_iter().filter(|key| key.name != word && is_in(&key.text)) {
-        keys.push(format!("    {} (key of {}): {}", key.name, key.table, first_sentence(&key.text)));
+        keys.push(format!("    {} (key in {}): {}", key.name, key.place(), first_sentence(&key.text)));
     }
     for e in entries(PROPERTIES).chain(entries(HAZARDS)).filter(|e| is_in(e.title) || is_in(e.text)) {
-        numbered.push(format!("    {} {}", e.id, e.title));
+        numbered.push(format!("    {}", e.label()));
     }
     // The longest list gives way, so that no kind of entry hides the others.
     let mut lists = [rules, switches, keys, numbered];
@@ -288,6 +307,7 @@ fn switch(word: &str) -> Option<String> {
     text.extend(row.changed_in().iter().map(|versions| format!("- not as in redis_7_0: {versions}\n")));
     match row.need {
         Some(Need::World { world, violated, .. }) => {
+            let violated = failure_in_words(violated);
             text.push_str(&format!("- with the value of redis_7_0, the world {world} fails: {violated}\n"));
         }
         Some(Need::Speed { .. }) => text.push_str("- the value of hardened only saves time\n"),
@@ -297,10 +317,8 @@ fn switch(word: &str) -> Option<String> {
         text.push_str(&format!("\n{}", in_words(card)));
     }
     let named = format!("`{}`", item.name);
-    let hazards: Vec<String> = entries(HAZARDS)
-        .filter(|e| e.text.contains(&named))
-        .map(|e| format!("{} {}", e.id, e.title))
-        .collect();
+    let hazards: Vec<String> =
+        entries(HAZARDS).filter(|e| e.text.contains(&named)).map(|e| e.label()).collect();
     if !hazards.is_empty() {
         text.push_str(&format!("\nHazards that name it: {}\n", hazards.join("; ")));
     }
@@ -398,7 +416,7 @@ fn key(word: &str) -> Option<String> {
     let keys = language::explain(&name);
     let mut text = String::new();
     for key in &keys {
-        text.push_str(&format!("{} ({}), in {}\n    {}\n", key.name, key.value(), key.table, key.text));
+        text.push_str(&format!("{} ({}), in {}\n    {}\n", key.name, key.value(), key.place(), key.text));
     }
     if ["script", "resume"].contains(&name.as_str()) {
         text.push_str(&format!("\nThe lines of a script:\n\n{}\n", language::script_lines()));
@@ -435,7 +453,9 @@ fn overview(name: &str) -> Option<String> {
     let violated = plain(cell("violated"));
     let mut text = format!("{name}: {}\n\n", scenario.about);
     for (column, cell) in &row {
-        if !["world", "about", "holds", "violated"].contains(column) && !cell.is_empty() {
+        if Rules::SETS.contains(column) {
+            text += &evidence::violations_under(column, cell);
+        } else if !["world", "about", "holds", "violated"].contains(column) && !cell.is_empty() {
             text.push_str(&format!("    {column}: {cell}\n"));
         }
     }
@@ -454,8 +474,8 @@ fn overview(name: &str) -> Option<String> {
 pub(super) fn group<'a>(word: &str, properties: impl Iterator<Item = (&'a str, Option<usize>)>) -> String {
     let line = |(name, steps): (&str, Option<usize>)| {
         let meaning = property(name).map_or(String::new(), |e| e.meaning());
-        let steps = steps.map_or(String::new(), |n| format!(" (shortest way: {n} steps)"));
-        format!("    {name:<4} {meaning}{steps}\n")
+        let steps = steps.map_or(String::new(), |n| format!(" The shortest counterexample has {n} steps."));
+        format!("    {} ({name}).{steps}\n", meaning.trim_end_matches('.'))
     };
     let (lines, (first, rest)) = (properties.map(line).collect::<String>(), word.split_at(1));
     if lines.is_empty() { lines } else { format!("\n{}{rest}\n{lines}", first.to_uppercase()) }
@@ -511,11 +531,11 @@ pub(super) fn with_links(
 fn list() -> String {
     let mut text = String::from("Properties: what must hold in a cluster\n");
     for e in entries(PROPERTIES) {
-        text.push_str(&format!("    {:<4} {}\n", e.id, e.meaning()));
+        text.push_str(&format!("    {} ({})\n", e.meaning().trim_end_matches('.'), e.id));
     }
     text.push_str("\nHazards: known ways in which the protocol fails\n");
     for e in entries(HAZARDS) {
-        text.push_str(&format!("    {:<4} {}\n", e.id, e.title));
+        text.push_str(&format!("    {}\n", e.label()));
     }
     text.push_str("\nRules of the protocol, by file\n");
     for file in cards::cards().chunk_by(|a, b| a.file == b.file) {
@@ -526,16 +546,17 @@ fn list() -> String {
     let names: Vec<String> = cards::switches().into_iter().map(|item| item.name).collect();
     text.push_str(&format!("    {}\n", names.join(", ")));
     text.push_str(&format!("\nSets of rules, which differ in switches\n    {}\n", Rules::SETS.join(", ")));
-    text.push_str("\nKeys of the scenario language\n");
+    text.push_str("\nKeys of world files\n");
     let keys = language::keys();
     for table in keys.chunk_by(|a, b| a.table == b.table) {
         let names: Vec<&str> = table.iter().map(|k| k.name.as_str()).collect();
-        text.push_str(&format!("    {}: {}\n", table[0].table, names.join(", ")));
+        text.push_str(&format!("    {}: {}\n", table[0].place(), names.join(", ")));
     }
     let names: Vec<String> = questions::NAMES.iter().map(questions::Name::usage).collect();
     text.push_str(&format!("\nNames in conditions\n    {}\n", names.join(", ")));
     let names: Vec<&str> = slotproof::admin::audit::kinds().iter().map(|about| about.name).collect();
-    text.push_str(&format!("\nFindings of slotproof audit\n    {}\n", names.join(", ")));
+    text.push_str(&format!("\nProblems that slotproof audit reports\n    {}\n", names.join(", ")));
+    text.push_str(&format!("\nWords of the glossary\n    {}\n", glossary::terms().join(", ")));
     let worlds = BUILT_IN.len();
     text.push_str(&format!("\nWorlds: slotproof check --list shows all {worlds}\n\n"));
     text.push_str("slotproof explain WORD prints the whole text");
@@ -553,6 +574,8 @@ fn unknown(word: &str) -> String {
     known.extend(Rules::SETS.iter().map(ToString::to_string));
     known.extend(cards::switches().into_iter().map(|item| item.name));
     known.extend(cards::cards().into_iter().map(|card| card.name));
+    let terms = Vec::from_iter(glossary::terms().into_iter().filter(|term| !known.contains(term)));
+    known.extend(terms);
     known.sort_by_cached_key(|name| strsim::levenshtein(&wanted, &name.to_ascii_lowercase()));
     known.dedup();
     let near = |name: &String| {
@@ -613,6 +636,7 @@ mod tests {
             for part in ["**Why it matters**", "**Example**", "**Asked**", "**Violated in**"] {
                 assert!(e.text.contains(part), "{} has no {part}", e.id);
             }
+            assert_ne!(property_in_words(e.id), e.id, "each property has a short meaning");
             // `[expect]` cannot name S20. `proofs/tests/handover.rs` shows that worlds judge it.
             assert!(JUDGED.contains(&e.id) || e.id == "S20", "{} is judged", e.id);
         }
@@ -715,7 +739,7 @@ mod tests {
             assert!(text.contains(&scenario.about) && text.contains("    states: "), "{text}");
             let wrong = scenario.expect.values().any(|e| *e == Expect::Violated);
             assert!(!wrong || text.contains("What goes wrong"), "no finding and no hazard names {name}");
-            assert!(!wrong || text.contains("shortest way: "), "{text}");
+            assert!(!wrong || text.contains("The shortest counterexample has "), "{text}");
         }
     }
 

@@ -17,9 +17,10 @@ use super::out;
 /// it, and every step that can follow.
 #[derive(Args, Debug)]
 pub(crate) struct Explore {
-    /// The name of a built-in scenario, or a file.
+    /// The name of a built-in world, or a file.
+    #[arg(value_name = "WORLD")]
     scenario: String,
-    /// Use these rules of the protocol, such as valkey_9_1 or hardened, instead of those that the scenario
+    /// Use these rules of the protocol, such as valkey_9_1 or hardened, instead of those that the world
     /// names.
     #[arg(long, value_name = "NAME")]
     rules: Option<String>,

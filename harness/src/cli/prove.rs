@@ -13,7 +13,13 @@ use super::out;
 
 const NO_SOLVER: &str = "LEFT OUT: z3 was not found. Install it, or name another solver with --solver.";
 
-/// Prove the hand-over for any cluster, and check the code of the node against that proof.
+/// What a reader might take for proved, although no solver checks it.
+const LIMITS: [&str; 2] = [
+    "No theorem follows a client's write: only model checks and tests show that writes survive a move.",
+    "That the three parts of the specification fit together is argued, and no solver checks it.",
+];
+
+/// Prove theorems about the hand-over's specification, and check the code of the node against it.
 #[derive(Args, Debug)]
 pub(crate) struct Prove {
     /// The SMT solver with its options, such as "cvc5 --finite-model-find". The default is z3, if it is installed.
@@ -65,19 +71,17 @@ fn prove(args: &Prove) -> io::Result<bool> {
             Check::Induction => {
                 let solver = solver(args.solver.as_deref().or(only.map(|_| "z3")))?;
                 out::line(
-                    "Induction: the specification, for any number of replicas, witnesses, ballots, crashes and jobs.",
+                    "Induction: a solver checks each part of the specification alone, for any number of replicas, witnesses, ballots, crashes and jobs.",
                 );
                 induction(solver.as_ref(), &parts)
             }
             Check::Exploration => {
-                out::line(
-                    "Exploration: the specification for a small cluster, in all orders, by Stateright.",
-                );
+                out::line("Exploration: Stateright tries all orders of each part for a small cluster.");
                 Some(exploration(&parts))
             }
             Check::Refinement => {
                 out::line(
-                    "Refinement of ballots and shards: the code of each role alone, against its inputs in all orders.",
+                    "Refinement: the code of each role gets its inputs in all orders, and is compared with the parts ballots and shards.",
                 );
                 Some(refinement(&RoleSearch::all(), args.disturbances, args.fault))
             }
@@ -95,7 +99,7 @@ fn prove(args: &Prove) -> io::Result<bool> {
     left_out.extend(args.fault.map(|_| "runs with more --disturbances, which this fault may need".into()));
     out::line(match left_out.is_empty() {
         true => format!(
-            "PROVED: the theorems hold for any size, and the code refines the specification within its bounds (--disturbances {}).",
+            "PROVED: the theorems of each part hold for any size, and the code follows the parts ballots and shards within its bounds (--disturbances {}).",
             args.disturbances
         ),
         false => format!(
@@ -103,10 +107,11 @@ fn prove(args: &Prove) -> io::Result<bool> {
             left_out.join(" and ")
         ),
     });
+    LIMITS.iter().for_each(out::line);
     out::line(
         "After the proposal the keys are as safe as the target's shard makes them: a shard without files loses them in a crash.",
     );
-    out::line("docs/handover.md has all assumptions, and what stays unproved.");
+    out::line("docs/handover.md has all assumptions, and what is not proved.");
     Ok(true)
 }
 
@@ -116,8 +121,38 @@ pub(super) fn in_short() -> io::Result<bool> {
     let mut searches = RoleSearch::all();
     let shape = searches[0].shape();
     searches.retain(|search| search.shape() == shape);
-    Ok(induction(solver(None)?.as_ref(), &shards).unwrap_or_else(|| exploration(&shards))
-        && refinement(&searches, 0, None))
+    let say = |line: &str| out::line(format_args!("   {line}"));
+    let solver = solver(None)?;
+    let check = |part: &Part| {
+        let theorems = part.theorems().count();
+        let result = match &solver {
+            Some(solver) => solver.prove(part).map(|_| {
+                format!("The solver z3 proved {theorems} theorems about one part of the specification, for any number of replicas.")
+            }),
+            None => part.small_model().explore().map_err(|story| story.to_string()).map(|states| {
+                format!("Nothing is proved without the solver z3. The {theorems} theorems hold in all {states} states of a small cluster.")
+            }),
+        };
+        result.map_err(|why| format!("The part {} is NOT PROVED:\n{why}", part.name()))
+    };
+    if !in_parallel(&shards, check, |line: String| say(&line)) {
+        return Ok(false);
+    }
+    say("One of them says that the old and the new owner of a slot never both accept writes.");
+    let compare = |search: &RoleSearch| {
+        let report = search.with_disturbances(0).run(None);
+        report.map_err(|story| format!("The code of the {} is BROKEN:\n{story}", search.role()))
+    };
+    let mut steps = 0;
+    if !in_parallel(&searches, compare, |report| steps += report.steps) {
+        return Ok(false);
+    }
+    say(&format!(
+        "The node's code follows the specification in all {steps} steps of a small move without failovers."
+    ));
+    say("Among the assumptions: nodes do not lie, and the saved cluster configuration survives a crash.");
+    LIMITS.into_iter().for_each(say);
+    Ok(true)
 }
 
 /// Only the default solver may be missing.
@@ -139,7 +174,7 @@ fn induction(solver: Option<&Solver>, parts: &[Part]) -> Option<bool> {
         Ok(format!("{name}: proved by {count} obligations, and each action is possible\n      - {theorems}"))
     };
     let assumed = "nodes.conf survives; nodes do not lie; the terms name each node that can replace a master; \
-                   no operator forces the job; the parts fit together, which is argued and not checked";
+                   no operator forces the job; the parts fit together";
     Some(each(parts, prove, assumed))
 }
 
@@ -167,31 +202,40 @@ fn refinement(searches: &[RoleSearch], disturbances: u8, fault: Option<Mutation>
             .with_disturbances(disturbances)
             .run(fault)
             .map_err(|story| format!("{name} is BROKEN:\n{story}"))?;
-        Ok(format!("{name}: {} steps from {} states refine it", report.steps, report.states))
+        Ok(format!("{name}: {} steps from {} states follow the specification", report.steps, report.states))
     };
     let assumed = format!(
-        "the shell keeps its promises about files and streams.\n   Bounds: a run has at most {disturbances} of the disturbances (failovers, other moves, ballots, lost data); {}",
+        "the server around the protocol keeps its promises about files and streams.\n   Bounds: a run has at most {disturbances} of the disturbances (failovers, other moves, ballots, lost data); {}",
         RoleSearch::BOUNDS
     );
     each(searches, search, &assumed)
 }
 
-/// Runs checks on all processors, and prints their results in order, up to the first failure.
+/// Prints the results of checks up to the first failure, or else with their assumptions.
 fn each<T: Sync>(items: &[T], check: impl Fn(&T) -> Result<String, String> + Sync, assumed: &str) -> bool {
-    let holds = items.chunks(std::thread::available_parallelism().map_or(1, usize::from)).all(|items| {
-        std::thread::scope(|scope| {
-            let threads: Vec<_> = items.iter().map(|item| scope.spawn(|| check(item))).collect();
-            threads.into_iter().all(|thread| {
-                let result = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-                out::line(format_args!("   {}", result.as_ref().unwrap_or_else(|why| why)));
-                result.is_ok()
-            })
-        })
-    });
+    let holds = in_parallel(items, check, |line| out::line(format_args!("   {line}")));
     if holds {
         out::line(format_args!("   Assumed: {assumed}."));
     }
     holds
+}
+
+/// Runs checks on all processors, and passes their results to `take` in order. Prints the first
+/// failure, and returns whether there was none.
+fn in_parallel<T: Sync, R: Send>(
+    items: &[T],
+    check: impl Fn(&T) -> Result<R, String> + Sync,
+    mut take: impl FnMut(R),
+) -> bool {
+    items.chunks(std::thread::available_parallelism().map_or(1, usize::from)).all(|items| {
+        std::thread::scope(|scope| {
+            let threads: Vec<_> = items.iter().map(|item| scope.spawn(|| check(item))).collect();
+            threads.into_iter().all(|thread| {
+                let result = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+                result.map(&mut take).map_err(|why| out::line(format_args!("   {why}"))).is_ok()
+            })
+        })
+    })
 }
 
 fn write(directory: &Path) -> io::Result<()> {

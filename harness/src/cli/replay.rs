@@ -14,6 +14,7 @@ use slotproof::lab::replay::{
 };
 use slotproof_model::check::explore::Counterexample;
 use slotproof_model::check::limits::{MAX_COUNTEREXAMPLE_BYTES, MAX_WORLD_BYTES};
+use slotproof_model::check::meanings::{property_as_subject, property_in_words};
 use slotproof_model::check::retrace::{Told, follow, read};
 use slotproof_model::check::world::World;
 
@@ -38,7 +39,7 @@ pub(crate) struct Replay {
     /// of `slotproof check`.
     #[arg(required_unless_present = "many", conflicts_with = "many")]
     file: Option<PathBuf>,
-    /// The scenario file of the counterexample, if it is not a built-in scenario.
+    /// The world file of the counterexample, if it is not a built-in world.
     #[arg(long, value_name = "FILE", conflicts_with = "all")]
     world: Option<PathBuf>,
     /// The rules of the protocol that were given to `slotproof check --rules`, if the file does not name
@@ -54,10 +55,10 @@ pub(crate) struct Replay {
     #[arg(long, value_name = "SERVER", value_delimiter = ',', default_value = OWN, requires = "live")]
     server: Vec<String>,
     /// The rules of the real Slotproof nodes, if they shall differ from those of the
-    /// counterexample. This shows whether other rules prevent the fault.
+    /// counterexample. This shows whether other rules prevent the violation.
     #[arg(long, value_name = "NAME", requires = "live")]
     cluster_rules: Option<String>,
-    /// Write the counterexample, its scenario and a log for each server into this directory. With
+    /// Write the counterexample, its world and a log for each server into this directory. With
     /// `--worlds` and `--walks`: each story from which the nodes differ, and its log [default:
     /// slotproof-stories in the temporary directory].
     #[arg(long, value_name = "DIR", requires = "live", conflicts_with = "all")]
@@ -182,7 +183,10 @@ fn story(args: &Replay, text: &str, told: &Told, world: &World, setups: &[Server
     }
     for (property, _) in &told.properties {
         if let Ok(complaint) = world.judge_run(property, &found.path) {
-            out::line(format_args!("The model does the same. {property} is violated: {complaint}"));
+            out::line(format_args!(
+                "The model does the same, and {} is violated: {complaint}",
+                property_as_subject(property)
+            ));
         }
     }
     if let Some(question) = &told.question {
@@ -221,7 +225,12 @@ fn all(args: &Replay, directory: &Path) -> Result<bool, Failure> {
             .zip(&servers)
             .map(|(verdict, server)| format!("{server}: {verdict}"))
             .collect();
-        out::aside(format_args!("{} {} {}", row.world, row.property, verdicts.join(" ")));
+        out::aside(format_args!(
+            "{}, {}: {}",
+            row.world,
+            property_in_words(&row.property),
+            verdicts.join(" ")
+        ));
     })?;
     let shown = table(&rows, &servers);
     out::line(&shown);

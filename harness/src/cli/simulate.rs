@@ -39,7 +39,7 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 #[derive(Args, Debug)]
 #[command(after_help = STATUSES, group = ArgGroup::new("subject").required(true).args(["world", "nodes", "live"]))]
 pub(crate) struct Simulate {
-    /// The name of a built-in world, or a scenario file.
+    /// The name of a built-in world, or a world file.
     world: Option<String>,
     /// Simulate a regular cluster with this number of masters and replicas together, at most 1024.
     #[arg(long, value_name = "N")]

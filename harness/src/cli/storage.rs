@@ -26,10 +26,10 @@ impl DiskOptions {
         disk
     }
 
-    /// Refuses a checkpoint for several scenarios.
+    /// Refuses a checkpoint for several worlds.
     pub(super) fn fit(&self, scenarios: usize) -> Result<(), ScenarioError> {
         if self.checkpoint.is_some() && scenarios != 1 {
-            return Err(ScenarioError("--checkpoint is for one scenario: name exactly one".into()));
+            return Err(ScenarioError("--checkpoint is for one world: name exactly one".into()));
         }
         Ok(())
     }

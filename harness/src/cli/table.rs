@@ -10,7 +10,7 @@ use slotproof::report::check::{Run, Status};
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::Judged;
 
-use super::check::{Check, NOT_FINISHED, explore_quietly, text_of};
+use super::check::{Check, HOW_TO_COUNT_LAG, NOT_FINISHED, explore_quietly, text_of};
 use super::pages::Shown;
 use super::{out, pages};
 
@@ -146,9 +146,10 @@ fn text(name: &str, columns: &[Column]) -> String {
         Vec::from_iter(columns.iter().flat_map(|c| &c.run.findings.results).filter(|it| it.is_listed));
     listed.sort_by_key(|it| it.asks.is_some());
     let mut rows = vec![row(name, &|c| c.name.clone())];
-    for Judged { name, .. } in listed {
-        if rows[1..].iter().all(|row| row[0] != *name) {
-            rows.push(row(name, &|c| c.run.findings.result(name).map_or("not asked".into(), cell)));
+    for result in listed {
+        let title = result.title();
+        if rows[1..].iter().all(|row| row[0] != title) {
+            rows.push(row(&title, &|c| c.run.findings.result(&result.name).map_or("not asked".into(), cell)));
         }
     }
     rows.push(row("states", &|c| c.run.findings.states.to_string()));
@@ -166,19 +167,24 @@ fn text(name: &str, columns: &[Column]) -> String {
         text.push_str(cells.collect::<Vec<_>>().join("  ").trim_end());
         text.push('\n');
     }
-    text.push_str("A number behind an answer counts the steps of the shortest way to it.");
+    text.push_str("A number of steps is the length of the shortest run with that result.");
     if rows.iter().flatten().any(|cell| cell.ends_with(EXCUSED)) {
         text.push_str(
-            "\n* Some run lost a write because its master was replaced before the replica had it. Here this write does \
-             not count. With S6 in place of S6m in [expect] it does.",
+            "\n* Some run lost a write because its master was replaced before the replica had it. Such writes do \
+             not count here.\n  ",
         );
+        text.push_str(HOW_TO_COUNT_LAG);
     }
     text + &notes(columns)
 }
 
 fn cell(result: &Judged) -> String {
-    let steps = result.steps.map_or(String::new(), |steps| format!(" {steps}"));
-    format!("{}{steps}{}", result.word(), if result.leaves_out_excused { EXCUSED } else { "" })
+    let steps = match result.steps {
+        None => String::new(),
+        Some(1) => " in 1 step".into(),
+        Some(steps) => format!(" in {steps} steps"),
+    };
+    format!("{}{steps}{}", result.in_words(), if result.leaves_out_excused { EXCUSED } else { "" })
 }
 
 /// Returns each note of the columns once. It names its columns, unless all have it.
@@ -187,7 +193,7 @@ fn notes(columns: &[Column]) -> String {
     for Column { name, run } in columns {
         let reduced = run.reduction.as_ref().map(|it| match it.not_applied {
             Some(why) => ("PARTIAL ORDER", format!("the reduction is not applied: {why}")),
-            None => ("PARTIAL ORDER", "the states are reduced, and a way may not be the shortest".to_owned()),
+            None => ("PARTIAL ORDER", "the states are reduced, and a run may not be the shortest".to_owned()),
         });
         for note in reduced.into_iter().chain(run.notes()) {
             match all.iter_mut().find(|(known, _)| *known == note) {
@@ -205,6 +211,8 @@ fn notes(columns: &[Column]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use slotproof::report::check::Method;
+
     use crate::cli::pages::tests::shown;
 
     use super::*;
@@ -223,9 +231,37 @@ mod tests {
             .map(|line| line.split("  ").map(str::trim).filter(|c| !c.is_empty()).collect())
             .collect();
         assert_eq!(rows[0], ["mine", "redis_7_0", "hardened"]);
-        assert!(rows.contains(&vec!["S6", "violated 6", "violated 6"]), "{text}");
-        assert!(rows.contains(&vec!["it moves", "no", "no"]), "{text}");
+        assert!(
+            rows.contains(&vec!["clients find every key (S6)", "violated in 6 steps", "violated in 6 steps"]),
+            "{text}"
+        );
+        assert!(rows.contains(&vec!["it moves", "can't happen", "can't happen"]), "{text}");
         assert!(rows.contains(&vec!["evidence", "explored to the end", "explored to the end"]), "{text}");
+    }
+
+    #[test]
+    fn a_forbidden_state_never_happens_only_in_a_complete_search() {
+        for (is_sample, states, unreached) in [
+            (false, None, ["never happens", "can't happen"]),
+            (true, None, ["not in the sample"; 2]),
+            (false, Some(8), ["not found yet"; 2]),
+        ] {
+            let file = format!(
+                "like = 'abort-during-ask'\noptions.one_at_a_time = {is_sample}\n\
+                 never = [{{ name = 'q1', state = 'B.claims(1)' }}, {{ name = 'q2', state = 'B.importing(1) == A' }}]\n\
+                 reach = [{{ name = 'q3', state = 'B.claims(1)' }}, {{ name = 'q4', state = 'B.importing(1) == A' }}]"
+            );
+            let scenario = Scenario::parse(&file).expect("a world");
+            let limits = Limits { states, ..Limits::default() };
+            let run = Run::new(&scenario, &[], Method::threads(1), &limits, |_| ()).expect("it runs");
+            let library = run.findings.to_string();
+            assert!(library.contains(&format!("\n{}: q1\n", unreached[0])), "{library}");
+            assert!(library.contains("\nmust not happen and does: q2\n"), "{library}");
+            let text = text("mine", &[Column { name: "redis_7_0".into(), run }]);
+            let cell = |name| text.lines().find_map(|line| line.strip_prefix(name)).expect("a row").trim();
+            assert_eq!(["q1", "q3"].map(cell), unreached);
+            assert_eq!(["q2", "q4"].map(cell), ["happens in 1 step", "can happen in 1 step"]);
+        }
     }
 
     #[test]
@@ -235,8 +271,16 @@ mod tests {
         let run = shown(&scenario).run;
         let text = text("mine", &[Column { name: "redis_7_0".into(), run }]);
         let row = |name: &str| text.lines().find(|line| line.starts_with(name)).expect("a row").to_string();
-        assert!(row("old").ends_with("no *") && row("S6m").ends_with("holds *"), "{text}");
-        assert!(row("L4").ends_with("holds") && row("* ").contains("S6 in place of S6m"), "{text}");
+        assert!(
+            row("old").ends_with("can't happen *")
+                && row("only replication lag loses writes (S6m)").ends_with("holds *"),
+            "{text}"
+        );
+        assert!(
+            row("a failed master is replaced (L4)").ends_with("holds")
+                && row("  They count").contains("every key (S6), and not"),
+            "{text}"
+        );
     }
 
     #[test]

@@ -101,7 +101,8 @@ fn a_claim_may_seem_earlier_than_its_decision() {
 #[test]
 fn a_deletion_for_a_claim_that_was_not_decided_violates_s10() {
     for outcome in [Outcome::Stayed, Outcome::Moved(Epoch(5))] {
-        let expected = "source, step 1: S10: 1 keys of slot 5 are deleted, and its owner did not get them";
+        let expected = "source, step 1: the property that a former owner deletes only moved keys (S10) is violated: \
+        1 keys of slot 5 are deleted, and its owner did not get them";
         assert_eq!(violations(outcome, 2 * HOUR_US), [expected]);
     }
 }

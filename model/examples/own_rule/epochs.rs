@@ -80,5 +80,5 @@ fn collisions_end_if_each_one_gets_a_request() {
 fn a_collision_can_stay_if_each_peer_is_asked_only_once() {
     let findings = check(AskToYield { asks_again: false });
     let story = findings.violation("L3").expect("two masters keep equal epochs");
-    assert!(story.steps().to_string().contains(r#"C receives the message "yield" of B"#), "{findings}");
+    assert!(story.steps().to_string().contains(r#"C receives the message "yield" from B"#), "{findings}");
 }

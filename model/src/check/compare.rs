@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::meanings::property_in_words;
 use super::questions::Asks;
 use super::scenario::{Evidence, Scenario, ScenarioError};
 use super::world::{Extension, Findings, Judged, Standing, World};
@@ -145,7 +146,7 @@ fn doubts(before: &Findings, after: &Findings, shifts: &[(String, Shift)]) -> Ve
     let mut all = Vec::from_iter(untried.map(|it| it.1.clone()));
     all.extend(after.violation(Extension::CONDITIONS).map(|story| story.complaint.clone()));
     if after.excused_writes && !before.excused_writes {
-        all.push("some run now loses a write that S6m excuses".into());
+        all.push("some run now loses a write to replication lag, which is excused (S6m)".into());
     }
     if after.evidence == Evidence::Explored {
         if before.has_winner && !after.has_winner && !after.untried_parts.contains_key("S3") {
@@ -159,7 +160,9 @@ fn doubts(before: &Findings, after: &Findings, shifts: &[(String, Shift)]) -> Ve
     if shifts.iter().any(|it| it.1 == Shift::Fixed) {
         let stalled =
             PROGRESS.iter().filter(|(name, _)| shifts.iter().any(|it| it.0 == *name && it.1.may_be_worse()));
-        all.extend(stalled.map(|(name, what)| format!("the fault may be gone only because {what} ({name})")));
+        all.extend(
+            stalled.map(|(name, what)| format!("the violation may be gone only because {what} ({name})")),
+        );
     }
     all
 }
@@ -256,19 +259,26 @@ impl fmt::Display for Comparison {
         for (shift, words) in Shift::WORDS {
             self.group(f, words, &|it| {
                 let note = |name: &str| if it.after.unlisted.contains_key(name) { " (unlisted)" } else { "" };
-                Vec::from_iter(it.with(shift).iter().map(|name| format!("{name}{}", note(name)))).join(", ")
+                let title = |name: &&str| match it.after.result(name).filter(|result| result.asks.is_some()) {
+                    Some(answer) => format!("{name} ({})", answer.in_words()),
+                    None => format!("{}{}", property_in_words(name), note(name)),
+                };
+                Vec::from_iter(it.with(shift).iter().map(title)).join(", ")
             })?;
         }
         self.group(f, "unlisted, and still violated beside a fix", &|it| {
             if it.with(Shift::Fixed).is_empty() {
                 String::new()
             } else {
-                it.still_violated_unlisted().join(", ")
+                Vec::from_iter(it.still_violated_unlisted().into_iter().map(property_in_words)).join(", ")
             }
         })?;
         self.group(f, "not tried, with or without the change", &|Compared { before, after, .. }| {
             let is_shown = |name: &&str| after.has_untried_part && before.untried_parts.contains_key(*name);
-            Vec::from_iter(after.untried_parts.keys().map(String::as_str).filter(is_shown)).join(", ")
+            Vec::from_iter(
+                after.untried_parts.keys().map(String::as_str).filter(is_shown).map(property_in_words),
+            )
+            .join(", ")
         })?;
         self.group(f, "in doubt", &|it| it.doubts.join("; "))?;
         self.group(f, "not explored to the end", &|it| match it.after.evidence {

@@ -57,6 +57,12 @@ pub struct Key {
 }
 
 impl Key {
+    /// Names the table of the key for a reader. [`Self::table`] keeps its released values.
+    #[doc(hidden)]
+    pub fn place(&self) -> &str {
+        if self.table == "a scenario" { "a world file" } else { self.table }
+    }
+
     /// Describes the value in plain words, with an example if its form is not obvious.
     pub fn value(&self) -> String {
         value(&self.kind)
@@ -122,7 +128,9 @@ pub fn keys() -> Vec<Key> {
         table: TABLES[0].1,
         name: "like".into(),
         kind: "String".into(),
-        text: "A built-in scenario that this one is laid over: tables are merged key by key, all else is replaced.".into(),
+        text:
+            "A built-in world that this one is based on: tables are merged key by key, all else is replaced."
+                .into(),
     }];
     keys.push(Key {
         table: TABLES[0].1,

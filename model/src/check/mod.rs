@@ -6,6 +6,10 @@ mod environment;
 pub mod explore;
 pub mod language;
 pub mod limits;
+#[doc(hidden)]
+pub mod meanings;
+#[doc(hidden)]
+pub mod old_phrases;
 pub mod properties;
 pub mod questions;
 mod renamed;

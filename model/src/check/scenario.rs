@@ -62,15 +62,15 @@ pub const MAX_OPERATORS: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// The name of the scenario, such as `move-a-slot`.
+    /// The name of the world, such as `move-a-slot`.
     pub name: String,
-    /// The part of the protocol that the scenario is about.
+    /// The part of the protocol that the world is about.
     pub family: Family,
-    /// One sentence that says what the scenario is about.
+    /// One sentence that says what the world is about.
     pub about: String,
     /// How many slots the cluster has.
     pub slots: u16,
-    /// How many outdated heartbeats may be on their way at once, in the whole world. 0 gives the
+    /// How many stale heartbeats may be on their way at once, in the whole world. 0 gives the
     /// smallest world. In the few worlds that were compared, values above 2 found nothing new. That
     /// is not proven for other worlds.
     pub stale_headers: u8,
@@ -124,8 +124,8 @@ pub struct Scenario {
     /// Abstractions and capacities.
     #[serde(default, serialize_with = "write::changes", skip_serializing_if = "is_default")]
     pub options: Options,
-    /// Nodes that operators remove with CLUSTER FORGET. L7 requires that in the end no other node
-    /// knows them.
+    /// Nodes that operators remove with CLUSTER FORGET. The property that a removed node stays out
+    /// (L7) requires that in the end no other node knows them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub forgotten: Vec<String>,
     /// The expected result of each property: `holds` or `violated`. A property is named by its
@@ -185,8 +185,9 @@ pub struct KeySpec {
     /// Whether the key exists at the start: `yes`, `no`, or `either` (both are explored).
     #[serde(default, skip_serializing_if = "is_default")]
     pub exists: Initially,
-    /// Whether a replica has confirmed the last write of the key (`WAIT`). Then S6m never excuses
-    /// its loss. Replicas of the node `at` confirm the write in any case.
+    /// Whether a replica has confirmed the last write of the key (`WAIT`). Then the
+    /// property that only replication lag loses writes (S6m) never excuses its loss. Replicas of
+    /// the node `at` confirm the write in any case.
     #[serde(default, skip_serializing_if = "is_default")]
     pub confirmed: bool,
     /// Nodes that have an old copy of the key: an earlier value, or one that has been deleted
@@ -245,7 +246,7 @@ impl<'de> Deserialize<'de> for Initially {
 pub struct OperatorSpec {
     /// The steps of the operator, one on each line. `slotproof explain script` lists their forms.
     pub script: Vec<String>,
-    /// Scripts that the operator may begin when it returns after it died. Each is an alternative to
+    /// Scripts that the operator may begin when it returns after a crash. Each is an alternative to
     /// going on with the interrupted script.
     #[serde(default, skip_serializing_if = "is_default")]
     pub resume: Vec<Vec<String>>,
@@ -258,7 +259,7 @@ pub struct OperatorSpec {
     /// Whether the operator may return and go on with the interrupted script.
     #[serde(default = "yes")]
     pub goes_on: bool,
-    /// How often the operator may die. It dies between two steps.
+    /// How often the operator may crash. It crashes between two steps.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deaths: u8,
 }
@@ -275,7 +276,7 @@ pub struct Options {
     /// connection some violations are not found, as a test shows.
     #[serde(skip)]
     pub two_links: bool,
-    /// An outdated heartbeat may arrive twice, because its sender may have queued two equal ones.
+    /// A stale heartbeat may arrive twice, because its sender may have queued two equal ones.
     #[serde(skip)]
     pub redeliver_stale: bool,
     /// Heartbeats are sent and queued like other messages, with at most this number on a
@@ -297,15 +298,15 @@ pub struct Options {
     /// because nothing else brings the node back.
     pub gossip: bool,
     /// The work that a node does before its event loop sleeps is a separate step. A test compares
-    /// both ways.
+    /// both values.
     #[serde(skip)]
     pub split_before_sleep: bool,
     /// The steps of nodes are remembered. If they are not, each one is computed again, and must be
-    /// equal to the remembered one. A test compares both ways.
+    /// equal to the remembered one. A test compares both values.
     #[serde(skip)]
     pub memoize: bool,
-    /// A pause, a cut or a crash ends within the node timeout, so no peer suspects the node. With
-    /// `known_failures`, deaths and absences are still noticed.
+    /// A pause, a partition or a crash ends within the node timeout, so no peer suspects the node. With
+    /// `known_failures`, permanent failures and absences are still noticed.
     pub pauses_below_timeout: bool,
     /// Any other node may mark a node that is down FAIL at any moment, without suspicions and
     /// failure reports. The world is smaller, but more can happen in it than in reality. The option
@@ -327,44 +328,44 @@ pub struct Options {
     /// data, and a crash may be unnoticed. This leaves out all races with messages, so it is only for
     /// worlds that are too large otherwise.
     pub one_at_a_time: bool,
-    /// A node dies or becomes absent only if a majority of the masters with slots is left. Without a
+    /// A node fails permanently or becomes absent only if a majority of the masters with slots is left. Without a
     /// majority the cluster is down, whatever else happens, and a replica asks for votes without end.
     pub keep_majority: bool,
     /// Nodes forget the failure reports about a master with slots as soon as they mark it FAIL. A
-    /// test compares both ways.
+    /// test compares both values.
     pub clear_reports: bool,
     /// Nodes keep failure reports that no later step can read. The world is smaller if they do not.
-    /// A test compares both ways.
+    /// A test compares both values.
     pub keep_unread_reports: bool,
     /// A node keeps an older state on its disk although it can never start from it, because no crash
     /// or power failure can strike it any more. The world is smaller if it does not. A test compares
-    /// both ways.
+    /// both values.
     pub keep_unread_disks: bool,
-    /// A node that dies for good keeps all that it knew. If it does not, it keeps only what
+    /// A node that fails permanently keeps all that it knew. If it does not, it keeps only what
     /// properties read: its role, its slots and imports, and the epochs of its claim and of its
-    /// election. The world is smaller then. A test compares both ways.
+    /// election. The world is smaller then. A test compares both values.
     pub keep_views_of_dead: bool,
     /// The nodes that may be suspected. The default is all nodes. What nodes think of one node does
     /// not depend on what they think of another. So a world of failure detection may be explored
-    /// for one node at a time, and a test compares both ways. Only the cluster state depends on all
+    /// for one node at a time, and a test compares both values. Only the cluster state depends on all
     /// nodes.
     pub suspicion_of: Option<Vec<String>>,
     /// A FAIL message is also sent to the node that it is about, as Redis does. That node ignores
-    /// it, so the message may be left out. A test compares both ways.
+    /// it, so the message may be left out. A test compares both values.
     pub fail_to_subject: bool,
     /// For each receiver and each failed node, one bit says that a FAIL message is on its way. The
     /// message has no order among other messages. It may be lost while any node is down, paused or
-    /// cut off. A test compares both ways.
+    /// partitioned. A test compares both values.
     pub fail_bits: bool,
     /// An UPDATE message arrives, or is lost, in the step that causes it, if no message is on its
-    /// connection. A test compares both ways.
+    /// connection. A test compares both values.
     #[serde(skip)]
     pub update_at_once: bool,
     /// Votes, requests for votes and UPDATE messages with an outdated epoch stay on their way,
-    /// although they change nothing at their receiver. A test compares both ways.
+    /// although they change nothing at their receiver. A test compares both values.
     pub outdated_messages: bool,
     /// A heartbeat names any set of the nodes that gossip may choose, instead of one of them or
-    /// none. A test compares both ways.
+    /// none. A test compares both values.
     #[serde(skip)]
     pub gossip_sets: bool,
     /// After CLUSTER FORGET, gossip cannot bring the node back for a minute. When the minute is
@@ -572,7 +573,7 @@ impl Scenario {
         let has_long_pauses = !self.faults.pauses.is_empty() && !self.options.pauses_below_timeout;
         if self.options.known_failures && (has_long_pauses || cuts.iter().any(|budget| !budget.is_empty())) {
             return wrong(
-                "the option `known_failures` is for nodes that are down, so it wants no cuts, and pauses \
+                "the option `known_failures` is for nodes that are down, so it wants no partitions, and pauses \
                  only with `pauses_below_timeout = true`"
                     .into(),
             );

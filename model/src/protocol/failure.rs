@@ -33,7 +33,7 @@ impl Rules {
 impl Peer {
     /// Whether this peer is suspected if it does not answer. A peer loses its address if another node
     /// answers there. It gets no PING from then on, so the shell has to treat it as one that does not
-    /// answer. It becomes FAIL by a majority like any other, because one wrong address proves no death.
+    /// answer. It becomes FAIL by a majority like any other, because one wrong address proves no failure.
     ///
     /// - **Source**: `clusterCron` (7.0:4032)
     /// - **Switches**: `peers_without_address_fail`

@@ -1,6 +1,6 @@
 //! What a step may change, and may tell others, if nodes.conf can't be written.
 //!
-//! - **Source**: none, Redis ends the process
+//! - **Source**: none, Redis exits
 //! - **Worlds**: `gossip-full-disk`, `migration-full-disk`, `migration-full-disk-crash`
 //! - **Seeded faults**: `PromisesUnsaved` (S15)
 //!

@@ -89,7 +89,7 @@ switches! {
         /// then (Valkey since 8.1, in another form, valkey #1191). If it is off, such a master is
         /// never replaced.
         peers_without_address_fail: off on, needed world(&["H55"], "hardened-taken-address-lost-fail", "L4");
-        /// A master that has stood still for longer than the node timeout confirms no write until a
+        /// A master that has stalled for longer than the node timeout confirms no write until a
         /// majority of the masters has answered a new PING. With replicas it then waits for news, for a
         /// limited time. If it is off, it confirms writes until it hears that it was replaced.
         woken_masters_wait: off on,

@@ -178,7 +178,7 @@ impl Lineage {
     }
 
     /// Whether this replica saves its data before it takes a dump that contains `start`. It does so if it
-    /// has writes that its master has not loaded. It was down or cut off then, so the master could not copy
+    /// has writes that its master has not loaded. It was down or partitioned then, so the master could not copy
     /// them. If the save fails, it keeps its data.
     ///
     /// - **Source**: none, Redis has no such rule

@@ -43,7 +43,7 @@ impl Waking {
         rules.woken_masters_wait.then_some(node_timeout.max(3 * CRON_MS))
     }
 
-    /// Begins the wait of a master that has stood still, if it owns or imports a slot. It confirms no write
+    /// Begins the wait of a master that has stalled, if it owns or imports a slot. It confirms no write
     /// until a majority of the masters has answered a PING that it has sent since. Other messages do not
     /// count, because they may have waited in a socket. `unanswered` returns the number of PINGs and MEETs
     /// without a PONG on the connection to a peer.

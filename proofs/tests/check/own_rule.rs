@@ -299,7 +299,9 @@ fn a_memory_without_a_bound_cuts_the_search_off() {
     let findings =
         World::extended(scenario("gossip-collision-2"), &with(counts)).expect("a world").check(500);
     assert_eq!(findings.verdict, Verdict::CutOff);
-    assert!(findings.to_string().contains("cut off (states); not violated yet: "), "{findings}");
+    let text = findings.to_string();
+    assert!(text.contains("cut off (states)\n") && !text.contains("holds"), "{text}");
+    assert!(text.contains("\nnot violated yet: config epochs never decrease (S4)\n"), "{text}");
 }
 
 #[test]

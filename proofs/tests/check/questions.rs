@@ -210,7 +210,7 @@ fn views_can_be_read_at_nodes_that_never_die() {
         "!A.up && A.epoch > 1",
         "nodes.exists(n, n.epoch > 1)",
     ] {
-        assert!(asks(state).is_err_and(|why| why.0.contains("nodes that may die")), "{state}");
+        assert!(asks(state).is_err_and(|why| why.0.contains("nodes that may fail permanently")), "{state}");
     }
 }
 

@@ -120,7 +120,11 @@ fn what_streams_cannot_honour_is_refused() {
         ("shard-restart", "[streams]\nfiles = \"tape\"", "append-only"),
         ("failover-lag", "[expect]\nS17 = \"holds\"", "add a table [streams]"),
         ("failover-lag", "[faults]\nstream_losses = 1", "wants a table [streams]"),
-        ("shard-moved-key", "[expect]\nS18 = \"holds\"", "ask for S6m"),
+        (
+            "shard-moved-key",
+            "[expect]\nS18 = \"holds\"",
+            "ask whether only replication lag loses writes (S6m)",
+        ),
     ] {
         let found = mistake(&like(world, changes));
         assert!(found.contains(why), "{world}, {changes}: {found}");

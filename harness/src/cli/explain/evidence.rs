@@ -1,6 +1,7 @@
 //! What the documents say about a world: the hazards and findings that it shows, where they come
 //! from, what mends them, and what real servers did.
 
+use slotproof_model::check::meanings::{failure_in_words, property_in_words};
 use slotproof_model::check::scenario::BUILT_IN;
 
 use super::{Entry, FINDINGS, HAZARDS, entries, row, sections};
@@ -31,7 +32,7 @@ const OTHER_FINDINGS: &str = include_str!("other_findings.md");
 
 /// A hazard or a finding that a world shows. All texts but the heading are Markdown.
 pub(crate) struct Trouble {
-    /// The number of a hazard and its title, or the title of a finding.
+    /// The title of a hazard and its number, or the title of a finding.
     pub(crate) heading: String,
     pub(crate) text: String,
     /// The function of Redis or the issue that it comes from.
@@ -80,7 +81,7 @@ fn base(world: &str) -> Option<&'static str> {
 
 fn of_hazard(hazard: Entry) -> Trouble {
     Trouble {
-        heading: format!("{} {}", hazard.id, hazard.title),
+        heading: hazard.label(),
         text: hazard.first_paragraph().to_string(),
         source: field(hazard.text, "Source"),
         mended_by: field(hazard.text, "Fixed by"),
@@ -120,6 +121,7 @@ fn field(text: &'static str, title: &str) -> &'static str {
 /// empty if there was no replay with this number of steps.
 pub(crate) fn replays(world: &str, property: &str, steps: usize) -> Vec<Replay> {
     let steps = steps.to_string();
+    let property = property_in_words(property);
     let mut cells = row(REPLAYED, &format!("| `{world}` | [{property}]("));
     if !cells.iter().any(|(column, cell)| *column == "steps" && *cell == steps) {
         return Vec::new();
@@ -130,22 +132,49 @@ pub(crate) fn replays(world: &str, property: &str, steps: usize) -> Vec<Replay> 
     cells.into_iter().map(replay).collect()
 }
 
+/// Describes what a world violates under a set of rules. `cell` is from the table of worlds, such as
+/// `S6 6, S7 7 (cut off)`.
+pub(super) fn violations_under(rules: &str, cell: &str) -> String {
+    let heading = format!("    violations under {rules}");
+    match cell {
+        "" => return String::new(),
+        "own" => return format!("{heading}: these are the world's own rules, see below\n"),
+        _ if cell.starts_with("none ") => return format!("{heading}: {cell}\n"),
+        _ => {}
+    }
+    let end = cell.rfind(" (").filter(|_| cell.ends_with(')')).unwrap_or(cell.len());
+    let (mut rest, remark) = cell.split_at(end);
+    let mut text = format!("{heading}{remark}:\n");
+    while !rest.is_empty() {
+        // The name of a forbidden state may have commas, but not behind a number.
+        let mut commas = rest.match_indices(", ").map(|(at, _)| at);
+        let end = commas.find(|&at| rest[..at].ends_with(|c: char| c.is_ascii_digit())).unwrap_or(rest.len());
+        let line = match rest[..end].rsplit_once(' ').filter(|(_, steps)| steps.parse::<usize>().is_ok()) {
+            Some((name, steps)) => format!("{} after step {steps}", failure_in_words(name)),
+            None => rest[..end].into(),
+        };
+        text += &format!("        {line}\n");
+        rest = rest[end..].trim_start_matches(", ");
+    }
+    text
+}
+
 /// Says what a result means. `why` is the reason for a difference, if it is known.
 fn meaning(result: &str, why: &str) -> String {
     if result == "the same" {
-        "Nodes of this server have the fault, if they follow these rules.".into()
+        "Nodes of this server have the bug, if they follow these rules.".into()
     } else if result.starts_with("the same, but") {
-        "This server ends when its disk is full. After its restart it has forgotten the same.".into()
+        "This server exits when its disk is full. After its restart it has forgotten the same.".into()
     } else if result.starts_with("the same") {
         "This server has other rules, and violates the property in this world too.".into()
     } else if result.starts_with("nothing to replay") {
-        "The fault needs rules that Redis 7.0 does not have.".into()
+        "The bug needs rules that Redis 7.0 does not have.".into()
     } else if result.starts_with("not tried") {
-        "It is not known whether nodes of this server have the fault.".into()
+        "It is not known whether nodes of this server have the bug.".into()
     } else if why.is_empty() {
-        "These steps do not show the fault with this server.".into()
+        "These steps do not show the bug with this server.".into()
     } else {
-        format!("These steps do not show the fault with this server. The reason: {why}")
+        format!("These steps do not show the bug with this server. The reason: {why}")
     }
 }
 
@@ -175,8 +204,8 @@ mod tests {
         let headings = |world| troubles(world).into_iter().map(|t| t.heading).collect::<Vec<_>>().join("; ");
         // H27 names this world, but does not happen in it.
         assert_eq!(headings("failover-power-loss-two-replicas"), "");
-        assert!(headings("hardened-power").starts_with("H13 "), "the finding about it links H13");
-        assert!(headings("hardened-meet").starts_with("H40c "), "H40c is mended there");
+        assert!(troubles("hardened-power")[0].heading.ends_with(" (H13)"), "the finding about it links H13");
+        assert!(troubles("hardened-meet")[0].heading.ends_with(" (H40c)"), "H40c is mended there");
         assert_eq!(headings("meet-from-centre"), headings("gossip-3-chain"));
     }
 
@@ -195,15 +224,29 @@ mod tests {
     }
 
     #[test]
+    fn a_cell_of_the_table_of_worlds_becomes_sentences() {
+        let text = violations_under("redis_8", "S6 6, it stays, alone 2 (cut off)");
+        let wanted = [
+            "violations under redis_8 (cut off):",
+            "the property that clients find every key (S6) is violated after step 6",
+            "the forbidden state \"it stays, alone\" happens after step 2",
+        ];
+        assert_eq!(Vec::from_iter(text.lines().map(str::trim)), wanted);
+    }
+
+    #[test]
     fn a_replay_says_what_its_result_means() {
         let told = |world, property, steps| -> Vec<String> {
             let replays = replays(world, property, steps).into_iter();
             replays.map(|r| format!("{}: {}. {}", r.server, r.result, r.meaning)).collect()
         };
-        let same = "redis-server: the same. Nodes of this server have the fault, if they follow these rules.";
+        let same = "redis-server: the same. Nodes of this server have the bug, if they follow these rules.";
         assert!(told("abort-during-ask", "S6", 6).iter().any(|line| line == same));
         assert!(told("abort-during-ask", "S6", 5).is_empty(), "this is another counterexample");
-        let differs = meaning("**not the same**, step 2", field(REPLAYED, "`fd-2-lost-ping`, L6"));
+        let differs = meaning(
+            "**not the same**, step 2",
+            field(REPLAYED, "`fd-2-lost-ping`, no running node stays suspected (L6)"),
+        );
         assert!(differs.contains("The reason: the story depends on real time"), "{differs}");
     }
 }

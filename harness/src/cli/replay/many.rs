@@ -4,6 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use slotproof::lab::replay::{Servers, Trial, Trials, replay_walks, replay_worlds};
 use slotproof_model::Rules;
+use slotproof_model::check::meanings::property_in_words;
 use slotproof_model::check::scenario::{BUILT_IN, Scenario};
 
 use super::{Failure, Replay, write};
@@ -88,7 +89,9 @@ fn tell(trial: &Trial) {
         trial.earlier.iter().map(|verdict| format!(" (an attempt before: {verdict})")).collect();
     let kept = trial.kept.as_ref().map_or(String::new(), |file| format!(" [{}]", file.display()));
     out::aside(format_args!(
-        "{} {}, {} steps: {verdict}{earlier}{kept}",
-        trial.world, trial.title, trial.steps
+        "{}, {}, {} steps: {verdict}{earlier}{kept}",
+        trial.world,
+        property_in_words(&trial.title),
+        trial.steps
     ));
 }

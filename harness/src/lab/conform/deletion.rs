@@ -6,6 +6,7 @@
 
 use std::fmt;
 
+use slotproof_model::check::meanings::failure_in_words;
 use slotproof_model::migration::JobName;
 use slotproof_model::{Epoch, Slot, SlotSet};
 
@@ -47,6 +48,10 @@ impl Deletion {
 impl fmt::Display for Deletion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { step, keys, slot, .. } = self;
-        write!(f, "step {step}: S10: {keys} keys of slot {slot} are deleted, and its owner did not get them")
+        write!(
+            f,
+            "step {step}: {}: {keys} keys of slot {slot} are deleted, and its owner did not get them",
+            failure_in_words("S10")
+        )
     }
 }

@@ -7,6 +7,7 @@ use std::io::BufReader;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use slotproof_model::check::meanings::{failure_in_words, property_in_words};
 use slotproof_model::check::properties::{
     NodeStep, s4_epoch_monotone, s5_applies, s5_fail_quorum, s9_no_stale_owner_serve, voters_among,
 };
@@ -209,7 +210,7 @@ pub fn conform(paths: &[PathBuf]) -> Result<Report, Box<Difference>> {
         }
     }
     if let Some(text) = epochs_of_owners(&lanes) {
-        report.violations.push(format!("S1: {text}"));
+        report.violations.push(format!("{}: {text}", failure_in_words("S1")));
     }
     report.took = begun.elapsed();
     Ok(report)
@@ -331,8 +332,8 @@ fn take_job(
     if let Some(effects) = &replay.take_job(event)? {
         let (name, config, before, after) = (replay.name(), replay.config(), replay.before(), replay.state());
         let step = NodeStep { name, config, before, input: None, after, effects };
-        let violation =
-            s4_epoch_monotone(&step).map(|text| format!("{name}, step {}: S4: {text}", replay.steps()));
+        let violation = s4_epoch_monotone(&step)
+            .map(|text| format!("{name}, step {}: {}: {text}", replay.steps(), failure_in_words("S4")));
         report.violations.extend(violation);
         look_at_jobs(lane, jobs, report);
     }
@@ -425,9 +426,11 @@ fn judge(
         since > lane.validity_us
     };
     s4_epoch_monotone(&step)
-        .map(|t| format!("S4: {t}"))
-        .or_else(|| s5_fail_quorum(&step, voters, expired).map(|t| format!("S5: {t}")))
-        .or_else(|| s9_no_stale_owner_serve(&step).map(|t| format!("S9: {t}")))
+        .map(|t| format!("{}: {t}", failure_in_words("S4")))
+        .or_else(|| {
+            s5_fail_quorum(&step, voters, expired).map(|t| format!("{}: {t}", failure_in_words("S5")))
+        })
+        .or_else(|| s9_no_stale_owner_serve(&step).map(|t| format!("{}: {t}", failure_in_words("S9"))))
 }
 
 /// Checks S10 by counting keys: whether the owner of the slot has received at least `keys` keys of
@@ -480,31 +483,40 @@ fn epochs_of_owners(lanes: &[TraceCursor]) -> Option<String> {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rate = self.steps as f64 / self.took.as_secs_f64().max(1e-9);
         writeln!(
             f,
-            "replayed {} traces with {} steps in {:.2} s ({rate:.0} steps/s): every effect and digest is that of the model",
-            self.traces,
+            "The model repeated {} steps from {} recordings of nodes in {:.2} s, with the same result in each.",
             self.steps,
+            self.traces,
             self.took.as_secs_f64()
         )?;
         writeln!(
             f,
-            "{} received frames were sent by a traced peer, {} came from nodes without a trace or after its end",
+            "{} received messages match their sender's recording; {} came from a sender that was not recording.",
             self.frames, self.untraced
         )?;
         if !self.cut_off.is_empty() {
-            writeln!(f, "traces that end before their node did: {}", self.cut_off.join(", "))?;
+            writeln!(
+                f,
+                "{} of the recordings stopped early, as happens when a node is killed.",
+                self.cut_off.len()
+            )?;
         }
         if self.violations.is_empty() {
-            let but = if self.unavoidable.is_empty() { "" } else { ", with these exceptions" };
-            writeln!(f, "the properties S1, S4, S5, S9 and S10 (by key counts) hold during the run{but}")?;
+            let but = if self.unavoidable.is_empty() { "." } else { ", except:" };
+            writeln!(
+                f,
+                "The checks of slot owners, epochs, failure detection and deleted keys found no violation{but}"
+            )?;
         }
         for v in &self.violations {
-            writeln!(f, "violated: {v}")?;
+            writeln!(f, "VIOLATED: {v}")?;
         }
         for text in &self.unavoidable {
-            writeln!(f, "known and unavoidable (H53): {text}")?;
+            writeln!(
+                f,
+                "a node counted a master that had just been replaced, which is unavoidable (H53): {text}"
+            )?;
         }
         writeln!(f, "rules exercised:")?;
         for (rule, n) in &self.coverage.0 {
@@ -515,6 +527,15 @@ impl fmt::Display for Report {
             f,
             "rules not exercised: {}",
             if missing.is_empty() { "none".into() } else { missing.join("; ") }
-        )
+        )?;
+        if !self.cut_off.is_empty() {
+            writeln!(f, "recordings that stopped early: {}", self.cut_off.join(", "))?;
+        }
+        writeln!(f, "properties checked:")?;
+        for code in ["S1", "S4", "S5", "S9"] {
+            writeln!(f, "  {}", property_in_words(code))?;
+        }
+        writeln!(f, "  {}, judged by counts of keys", property_in_words("S10"))?;
+        writeln!(f, "speed: {:.0} steps/s", self.steps as f64 / self.took.as_secs_f64().max(1e-9))
     }
 }

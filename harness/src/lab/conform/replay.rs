@@ -463,7 +463,7 @@ impl Replay {
                 .collect();
             let step = spec::RealStep::new(&self.config, of_spec, [&before, &self.state], &out.0, &of_jobs);
             spec::check_step(&step, &with_keys).map_err(|why| {
-                let problem = "S20: the step leaves the specification of the hand-over";
+                let problem = "the step leaves the specification of the hand-over (S20)";
                 self.difference(problem, Some(why.replace('\n', " ")), Some(brief(cause)))
             })?;
             if before.handovers() != self.state.handovers() {
@@ -552,7 +552,7 @@ fn brief(cause: Cause<'_>) -> String {
                 Body::Heartbeat { kind, .. } => format!("{kind:?}"),
                 other => format!("{other:?}"),
             };
-            format!("a message ({kind}) of {}", message.header.sender.short())
+            format!("a message ({kind}) from {}", message.header.sender.short())
         }
         Cause::Bus(other) => format!("{other:?}"),
         Cause::Job(input) => format!("{input:?}"),

@@ -8,6 +8,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use slotproof_model::check::limits::MAX_COUNTEREXAMPLE_BYTES;
+use slotproof_model::check::meanings::property_in_words;
 use slotproof_model::check::retrace::{Told, follow, read};
 use slotproof_model::check::world::{Deed, World};
 
@@ -144,9 +145,10 @@ pub fn table(rows: &[Row], servers: &[String]) -> String {
     for row in rows {
         let cells: String = row.verdicts.iter().map(|verdict| format!(" {} |", cell(verdict))).collect();
         let Row { world, property, steps, .. } = row;
+        let words = property_in_words(property);
         let _ = writeln!(
             text,
-            "| `{world}` | [{property}](../counterexamples/{world}/{property}.txt) | {steps} |{cells}"
+            "| `{world}` | [{words}](../counterexamples/{world}/{property}.txt) | {steps} |{cells}"
         );
     }
     text
@@ -156,7 +158,7 @@ pub(super) fn cell(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Same => "the same".into(),
         Verdict::SameWithEarlierEnd(step) => {
-            format!("the same, but the node with the full disk ends at step {step}")
+            format!("the same, but the node with the full disk exits at step {step}")
         }
         Verdict::SameUnderRedis => "the same, under its own rules".into(),
         Verdict::HoldsUnderRedis => "nothing to replay: holds under its own rules".into(),

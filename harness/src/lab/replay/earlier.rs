@@ -1,6 +1,6 @@
 //! Counterexamples that an earlier release has saved.
 
-use slotproof_model::check::retrace::{Departure, Told, follow, version_line};
+use slotproof_model::check::retrace::{Departure, Told, follow, named_versions};
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 
@@ -10,7 +10,7 @@ use slotproof_model::check::world::World;
 /// `replica_validity_factor = 0`. Its texts name no version.
 pub fn world_of_58f4022(text: &str, told: &Told, world: &World) -> Option<World> {
     let fits = |world: &World| follow(world, told).1.is_none();
-    if text.contains(&version_line()) || fits(world) {
+    if named_versions(text).next().is_some() || fits(world) {
         return None;
     }
     let mut scenario = world.scenario().clone();

@@ -183,7 +183,7 @@ impl Player<'_> {
         let mut message = if letter.is_routine {
             let wanted = self.next_old_heartbeat(n, letter);
             let found = self.parked.iter().find(|(it, _)| Some(it) == wanted.as_ref());
-            found.ok_or_else(|| Trouble::Differs("no old heartbeat is under way".into()))?.1.clone()
+            found.ok_or_else(|| Trouble::Differs("no stale heartbeat is under way".into()))?.1.clone()
         } else {
             let message = self.stage.bus.take(letter)?;
             if stays {
@@ -218,7 +218,7 @@ fn named(kind: u16) -> String {
     match kind_name(kind) {
         "auth-req" => "a request for votes".into(),
         "auth-ack" => "a vote".into(),
-        "mfstart" => "the wish to replace it".into(),
+        "mfstart" => "MFSTART".into(),
         other => format!("a message of the type {}", other.to_uppercase()),
     }
 }

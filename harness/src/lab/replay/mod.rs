@@ -34,6 +34,7 @@ use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use slotproof_model::check::explore::{Path, PathStep};
+use slotproof_model::check::meanings::property_as_subject;
 use slotproof_model::check::retrace::Told;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
 use slotproof_model::check::world::World;
@@ -120,7 +121,7 @@ impl fmt::Display for Verdict {
             Self::Same => f.write_str("The real nodes did the same."),
             Self::SameWithEarlierEnd(step) => write!(
                 f,
-                "The real nodes did the same, but the node with the full disk ended by itself, at step {step}."
+                "The real nodes did the same, but the node with the full disk exited by itself, at step {step}."
             ),
             Self::SameUnderRedis => {
                 f.write_str("The real nodes did the same as the model under the rules of their server.")
@@ -241,7 +242,7 @@ pub fn live_on(
         }
         if !verdict.is_same() && player.jobs.timers.may_be_early() && stretches.peek().is_some() {
             tell(&format!("        {verdict}"));
-            tell("        a timer of a job may have run out before its step, so the replay begins again");
+            tell("        a timer of a job may have expired before its step, so the replay begins again");
             continue;
         }
         for (node, line) in player.views() {
@@ -267,8 +268,9 @@ fn play(player: &mut Player<'_>, told: &Told, tell: &mut dyn FnMut(&str)) -> Ver
         tell(&format!("{:>6}  {}", n + 1, step.text));
     }
     for (property, complaint) in &told.properties {
+        let subject = property_as_subject(property);
         if !World::is_asked_at_rest(property) {
-            tell(&format!("        {property} is violated: {complaint}"));
+            tell(&format!("        {subject} is violated: {complaint}"));
             continue;
         }
         let step = told.steps.len() + 1;
@@ -280,13 +282,13 @@ fn play(player: &mut Player<'_>, told: &Told, tell: &mut dyn FnMut(&str)) -> Ver
                 return trouble.at(step);
             }
             tell(&format!(
-                "        all messages flow, the nodes stay as they are, and {property} is violated: {complaint}"
+                "        all messages flow, the nodes stay as they are, and {subject} is violated: {complaint}"
             ));
             continue;
         }
         if let Some(first) = player.loop_of_timers() {
             tell(&format!(
-                "        the nodes are back where they were before step {first}, and {property} is violated on each round: {complaint}"
+                "        the nodes are back where they were before step {first}, and {subject} is violated on each round: {complaint}"
             ));
             continue;
         }
@@ -295,10 +297,10 @@ fn play(player: &mut Player<'_>, told: &Told, tell: &mut dyn FnMut(&str)) -> Ver
         }
         match player.rests(property, tell) {
             Ok(Some(found)) => {
-                tell(&format!("        all messages flow, and {property} stays violated: {found}"))
+                tell(&format!("        all messages flow, and {subject} stays violated: {found}"))
             }
             Ok(None) => {
-                let why = format!("{property} holds when all messages flow again");
+                let why = format!("{subject} holds when all messages flow again");
                 return Verdict::Differs { step, why };
             }
             Err(trouble) => return trouble.at(step),

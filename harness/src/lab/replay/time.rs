@@ -129,11 +129,11 @@ fn meets_again(player: &Player<'_>, n: usize, node: usize, peer: usize) -> Resul
 fn gives_up_handshakes(player: &Player<'_>, n: usize, node: usize) -> Result<(), Trouble> {
     let after = &player.stage.world.node_states(player.states[n + 1])[node].0;
     if after.peers().iter().any(Peer::in_handshake) {
-        return Err(Trouble::Impossible("one of several handshakes cannot run out alone".into()));
+        return Err(Trouble::Impossible("one of several handshakes cannot time out alone".into()));
     }
     keeps_election(player, n, node)?;
     hurry(player, n, node)?;
-    wait("the handshake runs out", || {
+    wait("the handshake times out", || {
         Ok(!player.stage.text(node, &["CLUSTER", "NODES"])?.contains("handshake"))
     })?;
     Ok(ends_haste(player, n, node)?)

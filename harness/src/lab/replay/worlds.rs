@@ -9,6 +9,7 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 use slotproof_model::check::explore::Explorer;
 use slotproof_model::check::limits::MAX_COUNTEREXAMPLE_BYTES;
+use slotproof_model::check::meanings::{property_as_subject, property_in_words};
 use slotproof_model::check::questions::Asks;
 use slotproof_model::check::retrace::{follow, read};
 use slotproof_model::check::scenario::{Expect, Scenario};
@@ -116,7 +117,7 @@ fn explore(world: &World, max_states: usize) -> Found {
         let story = world.story(&title, world.telling_counterexample(&report, &title)?);
         let (steps, question) = (story.events.len(), world.questions().iter().find(|it| it.name == title));
         let heading = match question.map(|question| question.asks) {
-            None => format!("{title} is violated: {}", story.complaint),
+            None => format!("{} is violated: {}", property_as_subject(&title), story.complaint),
             Some(Asks::Reach) => format!("can happen, after {steps} steps: {title}"),
             Some(Asks::Never) => format!("must not happen and does, after {steps} steps: {title}"),
         };
@@ -174,9 +175,11 @@ impl Replayed {
 
     /// Returns a Markdown table with a row for each world.
     pub fn table(&self) -> String {
-        let mut text = "| explored world | the same (steps) | the others |\n|---|---|---|\n".to_string();
+        let mut text = "| explored world | the same [steps] | the others |\n|---|---|---|\n".to_string();
         for trials in self.trials.chunk_by(|a, b| a.world == b.world) {
-            let name = |trial: &Trial| format!("{} ({})", trial.title.replace('|', "/"), trial.steps);
+            let name = |trial: &Trial| {
+                format!("{} [{}]", property_in_words(&trial.title).replace('|', "/"), trial.steps)
+            };
             let same: Vec<String> = trials.iter().filter(|trial| trial.is_same()).map(name).collect();
             let other = |trial: &Trial| {
                 let result = trial.verdict.as_ref().map_or("not tried".into(), cell);

@@ -4,7 +4,7 @@ use serde::Serialize;
 use slotproof_model::check::questions::Question;
 use slotproof_model::check::world::{Judged, Story};
 
-use super::word_in_json;
+use super::{property_as_subject, word_in_json};
 
 /// The answer to one question.
 #[derive(Clone, Debug, Serialize)]
@@ -65,7 +65,7 @@ impl Answer {
 
     pub(super) fn sentence_with(&self, is_sample: bool) -> String {
         let name = match &self.same_run_as {
-            Some(property) => format!("{} (see {property} for the steps)", self.name),
+            Some(property) => format!("{} (see {} for the steps)", self.name, property_as_subject(property)),
             None => self.name.clone(),
         };
         let steps = match self.steps {
@@ -83,7 +83,7 @@ impl Answer {
             _ => "not found, but not all states were explored".into(),
         };
         let excused =
-            if self.leaves_out_excused { " (lost writes that S6m excuses do not count)" } else { "" };
+            if self.leaves_out_excused { " (writes lost to replication lag do not count)" } else { "" };
         format!("{answer}{excused}: {name}")
     }
 }
@@ -156,12 +156,12 @@ mod tests {
             checked.questions.iter().map(Answer::sentence).collect::<Vec<_>>()
         };
         let with = asked("");
-        assert_eq!(with[0], "can't happen (lost writes that S6m excuses do not count): lost");
+        assert_eq!(with[0], "can't happen (writes lost to replication lag do not count): lost");
         assert!(with[1].starts_with("can happen, after "), "it reads no copy of a key: {}", with[1]);
-        assert!(!with[1].contains("S6m"), "{}", with[1]);
+        assert!(!with[1].contains("replication lag"), "{}", with[1]);
         let without = asked("[expect]\nS6 = 'violated'");
         assert!(without[0].starts_with("can happen, after "), "{}", without[0]);
-        assert!(!without[0].contains("S6m"), "{}", without[0]);
+        assert!(!without[0].contains("replication lag"), "{}", without[0]);
     }
 
     #[test]
@@ -191,6 +191,6 @@ mod tests {
             "[[never]]\nstate = \"k.written && nodes.exists(n, n.get(k) != 'latest')\"\nat_rest = true";
         let (_, answers) = answers(question, None);
         assert_eq!((answers[0].same_run_as.as_deref(), answers[0].own_story().is_none()), (Some("S6"), true));
-        assert!(answers[0].sentence().contains("see S6"));
+        assert!(answers[0].sentence().contains("see the property that clients find every key (S6)"));
     }
 }

@@ -5,6 +5,7 @@ mod plot;
 use std::fmt;
 
 use serde::Serialize;
+use slotproof_model::check::meanings::{meaning, property_in_words};
 use slotproof_model::check::simulate::{Figure, Parts, Settings, Setup, Study, Violated};
 
 /// An experiment with its results.
@@ -118,10 +119,20 @@ impl fmt::Display for Report {
         writeln!(f)?;
         self.skipped.iter().try_for_each(|why| writeln!(f, "SKIPPED {why}"))?;
         let is_clean = self.studies.iter().all(|it| it.study.violations.is_empty());
-        let verdict = if is_clean { "No run has violated" } else { "Checked were" };
-        match self.properties.is_empty() {
-            true => writeln!(f, "No property was checked.")?,
-            false => writeln!(f, "{verdict}: {}", self.properties.join(" "))?,
+        let headings = match is_clean {
+            true => ["No run has violated these properties", "No run has reached these forbidden states"],
+            false => ["These properties were checked", "These forbidden states were looked for"],
+        };
+        let (properties, states): (Vec<_>, Vec<_>) =
+            self.properties.iter().partition(|name| meaning(name).is_some());
+        if properties.is_empty() {
+            writeln!(f, "No property was checked.")?;
+        }
+        for (heading, names) in
+            headings.iter().zip([properties, states]).filter(|(_, names)| !names.is_empty())
+        {
+            writeln!(f, "{heading}:")?;
+            names.iter().try_for_each(|name| writeln!(f, "  - {}", property_in_words(name)))?;
         }
         write!(f, "The simulation leaves out:")?;
         self.left_out.iter().try_for_each(|what| write!(f, "\n  - {what}"))
@@ -178,7 +189,9 @@ fn story(f: &mut fmt::Formatter<'_>, violated: &Violated, study: &Study) -> fmt:
     };
     let Violated { property, runs, seed, story, .. } = violated;
     let remark = if violated.is_expected { ", as the world expects" } else { "" };
-    writeln!(f, "\n  VIOLATED {property} in {runs} of {}{remark}", counted(study.runs as usize, "run"))?;
+    let result = if meaning(property).is_some() { "VIOLATED" } else { "FORBIDDEN STATE" };
+    let all = counted(study.runs as usize, "run");
+    writeln!(f, "\n  {result} in {runs} of {all}{remark}: {}", property_in_words(property))?;
     writeln!(f, "  --experiment {} --seed {seed} --runs 1 repeats the first", study.experiment)?;
     writeln!(f, "  shrunk from {} to {}:", parts(story.found_with), parts(story.shrunk_to))?;
     story

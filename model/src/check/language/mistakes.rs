@@ -55,7 +55,7 @@ pub(in crate::check) fn mistake(file: &str, error: &Error) -> String {
     let table = table_at(&path);
     let (mut here, elsewhere): (Vec<Key>, _) = explain(name).into_iter().partition(|key| key.table == table);
     if let (["expect" | "switches"], Some(key)) = (&path[..], elsewhere.first()) {
-        return format!("{text}\n`{name}` belongs to {}, and not to [{}]\n", key.table, path[0]);
+        return format!("{text}\n`{name}` belongs to {}, and not to [{}]\n", key.place(), path[0]);
     }
     here.extend(elsewhere);
     // A key of [expect] or [switches] is a name that the user chooses from a list.

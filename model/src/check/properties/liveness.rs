@@ -83,7 +83,7 @@ pub fn l4_failover_completes(c: &Cluster<'_>) -> Violation {
         let me = replica.state.myself();
         let master = me.master.filter(|id| me.is_replica() && c.dead.contains(id) && voters.contains(id))?;
         let name = c.nodes[c.position(&master)?].name;
-        Some(format!("{} still follows {name}, which is down for good", replica.name))
+        Some(format!("{} still follows {name}, which has failed permanently", replica.name))
     })
 }
 

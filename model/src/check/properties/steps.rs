@@ -36,7 +36,7 @@ pub fn s5_fail_quorum(
     mut expired: impl FnMut(&NodeId, &NodeId) -> bool,
 ) -> Violation {
     if let Some((subject, _)) = kept_report(s) {
-        return Some(format!("{} keeps a report about {} that ran out", s.name, subject));
+        return Some(format!("{} keeps a report about {} that has expired", s.name, subject));
     }
     failed_by_count(s).find_map(|subject| {
         let fresh = speaker(s, &subject);

@@ -147,7 +147,7 @@ pub const NAMES: &[Name] = {
     &[
         name(Node, "up", None, Bool, Fact::Up, "The node runs. A paused node does not."),
         name(Node, "paused", None, Bool, Fact::Paused, "The node is paused, and will go on."),
-        name(Node, "down", None, Bool, Fact::Down, "The node has ended. It may start again."),
+        name(Node, "down", None, Bool, Fact::Down, "The node has crashed or has failed permanently."),
         name(Node, "disk_full", None, Bool, Fact::DiskFull, "The disk of the node is full."),
         name(Node, "epoch", None, Number, Fact::Epoch, "Its own config epoch."),
         name(Node, "current_epoch", None, Number, Fact::CurrentEpoch, "Its current epoch."),
@@ -328,7 +328,7 @@ pub const NAMES: &[Name] = {
             Fact::Stopped,
             "A command was refused, and the operator stopped.",
         ),
-        name(Operator, "gone", None, Bool, Fact::Gone, "The operator has died for good."),
+        name(Operator, "gone", None, Bool, Fact::Gone, "The operator has failed permanently."),
     ]
 };
 

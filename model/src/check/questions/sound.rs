@@ -138,7 +138,7 @@ impl Condition {
         let mortal = deaths.fold(0, |all, (account, _)| all | account.nodes);
         if !options.keep_views_of_dead && self.root.reads_view_of(mortal) {
             return wrong(
-                "with `keep_views_of_dead = false` only the roles, claims and keys of nodes that may die can be read, \
+                "with `keep_views_of_dead = false` only the roles, claims and keys of nodes that may fail permanently can be read, \
                  unless the condition begins with `A.up &&`"
                     .into(),
             );

@@ -9,6 +9,8 @@ mod text;
 
 use std::fmt;
 
+#[doc(hidden)]
+pub use text::named_versions;
 pub use text::{TextError, Told, ToldStep, VERSION, read, version_line};
 
 use super::explore::{Explorable, Path, PathStep};
@@ -82,7 +84,8 @@ pub fn follow(world: &World, told: &Told) -> (Path<World>, Option<Departure>) {
     for end in 0..levels[levels.len() - 1].len() {
         let path = path_to(&levels, end);
         let unmet = question.filter(|question| !world.meets(path.end(), &question.state));
-        let unmet = unmet.map(|question| format!("this is not so after the last step: {}", question.name));
+        let unmet =
+            unmet.map(|question| format!("the last step does not reach this state: {}", question.name));
         match unmet
             .or_else(|| told.properties.iter().find_map(|(name, _)| world.judge_run(name, &path).err()))
         {
@@ -171,7 +174,7 @@ impl fmt::Display for Departure {
         };
         match self {
             Self::Start { told, is } => {
-                write!(f, "The world begins in another way.")?;
+                write!(f, "The world has another initial state.")?;
                 both(f, told, is)
             }
             Self::NotPossible { step, text, possible } => {

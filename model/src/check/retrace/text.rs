@@ -4,15 +4,23 @@
 use std::fmt;
 
 use crate::check::limits::{MAX_COUNTEREXAMPLE_BYTES, MAX_COUNTEREXAMPLES, MAX_LINE_BYTES, MAX_STEPS};
+use crate::check::meanings::code_of_subject;
+use crate::check::old_phrases::in_current_words;
 
 /// The version of the format. A text without a [`version_line`] has version 1.
-pub const VERSION: u32 = 1;
+pub const VERSION: u32 = 2;
 
 const VERSION_PREFIX: &str = "counterexample version ";
 
 /// Returns the line that names the version of a text. It may stand anywhere outside the steps.
 pub fn version_line() -> String {
     format!("{VERSION_PREFIX}{VERSION}")
+}
+
+/// Returns the versions that the lines of a text name.
+#[doc(hidden)]
+pub fn named_versions(text: &str) -> impl Iterator<Item = u32> {
+    text.lines().filter_map(|line| line.strip_prefix(VERSION_PREFIX)?.trim().parse().ok())
 }
 
 /// A counterexample, as it was read from a text.
@@ -58,13 +66,17 @@ impl fmt::Display for TextError {
 
 impl core::error::Error for TextError {}
 
-/// Reads all counterexamples of a text. Other lines are skipped.
+/// Reads all counterexamples of a text. Other lines are skipped. The steps of version 1 are
+/// translated into the current words.
 ///
 /// # Errors
 /// If a step is missing or has a wrong number, if the text has a later version, or if it is beyond
 /// one of the [limits](crate::check::limits).
 pub fn read(text: &str) -> Result<Vec<Told>, TextError> {
     check_version_and_size(text)?;
+    // A file may join the outputs of two releases.
+    let has_old_phrases = named_versions(text).min().unwrap_or(1) == 1;
+    let current = |line: &str| if has_old_phrases { in_current_words(line) } else { line.to_string() };
     let mut all: Vec<Told> = Vec::new();
     let mut next = Told::default();
     // While the steps of a counterexample are read: the column at which the texts of its steps
@@ -86,14 +98,15 @@ pub fn read(text: &str) -> Result<Vec<Told>, TextError> {
                     let problem = format!("a counterexample has at most {MAX_STEPS} steps");
                     return Err(TextError { line: number, problem });
                 }
-                let text = text.strip_suffix("  (fault)").unwrap_or(text).to_string();
+                let text = current(text.strip_suffix("  (fault)").unwrap_or(text));
                 told.steps.push(ToldStep { text, details: Vec::new() });
                 continue;
             }
             if is_detail(line, start) {
-                let line = line.trim().to_string();
+                let line = current(line.trim());
                 match told.steps.last_mut() {
-                    _ if line == "then for ever:" || line.starts_with("and so on from step ") => {}
+                    _ if line == "then forever:" || line == "then for ever:" => {}
+                    _ if line.starts_with("and so on from step ") => {}
                     Some(step) => step.details.push(line),
                     None => told.start.push(line),
                 }
@@ -133,7 +146,9 @@ fn check_version_and_size(text: &str) -> Result<(), TextError> {
         let problem = match line.strip_prefix(VERSION_PREFIX).map(str::trim) {
             _ if line.len() > MAX_LINE_BYTES => format!("a line has at most {MAX_LINE_BYTES} bytes"),
             Some(version) if !matches!(version.parse(), Ok(1..=VERSION)) => {
-                format!("the counterexample has version {version}, and this program reads version {VERSION}")
+                format!(
+                    "the counterexample has version {version}, and this program reads the versions 1 to {VERSION}"
+                )
             }
             _ => continue,
         };
@@ -155,14 +170,14 @@ fn step(line: &str) -> Option<(usize, &str)> {
     Some((number.parse().ok()?, text.trim_end()))
 }
 
-/// Reads the property and the sentence of a line such as `S6 is violated: k was written; ...`.
+/// Reads the property and the sentence of a line such as `the property that ... (S6) is violated:
+/// k was written; ...`. Version 1 has only the code before `is violated`.
 fn violated(line: &str) -> Option<(String, String)> {
     let line = line.trim();
     let line =
         line.strip_prefix("(expected) ").or_else(|| line.strip_prefix("(NOT EXPECTED) ")).unwrap_or(line);
-    let (name, complaint) = line.split_once(" is violated: ")?;
-    let is_name = crate::check::scenario::PROPERTIES.contains(&name) || name == "S20";
-    is_name.then(|| (name.to_string(), complaint.to_string()))
+    let (subject, complaint) = line.split_once(" is violated: ")?;
+    Some((code_of_subject(subject)?.to_string(), complaint.to_string()))
 }
 
 /// Reads the name of a question from a line such as `can happen, after 3 steps: NAME`, unless the

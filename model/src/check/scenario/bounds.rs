@@ -88,7 +88,7 @@ impl Scenario {
                 true => "add `--sweep stale_headers=0..1` to try them",
                 false => "a world with `lost_pings` can't try them",
             };
-            all.push(format!("outdated heartbeats that arrive late, since `stale_headers` is 0; {remedy}"));
+            all.push(format!("stale heartbeats that arrive late, since `stale_headers` is 0; {remedy}"));
         }
         all.extend(self.option_rows().filter_map(|row| row.untried));
         for (kind, _) in self.faults.kinds().filter(|(_, budgets)| budgets.is_empty()) {
@@ -98,7 +98,7 @@ impl Scenario {
         }
         if self.has_prompt_replica() {
             all.push(
-                "a slow replica, for which the time limit of a reply ends; give the replica a budget of \
+                "a slow replica, for which a reply times out; give the replica a budget of \
                  `pauses` to try it"
                     .into(),
             );

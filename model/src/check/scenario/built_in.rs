@@ -42,7 +42,7 @@ impl Scenario {
             None => {
                 let stem = name.rsplit('/').next().unwrap_or_default().trim_end_matches(".toml");
                 let near = nearest(stem, BUILT_IN.iter().map(|(n, _)| *n));
-                Err(ScenarioError(format!("no scenario {name:?}{near}: `slotproof check --list` shows all")))
+                Err(ScenarioError(format!("no world {name:?}{near}: `slotproof check --list` shows all")))
             }
         }
     }

@@ -161,7 +161,7 @@ impl Scenario {
             row("gossip").assumes(!options.gossip, "gossip about healthy nodes changes nothing"),
             row("pauses_below_timeout").assumes(
                 options.pauses_below_timeout,
-                "pauses, cuts and crashes end within the node timeout",
+                "pauses, partitions and crashes end within the node timeout",
             ),
             row("known_failures").assumes(options.known_failures, "only nodes that are down become FAIL"),
             row("late_failures")
@@ -169,7 +169,7 @@ impl Scenario {
             row("late_retries").assumes(options.late_retries, "all news spreads between two elections"),
             row("early_answers")
                 .assumes(options.early_answers, "a node that starts hears its peers within two seconds"),
-            row("keep_majority").assumes(options.keep_majority, "a majority of the masters stays"),
+            row("keep_majority").assumes(options.keep_majority, "a majority of the masters keeps running"),
             row("suspicion_of").assumes(options.suspicion_of.is_some(), "only the named nodes are suspected"),
             row("blacklist_outlasts_messages")
                 .assumes(options.blacklist_outlasts_messages, "no message takes a minute"),
@@ -192,7 +192,7 @@ impl Scenario {
             ),
             row("redeliver_stale").omits(
                 !options.redeliver_stale,
-                "outdated heartbeats that arrive twice; remove `leave_it_there = false` to try them",
+                "stale heartbeats that arrive twice; remove `leave_it_there = false` to try them",
             ),
             row("queues").omits(
                 options.queues.is_some(),

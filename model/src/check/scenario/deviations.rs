@@ -25,7 +25,7 @@ impl Deviation {
     /// All deviations that a world can meet.
     pub const ALL: &[Self] = &[
         Self {
-            name: "own messages",
+            name: "how a node treats its own messages",
             core: "A node reads nothing from a message with its own name, but its role under \
                 `own_heartbeat_sets_role`",
             servers: "They read it like that of a peer",
@@ -33,7 +33,7 @@ impl Deviation {
             is_met: may_reach_itself,
         },
         Self {
-            name: "second nodes",
+            name: "how two nodes with one name are treated",
             core: "Messages with a known name from another address are dropped while the owner of the \
                 name answers",
             servers: "They take each new address",
@@ -41,15 +41,15 @@ impl Deviation {
             is_met: |s| !s.faults.second_nodes.is_empty(),
         },
         Self {
-            name: "full disks",
+            name: "what a node does when its disk is full",
             core: "A node that cannot write `nodes.conf` goes on. It refuses changes, and takes no \
                 new epoch",
-            servers: "Redis ends the process",
+            servers: "Redis exits",
             needs: "`full_disks`",
             is_met: |s| !s.faults.full_disks.is_empty(),
         },
         Self {
-            name: "the choice of gossip",
+            name: "which peers a heartbeat gossips about",
             core: "Gossip names all suspected nodes, and may name a node without slots to which no \
                 connection is open",
             servers: "They count suspected nodes only every 100 ms, and leave the other node out",
@@ -57,21 +57,21 @@ impl Deviation {
             is_met: |s| s.nodes.len() > 2 && (may_suspect(s) || s.options.gossip && may_lack_slots(s)),
         },
         Self {
-            name: "the expiry of reports",
+            name: "when failure reports expire",
             core: "A timer removes an old failure report",
             servers: "They remove it when they count reports",
             needs: "three nodes, and a failure that needs reports",
             is_met: |s| s.nodes.len() > 2 && may_suspect(s) && !s.options.known_failures,
         },
         Self {
-            name: "saving after a collision",
+            name: "when a node saves its epoch after a collision",
             core: "The new epoch is saved at the end of the step",
             servers: "Redis saves it at once, without the nodes that the packet introduces",
             needs: "a restart",
             is_met: restarts,
         },
         Self {
-            name: "new epochs",
+            name: "how a new config epoch is chosen",
             core: "A new config epoch is always greater than the node's old one, and never wraps",
             servers: "It is the current epoch plus one, even if an UPDATE has raised the config epoch \
                 above that",
@@ -83,14 +83,14 @@ impl Deviation {
             },
         },
         Self {
-            name: "following with slots",
+            name: "what happens if a node with slots is to become a replica",
             core: "A node that owns slots does not begin to follow a master",
-            servers: "They end the process",
+            servers: "They crash",
             needs: "a replica",
             is_met: may_have_replica,
         },
         Self {
-            name: "open slots of replicas",
+            name: "when a replica closes its open slots",
             core: "A replica closes its open slots when it changes its master, and the import of each \
                 slot that it takes over",
             servers: "Redis keeps the former, and all keep the latter",
@@ -98,14 +98,14 @@ impl Deviation {
             is_met: |s| may_have_replica(s) && opens_slots(s),
         },
         Self {
-            name: "promotion by an UPDATE",
+            name: "what a replica does if an UPDATE calls it a master",
             core: "A replica that an UPDATE calls a master goes on replicating",
             servers: "So does Redis. Valkey may end the replication, as it does for a heartbeat",
             needs: "a replica under the rules of Valkey",
             is_met: |s| may_have_replica(s) && s.rules_of_nodes().any(|it| it.demotion_ends_replication),
         },
         Self {
-            name: "FORGET during a failover",
+            name: "what FORGET does during a manual failover",
             core: "A master that forgets the replica for which it has stopped its writes accepts \
                 writes at once",
             servers: "They wait for the time limit",
@@ -113,7 +113,7 @@ impl Deviation {
             is_met: |s| may_stop_writes(s) && s.all_steps().any(|it| it.forgets()),
         },
         Self {
-            name: "replica migration",
+            name: "which orphaned master a replica moves to",
             core: "A replica moves to the orphaned master with the smallest name. Its delay begins \
                 when it is the one to move",
             servers: "They take the first one in a hash table, and count from when it was orphaned",
@@ -121,7 +121,7 @@ impl Deviation {
             is_met: |s| s.nodes.len() > 3 && s.options.allow_replica_migration && may_have_replica(s),
         },
         Self {
-            name: "the rank of failed shards",
+            name: "which failed shard has its election first",
             core: "A failed shard ranks before others for as long as it is FAIL",
             servers: "Valkey counts it for ten node timeouts",
             needs: "four nodes, a replica and a failure under `best_replica_asks_at_once`",
@@ -133,7 +133,7 @@ impl Deviation {
             },
         },
         Self {
-            name: "the offset 0",
+            name: "which offset a master announces for a manual failover",
             core: "A master that stops its writes announces an offset that only a replica with its data has",
             servers: "A master that has had no replica since its start announces 0, and an empty replica \
                 has caught up with that (H92)",
@@ -141,7 +141,7 @@ impl Deviation {
             is_met: |s| s.streams.is_none() && may_stop_writes(s) && may_lack_all_data(s),
         },
         Self {
-            name: "false offsets",
+            name: "whether a master believes a replica's impossible offset",
             core: "A master records no offset for a replica that announces more data than it has \
                 written. A hardened one tells its other replicas",
             servers: "They record any offset",
@@ -149,28 +149,28 @@ impl Deviation {
             is_met: |s| s.streams.is_some(),
         },
         Self {
-            name: "offsets during a dump",
+            name: "which offset a replica announces during a full synchronisation",
             core: "A replica announces the offset 0 while a dump of another history arrives",
             servers: "They may announce the old offset",
             needs: "`[streams]`",
             is_met: |s| s.streams.is_some(),
         },
         Self {
-            name: "saving before a dump (S19)",
+            name: "whether a replica saves its data before a full synchronisation",
             core: "A replica saves its data before it takes a dump that lacks its writes",
             servers: "They overwrite the data",
             needs: "`[streams]`",
             is_met: |s| s.streams.is_some(),
         },
         Self {
-            name: "dumps during a failover",
+            name: "whether a replica loads a dump during a manual failover",
             core: "A replica loads no dump while its manual failover waits for votes",
             servers: "They load it first",
             needs: "`[streams]` and a manual failover",
             is_met: |s| s.streams.is_some() && s.has_manual_failover(),
         },
         Self {
-            name: "the history after a restart",
+            name: "whether a restarted master needs a full synchronisation",
             core: "A replaced master that has written nothing since its start continues the history \
                 of its file",
             servers: "They may need a dump",
@@ -178,7 +178,7 @@ impl Deviation {
             is_met: |s| s.streams.is_some() && restarts(s),
         },
         Self {
-            name: "SETSLOTSRANGE",
+            name: "whether the command SETSLOTSRANGE exists",
             core: "It changes several slots in one step",
             servers: "They have no such command",
             needs: "that command",
@@ -187,7 +187,7 @@ impl Deviation {
             },
         },
         Self {
-            name: "the streams of jobs",
+            name: "which commands an atomic migration forwards and accepts",
             core: "A source forwards each write, and a target refuses the name of a job that is in \
                 use",
             servers: "They lose some commands, and Valkey accepts such a name",
@@ -195,7 +195,7 @@ impl Deviation {
             is_met: Scenario::has_jobs,
         },
         Self {
-            name: "the lag and trim of Redis",
+            name: "when a source of Redis pauses its writes and deletes moved keys",
             core: "A source pauses at the first acknowledgement, and deletes the moved keys in one \
                 step",
             servers: "Redis waits for a small lag, and can delete key by key",
@@ -203,7 +203,7 @@ impl Deviation {
             is_met: Scenario::has_redis_jobs,
         },
         Self {
-            name: "the crash of a paused master",
+            name: "whether a paused master crashes when it loses a slot",
             core: "A master that loses a slot while its writes are paused deletes the keys, and goes on",
             servers: "Redis from 7.2 and Valkey before 8.0.2 crash (finding `paused-master-crash`)",
             needs: "such a release, and either the atomic migration of Redis, or a manual failover and \

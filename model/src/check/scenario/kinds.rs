@@ -53,39 +53,50 @@ kinds! {
 
     /// Power failures of a node. The node restarts with what it had made durable with fsync.
     power_failures: Power = of_nodes("power failure", "power failures")
-        .steps(&["{node} crashes (power)"])
+        .steps(&["{node} loses power"])
         .ends_node(End::Restarts);
 
     /// Crashes after which the node stays away until the cluster has come to rest without it: all nodes
-    /// have noticed its end, all elections and their timers are over, and no operator has anything to
+    /// have noticed the crash, all elections and their timers are over, and no operator has anything to
     /// do. Then it restarts with what it had written to disk. `crashes` include these runs, and make a much larger
     /// world. Only with the option `known_failures`.
     absences: Absence = of_nodes("absence", "absences")
-        .steps(&["{node} crashes, for longer than the node timeout"])
+        .steps(&["{node} crashes, and stays down for longer than the node timeout"])
         .ends_node(End::Restarts)
         .wants(|s| s.options.known_failures, "`known_failures = true` in [options]");
 
-    /// Crashes after which the node never starts again.
-    deaths: Death = of_nodes("death", "deaths").steps(&["{node} crashes, for good"]).ends_node(End::ForGood);
+    /// Permanent failures: the node never starts again.
+    deaths: Death = of_nodes("permanent failure", "permanent failures")
+        .steps(&["{node} fails permanently"])
+        .ends_node(End::ForGood);
 
     /// Pauses of a node. The node always resumes.
     pauses: Pause = of_nodes("pause", "pauses")
         .steps(&["{node} is paused", "{node} resumes"])
         .causes(Suspicion::OfAndByNode);
 
-    /// Cuts of everything that a node sends. Each cut is healed in the end.
-    cuts_out: CutOut = of_nodes("cut out", "cuts out")
-        .steps(&["what {node} sends is held up", "what {node} sends is heard again"])
+    /// One-way partitions that hold back everything that a node sends. Each heals in the end.
+    cuts_out: CutOut = of_nodes("outgoing one-way partition", "outgoing one-way partitions")
+        .steps(&[
+            "a one-way partition holds back messages from {node}",
+            "the partition heals for messages from {node}",
+        ])
         .causes(Suspicion::OfAndByNode);
 
-    /// Cuts of everything that is sent to a node. Each cut is healed in the end.
-    cuts_in: CutIn = of_nodes("cut in", "cuts in")
-        .steps(&["what is sent to {node} is held up", "what is sent to {node} is heard again"])
+    /// One-way partitions that hold back everything that is sent to a node. Each heals in the end.
+    cuts_in: CutIn = of_nodes("incoming one-way partition", "incoming one-way partitions")
+        .steps(&[
+            "a one-way partition holds back messages to {node}",
+            "the partition heals for messages to {node}",
+        ])
         .causes(Suspicion::OfAndByNode);
 
-    /// Cuts of what one node sends to another. Each cut is healed in the end.
-    link_cuts: LinkCut = of_links("cut of a link", "cuts of links")
-        .steps(&["what {node} sends to {peer} is held up", "what {node} sends to {peer} is heard again"])
+    /// One-way partitions that hold back what one node sends to another. Each heals in the end.
+    link_cuts: LinkCut = of_links("one-way partition of a link", "one-way partitions of links")
+        .steps(&[
+            "a one-way partition holds back messages from {node} to {peer}",
+            "the partition heals for messages from {node} to {peer}",
+        ])
         .causes(Suspicion::OfEachOther);
 
     /// Lost connections. The link `A -> B` is the connection that A opened to B.
@@ -104,10 +115,10 @@ kinds! {
 
     /// PINGs or PONGs that are lost while their connection stays open. The node sends no further
     /// PING until it opens the connection again. With the link `A -> B`, it is a PING of A. This
-    /// needs `stale_headers = 0`, because a stale header does not say which PING it was.
+    /// needs `stale_headers = 0`, because a stale heartbeat does not say which PING it was.
     lost_pings: LostPing = of_links("PING lost", "PINGs lost")
         .steps(&[
-            "the PING of {node} to {peer} is lost, or its PONG",
+            "the PING from {node} to {peer} is lost, or its PONG",
             "{node} drops its connection to {peer}, whose PONG never came, and opens it again",
         ])
         .wants(
@@ -115,12 +126,12 @@ kinds! {
             "`stale_headers = 0` and no `queues`",
         );
 
-    /// Elections whose time for votes ends before all votes have arrived, and manual failovers whose
-    /// time ends although they could go on.
-    election_timeouts: ElectionTimeout = of_nodes("election out of time", "elections out of time")
+    /// Elections that time out before all votes have arrived, and manual failovers that time out
+    /// although they could go on.
+    election_timeouts: ElectionTimeout = of_nodes("election timed out", "elections timed out")
         .not_tried(
             Scenario::has_manual_failover,
-            "a manual failover that runs out of time because a running node is slow",
+            "a manual failover that times out because a running node is slow",
         );
 
     /// Elections that a replica may begin after one without a majority. Without this budget their
@@ -131,7 +142,7 @@ kinds! {
 
     /// Disks that become full. The node cannot save its `nodes.conf` until there is room again. It
     /// goes on and refuses commands whose result it cannot save. That is what Slotproof does, also
-    /// under the rules `redis_7_0`. Redis ends the process instead: `crashes` and `deaths` show
+    /// under the rules `redis_7_0`. Redis exits instead: `crashes` and `deaths` show
     /// this.
     full_disks: FullDisk = of_nodes("full disk", "full disks")
         .steps(&["the disk of {node} is full", "there is room again on the disk of {node}"])
@@ -160,8 +171,8 @@ kinds! {
     taken_addresses: TakenAddress = of_nodes("address taken", "addresses taken")
         .steps(&[
             "a new, empty node gets the address of {node}",
-            "{node} hears a PONG of the new node at the address of {peer}",
-            "{node} finds the new node at the address of its master {peer}, and takes over its data",
+            "{node} hears a PONG from the new node at the address of {peer}",
+            "{node} finds the new node at the address of its master {peer}, and copies its data",
         ])
         .marks()
         .wants(
@@ -169,10 +180,10 @@ kinds! {
             "no MEET, and no `known_failures`: the question is whether nodes notice the failure",
         );
 
-    /// Imports whose node timeout ends although the source may still claim the slot. Until then a node
+    /// Imports whose node timeout expires although the source may still claim the slot. Until then a node
     /// with the switch `target_outbids_source` keeps the slot against that claim. The fault strikes the
     /// node that has imported the slot.
-    old_imports: OldImport = of_nodes("import out of time", "imports out of time")
+    old_imports: OldImport = of_nodes("import timed out", "imports timed out")
         .steps(&["at {node}, the import from {peer} is older than the node timeout"])
         .wants(|s| s.symmetric.is_empty(), "no `symmetric`")
         .not_tried(
@@ -182,11 +193,11 @@ kinds! {
 
     /// Second nodes that start with a copy of a node's `nodes.conf` at another address, send one PING,
     /// and end. With the link `A -> B`, a copy of A sends it to B. B refuses it while A answers within a
-    /// quarter of the node timeout. An answer can be later only if A is paused, cut off, blocked or down.
+    /// quarter of the node timeout. An answer can be later only if A is paused, partitioned, blocked or down.
     second_nodes: SecondNode = of_links("second node", "second nodes")
         .steps(&[
-            "{peer} hears a PING of a second node with the name of {node}, while {node} answers in time",
-            "{peer} hears a PING of a second node with the name of {node}, and {node} does not answer in time",
+            "{peer} hears a PING from a second node with the name of {node}, while {node} answers in time",
+            "{peer} hears a PING from a second node with the name of {node}, and {node} does not answer in time",
         ])
         .causes(Suspicion::OfAny)
         .wants(|s| s.symmetric.is_empty() && !s.options.fail_bits, "no `symmetric` and no `fail_bits`");
@@ -208,15 +219,15 @@ kinds! {
         .wants(Scenario::has_jobs, "an atomic migration")
         .not_tried(Scenario::has_jobs, "a connection of a job that breaks while both nodes run");
 
-    /// Pauses of an atomic migration whose time ends although the job goes on. The fault strikes the
-    /// source. Without it, the time ends only when no message is under way and no heartbeat has news.
+    /// Pauses of an atomic migration that time out although the job goes on. The fault strikes the
+    /// source. Without it, a pause times out only when no message is under way and no heartbeat has news.
     /// In the hand-over of the hardened rules it strikes any node that waits for the outcome.
-    expired_pauses: ExpiredPause = of_nodes("pause out of time", "pauses out of time")
+    expired_pauses: ExpiredPause = of_nodes("pause timed out", "pauses timed out")
         .wants(Scenario::has_jobs, "an atomic migration")
-        .not_tried(Scenario::has_jobs, "a pause of the source that ends before a late message arrives");
+        .not_tried(Scenario::has_jobs, "a pause of the source that times out before a late message arrives");
 
-    /// Sources of Redis's atomic migration that pause their writes, and then stall until the time of the
-    /// pause is over, before they have ended the stream.
+    /// Sources of Redis's atomic migration that pause their writes, and then stall until the
+    /// pause times out, before they have ended the stream.
     stalled_handoffs: StalledHandoff = of_nodes("source stalled", "sources stalled")
         .wants(Scenario::has_jobs, "an atomic migration")
         .not_tried(Scenario::has_redis_jobs, "a source that stalls at the beginning of its pause");

@@ -13,8 +13,8 @@ pub struct NodeSpec {
     /// The name of the node in this file. Its name in the protocol follows from the order of the
     /// nodes.
     pub name: String,
-    /// The cluster that the node belongs to, if the world has several. S13 requires that clusters
-    /// stay apart.
+    /// The cluster that the node belongs to, if the world has several. The property that
+    /// separate clusters never merge (S13) requires that clusters stay apart.
     #[serde(default, skip_serializing_if = "is_default")]
     pub cluster: String,
     /// The config epoch of the node. A replica that was a master before still has one.
@@ -105,7 +105,7 @@ pub struct NodeSpec {
     /// The node is down from the start, and never starts.
     #[serde(default, skip_serializing_if = "is_default")]
     pub down: bool,
-    /// The node's rules, if they differ from those of the scenario.
+    /// The node's rules, if they differ from those of the world.
     pub rules: Option<String>,
 }
 
@@ -171,10 +171,10 @@ pub struct ElectionSpec {
     pub epoch: u64,
     /// The masters whose votes have arrived, fewer than a majority. The requests to the other
     /// masters were lost. A replica with the hardened rules asks them again. One with the rules of
-    /// Redis begins another election when the time for votes is over.
+    /// Redis begins another election when this one times out.
     #[serde(default, skip_serializing_if = "is_default")]
     pub votes: Vec<String>,
-    /// The time for votes is over, and the replica waits before it asks again.
+    /// The election has timed out, and the replica waits before it asks again.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_over: bool,
 }

@@ -24,7 +24,7 @@ impl Scenario {
         let met = Deviation::ALL.iter().filter(|it| has_server && (it.is_met)(self));
         let met = Vec::from_iter(met.map(|it| it.name)).join(", ");
         let deviations = (!met.is_empty())
-            .then(|| format!("the model is unlike real servers in: {met} (slotproof explain deviations)"));
+            .then(|| format!("the model differs from real servers in these details: {met} (see `slotproof explain deviations`)"));
         names.iter().filter_map(|name| stand_in(name)).chain(deviations).collect()
     }
 }

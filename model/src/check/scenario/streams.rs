@@ -18,7 +18,7 @@ pub struct StreamSpec {
     pub files: DataFiles,
     /// The replicas of a master that is down ask for votes in the order of their delays, so their
     /// offsets decide. This assumes that all nodes hear of the failure, and that the replicas hear each
-    /// other, before the first delay is over. Without this key the delays may end in any order.
+    /// other, before the first delay expires. Without this key the delays may end in any order.
     pub ranks_decide: bool,
     /// All clocks are set back to a time before the first history. Without this key they agree, and a
     /// later history has a later time.
@@ -95,9 +95,9 @@ impl Scenario {
         match property {
             "S17" | "S18" | "S19" | "L8" if self.streams.is_none() => Some("streams: add a table [streams]"),
             "S17" | "S18" | "S19" if self.keys.is_empty() => Some("a key: add a table [[key]]"),
-            "S18" | "S19" if moves_keys() || self.has_jobs() => {
-                Some("keys that stay in their shard: with MOVE, ask for S6m")
-            }
+            "S18" | "S19" if moves_keys() || self.has_jobs() => Some(
+                "keys that stay in their shard: with MOVE, ask whether only replication lag loses writes (S6m)",
+            ),
             _ => None,
         }
     }

@@ -164,7 +164,7 @@ impl Run<'_> {
                 self.wake(at, self.plan.faults[number].lasts / MILLI);
             }
             Kind::Cut(from, to) => {
-                self.tell_cause(|run| format!("{} arrives again", run.cut_in_words(from, to)))
+                self.tell_cause(|run| format!("the partition heals for {}", run.cut_in_words(from, to)))
             }
             Kind::OperatorDies { operator, returns: true } => self.operator_returns(operator),
             _ => {}
@@ -223,11 +223,11 @@ impl Run<'_> {
         let name = |at: usize| self.name(at);
         match kind {
             Kind::Crash(at) | Kind::Absence(at) => format!("{} crashes", name(at)),
-            Kind::Power(at) => format!("the power of {} fails", name(at)),
-            Kind::Death(at) => format!("{} crashes, for good", name(at)),
-            Kind::Zone(zone) => format!("zone {} is lost, for good", zone + 1),
+            Kind::Power(at) => format!("{} loses power", name(at)),
+            Kind::Death(at) => format!("{} fails permanently", name(at)),
+            Kind::Zone(zone) => format!("zone {} fails permanently", zone + 1),
             Kind::Pause(at) => format!("{} is paused", name(at)),
-            Kind::Cut(from, to) => format!("{} is held up", self.cut_in_words(from, to)),
+            Kind::Cut(from, to) => format!("a partition holds back {}", self.cut_in_words(from, to)),
             Kind::Reset(at, peer) => format!("the connection of {} to {} breaks", name(at), name(peer)),
             Kind::EarlyPfail(at, peer) => format!("{} suspects {} too early", name(at), name(peer)),
             Kind::LostReply(at, peer) => {
@@ -240,13 +240,13 @@ impl Run<'_> {
                 format!("a connection of a job between {} and {} breaks", name(at), name(peer))
             }
             Kind::OperatorDies { operator, .. } => {
-                format!("operator {} dies, unless it has finished", operator + 1)
+                format!("operator {} crashes, unless it has finished", operator + 1)
             }
         }
     }
 
     fn cut_in_words(&self, from: Option<usize>, to: Option<usize>) -> String {
         let name = |at: Option<usize>| at.map_or("any node", |at| self.name(at));
-        format!("what {} sends to {}", name(from), name(to))
+        format!("messages from {} to {}", name(from), name(to))
     }
 }

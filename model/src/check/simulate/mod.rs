@@ -50,6 +50,7 @@ mod streams;
 use serde::Serialize;
 
 use super::scenario::Expect;
+use crate::check::meanings::property_in_words;
 use plan::Plan;
 use run::Run;
 
@@ -179,10 +180,16 @@ impl Setup {
         let scenario = &world.scenario;
         let faults = scenario.faults.given().filter(|kind| faults::Kind::of(*kind, 0, 0).is_none());
         let lists = [
-            ("these budgets of the world", faults.map(|kind| kind.key()).collect::<Vec<_>>()),
+            ("these budgets of the world", faults.map(|kind| kind.key().to_string()).collect::<Vec<_>>()),
             (
                 "these properties of the world",
-                scenario.expect.keys().map(String::as_str).filter(|it| !judge::is_judged(it)).collect(),
+                scenario
+                    .expect
+                    .keys()
+                    .map(String::as_str)
+                    .filter(|it| !judge::is_judged(it))
+                    .map(property_in_words)
+                    .collect(),
             ),
         ];
         all.extend(

@@ -8,6 +8,7 @@ use super::run::Run;
 use super::settings::{Settings, SimulationError};
 use super::setup::{Setup, Size};
 use super::story::Line;
+use crate::check::meanings::failure_in_words;
 
 /// How many plans are drawn for each smaller cluster.
 const SMALLER_PLANS: u64 = 30;
@@ -56,7 +57,7 @@ pub(super) fn shrink(
     let story_of = |setup: &Setup, plan: &Plan| -> Result<Option<Vec<Line>>, SimulationError> {
         let run = Run::complete((setup, settings), plan, Some(property))?;
         let Some((at_us, text)) = run.judge.found.get(property).cloned() else { return Ok(None) };
-        let end = Line { at_us, text: format!("{property} is violated: {text}") };
+        let end = Line { at_us, text: format!("{}: {text}", failure_in_words(property)) };
         Ok(Some(run.story(at_us).into_iter().chain([end]).collect()))
     };
     let mut smaller = None;

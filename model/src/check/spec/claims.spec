@@ -60,11 +60,11 @@ fair environment hear(n, t, e)
 
 theorem one_owner "over any number of jobs, at most one shard accepts writes":
     serves(t) and serves(u) -> t = u
-theorem owner_has_all "that shard has received each write":
+theorem owner_has_all "that shard lacks no write, assuming that each move carries all writes":
     begun(t) and not ended(t) -> complete(t)
-theorem later_claim_wins "each claim of a later owner has a greater epoch than each claim of an earlier one":
+theorem later_claim_wins "each claim of a later owner has a greater epoch than each claim of an earlier one, assuming that the epoch of a move beats each claim of the old owner":
     claim(t, e) and claim(u, x) and t < u -> e < x
-theorem no_way_back "no late claim makes a node go back to an earlier owner":
+theorem no_way_back "under that assumption, no late claim makes a node go back to an earlier owner":
     not went_back
 
 invariant order: begun(t) and begun(u) and t < u -> ended(t)

@@ -212,15 +212,15 @@ theorem one_outcome "a job has one outcome":
     not (stays and moves)
 theorem one_writer "the two shards never both accept writes":
     (taken -> moves) and (moves and acted -> taken) and not (moves and writes(n))
-theorem no_write_lost "after a move, each node of the target's shard has received each write and deletion":
+theorem no_write_lost "once the source has sent FROZEN, its shard accepts no write unless the slots stay; a move needs FROZEN, and a record at each voter of the target's shard":
     not late_write and (moves and target(n) and named(n) -> frozen and (record(n) or past(n)))
-theorem keys_in_files "the keys are in all files of the source's shard, or in all of the target's":
+theorem keys_in_files "the keys are in all files of the source's voters, or in all of the target's, assuming that a full copy changes no data":
     named(n) and files(n) and (source(n) and not taken or target(n) and moves) -> saved(n) and copy(n)
 theorem last_copy "the slots are taken without keys only if a node of each shard has lost them for lack of files":
     lost -> (some n: source(n) and is_empty(n)) and (some n: target(n) and not files(n))
-theorem no_key_back "a node that has forgotten a move has no old copy, in memory or in files":
+theorem no_key_back "a node that has forgotten a move has no old copy, in memory or in files; the action that forgets assumes most of this":
     moves and source(n) and past(n) -> not copy(n) and not saved(n)
-theorem no_later_claim "the source's shard never claims moved slots above the epoch that it has told":
+theorem no_later_claim "once the source has sent FROZEN, its shard claims the slots at no new epoch unless they stay":
     not late_claim
 
 invariant records: (doubt(n) or open(n) -> record(n)) and (past(n) -> over and not record(n))

@@ -14,7 +14,7 @@ fn what_a_bound_leaves_out_is_named_with_its_remedy() {
     assert!(late.contains("`--sweep stale_headers=0..1`") && !late.contains("election"), "{late}");
     assert_eq!(left_out("failover", "stale_headers = 1"), "");
     let pings = left_out("fd-2-lost-ping", "");
-    assert!(pings.contains("outdated heartbeats") && !pings.contains("--sweep"), "{pings}");
+    assert!(pings.contains("stale heartbeats") && !pings.contains("--sweep"), "{pings}");
     let elections = left_out("failover-old-epoch", "stale_headers = 1");
     assert!(elections.contains("which is 2 after one"), "{elections}");
     assert!(elections.contains("`--sweep more_elections=2..3`"), "{elections}");

@@ -94,7 +94,7 @@ pub(super) fn rate(world: &World, from: &WorldState, step: &Step, to: &WorldStat
         }
         Deed::Hears { .. } => Free("a new heartbeat arrives"),
         Deed::Receives { letter, .. } => Free(match kind_name(letter.kind) {
-            "ping" | "pong" if letter.is_routine => "an old heartbeat arrives",
+            "ping" | "pong" if letter.is_routine => "a stale heartbeat arrives",
             "ping" | "pong" | "meet" => "a MEET, an answer or a broadcast PONG arrives",
             "fail" => "a FAIL arrives",
             "auth-req" => "a request for votes arrives",
@@ -133,7 +133,7 @@ pub(super) fn rate(world: &World, from: &WorldState, step: &Step, to: &WorldStat
         Deed::Crashes { .. } => Free("a node crashes"),
         Deed::Starts { .. } => Free("a node starts"),
         Deed::Pause { .. } => Free("a node is paused or resumed"),
-        Deed::Disk { .. } => LeftOut("a full disk, with which Redis and Valkey end".into()),
+        Deed::Disk { .. } => LeftOut("a full disk, with which Redis and Valkey exit".into()),
         Deed::SentOn { to: None, .. } | Deed::Nothing => Free("nothing that a node notices"),
     }
 }
@@ -152,7 +152,7 @@ fn rate_job(deed: &JobDeed, has_manual_failover: bool) -> Rating {
         JobDeed::Delivers { .. } => "a message of a job arrives",
         JobDeed::HearsClose { .. } => "a job notices that its connection is gone",
         JobDeed::Breaks { .. } => "the connection of a job breaks",
-        JobDeed::PauseEnds { .. } => "the pause of a job runs out",
+        JobDeed::PauseEnds { .. } => "the pause of a job times out",
         JobDeed::Retries { .. } => "a failed import starts again",
         JobDeed::Repeats { .. } => "a replica executes one entry",
         JobDeed::Syncs { .. } => "a replica copies its master",
@@ -178,5 +178,5 @@ fn rate_timer(manual: ManualFailover, timer: Timer) -> Rating {
         Timer::ManualFailoverEnds => "a manual failover",
         Timer::PongOverdue(_) => "a PING",
     };
-    Rating::LeftOut(format!("the time of {left_out} runs out"))
+    Rating::LeftOut(format!("{left_out} expires"))
 }

@@ -15,6 +15,7 @@ use super::edit::{Bound, Edit, Next, Only, Room};
 use super::memo::{Answers, Column};
 use super::messages::{Item, Messages};
 use crate::check::explore::{Mix, Pair, Parts, StepKind, Taken};
+use crate::check::old_phrases::contains_any;
 use crate::check::scenario::MAX_NODES;
 use crate::check::world::events::links::target;
 use crate::check::world::reduce::outdated::Listener;
@@ -291,10 +292,7 @@ impl World {
 
     /// Returns whether a step is one of those that are left out ([`World::without`]).
     pub(crate) fn is_left_out(&self, from: &WorldState, what: Move) -> bool {
-        !self.left_out.is_empty() && {
-            let told = self.tell(from, what);
-            self.left_out.iter().any(|text| told.contains(text))
-        }
+        !self.left_out.is_empty() && contains_any(self.tell(from, what), &self.left_out)
     }
 
     fn rest(&self, parts: &Parts, number: u32) -> Rest {

@@ -186,7 +186,7 @@ impl World {
                 ElectionStage::Delayed => "delayed".to_string(),
                 ElectionStage::Due => "due".to_string(),
                 ElectionStage::Asking => format!("asking in epoch {}", election.epoch),
-                ElectionStage::Over => format!("out of time in epoch {}", election.epoch),
+                ElectionStage::Over => format!("timed out in epoch {}", election.epoch),
             },
         );
         list.add(Topic::Whole, "votes of", self.names(election.votes.iter()));
@@ -206,7 +206,7 @@ impl World {
             Life::Up => {}
             Life::Paused => list.condition("", "paused"),
             Life::Down | Life::Absent => list.condition("", "down"),
-            Life::Dead => list.condition("", "down for good"),
+            Life::Dead => list.condition("", "failed permanently"),
         }
         match cell.disk {
             Disk::Free => {}

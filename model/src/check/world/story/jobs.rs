@@ -18,7 +18,7 @@ impl World {
         let Some(deed) = self.deed_of_job_step(s, step) else { return "?".into() };
         match deed {
             JobDeed::Delivers { from, to, job, item, stalls } => {
-                let stalls = if stalls { ", and stalls until the time of its pause is over" } else { "" };
+                let stalls = if stalls { ", and stalls until its write pause times out" } else { "" };
                 let which = self.which_job(s, to, job);
                 format!("{} reads {} from {}{which}{stalls}", n(to), self.tell_job_item(&item), n(from))
             }
@@ -31,7 +31,7 @@ impl World {
                 format!("the job's connection between {} and {} breaks{which}", n(source), n(target))
             }
             JobDeed::PauseEnds { node, job } => {
-                format!("at {}, the time of the pause is over{}", n(node), self.which_job(s, node, job))
+                format!("at {}, the write pause times out{}", n(node), self.which_job(s, node, job))
             }
             JobDeed::Retries { node, .. } => format!("{} starts its import again", n(node)),
             JobDeed::Repeats { replica, master, entry } => {

@@ -17,6 +17,7 @@ use std::fmt;
 use super::super::explore::{Counterexample, Explorable, Path, PathStep, StepKind, Taken};
 use super::events::links::{is_reply, link, source, target};
 use super::{Move, World, WorldState};
+use crate::check::meanings::property_as_subject;
 use facts::{Change, Fact, Scene, Topic};
 
 /// An explanation of the words in a transcript.
@@ -172,11 +173,12 @@ impl World {
     pub fn judge_run(&self, property: &str, path: &Path<Self>) -> Result<String, String> {
         let complaint = self.complaint_about(property, path);
         if complaint.is_empty() {
-            return Err(format!("{property} is not violated after the last step"));
+            return Err(format!("{} is not violated after the last step", property_as_subject(property)));
         }
         if self.is_judged_at_rest(property) && self.may_end_well(property, path.end(), &mut HashSet::new()) {
             return Err(format!(
-                "{property} is violated for the moment, but the cluster can still come right"
+                "{} is violated for the moment, but the cluster can still recover",
+                property_as_subject(property)
             ));
         }
         Ok(complaint)
@@ -296,7 +298,7 @@ impl fmt::Display for Steps<'_> {
         }
         for (n, event) in self.0.events.iter().enumerate() {
             if self.0.repeats_from == Some(n) {
-                writeln!(f, "        then for ever:")?;
+                writeln!(f, "        then forever:")?;
             }
             let mark = if event.is_deciding { "=>" } else { "" };
             let fault = if event.is_fault { "  (fault)" } else { "" };

@@ -50,7 +50,7 @@ impl World {
             Move::Heartbeat { from, to, reply, pick, expired } => {
                 let header = self.contents.facts(s.nodes[usize::from(from)].state).header;
                 let kind = word(reply);
-                format!("{} hears a {kind} of {}{}{}", n(to), n(from), about(header, pick), undo(expired))
+                format!("{} hears a {kind} from {}{}{}", n(to), n(from), about(header, pick), undo(expired))
             }
             Move::Parked { link, stays, pick, expired } => {
                 let (from, to) = self.ends(link);
@@ -62,22 +62,26 @@ impl World {
                     _ => return "?".into(),
                 };
                 let kind = word(crate::check::world::events::links::is_reply(link));
-                let stays = if stays { "; one like it follows" } else { "" };
-                format!("{to} hears an old {kind} of {from}{}{}{stays}", about(header, pick), undo(expired))
+                let stays = if stays { "; a duplicate follows" } else { "" };
+                format!(
+                    "{to} hears a stale {kind} from {from}{}{}{stays}",
+                    about(header, pick),
+                    undo(expired)
+                )
             }
             Move::Message { link, stays } => {
                 let (from, to) = self.ends(link);
                 let what = s.messages.first(link).map_or("?".into(), |i| self.tell_item(i.what));
-                let stays = if stays { "; one like it follows" } else { "" };
-                format!("{to} receives {what} of {from}{stays}")
+                let stays = if stays { "; a duplicate follows" } else { "" };
+                format!("{to} receives {what} from {from}{stays}")
             }
             Move::SendHeader { link } => {
                 let (from, to) = self.ends(link);
-                format!("{from} sends its header to {to}")
+                format!("{from} sends a heartbeat to {to}")
             }
             Move::Lose { link, keep } => {
                 let (from, to) = self.ends(link);
-                format!("what {from} sent to {to} is lost but for {keep}")
+                format!("the messages from {from} to {to} are lost after the first {keep}")
             }
             Move::LinkUp { node, placeholder } => {
                 let facts = self.contents.facts(s.nodes[usize::from(node)].state);
@@ -95,7 +99,7 @@ impl World {
             }
             Move::Invite { node, peer } => format!("{} invites {}, which does not connect", n(node), n(peer)),
             Move::Pfail { node, peer } => format!("{} marks {} PFAIL", n(node), n(peer)),
-            Move::BeforeSleep { node } => format!("{} does what it put off", n(node)),
+            Move::BeforeSleep { node } => format!("{} runs its deferred work (beforeSleep)", n(node)),
             Move::ReplicaJoins { master } => format!("a replica begins to read the stream of {}", n(master)),
             Move::HasAllData { node } => format!("{} has all data of its master", n(node)),
             Move::Command { operator } => self.tell_command(s, operator),
@@ -168,14 +172,14 @@ impl World {
                 let again = if timed_out || t.retried { "" } else { ", and tries again on a fresh one" };
                 format!("MIGRATE of {} at {} {why}{again}", self.key(t.key), n(t.from))
             }
-            Move::OperatorDies { operator, returns: true } => format!("{} dies", self.operator(operator)),
+            Move::OperatorDies { operator, returns: true } => format!("{} crashes", self.operator(operator)),
             Move::OperatorDies { operator, .. } => {
-                format!("{} dies, and never comes back", self.operator(operator))
+                format!("{} fails permanently", self.operator(operator))
             }
             Move::OperatorReturns { operator, at } => {
                 let same = s.operators[usize::from(operator)].at == at;
                 let how =
-                    if same { "goes on where he was".to_string() } else { format!("begins at step {at}") };
+                    if same { "continues its script".to_string() } else { format!("begins at step {at}") };
                 format!("{} comes back and {how}", self.operator(operator))
             }
             Move::OperatorRecovers { operator, at } => {
@@ -217,25 +221,21 @@ impl World {
             Move::Restart { node } => format!("{} starts from its nodes.conf", n(node)),
             Move::WriteBack { node } => format!("what {} wrote becomes durable", n(node)),
             Move::Fail { node, subject, stays } => {
-                let stays = if stays { "; one like it follows" } else { "" };
+                let stays = if stays { "; a duplicate follows" } else { "" };
                 format!("{} receives a FAIL about {}{stays}", n(node), n(subject))
             }
             Move::LoseFail { node, subject } => {
                 format!("the FAILs about {} to {} are lost", n(subject), n(node))
             }
             Move::WrongName { node, peer, there } => {
-                format!("{} hears a PONG of {} where it looks for {}", n(node), n(there), n(peer))
+                format!("{} hears a PONG from {} where it looks for {}", n(node), n(there), n(peer))
             }
             Move::WrongResync { node, there } => {
-                format!(
-                    "{} finds {} at the address of its master, and takes over its data",
-                    n(node),
-                    n(there)
-                )
+                format!("{} finds {} at the address of its master, and copies its data", n(node), n(there))
             }
             Move::Job(step) => self.tell_job_step(s, step),
             Move::Data { node, step } => self.tell_data_step(s, node, step),
-            Move::Resync { node } => format!("{} takes over its master's data", n(node)),
+            Move::Resync { node } => format!("{} copies its master's data", n(node)),
         }
     }
 
@@ -285,7 +285,7 @@ impl World {
             Body::AuthRequest => {
                 format!("a request for votes (epoch {})", self.contents.messages.get(id).header.current_epoch)
             }
-            Body::ManualFailoverStart => "the wish to replace it".into(),
+            Body::ManualFailoverStart => "MFSTART".into(),
             Body::AuthAck => {
                 format!("a vote (epoch {})", self.contents.messages.get(id).header.current_epoch)
             }
@@ -295,7 +295,7 @@ impl World {
         match what {
             What::Parked(id) | What::Pong(id) => {
                 let h = self.contents.headers.get(id);
-                let kind = if matches!(what, What::Pong(_)) { "broadcast PONG" } else { "header" };
+                let kind = if matches!(what, What::Pong(_)) { "broadcast PONG" } else { "heartbeat" };
                 format!("{kind} (epoch {}, slots {:?})", h.header.config_epoch, h.header.slots)
             }
             What::Message(id) | What::HandshakeRequest(id, _) | What::Answer(id, _) => message(id),
@@ -304,19 +304,23 @@ impl World {
 
     pub(crate) fn tell_timer(&self, timer: Timer) -> String {
         match timer {
-            Timer::PongOverdue(id) => format!("the PONG of {} is overdue", self.named(&id)),
-            Timer::HandshakeExpires(id) => format!("the handshake of {} runs out", self.named(&id)),
+            Timer::PongOverdue(id) => format!("the PONG from {} is overdue", self.named(&id)),
+            Timer::HandshakeExpires(id) => format!("the handshake with {} times out", self.named(&id)),
             Timer::ReportExpires { subject, reporter } => {
-                format!("the report of {} about {} runs out", self.named(&reporter), self.named(&subject))
+                format!(
+                    "the failure report from {} about {} expires",
+                    self.named(&reporter),
+                    self.named(&subject)
+                )
             }
-            Timer::BlacklistExpires(id) => format!("{} may be learned again", self.named(&id)),
-            Timer::StartupDelay => "the first two seconds are over".into(),
-            Timer::RejoinDelay => "the delay after the minority is over".into(),
-            Timer::ElectionDelay => "the delay ahead of its election is over".into(),
-            Timer::ElectionTimeout => "the time for votes is over".into(),
+            Timer::BlacklistExpires(id) => format!("the blacklist entry of {} expires", self.named(&id)),
+            Timer::StartupDelay => "the startup delay expires".into(),
+            Timer::RejoinDelay => "the rejoin delay expires".into(),
+            Timer::ElectionDelay => "the election delay expires".into(),
+            Timer::ElectionTimeout => "the election times out".into(),
             Timer::ElectionRetry => "it may stand for election again".into(),
             Timer::AskForVotesAgain => "it asks again for votes".into(),
-            Timer::ManualFailoverEnds => "the time for the operator's failover is over".into(),
+            Timer::ManualFailoverEnds => "the manual failover times out".into(),
             Timer::ReplicaMigration => "it goes to a master that has no replica".into(),
             Timer::VoteExpires(master) => {
                 format!("replicas of {} may get its vote again", self.named(&master))
@@ -378,8 +382,8 @@ impl World {
             let phase = match op.phase {
                 OperatorPhase::Works => format!("at step {}", op.at),
                 OperatorPhase::Waits => "waits for MIGRATE".to_string(),
-                OperatorPhase::Dead => format!("dead at step {}", op.at),
-                OperatorPhase::Gone => "gone for good".to_string(),
+                OperatorPhase::Dead => format!("crashed at step {}", op.at),
+                OperatorPhase::Gone => "failed permanently".to_string(),
                 OperatorPhase::Stopped => "stopped by a refusal".to_string(),
                 OperatorPhase::Done => "done".to_string(),
             };

@@ -5,6 +5,7 @@ use std::fmt;
 
 use super::judged::{Judged, Standing};
 use crate::check::explore::{Explorer, Report, Verdict};
+use crate::check::meanings::property_as_subject;
 use crate::check::questions::Asks;
 use crate::check::scenario::{Evidence, Scenario};
 use crate::check::world::{Story, World};
@@ -150,10 +151,14 @@ impl World {
 
 /// Names a result that only the spent budget causes. A real replica would ask for votes again.
 fn further_election(Judged { name, asks, .. }: &Judged, is_whole: bool) -> String {
-    let result = if asks.is_some() { format!("`{name}` happens") } else { format!("{name} is violated") };
+    let result = if asks.is_some() {
+        format!("`{name}` happens")
+    } else {
+        format!("{} is violated", property_as_subject(name))
+    };
     let others = if is_whole { ", and so does one in every other such run" } else { "" };
     format!(
-        "a further election. {result} only because the budget `more_elections` is spent. A replica waits \
+        "a further election: {result} only because the budget `more_elections` is spent. A replica waits \
          for its next election at the end{others}. With one more the run can end well, so raise the budget"
     )
 }
@@ -231,14 +236,10 @@ impl fmt::Display for Findings {
             (verdict, _) => write!(f, "{verdict:?}")?,
         }
         write!(f, ": {} states, {}", self.states, self.evidence_in_words())?;
-        for standing in [Standing::NotFound(self.evidence), Standing::NotJudged] {
-            let is_so = |name: &&str| self.result(name).is_some_and(|it| it.standing == standing);
-            let names: Vec<&str> = self.not_violated.iter().map(String::as_str).filter(is_so).collect();
-            if !names.is_empty() {
-                write!(f, "; {}: {}", standing.word(None), names.join(", "))?;
-            }
-        }
         writeln!(f)?;
+        for result in self.not_violated.iter().filter_map(|name| self.result(name)) {
+            writeln!(f, "{}: {}", result.in_words(), result.title())?;
+        }
         for text in &self.not_tried {
             writeln!(f, "NOT TRIED: {text}")?;
         }
@@ -246,8 +247,12 @@ impl fmt::Display for Findings {
             writeln!(f, "{label}: {text}")?;
         }
         for story in &self.violations {
+            if self.result(&story.property).is_some_and(|result| result.asks.is_some()) {
+                write!(f, "must not happen and does: {}\n{}", story.property, story.steps())?;
+                continue;
+            }
             let why = if story.complaint.is_empty() { "this state is reached" } else { &story.complaint };
-            write!(f, "{} is violated: {why}\n{}", story.property, story.steps())?;
+            write!(f, "{} is violated: {why}\n{}", property_as_subject(&story.property), story.steps())?;
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! The result of one property or question, and its word.
 
 use crate::check::explore::{Outcome, Report};
+use crate::check::meanings::property_in_words;
 use crate::check::questions::Asks;
 use crate::check::scenario::{Evidence, Expect};
 use crate::check::world::{Story, World};
@@ -26,7 +27,21 @@ impl Standing {
         }
     }
 
-    /// Returns the word that all outputs use. `asks` is `None` for a property.
+    /// Returns the result for a reader. A question is named after its state, which may be a bad one.
+    /// So its state happens or does not, and only a property holds.
+    pub(crate) fn in_words(self, asks: Option<Asks>) -> &'static str {
+        match (self, asks) {
+            (_, None) => self.word(None),
+            (Self::Found, Some(Asks::Reach)) => "can happen",
+            (Self::Found, Some(Asks::Never)) => "happens",
+            (Self::NotFound(Evidence::Explored), Some(Asks::Reach)) => "can't happen",
+            (Self::NotFound(Evidence::Explored), Some(Asks::Never)) => "never happens",
+            (Self::NotFound(Evidence::Sampled), Some(_)) => "not in the sample",
+            (Self::NotFound(Evidence::CutOff) | Self::NotJudged, Some(_)) => "not found yet",
+        }
+    }
+
+    /// Returns the result as a word that programs compare. `asks` is `None` for a property.
     pub fn word(self, asks: Option<Asks>) -> &'static str {
         match (self, asks) {
             (Self::Found, Some(Asks::Reach)) => "yes",
@@ -74,6 +89,19 @@ impl Judged {
     /// Returns the result in a word, such as `violated` or `holds in the sample`.
     pub fn word(&self) -> &'static str {
         self.standing.word(self.asks)
+    }
+
+    /// Returns the result for a reader. Unlike [`Self::word`], it says of a forbidden state that it
+    /// `happens` or `never happens`.
+    #[doc(hidden)]
+    pub fn in_words(&self) -> &'static str {
+        self.standing.in_words(self.asks)
+    }
+
+    /// Returns the meaning and the code of a property, or the name of a question.
+    #[doc(hidden)]
+    pub fn title(&self) -> String {
+        if self.asks.is_some() { self.name.clone() } else { property_in_words(&self.name) }
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::{Mutex, OnceLock};
 
 use super::ballots::Ballot;
 use crate::check::explore::{Explorer, Report};
+use crate::check::meanings::property_as_subject;
 use crate::check::scenario::{MAX_BUDGETS, MAX_CLIENTS, MAX_NODES, MAX_OPERATORS, ScriptStep};
 use crate::check::world::state::{Life, Rest};
 use crate::check::world::{World, WorldState};
@@ -17,7 +18,7 @@ use crate::protocol::manual_failover::ManualFailover;
 /// Properties that hold for no good reason if an event never happens, each with a sentence that
 /// says so.
 const PREMISES: [(&str, &str); 9] = [
-    ("L4", "no master with a replica fails for good in any run while a majority of the masters runs"),
+    ("L4", "no master with a replica fails permanently in any run while a majority of the masters runs"),
     ("L5", "no slot with one owner is open in any run"),
     ("L8", "no replica is behind its master or without a connection in any run"),
     ("S17", "no replica connects or gets an entry of a stream in any run"),
@@ -199,7 +200,10 @@ impl World {
         }
         let premises = PREMISES.iter().zip(&self.tried.tested);
         for ((property, why), _) in premises.filter(|(_, tested)| !is(tested)) {
-            all.insert((*property).into(), format!("{property} is never put to the test: {why}"));
+            all.insert(
+                (*property).into(),
+                format!("{} is never put to the test: {why}", property_as_subject(property)),
+            );
         }
         for question in &self.questions {
             if let Some(event) = question.state.impossible_fault(&self.scenario) {
@@ -223,7 +227,7 @@ impl World {
             if !spec.resume.is_empty() && spec.deaths == 0 {
                 let (name, operator) = (format!("resume {}", n + 1), n + 1);
                 let what = format!(
-                    "operator {operator} begins no script of `resume`, because it never dies (`deaths`)"
+                    "operator {operator} begins no script of `resume`, because it never crashes (`deaths`)"
                 );
                 all.insert(name, what);
             }

@@ -1,0 +1,90 @@
+//! What each property means, in a few words. All outputs put these words before a code such as S6.
+//! `docs/properties.md` has the exact definitions.
+
+/// Each code with a clause that is true if the property holds. A clause has no punctuation, because
+/// lists and stored counterexamples are split at that.
+pub const MEANINGS: &[(&str, &str)] = &[
+    ("S1", "a slot has at most one owner per epoch"),
+    ("S2", "a master votes at most once per epoch"),
+    ("S3", "an election has one winner with a majority"),
+    ("S4", "config epochs never decrease"),
+    ("S5", "only a majority marks a node FAIL"),
+    ("S6", "clients find every key"),
+    ("S6m", "only replication lag loses writes"),
+    ("S7", "a key is on at most one master"),
+    ("S8", "deleted keys stay deleted"),
+    ("S9", "a slot's new owner has a greater epoch"),
+    ("S10", "a former owner deletes only moved keys"),
+    ("S11", "every replica follows a master"),
+    ("S12", "each shard has one master with slots"),
+    ("S13", "separate clusters never merge"),
+    ("S14", "a multi-key command sees all its keys"),
+    ("S15", "a restart keeps a master's claim and vote"),
+    ("S16", "a node's effects match its state"),
+    ("S17", "replicas never diverge from their master"),
+    ("S18", "the master serves each confirmed write"),
+    ("S19", "some node keeps each confirmed write"),
+    ("S20", "nodes follow the hand-over's specification"),
+    ("L1", "every slot gets one owner"),
+    ("L2", "all nodes come to agree on owners and epochs"),
+    ("L3", "masters get distinct config epochs"),
+    ("L4", "a failed master is replaced"),
+    ("L5", "every migration is cleaned up"),
+    ("L6", "no running node stays suspected"),
+    ("L7", "a removed node stays out"),
+    ("L8", "replicas catch up"),
+];
+
+const SUBJECT_PREFIX: &str = "the property that ";
+
+/// Returns the meaning of a code, or `None` for another name, such as that of a question.
+pub fn meaning(code: &str) -> Option<&'static str> {
+    MEANINGS.iter().find(|(known, _)| *known == code).map(|(_, meaning)| *meaning)
+}
+
+/// Returns the meaning of a property with its code, such as `clients find every key (S6)`. Any
+/// other name comes back unchanged.
+pub fn property_in_words(code: &str) -> String {
+    meaning(code).map_or_else(|| code.into(), |meaning| format!("{meaning} ({code})"))
+}
+
+/// Returns [`property_in_words`] as the subject of a sentence: `the property that clients find
+/// every key (S6)`. Any other name comes back unchanged.
+pub fn property_as_subject(code: &str) -> String {
+    let prefix = if meaning(code).is_some() { SUBJECT_PREFIX } else { "" };
+    format!("{prefix}{}", property_in_words(code))
+}
+
+/// Says that a property is violated, or that the forbidden state with this name happens.
+pub fn failure_in_words(name: &str) -> String {
+    match meaning(name) {
+        Some(_) => format!("{} is violated", property_as_subject(name)),
+        None => format!("the forbidden state \"{name}\" happens"),
+    }
+}
+
+/// Reads the code from a result of [`property_as_subject`], or from a bare code. The words are
+/// ignored, so that a stored text outlives a better wording.
+pub(crate) fn code_of_subject(subject: &str) -> Option<&str> {
+    let code = match subject.strip_prefix(SUBJECT_PREFIX) {
+        Some(words) => words.strip_suffix(')')?.rsplit_once('(')?.1,
+        None => subject,
+    };
+    meaning(code).map(|_| code)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_follows_its_meaning_and_is_read_again() {
+        assert_eq!(property_in_words("S6"), "clients find every key (S6)");
+        assert_eq!([property_in_words("mine"), property_as_subject("mine")], ["mine"; 2]);
+        for (code, meaning) in MEANINGS {
+            assert!(!meaning.contains([',', ';', ':', '(']), "{meaning}");
+            assert_eq!(code_of_subject(&property_as_subject(code)), Some(*code));
+        }
+        assert_eq!([code_of_subject("S6"), code_of_subject("mine (S6)")], [Some("S6"), None]);
+    }
+}
