@@ -52,6 +52,7 @@ pub use story::data_deeds::{DataDeed, StreamProgress};
 pub use story::deeds::{Deed, Letter};
 pub use story::facts::{Change, Fact, Scene, Topic};
 pub use story::job_deeds::{JobConnection, JobDeed, JobItem, ReplicaEntry};
+pub use story::sequence::{Channel, Interaction, Participant, SentAt, Sequence, Transmission};
 pub use story::{Arrow, Event, LEGEND, Story};
 pub use verdict::findings::Findings;
 pub use verdict::for_stateright::COMPLETE;

@@ -24,9 +24,7 @@ impl World {
             DataStep::LoadsDump => "has loaded the dump".into(),
             DataStep::Repeats => {
                 let entry = self.entries_ahead(s, node.into()).and_then(<[Entry]>::first);
-                let write = entry.and_then(|entry| self.first_write_in_words(s, entry.writes()));
-                let write = write.or_else(|| Some(self.tell_replica_entry(&self.described(s, entry?)?)));
-                format!("gets {} from {source}", write.as_deref().unwrap_or("a report of slots"))
+                format!("gets {} from {source}", self.tell_stream_entry(s, entry))
             }
             DataStep::TimesOut => format!("loses its connection to {source} after `repl-timeout`"),
             DataStep::Saves if self.stream_spec().files == DataFiles::Snapshot => "saves a snapshot".into(),
@@ -42,6 +40,14 @@ impl World {
             }
         };
         format!("{} {what}", self.name(node))
+    }
+
+    /// Describes an entry of a replication stream.
+    pub(super) fn tell_stream_entry(&self, s: &Rest, entry: Option<&Entry>) -> String {
+        let numbered = entry.filter(|_| self.shape.streams);
+        let write = numbered.and_then(|entry| self.first_write_in_words(s, entry.writes()));
+        let write = write.or_else(|| Some(self.tell_replica_entry(&self.described(s, entry?)?)));
+        write.unwrap_or_else(|| "a report of slots".into())
     }
 
     /// Names the first write of a set, like `write 2 (SET k)`.

@@ -67,7 +67,7 @@ impl World {
     }
 }
 
-fn tell_call(call: &Call) -> String {
+pub(super) fn tell_call(call: &Call) -> String {
     // A ballot is shown as its round and the position of its leader among the voters.
     let number = |ballot: &u64| match (ballot / MAX_VOTERS as u64, ballot % MAX_VOTERS as u64) {
         (0, _) => "ballot 0".to_owned(),

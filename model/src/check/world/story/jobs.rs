@@ -115,7 +115,7 @@ impl World {
         format!("{} {}", if copy.is_some() { "SET" } else { "DEL" }, self.key(key as u8))
     }
 
-    fn tell_job_item(&self, item: &JobItem) -> String {
+    pub(super) fn tell_job_item(&self, item: &JobItem) -> String {
         let message = match item {
             JobItem::Key { key, copy } => return self.tell_change(*key, *copy),
             JobItem::Message(message) => message,

@@ -10,6 +10,7 @@ mod itf;
 pub(super) mod job_deeds;
 mod jobs;
 pub(super) mod print;
+pub(super) mod sequence;
 
 use std::collections::HashSet;
 use std::fmt;

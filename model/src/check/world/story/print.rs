@@ -23,7 +23,7 @@ fn refused(why: Option<impl Display>) -> String {
     why.map_or(String::new(), |why| format!(" -> refused: {why}"))
 }
 
-fn verb(op: Op) -> &'static str {
+pub(super) fn verb(op: Op) -> &'static str {
     match op {
         Op::Write => "SET",
         Op::Delete => "DEL",
@@ -34,16 +34,7 @@ impl World {
     /// Describes a step. `s` is the state before the step.
     pub(crate) fn tell(&self, s: &WorldState, what: Move) -> String {
         let n = |node: u8| self.name(node);
-        let about = |header: u32, pick: Pick| {
-            let content = self.contents.headers.get(header);
-            let picked = content.picks.iter().enumerate().filter(|(n, _)| self.contents.is_picked(pick, *n));
-            let names: Vec<String> = picked.map(|(_, e)| self.named(&e.node).to_string()).collect();
-            if names.is_empty() {
-                String::new()
-            } else {
-                format!(", with gossip about {}", names.join(" and "))
-            }
-        };
+        let about = |header: u32, pick: Pick| self.tell_gossip(header, pick);
         let undo = |expired: bool| if expired { "" } else { " (too soon to undo FAIL)" };
         let word = |reply: bool| if reply { "PONG" } else { "PING" };
         match what {
@@ -239,6 +230,14 @@ impl World {
         }
     }
 
+    /// Names the nodes that the gossip of a heartbeat was chosen to be about, as the end of a sentence.
+    pub(super) fn tell_gossip(&self, header: u32, pick: Pick) -> String {
+        let content = self.contents.headers.get(header);
+        let picked = content.picks.iter().enumerate().filter(|(n, _)| self.contents.is_picked(pick, *n));
+        let names: Vec<String> = picked.map(|(_, e)| self.named(&e.node).to_string()).collect();
+        if names.is_empty() { String::new() } else { format!(", with gossip about {}", names.join(" and ")) }
+    }
+
     /// Names a client. It has a number only if the clients differ.
     fn client(&self, client: u8) -> String {
         let alike = self.clients.windows(2).all(|two| two[0] == two[1]);
@@ -255,7 +254,7 @@ impl World {
         if self.shape.operators == 1 { "operator".into() } else { format!("operator {}", operator + 1) }
     }
 
-    fn script_step(&self, s: &WorldState, operator: u8) -> Option<&ScriptStep> {
+    pub(super) fn script_step(&self, s: &WorldState, operator: u8) -> Option<&ScriptStep> {
         let who = usize::from(operator);
         self.scripts[who].lines.get(usize::from(s.operators[who].at))?.as_ref()
     }

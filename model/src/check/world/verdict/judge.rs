@@ -465,7 +465,7 @@ impl World {
 #[derive(Clone, Copy)]
 pub(crate) struct Acted {
     pub(crate) actor: Actor,
-    input: In,
+    pub(crate) input: In,
 }
 
 pub(crate) fn copy(label: Label) -> Option<Copy> {

@@ -4,7 +4,7 @@ use crate::check::explore::{Outcome, Report};
 use crate::check::meanings::property_in_words;
 use crate::check::questions::Asks;
 use crate::check::scenario::{Evidence, Expect};
-use crate::check::world::{Story, World};
+use crate::check::world::{Sequence, Story, World};
 
 /// Whether a search has found a run that violates a property, or that a question asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +75,8 @@ pub struct Judged {
     pub steps: Option<usize>,
     /// That run.
     pub story: Option<Story>,
+    /// The participants and messages of that run, for a sequence diagram.
+    pub sequence: Option<Sequence>,
     /// That run as JSON, in the Informal Trace Format of Apalache and Quint.
     pub itf: Option<String>,
     /// An earlier property that the same run violates.
@@ -139,6 +141,7 @@ impl World {
                 steps: found.map(|run| run.path.steps.len()),
                 itf: found.zip(story.as_ref()).map(|(run, story)| self.itf(run, story)),
                 story,
+                sequence: found.map(|run| self.sequence(run)),
                 same_run_as: same.map(|(name, _)| (*name).into()),
                 lacks_election: found.is_some_and(|run| self.is_due_to_spent_elections(name, run)),
                 leaves_out_excused: has_excused && reads_writes,
