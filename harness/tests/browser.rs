@@ -121,7 +121,7 @@ fn a_key_leads_to_the_next_violation() -> io::Result<()> {
     let start = browser.page("/").ok_or_else(|| io::Error::other("no start"))?;
     let found = looked_at(&start, NEXT_VIOLATION, false)?;
     let page = browser.page(&found[0]).ok_or_else(|| io::Error::other(format!("no page {found:?}")))?;
-    assert!(page.contains("<p><b>S6</b>: "), "{page}");
+    assert!(page.contains(" (S6)</b>: k was written"), "{page}");
     Ok(())
 }
 
@@ -168,10 +168,14 @@ fn the_report_of_all_has_four_sets_of_rules_and_can_be_sorted() -> io::Result<()
     run(&tool().to_string_lossy(), &words, "", Duration::from_secs(300))?.success()?;
     let page = std::fs::read_to_string(dir.path().join("index.html"))?;
     assert!(page.contains("</td><td><a href=\"world-failover-late-votes-4.html\">nothing<"), "{page}");
-    assert!(page.contains("<td><a href=\"world-failover-late-votes.html\">S3</a></td>"), "{page}");
-    assert!(page.contains(">L2</a> (with demotion_unbinds_slots off"), "{page}");
+    let violated = slotproof::report::check::property_in_words("S3");
+    assert!(
+        page.contains(&format!("<td><a href=\"world-failover-late-votes.html\">{violated}</a></td>")),
+        "{page}"
+    );
+    assert!(page.contains(" (L2)</a> (with demotion_unbinds_slots off"), "{page}");
     let found = looked_at(&page, SORTS, false)?;
-    assert_eq!(found[0], "violated by redis_7_0,violated by redis_8,violated by valkey_9_1");
+    assert_eq!(found[0], "violated under redis_7_0,violated under redis_8,violated under valkey_9_1");
     assert_eq!(found[1..], ["liar-old-slots", "failover-late-votes"]);
     Ok(())
 }

@@ -267,7 +267,7 @@ fn all(args: &Check) -> Result<ExitCode, ScenarioError> {
             told_steps |= !args.quiet && stories(checked).next().is_some();
         }
         if let Some(file) = args.svg.as_ref().filter(|_| !is_child()) {
-            files.draw(file, checked)?;
+            files.draw(file, &run)?;
         }
         if let Some(file) = args.itf.as_ref().filter(|_| !is_child()) {
             files.write_traces(file, &run)?;

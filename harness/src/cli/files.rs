@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use slotproof::report::check::{Checked, Run};
-use slotproof::report::picture::picture;
+use slotproof::report::check::{Checked, Run, property_in_words};
+use slotproof::report::picture::diagram;
 use slotproof_model::check::scenario::ScenarioError;
 use slotproof_model::check::world::Story;
 
@@ -29,12 +29,34 @@ impl FileNames {
     }
 }
 
-/// The runs that a search has found, each once: the counterexamples by the names of their
-/// properties, then the ways to the states of questions.
-pub(super) fn stories(c: &Checked) -> impl Iterator<Item = (String, &Story)> {
-    let violated = c.properties.iter().filter_map(|p| Some((p.name.clone(), p.story.as_ref()?)));
-    let asked = c.questions.iter().enumerate();
-    violated.chain(asked.filter_map(|(i, q)| Some((format!("question-{}", i + 1), q.own_story()?))))
+/// A run that a search has found.
+pub(super) struct Found<'a> {
+    /// The name of its property or question.
+    name: &'a str,
+    /// The part of a file name that tells it from the others.
+    label: String,
+    story: &'a Story,
+}
+
+/// The runs that a search has found, each once: the counterexamples, then the runs to the states
+/// of questions.
+pub(super) fn stories(c: &Checked) -> impl Iterator<Item = Found<'_>> {
+    let violated = c
+        .properties
+        .iter()
+        .filter_map(|p| Some(Found { name: &p.name, label: p.name.clone(), story: p.story.as_ref()? }));
+    let asked = (1..).zip(&c.questions);
+    violated.chain(asked.filter_map(|(n, q)| {
+        Some(Found { name: &q.name, label: format!("question-{n}"), story: q.own_story()? })
+    }))
+}
+
+/// Returns the sequence diagram of the story that a search has found for a property or a question.
+pub(super) fn picture_of(run: &Run, name: &str, story: &Story) -> String {
+    let title = format!("{} (rules: {})", run.checked.scenario, run.scenario.rules_in_words());
+    let result = run.findings.results.iter().find(|result| result.name == name);
+    let sequence = result.and_then(|result| result.sequence.clone());
+    diagram(&title, story, &sequence.unwrap_or_else(|| story.into()))
 }
 
 /// Writes the runs of all worlds of one command.
@@ -49,19 +71,19 @@ impl RunFiles {
     }
 
     /// Writes a picture of each run.
-    pub(super) fn draw(&mut self, file: &Path, c: &Checked) -> Result<(), ScenarioError> {
-        let stories: Vec<(String, &Story)> = stories(c).collect();
+    pub(super) fn draw(&mut self, file: &Path, run: &Run) -> Result<(), ScenarioError> {
+        let c = &run.checked;
+        let stories: Vec<Found<'_>> = stories(c).collect();
         if stories.is_empty() {
             out::aside(format_args!("{}: nothing was found that a picture could show", c.scenario));
         }
-        for (of, story) in &stories {
-            let path = self.path(file, &c.scenario, (stories.len() > 1).then_some(of), ".svg");
-            let title = format!("{} (rules: {})", c.scenario, c.rules);
-            std::fs::write(&path, picture(&title, story))
+        for Found { name, label, story } in &stories {
+            let path = self.path(file, &c.scenario, (stories.len() > 1).then_some(label), ".svg");
+            std::fs::write(&path, picture_of(run, name, story))
                 .map_err(|e| ScenarioError(format!("{}: {e}", path.display())))?;
             let shown = match story.property.as_str() {
                 "" => story.complaint.clone(),
-                property => format!("how {property} is violated"),
+                property => format!("a run that violates \"{}\"", property_in_words(property)),
             };
             out::aside(format_args!("{} shows: {shown}", path.display()));
         }
@@ -84,7 +106,11 @@ impl RunFiles {
             let of = result.asks.map_or(result.name.clone(), |_| format!("question-{questions}"));
             let path = self.path(&file, world, (count > 1).then_some(&of), ".itf.json");
             std::fs::write(&path, trace).map_err(|e| ScenarioError(format!("{}: {e}", path.display())))?;
-            out::aside(format_args!("{} has the run of: {}", path.display(), result.name));
+            out::aside(format_args!(
+                "{} has the run of: {}",
+                path.display(),
+                property_in_words(&result.name)
+            ));
         }
         Ok(())
     }

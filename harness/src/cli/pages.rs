@@ -6,15 +6,14 @@ mod markdown;
 use std::fmt::Write;
 use std::path::Path;
 
-use slotproof::report::check::{Checked, Property, Run, Status};
-use slotproof::report::picture::{escaped, picture};
+use slotproof::report::check::{Property, Run, Status, property_in_words};
+use slotproof::report::picture::escaped;
 use slotproof_model::Rules;
 use slotproof_model::check::scenario::{Evidence, Scenario, ScenarioError};
 use slotproof_model::check::world::Story;
 
-use super::check::summary;
 use super::explain::evidence::{self, Replay};
-use super::files::FileNames;
+use super::files::{FileNames, picture_of};
 use super::{explain, out};
 use markdown::{blocks, inline};
 
@@ -22,7 +21,8 @@ const STYLE: &str = "\
 :root{color-scheme:light dark}body{font:15px/1.5 system-ui,sans-serif;margin:2rem auto;max-width:110rem;padding:0 1rem}
 table{border-collapse:collapse}th,td{border-bottom:1px solid #8886;padding:.3rem .7rem;text-align:left;vertical-align:top}
 th button{all:unset;cursor:pointer;font-weight:bold}th button:focus-visible{outline:2px solid}td.number{text-align:right}
-pre{white-space:pre-wrap}p,ul,ol{max-width:60rem}figure{margin:1rem 0;overflow-x:auto}.wrong{font-weight:bold}";
+pre{white-space:pre-wrap}p,ul,ol{max-width:60rem}figure{margin:1rem 0;overflow-x:auto}figure svg{max-width:max(100%,70rem);height:auto}
+h1{margin:0}.verdict{font-size:1.15rem}.absent{font-style:italic;opacity:.7}.wrong{font-weight:bold}";
 
 /// Sorts the table by the column whose heading is clicked. A second click reverses the order.
 const SORT: &str = "\
@@ -116,8 +116,8 @@ fn index(all: &[Shown]) -> String {
     }
     let place = |name: &str| Rules::SETS.iter().position(|set| *set == name).unwrap_or(usize::MAX);
     rules.sort_by_key(|name| place(name));
-    let violated = rules.iter().map(|rules| format!("violated by {rules}"));
-    let others = ["outdated heartbeats", "states", "evidence", "seconds", "MB", "verdict"].map(String::from);
+    let violated = rules.iter().map(|rules| format!("violated under {rules}"));
+    let others = ["stale heartbeats", "states", "evidence", "seconds", "MB", "verdict"].map(String::from);
     let columns = std::iter::once("world".to_string()).chain(violated).chain(others);
     let mut body = String::new();
     for row in &rows {
@@ -125,7 +125,7 @@ fn index(all: &[Shown]) -> String {
         let cells = Vec::from_iter(rules.iter().map(|rules| row.iter().find(|&&i| rules_of(i) == *rules)));
         let _ = write!(body, "<tr><td><a href=\"{}\">{}</a></td>", files[row[0]], escaped(&first.title()));
         for cell in &cells {
-            let cell = cell.map_or(String::new(), |&i| {
+            let cell = cell.map_or(absent("not checked"), |&i| {
                 let run = &all[i].run;
                 let changes =
                     run.checked.changed_rules.iter().map(|text| format!(" (with {})", escaped(text)));
@@ -155,9 +155,16 @@ fn index(all: &[Shown]) -> String {
         );
     }
     let totals = Evidence::totals(&Vec::from_iter(all.iter().map(|it| it.run.findings.evidence)));
-    let head =
-        format!("<p>Searches: {totals}.</p>\n<p><a href=\"{REPLAYS}\">What real servers did</a></p>\n");
+    let head = format!(
+        "<p>Searches: {totals}. Figures with slashes are in the order of the checked rules.</p>\n<p><a href=\"{REPLAYS}\">What real servers did</a></p>\n"
+    );
     page("Worlds that were checked", &(head + &table(columns, &body)))
+}
+
+/// Returns the content of a cell that has no value. It says why, because an empty cell could also
+/// mean that nothing was found.
+fn absent(reason: &str) -> String {
+    format!("<span class=\"absent\">{reason}</span>")
 }
 
 /// Returns a text that is equal for two worlds if they differ only in their set of rules.
@@ -179,14 +186,21 @@ fn replayed(all: &[Shown]) -> String {
             let (world, rules, property) = (escaped(&shown.title()), escaped(&run.scenario.rules), &p.name);
             let start = format!(
                 "<tr><td><a href=\"{page}\">{world}</a></td><td>{rules}</td>\
-                 <td><a href=\"{page}#{property}\">{property}</a></td>"
+                 <td><a href=\"{page}#{property}\">{}</a></td>",
+                escaped(&property_in_words(property))
             );
             let replays = replays(&run.scenario, p);
             if replays.is_empty() {
-                let _ = writeln!(rows, "{start}<td></td><td>not repeated yet</td><td></td></tr>");
+                let [server, meaning] = ["none", "Only the model shows this run."].map(absent);
+                let _ = writeln!(
+                    rows,
+                    "{start}<td>{server}</td><td>not repeated yet</td><td>{meaning}</td></tr>"
+                );
             }
             for Replay { server, result, meaning } in replays {
-                let (result, meaning) = (inline(result), inline(&meaning));
+                let result = inline(result);
+                let meaning =
+                    if meaning.is_empty() { absent("no further explanation") } else { inline(&meaning) };
                 let _ = writeln!(rows, "{start}<td>{server}</td><td>{result}</td><td>{meaning}</td></tr>");
             }
         }
@@ -206,10 +220,19 @@ fn replays(scenario: &Scenario, p: &Property) -> Vec<Replay> {
     steps.map_or(Vec::new(), |steps| evidence::replays(&scenario.name, &p.name, steps))
 }
 
-/// The names of the violated properties.
+/// Returns the violated properties and the forbidden states that happen, as HTML.
+fn violations(run: &Run) -> Vec<String> {
+    let in_words = |name: &str| match run.checked.questions.iter().any(|question| question.name == name) {
+        true => format!("the forbidden state \"{name}\" happens"),
+        false => property_in_words(name),
+    };
+    run.checked.violated().map(|name| escaped(&in_words(name))).collect()
+}
+
+/// Returns what is violated, a line each, and how much of the world was searched for it.
 fn violated_by(run: &Run) -> String {
-    let names: Vec<String> = run.checked.violated().map(escaped).collect();
-    let names = if names.is_empty() { "nothing".into() } else { names.join(" ") };
+    let names = violations(run);
+    let names = if names.is_empty() { "nothing".into() } else { names.join(";<br>") };
     let limit = match run.findings.evidence {
         Evidence::Explored => "",
         Evidence::Sampled => " in the sample",
@@ -218,23 +241,54 @@ fn violated_by(run: &Run) -> String {
     names + limit + if run.findings.has_untried_part { " (not all was tried)" } else { "" }
 }
 
-/// Returns the verdict with its notes, and each property with its meaning.
-fn overview(run: &Run) -> String {
-    let mut text = summary(run) + "\n";
-    text.extend(run.notes().iter().map(|(label, note)| format!("{label}: {note}\n")));
-    for (word, properties) in run.groups() {
-        text += &explain::group(word, properties.iter().map(|it| (it.name.as_str(), it.steps)));
-    }
-    text
+/// Returns what is violated and on which evidence, as the first paragraph of a world's page.
+fn verdict(run: &Run) -> String {
+    format!(
+        "<p class=\"verdict\"><b>Violated: {}.</b><br>{} states under the rules {}: {}. The result is {}. \
+         <a href=\"#checked\">What was checked</a></p>\n",
+        violated_by(run).replace("<br>", " "),
+        run.findings.states,
+        escaped(&run.scenario.rules_in_words()),
+        escaped(&run.evidence_in_words()),
+        run.status
+    )
 }
 
+/// Returns each property with its result, and what the search has left out.
+fn overview(run: &Run) -> String {
+    let item = |label: &str, text: &str| format!("<li><b>{}</b>: {}</li>\n", escaped(label), escaped(text));
+    let mut items = String::new();
+    for (word, properties) in run.groups() {
+        for property in properties {
+            let surprise = if property.is_expected { "" } else { " (not expected)" };
+            items += &item(&format!("{word}{surprise}"), &property_in_words(&property.name));
+        }
+    }
+    items.extend(run.notes().iter().map(|(label, note)| item(label, note)));
+    format!(
+        "<h2 id=\"checked\">What was checked</h2>\n<p>{}</p>\n\
+         <p>The search reached depth {}. Stale heartbeats in flight at once: at most {}.</p>\n<ul>\n{items}</ul>\n",
+        escaped(&run.scenario.about),
+        run.checked.depth,
+        run.scenario.stale_headers
+    )
+}
+
+/// Returns the page of one search: its verdict, its pictures, and then the background.
 fn world(shown @ Shown { run, .. }: &Shown) -> String {
     let (c, scenario) = (&run.checked, &run.scenario);
-    let [about, rules, overview] =
-        [&scenario.about, &scenario.rules_in_words(), &overview(run)].map(|it| escaped(it));
-    let mut body = format!(
-        "<p><a href=\"index.html\">All worlds</a></p>\n<p>{about}</p>\n<p>Rules: {rules}</p>\n<pre>{overview}</pre>\n"
-    );
+    let mut body = verdict(run);
+    for property in c.properties.iter().filter(|p| p.steps.is_some()) {
+        body.push_str(&violated(run, property));
+    }
+    let (found, not_found): (Vec<_>, Vec<_>) =
+        c.questions.iter().partition(|question| question.steps.is_some());
+    for question in found.into_iter().chain(not_found) {
+        let _ = writeln!(body, "<h2>{}</h2>", escaped(&run.sentence(question)));
+        body.extend(question.own_story().map(|story| figure(run, &question.name, story)));
+        let _ = writeln!(body, "<p>The question was: <code>{}</code></p>", escaped(&question.state));
+    }
+    body.push_str(&overview(run));
     if built_in(scenario).is_some() {
         for trouble in evidence::troubles(&c.scenario) {
             let _ = writeln!(body, "<h2>{}</h2>", escaped(&trouble.heading));
@@ -243,45 +297,35 @@ fn world(shown @ Shown { run, .. }: &Shown) -> String {
             body.push_str(&blocks(&format!("**Fixed by**: {}", trouble.mended_by)));
         }
     }
-    for property in c.properties.iter().filter(|p| p.steps.is_some()) {
-        body.push_str(&violated(run, property));
-    }
-    for question in &c.questions {
-        let _ = writeln!(body, "<h2>{}</h2>", escaped(&run.sentence(question)));
-        let _ = writeln!(body, "<p>The question was: <code>{}</code></p>", escaped(&question.state));
-        body.push_str(&question.own_story().map_or(String::new(), |story| figure(c, story)));
-    }
-    page(&shown.title(), &body)
+    page(&shown.title(), &(body + "<p><a href=\"index.html\">All worlds</a></p>\n"))
 }
 
 /// Returns the picture of a run, and its steps as text.
-fn figure(c: &Checked, story: &Story) -> String {
-    let title = format!("{} (rules: {})", c.scenario, c.rules);
+fn figure(run: &Run, name: &str, story: &Story) -> String {
     format!(
-        "<figure>\n{}</figure>\n<details><summary>The steps as text</summary><pre>{}</pre></details>\n",
-        picture(&title, story),
+        "<figure>\n{}</figure>\n<details><summary>All steps as text</summary><pre>{}</pre></details>\n",
+        picture_of(run, name, story),
         escaped(&story.steps().to_string())
     )
 }
 
 fn violated(run: &Run, p: &Property) -> String {
-    let complaint = p.complaint.as_deref().unwrap_or_default();
-    let mut text =
-        format!("<h2 id=\"{0}\">{0} is violated: {1}</h2>\n", escaped(&p.name), escaped(complaint));
+    let complaint = escaped(p.complaint.as_deref().unwrap_or_default());
+    let in_words = escaped(&property_in_words(&p.name));
+    let mut text = format!("<h2 id=\"{}\">Counterexample: {complaint}</h2>\n", escaped(&p.name));
+    match (&p.story, &p.same_run_as) {
+        (Some(story), _) => text.push_str(&figure(run, &p.name, story)),
+        (None, Some(other)) => {
+            let _ = writeln!(text, "<p><a href=\"#{other}\">A run above</a> also violates: {in_words}.</p>");
+        }
+        (None, None) => {}
+    }
     if let Some(meaning) = explain::explain(&p.name) {
         let _ = writeln!(
             text,
-            "<details><summary>What {} means</summary><pre>{}</pre></details>",
-            p.name,
+            "<details><summary>The property: {in_words}</summary><pre>{}</pre></details>",
             escaped(&meaning)
         );
-    }
-    match (&p.story, &p.same_run_as) {
-        (Some(story), _) => text.push_str(&figure(&run.checked, story)),
-        (None, Some(other)) => {
-            let _ = writeln!(text, "<p>The steps are those of <a href=\"#{other}\">{other}</a>.</p>");
-        }
-        (None, None) => {}
     }
     text.push_str("<h3>What real servers did</h3>\n");
     let replays = replays(&run.scenario, p);
@@ -307,6 +351,27 @@ pub(super) mod tests {
 
     fn checked(world: &str) -> Shown {
         shown(&Scenario::built_in(world).expect("it ships"))
+    }
+
+    #[test]
+    fn a_page_begins_with_the_verdict_and_the_picture() {
+        let page = world(&checked("abort-during-ask"));
+        let (_, body) = page.split_once("</h1>\n").expect("a heading");
+        let lines: Vec<&str> = body.lines().collect();
+        assert!(lines[0].contains(&format!("Violated: {}", property_in_words("S6"))), "{}", lines[0]);
+        assert_eq!(
+            lines[1..3],
+            ["<h2 id=\"S6\">Counterexample: k was written; a GET at A finds nil</h2>", "<figure>"]
+        );
+    }
+
+    #[test]
+    fn no_cell_is_empty() {
+        let hardened = Scenario::parse("like = 'abort-during-ask'\nrules = 'hardened'").expect("a world");
+        let all = [checked("gossip-reset-hard"), shown(&hardened)];
+        let worlds = index(&all);
+        assert_eq!((worlds.matches(">not checked<").count(), worlds.matches(">nothing<").count()), (2, 1));
+        assert!(!(worlds + &replayed(&all)).contains("<td></td>"));
     }
 
     #[test]
@@ -403,11 +468,11 @@ pub(super) mod tests {
         let page = index(&all);
         assert_eq!(page.matches("<tr><td>").count(), 1, "{page}");
         assert!(
-            page.contains("violated by redis_7_0</button></th><th><button>violated by hardened"),
+            page.contains("violated under redis_7_0</button></th><th><button>violated under hardened"),
             "{page}"
         );
         assert!(
-            page.contains(">L2</a></td><td><a href=\"world-failover-import-2.html\">nothing</a>"),
+            page.contains(" (L2)</a></td><td><a href=\"world-failover-import-2.html\">nothing</a>"),
             "{page}"
         );
     }

@@ -8,10 +8,11 @@ use std::fmt::Write;
 use slotproof_model::check::explore::{Explorable, Explorer, Path, PathStep};
 use slotproof_model::check::questions::Asks;
 use slotproof_model::check::scenario::{Scenario, ScenarioError};
-use slotproof_model::check::world::{Change, Event, Story, World, WorldState};
+use slotproof_model::check::world::{Change, Event, Sequence, Story, World, WorldState};
 use stateright::Model;
 
-use crate::report::picture::{escaped, picture};
+use crate::report::check::property_in_words;
+use crate::report::picture::{diagram, escaped};
 
 /// How many states are searched for violations before the first page is shown.
 const MAX_SEARCHED: usize = 1_000_000;
@@ -42,7 +43,7 @@ pub struct Browser {
     world: World,
     violated: Vec<(String, String)>,
     /// The counterexamples of properties, by their addresses.
-    stories: BTreeMap<String, Story>,
+    stories: BTreeMap<String, (Story, Sequence)>,
     /// How far the search for them has come.
     searched: String,
 }
@@ -76,7 +77,8 @@ impl Browser {
         let of_properties = violated.iter().rev().filter(|(name, _)| properties.contains(&name.as_str()));
         let stories = of_properties
             .filter_map(|(name, address)| {
-                Some((address.clone(), world.story(name, report.counterexample(name)?)))
+                let found = report.counterexample(name)?;
+                Some((address.clone(), (world.story(name, found), world.sequence(found))))
             })
             .collect();
         let searched = format!("{} states, {}", report.states, world.findings(&report).evidence_in_words());
@@ -117,24 +119,26 @@ impl Browser {
             let _ = write!(body, "<a id=\"back\" href=\"/{back}\">back</a>");
         }
         for (property, address) in &self.violated {
-            let property = escaped(property);
+            let is_forbidden = self.world.questions().iter().any(|question| question.name == *property);
+            let verdict = if is_forbidden { "happens" } else { "violated" };
+            let property = escaped(&property_in_words(property));
             let steps = address.matches('.').count();
             let _ = write!(
                 body,
-                "<a class=\"violated\" href=\"{address}\">{property} is violated after {steps} steps</a>"
+                "<a class=\"violated\" href=\"{address}\">{verdict} after {steps} steps: {property}</a>"
             );
         }
         let _ = write!(body, "<span>Searched for violations: {}.</span>", escaped(&self.searched));
         let _ = writeln!(body, "</nav>");
-        let story = self.stories.get(&format!("/{here}")).cloned().unwrap_or_else(|| Story {
-            complaint: match path.steps.len() {
+        let (story, sequence) = self.stories.get(&format!("/{here}")).cloned().unwrap_or_else(|| {
+            let complaint = match path.steps.len() {
                 0 => "The start".into(),
                 1 => "After 1 step".into(),
                 n => format!("After {n} steps"),
-            },
-            ..self.world.story_so_far(path)
+            };
+            (Story { complaint, ..self.world.story_so_far(path) }, self.world.sequence_so_far(path))
         });
-        let _ = writeln!(body, "<figure>\n{}</figure>", picture(&title, &story));
+        let _ = writeln!(body, "<figure>\n{}</figure>", diagram(&title, &story, &sequence));
         self.complaints(path, &mut body);
         let next = steps(&self.world, path.end());
         let is_at_rest = next.is_empty();
@@ -173,11 +177,13 @@ impl Browser {
                 .and_then(|last| self.world.step_complaint(property, before, &last.action, &last.state));
             if let Some(complaint) = of_step.or_else(|| self.world.complaint(property, path.end())) {
                 let note = if World::is_asked_at_rest(property) {
-                    " (a fault only if it stays like this)"
+                    " (a violation only if it stays like this)"
                 } else {
                     ""
                 };
-                let _ = writeln!(body, "<p><b>{property}</b>: {}{note}</p>", escaped(&complaint));
+                let property = escaped(&property_in_words(property));
+                let _ =
+                    writeln!(body, "<p>Not true here: <b>{property}</b>: {}{note}</p>", escaped(&complaint));
             }
         }
     }
@@ -227,11 +233,15 @@ mod tests {
         assert!(seen.len() > 10, "{} pages", seen.len());
         let (_, violated) = &browser.violated[0];
         assert!(
-            browser.page(violated).is_some_and(|page| page.contains("<p><b>S6</b>: ")),
+            browser.page(violated).is_some_and(|page| page.contains(" (S6)</b>: k was written")),
             "it says what is wrong"
         );
         let page = browser.page(violated).expect("it is there");
-        assert!(page.contains("<title>S6 is violated: ") && page.contains("class=\"mark\""), "{page}");
+        assert!(
+            page.contains(&format!("<title>Violated property: {}<", property_in_words("S6")))
+                && page.contains("class=\"mark\""),
+            "{page}"
+        );
     }
 
     #[test]
