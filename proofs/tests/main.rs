@@ -24,6 +24,7 @@ mod layers;
 mod ledger;
 mod manual;
 mod mixed;
+mod model_check;
 mod old_copies;
 mod partial_order;
 mod parts;
