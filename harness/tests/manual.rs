@@ -109,10 +109,10 @@ fn the_chart_has_the_figures_of_the_table_of_requests() -> io::Result<()> {
 
 #[test]
 #[ignore = "long: 30 s"]
-fn the_demo_says_in_words_what_is_violated() -> io::Result<()> {
+fn the_demo_fits_fifty_lines_and_prints_those_of_the_readme() -> io::Result<()> {
     let output = shell(workplace()?.path(), "slotproof demo --keys 5000 --slots 60")?;
-    assert_shows(&output, "migration-crash: ... violated: k was deleted, and a GET at A finds it again (S8)");
-    // One run violates both properties.
-    assert_shows(&output, "violated: no node claims slot 1 (L1) ... (L2)");
+    let readme = fs::read_to_string(docs().join("../README.md"))?;
+    assert_shows(&output, &blocks(&readme, "text").next().expect("the demo's lines").replace('\n', "..."));
+    assert!(output.lines().count() <= 50 && !output.contains("NOT AS EXPECTED"), "{output}");
     Ok(())
 }

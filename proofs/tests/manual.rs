@@ -1,4 +1,4 @@
-//! Claim: the links of the manual lead somewhere, and the README leads to each of its pages.
+//! Claim: the links of the manual lead somewhere, and its index leads to each of its pages.
 
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
@@ -41,7 +41,7 @@ fn has_anchor(page: &str, anchor: &str) -> bool {
 fn links_lead_somewhere() {
     let mut pages = files_below(&root().join("docs"), "md");
     pages.extend(
-        ["README", "ARCHITECTURE", "CONTRIBUTING", "CHANGELOG", "SECURITY"]
+        ["README", "ARCHITECTURE", "CONTRIBUTING", "CHANGELOG", "SECURITY", "proofs/README"]
             .map(|name| root().join(format!("{name}.md"))),
     );
     let (mut checked, mut broken) = (0, Vec::new());
@@ -60,14 +60,14 @@ fn links_lead_somewhere() {
 }
 
 #[test]
-fn the_readme_and_the_index_list_each_page() {
+fn the_readme_leads_to_the_index_and_that_lists_each_page() {
     let index = read(&root().join("docs/README.md"));
     let readme = read(&root().join("README.md"));
+    assert!(links(&readme).contains(&"docs/README.md"));
     for folder in ["docs", "docs/internals", "docs/reference"] {
         let pages = files_below(&root().join(folder), "md");
         for page in pages.iter().filter(|page| page.parent() == Some(&root().join(folder))) {
             let link = format!("{folder}/{}", page.file_name().expect("a file").to_string_lossy());
-            assert!(links(&readme).contains(&link.as_str()), "README.md has no link to {link}");
             let link = link.trim_start_matches("docs/");
             assert!(
                 link == "README.md" || links(&index).contains(&link),
@@ -82,5 +82,21 @@ fn the_index_of_hazards_lists_each_one() {
     let page = read(&root().join("docs/hazards.md"));
     for title in page.lines().filter_map(|line| line.strip_prefix("## H")) {
         assert!(page.contains(&format!("\n- [H{title}](#")), "the index of hazards.md lacks H{title}");
+    }
+}
+
+/// A filter that matches no test would pass.
+#[test]
+fn each_command_of_the_map_of_the_evidence_names_tests() {
+    let program = std::env::current_exe().expect("this program");
+    let list = std::process::Command::new(program).arg("--list").output().expect("a list");
+    let tests = String::from_utf8_lossy(&list.stdout);
+    let map = read(&root().join("proofs/README.md"));
+    let commands = map.split('`').filter_map(|code| code.strip_prefix("proofs "));
+    let filters =
+        Vec::from_iter(commands.flat_map(str::split_whitespace).filter(|word| !word.starts_with("--")));
+    assert!(filters.len() > 15, "{filters:?}");
+    for filter in filters {
+        assert!(tests.contains(filter), "no test has {filter} in its name");
     }
 }

@@ -2,28 +2,46 @@
 //! the traces.
 
 use std::process::ExitCode;
-use std::time::Instant;
 
 use clap::Args;
 use slotproof::admin::planner::Strategy;
 use slotproof::lab::demo::{DemoReport, Plan, run_with};
 use slotproof::report::check::limits::Limits;
-use slotproof::report::check::{Method, News, Run, Status};
-use slotproof_model::check::scenario::Scenario;
+use slotproof::report::check::{Method, News, Run, Status, property_in_words};
+use slotproof_model::check::scenario::{Evidence, Scenario};
 
 use super::out;
 
-/// Small worlds of the families. `slotproof check` runs all worlds.
-const WORLDS: [&str; 9] = [
-    "gossip-2",
-    "gossip-collision",
-    "fd-3-crash",
-    "fd-5-crash",
-    "fd-3-cut-out",
-    "migration-crash",
-    "setslot-node-without-importing",
-    "migration-last-slot",
-    "failover-manual",
+/// Small worlds of the families. Each has a description for a newcomer, and the property whose result
+/// is printed. The world's other properties are checked too.
+const WORLDS: [(&str, &str, &str); 7] = [
+    ("gossip-2", "Two new nodes meet, and each takes a slot (a share of the keys).", "L2"),
+    (
+        "gossip-collision",
+        "Three masters have the same config epoch (the version of their claim to slots), and must resolve the tie.",
+        "L3",
+    ),
+    (
+        "fd-5-crash",
+        "One of five masters fails permanently, and the others have to declare it failed (FAIL).",
+        "S5",
+    ),
+    (
+        "fd-3-cut-out",
+        "A partition silences one of three masters for a while, so the others suspect that it has failed.",
+        "L6",
+    ),
+    ("failover-manual", "An operator lets a replica replace its master, with CLUSTER FAILOVER.", "S12"),
+    (
+        "migration-crash",
+        "A slot moves with SETSLOT and MIGRATE while a client writes the key k. One master crashes and restarts.",
+        "S8",
+    ),
+    (
+        "abort-during-ask",
+        "An operator aborts the move of a slot from node A to node B, while a client creates the key k.",
+        "S6",
+    ),
 ];
 
 /// Sizes of the run.
@@ -39,7 +57,7 @@ pub(crate) struct Demo {
     #[arg(long, default_value_t = 4)]
     clients: u32,
     /// How the slots move: atomic (by hand-over), or key-by-key.
-    #[arg(long, value_name = "WAY", default_value_t = Strategy::Atomic)]
+    #[arg(long, value_name = "METHOD", default_value_t = Strategy::Atomic)]
     migration: Strategy,
     /// Seed of the random requests.
     #[arg(long, default_value_t = 1)]
@@ -61,10 +79,11 @@ pub(crate) fn run(args: &Demo) -> ExitCode {
 }
 
 fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
-    let begun = Instant::now();
     let mut good = true;
-    out::line("1. Explore the protocol to the end. Expected violations are known hazards of Redis 7.0.");
-    for name in WORLDS {
+    out::line(
+        "1. Model-check the cluster protocol of Redis 7.0: try every order of events in small clusters.",
+    );
+    for (name, description, property) in WORLDS {
         let scenario = Scenario::built_in(name)?;
         let run = Run::new(&scenario, &[], Method::threads(2), &Limits::default(), |news| {
             if let News::Progress { at, .. } = news {
@@ -72,25 +91,28 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
             }
         })?;
         out::passed();
-        tell_world(&run);
+        out::line(format_args!("   {description}\n      {}", verdict(&run, property)));
         good &= run.status == Status::AsExpected;
     }
-    out::line(
-        "2. Prove the hand-over of slots, and check the node against it. `slotproof prove` runs all parts.",
-    );
+    out::line("\n2. Check the specification of the hand-over, Slotproof's own protocol for moving slots.");
     good &= super::prove::in_short()?;
-    out::line(format_args!("3. Run a real cluster on this protocol (seed {}).", args.seed));
+    out::line(format_args!(
+        "\n3. Reshard a cluster of real Slotproof servers while clients use it, and kill processes (random seed {}).",
+        args.seed
+    ));
     let plan =
         Plan { keys: args.keys, slots: args.slots.max(3), clients: args.clients.max(1), seed: args.seed };
     let tool = std::env::current_exe()?;
     let report = run_with(&tool, plan, args.migration, |text| out::line(format_args!("   {text}")))?;
     out::line(format_args!(
-        "   {} slots with {} keys moved in {:.1} s, while clients sent {:.0} requests/s",
+        "   {} slots with {} keys moved in {:.1} s, while clients sent {:.0} requests a second.",
         report.slots_at_target, report.keys_moved, report.reshard_seconds, report.load_rate
     ));
     tell_clients(&report);
     good &= report.verdict.violations.is_empty() && report.slots_at_target == usize::from(plan.slots);
-    out::line("4. Replay through the model what the nodes did.");
+    out::line(
+        "\n4. Compare the servers with the model: each server has recorded its protocol steps in a trace.",
+    );
     let found = report.traces()?;
     if let Some(keep) = &args.keep {
         std::fs::create_dir_all(keep)?;
@@ -111,29 +133,23 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
             out::line(format_args!("   MISMATCH: {difference}"));
         }
     }
-    let verdict = if good { "Everything is as expected" } else { "NOT everything is as expected" };
-    out::line(format_args!(
-        "{verdict}, after {:.0} s. `slotproof check migration-crash` prints the steps to a violation.",
-        begun.elapsed().as_secs_f64()
-    ));
+    out::line(if good { "\nEverything is as expected." } else { "\nNOT everything is as expected." });
+    out::line("To see the steps that lose the key k, run: cargo run -p slotproof -- check abort-during-ask");
+    out::line("Then follow docs/tutorial.md, which finds a lost write in Redis 8.8 and checks a fix.");
     Ok(good)
 }
 
-/// Prints the verdict of a world, and each violation in words.
-fn tell_world(run: &Run) {
-    let checked = &run.checked;
-    out::line(format_args!(
-        "   {}: {} states, {}, {}",
-        checked.scenario,
-        checked.states,
-        run.evidence_in_words(),
-        run.status
-    ));
-    out::line(format_args!("      {}", run.scenario.about));
-    for property in &checked.properties {
-        if let Some(complaint) = &property.complaint {
-            out::line(format_args!("      violated: {complaint} ({})", property.name));
+/// Returns the result for one property of a world, or says that any result of the world is a surprise.
+fn verdict(run: &Run, property: &str) -> String {
+    let states = run.checked.states;
+    let is_expected = run.status == Status::AsExpected && run.findings.evidence == Evidence::Explored;
+    let result = run.checked.properties.iter().find(|result| result.name == property);
+    match result.filter(|_| is_expected).map(|result| &result.complaint) {
+        Some(Some(complaint)) => format!("KNOWN BUG, found among {states} states: {complaint}."),
+        Some(None) if run.checked.violated().next().is_none() => {
+            format!("OK in all {states} states: {}.", property_in_words(property))
         }
+        _ => format!("NOT AS EXPECTED: `slotproof check {}` shows the details.", run.scenario.name),
     }
 }
 
@@ -141,21 +157,25 @@ fn tell_world(run: &Run) {
 fn tell_clients(report: &DemoReport) {
     let (verdict, detours) = (&report.verdict, report.detours);
     out::line(format_args!(
-        "   clients made {} writes, {} deletions and {} reads, and followed {} MOVED and {} ASK; {} answers are missing",
-        verdict.writes, verdict.deletions, verdict.reads, detours.moved, detours.asked, verdict.unknown
+        "   Clients made {} writes, {} deletions and {} reads. {} requests were redirected, and {} got no reply.",
+        verdict.writes,
+        verdict.deletions,
+        verdict.reads,
+        detours.moved + detours.asked,
+        verdict.unknown
     ));
     if !verdict.violations.is_empty() {
         verdict.violations.iter().take(10).for_each(|v| out::line(format_args!("   VIOLATED: {v}")));
         return;
     }
     out::line(format_args!(
-        "   none of the {} changes that a replica had confirmed was lost, no deleted key came back, no read was out of order",
+        "   None of the {} writes and deletions that a replica had confirmed (WAIT) was lost.\n   No deleted key came back, and no read returned values out of order.",
         verdict.confirmed
     ));
     out::line(match verdict.excused.changes {
-        0 => "   no other change was lost with the master either".into(),
+        0 => "   The killed master lost no unconfirmed write either, although asynchronous replication allows that.".into(),
         n => format!(
-            "   {n} of the other changes were lost with the master, because they had not reached its replica"
+            "   The killed master lost {n} unconfirmed write(s) that had not reached its replica, as Redis would."
         ),
     });
 }

@@ -94,14 +94,18 @@ pub fn run_with(
     mut told: impl FnMut(&str),
 ) -> io::Result<DemoReport> {
     let mut cluster = start(tool)?;
-    told("started 8 nodes: 3 masters share the slots, the fourth is empty, and each has a replica");
+    told(
+        "Started 8 servers: 3 masters share the slots, a fourth master is empty, and each master has a replica.",
+    );
     let nodes: Vec<String> = cluster.nodes.iter().map(Node::address).collect();
     let target = cluster.nodes[MASTERS].id()?;
     let slots = share(plan.slots);
     let load = Load::new(load_plan(plan, &slots), nodes.clone());
     let filled = load.fill()?;
-    let fill_rate = f64::from(plan.keys) / filled.elapsed.as_secs_f64();
-    told(&format!("loaded {} keys at {fill_rate:.0} keys/s", plan.keys));
+    told(&format!(
+        "Wrote {} keys. Now the reshard command moves {} slots from the 3 masters to the empty one.",
+        plan.keys, plan.slots
+    ));
     let roles = RoleWatch::start(&nodes, load.epoch());
     let running = load.start()?;
     wait_busy(&running)?;
@@ -121,7 +125,7 @@ pub fn run_with(
         return Err(io::Error::other(format!("{} operations were refused: {refusal}", record.refused)));
     }
     restart_all(&mut cluster)?;
-    told("killed all nodes at once, and started them again from their files");
+    told("Killed all servers at once, and restarted them from their files to read every key.");
     record.operations.extend(filled.operations);
     record.operations.extend(load.read_all()?.operations);
     let failovers = roles.finish()?;
@@ -151,19 +155,23 @@ fn key_by_key(
 ) -> io::Result<(usize, Duration)> {
     // Then slots of the second master are moving, the one that is killed.
     let (done, keys_before) = operator.run_until_killed(usize::from(slots) / MASTERS)?;
-    told(&format!("killed the operator after {done} slots, and the master whose slots were moving"));
+    told(&format!(
+        "Killed the reshard command after {done} slots, and also the master whose slots were moving."
+    ));
     let gap = kill_master(cluster, VICTIM)?.took;
     told(&replaced(gap));
     wait_busy(running)?;
     let Finished { finished, moved, keys } = operator.run_to_the_end()?;
-    told(&format!("started the operator again: it finished {finished} open slot(s) and moved {moved} more"));
+    told(&format!(
+        "Repeated the reshard command. It finished {finished} half-moved slot(s), and moved {moved} more."
+    ));
     Ok((keys_before + keys, gap))
 }
 
 /// Describes a failover that took this time.
 fn replaced(gap: Duration) -> String {
     format!(
-        "its replica took over: writes to its slots waited {:.1} s, with a node timeout of 3 s",
+        "Its replica took over. Writes to its slots waited {:.1} s, with a failure timeout of 3 s.",
         gap.as_secs_f64()
     )
 }

@@ -34,7 +34,7 @@ pub(super) fn reshard(
     let job = await_job(&cluster.nodes[0], &mut first, Phase::Starting).map_err(with_log)?;
     drop(first);
     told(&format!(
-        "killed the operator, whose first hand-over was {}, and gave the same command again",
+        "Killed that command when the first of its 3 hand-overs was {}, and ran it again.",
         job.phase.doing()
     ));
 
@@ -45,7 +45,10 @@ pub(super) fn reshard(
         Ok(())
     };
     let gap = kill_master_when(cluster, VICTIM, cue).map_err(with_log)?.took;
-    told(&format!("killed the source of the second hand-over, which was {}", phase.doing()));
+    told(&format!(
+        "Killed the master that gives slots away in the second hand-over, when that was {}.",
+        phase.doing()
+    ));
     told(&replaced(gap));
     let status = second.as_mut().map(|process| process.wait()).transpose()?;
     if !status.is_some_and(|status| status.success()) {
@@ -53,9 +56,9 @@ pub(super) fn reshard(
     }
     told(match std::fs::read_to_string(&log)?.contains("a new job follows") {
         true => {
-            "the nodes undid that hand-over by themselves: the operator repeated it, and made the third one"
+            "The servers rolled that hand-over back by themselves. The command repeated it, and ran the third one."
         }
-        false => "the nodes finished that hand-over by themselves, and the operator made the third one",
+        false => "The servers finished that hand-over by themselves, and the command ran the third one.",
     });
     match cluster.nodes[MASTERS].ask("DBSIZE")? {
         Value::Int(keys) => Ok((usize::try_from(keys).unwrap_or(0), gap)),
