@@ -297,7 +297,7 @@ fn plan_and_reshard_print_the_same_verdict_and_limits() -> io::Result<()> {
         assert_eq!(shared.len(), 3, "{}", planned.text());
         shared.iter().for_each(|line| says(&asked, &[&format!("{line}\n")]));
         says(&asked, &[planned.stdout.split_once("\nNot tried:").expect("a list").1]);
-        says(&asked, &["several late heartbeats", "in one step", "data on disk"]);
+        says(&asked, &["several stale heartbeats", "in one step", "data on disk"]);
         assert_eq!(asked.stdout.contains("a slow replica"), !replicas.is_empty(), "{}", asked.text());
     }
     Ok(())

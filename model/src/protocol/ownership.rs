@@ -44,7 +44,7 @@ impl NodeState {
             self.peers[me].master.and_then(|m| self.index(&m))
         };
         let replaces_me = self.is_replaced_by(&sender, cx);
-        // A late heartbeat of my master can be older than its last report in the stream.
+        // A stale heartbeat of my master can be older than its last report in the stream.
         let is_reported = self.master_reports && self.peers[me].master == Some(sender);
         let mut lost_with_keys = Vec::new();
         let mut former = BTreeSet::new();
@@ -512,7 +512,7 @@ impl NodeState {
         slots.iter().filter(|s| s.index() < self.owners.len()).collect()
     }
 
-    /// Follows my master's master, if my master has become a replica. Otherwise a late heartbeat of
+    /// Follows my master's master, if my master has become a replica. Otherwise a stale heartbeat of
     /// the former master could keep this replica with it.
     ///
     /// - **Source**: none, Redis does so only in a claim to slots

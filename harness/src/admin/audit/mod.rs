@@ -7,7 +7,7 @@
 mod addresses;
 mod facts;
 mod kind;
-pub(super) mod meanings;
+mod meanings;
 mod migrations;
 mod ready;
 mod report;

@@ -7,9 +7,9 @@ use serde::Serialize;
 
 use super::facts::AllFacts;
 use super::kind::{About, Kind, Level, kinds};
-use super::meanings;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{SavedViews, Survey};
+use crate::report::check::property_in_words;
 use crate::text::wrapped_under;
 
 /// At most `MAX_DETAILS` cases of a finding are kept, and at most `MAX_SHOWN` are printed as text.
@@ -156,7 +156,7 @@ impl fmt::Display for Finding {
         }
         for code in &self.properties {
             let label = if self.level == Level::Fault { "Broken guarantee" } else { "Guarantee at risk" };
-            writeln!(f, "    {label}: {}.", meanings::property(code))?;
+            writeln!(f, "    {label}: {}.", property_in_words(code))?;
         }
         writeln!(f, "    To do: {}.", self.remedy)?;
         let names: Vec<&str> = self.properties.iter().chain(&self.hazards).copied().collect();
@@ -212,8 +212,8 @@ mod tests {
     #[test]
     fn all_properties_have_meanings() {
         for id in kinds().iter().flat_map(|about| about.properties) {
-            assert!(meanings::property(id).len() > id.len(), "{id}");
+            assert!(property_in_words(id).len() > id.len(), "{id}");
         }
-        assert_eq!(meanings::property("S6"), "clients find every key (S6)");
+        assert_eq!(property_in_words("S6"), "clients find every key (S6)");
     }
 }

@@ -257,7 +257,7 @@ impl Part for Successor {
 
     fn delays_left_out(&self, _: &Cluster, _: &Way) -> Vec<&'static str> {
         vec![
-            "requests of clients together with a late heartbeat",
+            "requests of clients together with a stale heartbeat",
             "a slow replica, or another slow node that makes the failover time out",
         ]
     }

@@ -21,7 +21,7 @@ pub(super) const REPLICATION_STREAM: &str =
 
 /// What the worlds of a plan leave out.
 const NOT_IN_WORLDS: [&str; 7] = [
-    "several late heartbeats, or one together with another fault",
+    "several stale heartbeats, or one together with another fault",
     "a claim of the source that arrives more than a node timeout after its slot has moved",
     REPLICATION_STREAM,
     "the choice between replicas by their offsets",

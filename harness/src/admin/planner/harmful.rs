@@ -20,7 +20,7 @@ pub(super) const NO_MAJORITY: &str =
     "crashes that leave no majority of the masters: the cluster is down then in any case";
 pub(super) const NOT_ON_DISK: &str = "data that was not on disk: a power failure destroys it in any case";
 pub(super) const MISSED_BATCH: &str = "a command such as INCR that creates a key again at the successor of a target, before the journal has restored it";
-pub(super) const OLD_NOTE: &str = "a late heartbeat of an earlier move of these slots, which can cost a slot on Redis 7.0.13 to 7.2.3 (H45)";
+pub(super) const OLD_NOTE: &str = "a stale heartbeat of an earlier move of these slots, which can cost a slot on Redis 7.0.13 to 7.2.3 (H45)";
 
 const ALL: &[&str] = &[
     LONE_MASTER,

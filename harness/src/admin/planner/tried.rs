@@ -10,9 +10,9 @@ use super::draft::{DESTROYED, GOAL, MISSED};
 use super::evidence::{Conditions, add_new};
 use super::trial::{Round, Trial};
 use super::words::Words;
-use crate::admin::audit::meanings;
 use crate::report::check::Run;
 use crate::report::check::limits::Limit;
+use crate::report::check::property_in_words;
 
 /// The reason for a search that shows nothing about the change.
 pub(super) const NEVER_MADE: &str = "the slot has moved in no run";
@@ -184,7 +184,7 @@ impl Finding {
 /// Returns the reasons for which a search does not show that the change does no other harm.
 fn gaps(run: &Run) -> Vec<String> {
     let standing = |it: &Judged| match it.asks {
-        None => format!("the property that {} is {}", meanings::property(&it.name), it.word()),
+        None => format!("the property that {} is {}", property_in_words(&it.name), it.word()),
         Some(_) => format!("{} is {}", it.name, it.word()),
     };
     let of_result = |it: &Judged| match (it.standing, it.asks) {

@@ -63,7 +63,7 @@ impl NodeState {
         let has_won = header.master.is_none() && header.flags.any(Flags::REPLACED_SLOTLESS);
         // An old heartbeat can hide that the node for which I have stopped my writes is my replica.
         let followed = followed.or(self.successor().filter(|id| *id == sender).map(|_| self.me));
-        // A late heartbeat can be from before the two nodes have changed places again. An old master that
+        // A stale heartbeat can be from before the two nodes have changed places again. An old master that
         // has followed the sender already can have its epoch: as recorded here, or by `break_empty_circle`.
         let is_older = |p: &Peer| p.config_epoch <= header.config_epoch && (p.id != self.me || p.is_master());
         let is_replaced = |id: &NodeId| self.peer(id).is_some_and(|p| p.slot_count == 0 && is_older(p));

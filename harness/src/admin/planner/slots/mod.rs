@@ -111,7 +111,7 @@ impl Part for Pair {
         let masters = [self.from, self.to];
         let mut all = Vec::new();
         if !self.given_before.is_empty() && self.empties_source(snapshot) {
-            all.push("a late heartbeat when a source with several targets gives its last slot away");
+            all.push("a stale heartbeat when a source with several targets gives its last slot away");
         }
         // No job waits for a replica, and a replica is slow in each of its worlds.
         if way.atomic.is_some() {
