@@ -60,7 +60,7 @@ impl Report {
         lines.extend(list("Without a full result", &open, MAX_OTHERS));
         match &self.theorem {
             Some(theorem) if theorem.applies => lines.push(format!(
-                "The hand-over is proved. {} assumptions hold here, and no plan can check {} more (--verbose).",
+                "The hand-over's theorem applies: {} assumptions hold here, and no plan can check {} more (--verbose).",
                 theorem.checked.len(),
                 theorem.not_checkable.len()
             )),
