@@ -390,7 +390,7 @@ pub(super) mod tests {
         let page = world(&shown(
             &Scenario::parse("like = 'abort-during-ask'\nswitches.meet_once = false").expect("a world"),
         ));
-        assert!(page.contains("were not repeated") && !page.contains("<h2>H12"), "{page}");
+        assert!(page.contains("were not repeated") && !page.contains("(H12)</h2>"), "{page}");
     }
 
     #[test]
@@ -425,10 +425,10 @@ pub(super) mod tests {
         let checked = checked("abort-during-ask");
         let page = world(&checked);
         for part in [
-            "<h2>H12 Aborted migration hides a new key</h2>\n<p>A client creates a key during a migration",
+            "<h2>Aborted migration hides a new key (H12)</h2>\n<p>A client creates a key during a migration",
             "<b>Source</b>: <a href=\"https://github.com/redis/redis/issues/4937\">redis #4937</a>",
             "<b>Fixed by</b>: no rule. The source does not know",
-            "<li><b>redis-server</b>: the same. Nodes of this server have the fault",
+            "<li><b>redis-server</b>: the same. Nodes of this server have the bug",
         ] {
             assert!(page.contains(part), "no {part:?} in {page}");
         }

@@ -11,6 +11,7 @@ mod failure_detection;
 mod gossip;
 mod setslot_migration;
 
+use slotproof_model::check::explore::Explorable;
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::{COMPLETE, World};
 use stateright::{Checker, Expectation, Model};
