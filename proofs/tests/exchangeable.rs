@@ -2,6 +2,7 @@
 //! differ only in the order of these nodes (the key `symmetric`).
 
 use slotproof_model::check::explore::Explorer;
+use slotproof_model::check::retrace::{follow, read};
 use slotproof_model::check::scenario::Scenario;
 use slotproof_model::check::world::World;
 use slotproof_proofs::{built_in, explore};
@@ -118,4 +119,27 @@ fn nodes_that_differ_are_not_symmetric() {
     s.faults.nodes = ["A", "B", "C"].map(String::from).into();
     let error = World::new(s).err().expect("refused").to_string();
     assert!(error.contains("may become FAIL"), "{error}");
+}
+
+#[test]
+fn nodes_keep_their_names_in_a_counterexample() {
+    let text = "like = 'gossip-collision'\nstale_headers = 0\nsymmetric = [['A', 'B', 'C']]\n\
+        node = [{ name = 'A', epoch = 1, slots = [0] }, { name = 'B', epoch = 2, slots = [1] }, \
+                { name = 'C', epoch = 3, slots = [2] }]\n\
+        faults.cuts_out = 1\noptions.fail_bits = true\n\
+        never = [{ name = 'q', state = 'nodes.filter(n, nodes.exists(m, n.sees(m).fail)).size() >= 2' }]";
+    let scenario = Scenario::parse(text).expect("a world");
+    let whole = World::new(Scenario { symmetric: Vec::new(), ..scenario.clone() }).expect("a world");
+    let reduced = explore(scenario);
+    let happens = |world: &World, steps: &str| {
+        let told = read(&format!("must not happen and does, at last: q\n{steps}")).expect("steps");
+        follow(world, &told[0]).1.is_none()
+    };
+    let fixed = reduced.transcript("q");
+    assert!(happens(&whole, &fixed) && happens(&reduced.world, &fixed), "{fixed}");
+
+    // Releases have stored the states of the search, in which nodes change places.
+    let path = &reduced.report.counterexample("q").expect("it happens").path;
+    let stored = reduced.world.story_so_far(path).steps().to_string();
+    assert!(!happens(&whole, &stored) && happens(&reduced.world, &stored), "{stored}");
 }

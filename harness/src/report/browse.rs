@@ -139,6 +139,9 @@ impl Browser {
             (Story { complaint, ..self.world.story_so_far(path) }, self.world.sequence_so_far(path))
         });
         let _ = writeln!(body, "<figure>\n{}</figure>", diagram(&title, &story, &sequence));
+        if !scenario.symmetric.is_empty() {
+            body += "<p>Nodes may change places after each step of a walk. Remove <code>symmetric</code> from the world to prevent that.</p>\n";
+        }
         self.complaints(path, &mut body);
         let next = steps(&self.world, path.end());
         let is_at_rest = next.is_empty();

@@ -93,8 +93,8 @@ pub struct Scenario {
     #[serde(rename = "node")]
     pub nodes: Vec<NodeSpec>,
     /// Groups of nodes that differ only in their names, slots and epochs. Worlds that become equal
-    /// when such nodes change places are explored as one. In a counterexample the names of these
-    /// nodes may change from line to line. The key is for worlds without operators, clients and
+    /// when such nodes change places are explored as one. In `slotproof explore` the names of these
+    /// nodes may change from step to step. The key is for worlds without operators, clients and
     /// keys.
     #[serde(default, skip_serializing_if = "is_default")]
     pub symmetric: Vec<Vec<String>>,

@@ -101,19 +101,27 @@ fn advance(world: &World, level: &Level, number: usize, told: &ToldStep) -> Resu
     let (mut next, mut possible) = (Level::new(), Vec::new());
     let mut otherwise = None;
     for (at, (_, _, from)) in level.iter().enumerate() {
-        world.for_each_step(from, &mut |action, taken| {
-            let Some(to) = taken.to.filter(|to| *to != from) else { return };
+        let mut compare = |action, kind, to: &WorldState| {
             let text = world.text_of(from, &action);
             if text != told.text {
                 possible.push(text);
                 return;
             }
-            let step = PathStep { action, kind: taken.kind, state: to.clone() };
+            let step = PathStep { action, kind, state: to.clone() };
             let details = world.event(from, &step).details();
             if details != told.details {
                 otherwise.get_or_insert(details);
             } else if !next.iter().any(|(_, _, known)| known == to) {
                 next.push((at, Some(step), to.clone()));
+            }
+        };
+        for step in world.steps_with_fixed_names(from) {
+            compare(step.action, step.kind, &step.state);
+        }
+        // With `symmetric`, these are the steps of version 1, after which nodes change places.
+        world.for_each_step(from, &mut |action, taken| {
+            if let Some(to) = taken.to.filter(|to| *to != from) {
+                compare(action, taken.kind, to);
             }
         });
     }

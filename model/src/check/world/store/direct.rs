@@ -6,6 +6,7 @@ use std::cell::Cell;
 use super::edit::{Bound, Next};
 use super::successors::{Events, HeartbeatLink, Hop, Sink};
 use crate::check::explore::{StepKind, Taken};
+use crate::check::world::reduce::symmetry::Symmetry;
 use crate::check::world::sample::schedule::Rank;
 use crate::check::world::state::WorldState;
 use crate::check::world::{LEFT_OUT, Move, World};
@@ -13,6 +14,7 @@ use crate::check::world::{LEFT_OUT, Move, World};
 /// A state whose steps are passed on as they are found.
 pub(crate) struct Direct<'a> {
     from: &'a WorldState,
+    symmetry: Option<&'a Symmetry>,
     /// The best rank among the steps that were found so far, under a schedule.
     pub(crate) first: &'a Cell<Option<Rank>>,
     visit: &'a mut dyn FnMut(Hop<&WorldState>),
@@ -38,7 +40,18 @@ impl World {
         first: &Cell<Option<Rank>>,
         visit: &mut dyn FnMut(Hop<&WorldState>),
     ) {
-        let sink = Sink::State(Direct { from, first, visit });
+        self.hops_under(self.symmetry.as_ref(), from, first, visit);
+    }
+
+    /// Like [`Self::all_hops`]. Without `symmetry`, no nodes change places after a step.
+    pub(in crate::check::world) fn hops_under(
+        &self,
+        symmetry: Option<&Symmetry>,
+        from: &WorldState,
+        first: &Cell<Option<Rank>>,
+        visit: &mut dyn FnMut(Hop<&WorldState>),
+    ) {
+        let sink = Sink::State(Direct { from, symmetry, first, visit });
         let (link, bytes) = (HeartbeatLink::NONE, Vec::new());
         let mut events = Events { world: self, from, sink, wrong: 0, needs_silence: false, link, bytes };
         let queues = self.scenario.options.queues.is_some();
@@ -99,7 +112,7 @@ impl Direct<'_> {
         if to == *self.from {
             return;
         }
-        if let Some(symmetry) = &world.symmetry {
+        if let Some(symmetry) = self.symmetry {
             symmetry.put_in_order(&world.contents, &mut to);
         }
         self.hand_over(world, event, spent, Ok(&to));

@@ -15,6 +15,8 @@ use crate::types::slot::{Slot, SlotSet};
 impl World {
     /// Returns a run as JSON, with one state on each line. `story` tells the same run.
     pub(crate) fn itf(&self, run: &Counterexample<Self>, story: &Story) -> String {
+        let fixed = self.with_fixed_names(run);
+        let run = fixed.as_ref().unwrap_or(run);
         let steps = run.path.steps.iter().chain(run.lasso.iter().flat_map(|cycle| &cycle.steps));
         let later =
             steps.zip(&story.events).map(|(step, event)| (&step.state, event.text.as_str(), &event.scene));

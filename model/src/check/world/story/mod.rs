@@ -5,6 +5,7 @@ mod data;
 pub(super) mod data_deeds;
 pub(super) mod deeds;
 pub(super) mod facts;
+mod fixed_names;
 mod handover;
 mod itf;
 pub(super) mod job_deeds;
@@ -86,6 +87,8 @@ pub struct Arrow {
 impl World {
     /// Tells how a counterexample violates a property.
     pub fn story(&self, property: &str, found: &Counterexample<Self>) -> Story {
+        let fixed = self.with_fixed_names(found);
+        let found = fixed.as_ref().unwrap_or(found);
         let deciding = self.deciding_step(property, &found.path);
         let mut events = Vec::new();
         let start = self.scene_at_start(&found.path.start);

@@ -118,6 +118,8 @@ impl From<Transmission> for Interaction {
 impl World {
     /// Returns the participants and messages of the run that [`Self::story`] tells.
     pub fn sequence(&self, found: &Counterexample<Self>) -> Sequence {
+        let fixed = self.with_fixed_names(found);
+        let found = fixed.as_ref().unwrap_or(found);
         let cycle = found.lasso.as_ref().map_or(&[][..], |lasso| &lasso.steps);
         self.sequence_of(&found.path.start, [&found.path.steps, cycle])
     }
