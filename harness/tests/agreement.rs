@@ -61,9 +61,9 @@ fn of_terminal(output: &str) -> Words {
 }
 
 fn of_page(page: &str) -> Words {
-    let overview = page.split_once("<pre>").unwrap().1.split_once("</pre>").unwrap().0;
-    let groups = overview.split("\n\n").skip(1).map(|group| group.split_once('\n').unwrap());
-    groups.flat_map(|(word, lines)| lines.lines().map(move |it| (code_in(it), word.to_lowercase()))).collect()
+    let overview = page.split_once("id=\"checked\"").unwrap().1.split_once("</ul>").unwrap().0;
+    let items = overview.split("<li><b>").skip(1).map(|item| item.split_once("</b>").unwrap());
+    items.map(|(word, title)| (code_in(title), word.into())).collect()
 }
 
 fn of_column(table: &str, column: usize) -> Words {

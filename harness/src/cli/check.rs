@@ -91,7 +91,7 @@ pub(crate) struct Check {
     #[command(flatten)]
     processes: Processes,
     /// Deliver the messages that can no longer change a node in one order only. The verdicts stay the
-    /// same, and a counterexample may not be the shortest.
+    /// same, and a counterexample may not be the shortest. It works with --svg, and not with --html.
     #[arg(long, conflicts_with_all = ["list", "html"])]
     partial_order: bool,
     /// Stop exploring a world at its first violation.

@@ -238,7 +238,7 @@ fn violated_by(run: &Run) -> String {
         Evidence::Sampled => " in the sample",
         _ => " so far",
     };
-    names + limit + if run.findings.has_untried_part { " (not all was tried)" } else { "" }
+    names + limit + if run.findings.has_untried_part { " (no run reaches one part of the world)" } else { "" }
 }
 
 /// Returns what is violated and on which evidence, as the first paragraph of a world's page.
@@ -260,10 +260,12 @@ fn overview(run: &Run) -> String {
     let mut items = String::new();
     for (word, properties) in run.groups() {
         for property in properties {
-            let surprise = if property.is_expected { "" } else { " (not expected)" };
-            items += &item(&format!("{word}{surprise}"), &property_in_words(&property.name));
+            let surprise = if property.is_expected { "" } else { ", NOT EXPECTED" };
+            items += &item(word, &(property_in_words(&property.name) + surprise));
         }
     }
+    items += "</ul>\n<ul>\n";
+    items.extend(run.checked.questions.iter().map(|question| item("question", &run.sentence(question))));
     items.extend(run.notes().iter().map(|(label, note)| item(label, note)));
     format!(
         "<h2 id=\"checked\">What was checked</h2>\n<p>{}</p>\n\
@@ -284,7 +286,8 @@ fn world(shown @ Shown { run, .. }: &Shown) -> String {
     let (found, not_found): (Vec<_>, Vec<_>) =
         c.questions.iter().partition(|question| question.steps.is_some());
     for question in found.into_iter().chain(not_found) {
-        let _ = writeln!(body, "<h2>{}</h2>", escaped(&run.sentence(question)));
+        let surprise = if question.expected { "" } else { "NOT EXPECTED: " };
+        let _ = writeln!(body, "<h2>{surprise}{}</h2>", escaped(&run.sentence(question)));
         body.extend(question.own_story().map(|story| figure(run, &question.name, story)));
         let _ = writeln!(body, "<p>The question was: <code>{}</code></p>", escaped(&question.state));
     }
@@ -363,6 +366,13 @@ pub(super) mod tests {
             lines[1..3],
             ["<h2 id=\"S6\">Counterexample: k was written; a GET at A finds nil</h2>", "<figure>"]
         );
+    }
+
+    #[test]
+    fn an_unexpected_answer_is_marked() {
+        let text = "like = 'abort-during-ask'\n[[reach]]\nstate = 'B.claims(1)'\nexpect = 'yes'";
+        let page = world(&shown(&Scenario::parse(text).expect("a world")));
+        assert!(page.contains("<h2>NOT EXPECTED: can't happen"), "{page}");
     }
 
     #[test]

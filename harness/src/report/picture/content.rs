@@ -37,11 +37,12 @@ pub(super) fn routine_steps(story: &Story, sequence: &Sequence, from: usize) -> 
     steps.skip(from).take_while(|(event, step)| is_routine(event, step)).count()
 }
 
-/// Whether a step is no fault and no command, and changes no key and no node's own role or slots.
+/// Whether a step is no fault, repair or command, and changes no key and no node's own role or slots.
 fn is_routine(event: &Event, step: &Interaction) -> bool {
     let is_own =
         |change: &Change| change.topic == Topic::Own && ["role", "slots"].contains(&change.name.as_str());
     !event.is_fault
+        && !step.concerns_fault
         && step.messages.iter().all(|message| message.channel != Channel::Command)
         && event
             .changes
@@ -108,6 +109,7 @@ fn new_value(change: &Change) -> &str {
 fn in_short(changes: &[Change]) -> String {
     let now = |change: &Change| match change.name.as_str() {
         "" | "role" | "status" => new_value(change).to_string(),
+        "failure reports" => format!("suspected by {}", new_value(change)),
         "slots" => format!("slots {}", as_set(new_value(change))),
         name => format!("{name} {}", new_value(change)),
     };

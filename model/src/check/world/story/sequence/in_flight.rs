@@ -208,7 +208,7 @@ impl World {
             What::Parked(id) => {
                 let header = &self.contents.headers.get(id).header;
                 let kind = if is_reply(item.link) { "PONG" } else { "PING" };
-                format!("{kind} (epoch {}, slots {:?})", header.config_epoch, header.slots)
+                format!("stale {kind} (epoch {}, slots {:?})", header.config_epoch, header.slots)
             }
             other => self.tell_item(other),
         };

@@ -25,6 +25,8 @@ pub struct Interaction {
     pub at: Option<Participant>,
     /// What happens there, unless the messages say all of it.
     pub action: Option<String>,
+    /// Whether a fault begins, goes on or ends, as when a partition heals or a node restarts.
+    pub concerns_fault: bool,
     /// The messages that arrive or are lost, in their order.
     pub messages: Vec<Transmission>,
 }
@@ -111,7 +113,7 @@ impl From<&Story> for Sequence {
 
 impl From<Transmission> for Interaction {
     fn from(message: Transmission) -> Self {
-        Self { at: Some(message.to.clone()), action: None, messages: vec![message] }
+        Self { at: Some(message.to.clone()), messages: vec![message], ..Self::default() }
     }
 }
 

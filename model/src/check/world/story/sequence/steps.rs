@@ -3,7 +3,7 @@
 use super::in_flight::{InFlight, Queue};
 use super::{Channel, Interaction, Participant, Transmission};
 use crate::check::environment::methods::*;
-use crate::check::explore::PathStep;
+use crate::check::explore::{PathStep, StepKind};
 use crate::check::scenario::ScriptStep;
 use crate::check::world::events::held_replies::TimeLimit;
 use crate::check::world::events::jobs::JobStep;
@@ -46,6 +46,8 @@ impl World {
             | Move::Job(JobStep::Delivers { stalls: true, .. }) => Some(self.tell(s, what)),
             _ => interaction.messages.is_empty().then(|| self.tell(s, what)),
         };
+        interaction.concerns_fault = step.kind == StepKind::Fault
+            || matches!(what, Move::Fault(_) | Move::Restart { .. } | Move::OperatorReturns { .. });
         // A world may deliver an UPDATE within the step that sends it.
         for receiver in acted.iter().skip(1) {
             if let In::Message(id) = receiver.input {
