@@ -27,7 +27,7 @@ fn a_majority_detects_a_failed_master() {
         ]
         [faults]
         deaths = { times = 1, nodes = ["A"] }
-        early_pfail = { times = 1, links = ["B -> A"] }
+        early_pfail = { times = 1, links = ["B -> A"] }  # B suspects A although A runs
         [[reach]]
         name = "B and C both mark A FAIL"
         state = "B.sees(A).fail && C.sees(A).fail"

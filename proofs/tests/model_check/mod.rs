@@ -26,15 +26,20 @@ fn world(cluster: &str, events: &str, properties: &[Property]) -> World {
     World::new(scenario.expect("the text of a world")).expect("a world")
 }
 
-/// Returns the steps of the counterexample to a property, in words.
+/// Returns the steps to the first state that violates a property, in words. Stateright's path can go
+/// on beyond that state.
 fn counterexample(checker: &impl Checker<World>, property: &'static str) -> Vec<String> {
+    let world = checker.model();
+    let holds = world.property(property).condition;
     let path = checker.assert_any_discovery(property).into_vec();
-    path.iter().filter_map(|(state, step)| Some(checker.model().tell_step(state, step.as_ref()?))).collect()
+    let before = path.iter().take_while(|(state, _)| holds(world, state));
+    before.filter_map(|(state, step)| Some(world.tell_step(state, step.as_ref()?))).collect()
 }
 
 /// Prints the number of states, each verdict, and the longest of the counterexamples.
 #[expect(clippy::print_stdout, reason = "the README's command shows this")]
 fn print_verdicts(checker: &impl Checker<World>, properties: &[Property]) {
+    // A search that a bound of the world has cut off would show nothing.
     checker.assert_no_discovery(COMPLETE);
     let world = checker.model();
     let mut text = format!(

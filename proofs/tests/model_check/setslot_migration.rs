@@ -16,7 +16,7 @@ const CLUSTER: &str = r#"
         { name = "B", epoch = 2, slots = [2] },
         { name = "C", epoch = 3, slots = [3] },
     ]
-    key = [{ name = "k", slot = 1, at = "A", exists = "either" }]
+    key = [{ name = "k", slot = 1, at = "A", exists = "either" }]  # runs begin with k and without it
     clients = 1
 "#;
 
