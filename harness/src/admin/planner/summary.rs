@@ -60,7 +60,8 @@ impl Report {
         lines.extend(list("Without a full result", &open, MAX_OTHERS));
         match &self.theorem {
             Some(theorem) if theorem.applies => lines.push(format!(
-                "The hand-over's theorem applies: {} assumptions hold here, and no plan can check {} more (--verbose).",
+                "The hand-over's theorem applies: {} assumptions hold here, and no plan can check {} more (--verbose). \
+                 It does not follow a write: that keys survive rests on model checks and tests of other clusters.",
                 theorem.checked.len(),
                 theorem.not_checkable.len()
             )),
