@@ -32,7 +32,7 @@ fn stories_are_cached_while_they_fit_and_untried_ones_are_no_success() -> io::Re
     let first = find()?;
     says(&first, &["**0 of 2 (0.0 %) happen step by step**", "2 were not tried"]);
     assert!(!first.stdout.contains("cache"), "{}", first.text());
-    says(&find()?, &["The stories of 1 worlds come from the cache."]);
+    says(&find()?, &["The runs of 1 worlds come from the cache."]);
     let file = only_file(cache.path(), "json")?;
     std::fs::write(&file, std::fs::read_to_string(&file)?.replace("MIGRATING B", "MIGRATING A"))?;
     assert_eq!(find()?.stdout, first.stdout);

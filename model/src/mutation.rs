@@ -65,8 +65,8 @@ pub enum Mutation {
     /// If another node answers at the address of a known peer, the entry of the peer gets the name
     /// of that node. Breaks: separate clusters never merge (S13).
     AcceptsForeignName,
-    /// A node sends a MEET to each unknown node that gossip names, at the address in the gossip
-    /// (S13; Redis before 5.0.10 and 6.0.5).
+    /// A node sends a MEET to each unknown node that gossip names, at the address in the gossip (as
+    /// in Redis before 5.0.10 and 6.0.5). Breaks: separate clusters never merge (S13).
     GossipMeetsUnknown,
     /// MIGRATE does not delete the key at the source. Breaks: a key is on at most one master (S7).
     MigrateKeepsKey,
@@ -76,8 +76,8 @@ pub enum Mutation {
     /// A master votes although it has voted in this epoch. Breaks: a master votes at most once per
     /// epoch (S2).
     VotesTwice,
-    /// A master does not make its vote durable before it sends it (S2; Redis before 3.2.12 and
-    /// 4.0.9).
+    /// A master does not make its vote durable before it sends it (as in Redis before 3.2.12 and
+    /// 4.0.9). Breaks: a master votes at most once per epoch (S2).
     VoteIsNotDurable,
     /// A master sends each vote twice. Breaks: an election has one winner with a majority (S3).
     SendsVoteTwice,
@@ -120,10 +120,11 @@ pub enum Mutation {
     /// A promoted replica refuses PSYNC, as if it still had no connection with a master. Breaks:
     /// replicas catch up (L8).
     RefusesAfterPromotion,
-    /// A replica that has dropped its data for a dump may be elected (S18; Slotproof 58f4022).
+    /// A replica that has dropped its data for a dump may be elected (as in Slotproof 58f4022).
+    /// Breaks: the master serves each confirmed write (S18).
     ElectedWhileEmpty,
     /// In a manual failover, a replica compares its offset with that of a master to which it is not
-    /// connected (S6; Slotproof 58f4022).
+    /// connected (as in Slotproof 58f4022). Breaks: clients find every key (S6).
     TakesOverWithoutLink,
     /// A master that is asked to stop all writes notes that, and does not emit the effect. Breaks:
     /// a node's effects match its state (S16); clients find every key (S6).
@@ -218,9 +219,11 @@ pub enum Mutation {
     /// A master does not remember which replica has replaced it, and leaves its shard with a slot that has
     /// moved (Slotproof b8132e00).
     ForgetsSuccessor,
-    /// The target proposes a move although its data files lack the keys (S6; Slotproof b8132e00 with snapshots).
+    /// The target proposes a move although its data files lack the keys (as in Slotproof b8132e00
+    /// with snapshots). Breaks: clients find every key (S6).
     ProposesBeforeFiles,
-    /// A replica drops its data for a dump while a forced failover waits for votes (S18; Slotproof b8132e00).
+    /// A replica drops its data for a dump while a forced failover waits for votes (as in Slotproof
+    /// b8132e00). Breaks: the master serves each confirmed write (S18).
     LoadsDuringFailover,
 }
 

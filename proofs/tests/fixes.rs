@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use slotproof_model::check::compare::{Compared, Comparison, Shift};
+use slotproof_model::check::meanings::property_in_words;
 use slotproof_model::check::questions::Asks;
 use slotproof_model::check::scenario::{BUILT_IN, Evidence, Expect, Scenario};
 use slotproof_model::check::world::{Findings, Standing, World};
@@ -328,13 +329,15 @@ impl Fix {
             for name in it.with(Shift::StillViolated) {
                 let [before, after] = [&it.before, &it.after].map(|it| it.result(name)?.steps);
                 if after < before {
-                    shorter.push(format!("{} {name}", it.world));
+                    shorter.push(format!("{}: {}", it.world, property_in_words(name)));
                 }
             }
         }
         let mut text = format!("{} with {}\n\n{found}\n", self.text("rules"), self.change());
         let sampled = Vec::from_iter(walked.iter().map(|it| format!("{} {}", it.world, it.rested)));
-        let new = walked.iter().flat_map(|it| it.new.iter().map(|name| format!("{} {name}", it.world)));
+        let new = walked
+            .iter()
+            .flat_map(|it| it.new.iter().map(|name| format!("{}: {}", it.world, property_in_words(name))));
         for (heading, list) in [
             ("still violated, and in fewer steps", shorter),
             ("searched", names),
@@ -354,8 +357,8 @@ impl Fix {
         let (own, others) = found.worlds.split_at(faults.len());
         let result = own.iter().zip(&faults).map(|(it, (world, gone))| {
             match &[it.with(Shift::StillViolated), it.still_violated_unlisted()].concat()[..] {
-                [] => format!("`{world}`: {}", gone.join(", ")),
-                stays => format!("`{world}`: {} (stays: {})", gone.join(", "), stays.join(", ")),
+                [] => format!("`{world}`: {}", in_words(gone)),
+                stays => format!("`{world}`: {} (stays: {})", in_words(gone), in_words(stays)),
             }
         });
         let result = Vec::from_iter(result).join("; ");
@@ -367,11 +370,11 @@ impl Fix {
             let mut names = Vec::from_iter(shifts.map(|it| it.0.as_str()));
             names.extend(it.doubts.first().map(|_| "in doubt"));
             if !names.is_empty() {
-                worse.push(format!("`{}`: {}", it.world, names.join(", ")));
+                worse.push(format!("`{}`: {}", it.world, in_words(&names)));
             }
         }
         for it in walked.iter().filter(|it| !it.new.is_empty()) {
-            worse.push(format!("`{}`, in a walk: {}", it.world, it.new.join(", ")));
+            worse.push(format!("`{}`, in a walk: {}", it.world, in_words(&it.new)));
         }
         let worse = if worse.is_empty() { "none found".into() } else { worse.join("; ") };
         let [whole, sampled, cut] = [Evidence::Explored, Evidence::Sampled, Evidence::CutOff]
@@ -380,6 +383,10 @@ impl Fix {
         let worlds = format!("[{whole} / {cut} / {sampled}]({report})");
         format!("| [{finding}]({finding}/README.md) | {} | {result} | {worse} | {worlds} |", self.change())
     }
+}
+
+fn in_words(properties: &[impl AsRef<str>]) -> String {
+    Vec::from_iter(properties.iter().map(|name| property_in_words(name.as_ref()))).join(", ")
 }
 
 /// Builds a changed world. Without a rule and a property it keeps its reductions.

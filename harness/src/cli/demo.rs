@@ -94,7 +94,9 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
         out::line(format_args!("   {description}\n      {}", verdict(&run, property)));
         good &= run.status == Status::AsExpected;
     }
-    out::line("\n2. Check the specification of the hand-over, Slotproof's own protocol for moving slots.");
+    out::line(
+        "\n2. Check the specification of the hand-over, Slotproof's own protocol that replaces SETSLOT moves.",
+    );
     good &= super::prove::in_short()?;
     out::line(format_args!(
         "\n3. Reshard a cluster of real Slotproof servers while clients use it, and kill processes (random seed {}).",
@@ -134,7 +136,9 @@ fn all(args: &Demo) -> Result<bool, Box<dyn std::error::Error>> {
         }
     }
     out::line(if good { "\nEverything is as expected." } else { "\nNOT everything is as expected." });
-    out::line("To see the steps that lose the key k, run: cargo run -p slotproof -- check abort-during-ask");
+    let tool = if std::env::var_os("CARGO").is_some() { "cargo run -p slotproof --" } else { "slotproof" };
+    out::line(format_args!("To read about a code such as (L3), run: {tool} explain L3"));
+    out::line(format_args!("To see the steps that lose the key k, run: {tool} check abort-during-ask"));
     out::line("Then follow docs/tutorial.md, which finds a lost write in Redis 8.8 and checks a fix.");
     Ok(good)
 }
@@ -145,7 +149,9 @@ fn verdict(run: &Run, property: &str) -> String {
     let is_expected = run.status == Status::AsExpected && run.findings.evidence == Evidence::Explored;
     let result = run.checked.properties.iter().find(|result| result.name == property);
     match result.filter(|_| is_expected).map(|result| &result.complaint) {
-        Some(Some(complaint)) => format!("KNOWN BUG, found among {states} states: {complaint}."),
+        Some(Some(complaint)) => {
+            format!("KNOWN BUG of SETSLOT moves, found among {states} states: {complaint}.")
+        }
         Some(None) if run.checked.violated().next().is_none() => {
             format!("OK in all {states} states: {}.", property_in_words(property))
         }
@@ -157,7 +163,7 @@ fn verdict(run: &Run, property: &str) -> String {
 fn tell_clients(report: &DemoReport) {
     let (verdict, detours) = (&report.verdict, report.detours);
     out::line(format_args!(
-        "   Clients made {} writes, {} deletions and {} reads. {} requests were redirected, and {} got no reply.",
+        "   In all, clients made {} writes, {} deletions and {} reads. {} were redirected, and {} got no reply.",
         verdict.writes,
         verdict.deletions,
         verdict.reads,
@@ -169,7 +175,7 @@ fn tell_clients(report: &DemoReport) {
         return;
     }
     out::line(format_args!(
-        "   None of the {} writes and deletions that a replica had confirmed (WAIT) was lost.\n   No deleted key came back, and no read returned values out of order.",
+        "   For a sample of {} writes and deletions, a replica confirmed them (WAIT). None of these was lost.\n   No deleted key came back, and no read returned values out of order.",
         verdict.confirmed
     ));
     out::line(match verdict.excused.changes {

@@ -16,7 +16,7 @@ const NO_SOLVER: &str = "LEFT OUT: z3 was not found. Install it, or name another
 /// What a reader might take for proved, although no solver checks it.
 const LIMITS: [&str; 2] = [
     "No theorem follows a client's write: only model checks and tests show that writes survive a move.",
-    "That the three parts of the specification fit together is argued, and no solver checks it.",
+    "Voting, moving and repeated moves have separate proofs, and no solver checks that they fit together.",
 ];
 
 /// Prove theorems about the hand-over's specification, and check the code of the node against it.
@@ -127,7 +127,7 @@ pub(super) fn in_short() -> io::Result<bool> {
         let theorems = part.theorems().count();
         let result = match &solver {
             Some(solver) => solver.prove(part).map(|_| {
-                format!("The solver z3 proved {theorems} theorems about one part of the specification, for any number of replicas.")
+                format!("The solver z3 proved {theorems} theorems about how two shards move a slot, for any number of replicas.")
             }),
             None => part.small_model().explore().map_err(|story| story.to_string()).map(|states| {
                 format!("Nothing is proved without the solver z3. The {theorems} theorems hold in all {states} states of a small cluster.")

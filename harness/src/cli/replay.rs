@@ -59,7 +59,7 @@ pub(crate) struct Replay {
     #[arg(long, value_name = "NAME", requires = "live")]
     cluster_rules: Option<String>,
     /// Write the counterexample, its world and a log for each server into this directory. With
-    /// `--worlds` and `--walks`: each story from which the nodes differ, and its log [default:
+    /// `--worlds` and `--walks`: each run from which the nodes differ, and its log [default:
     /// slotproof-stories in the temporary directory].
     #[arg(long, value_name = "DIR", requires = "live", conflicts_with = "all")]
     keep: Option<PathBuf>,
@@ -73,7 +73,7 @@ pub(crate) struct Replay {
     /// With `--worlds`: end the search of a world at this number of states.
     #[arg(long, value_name = "N", default_value_t = 300_000, requires = "worlds", conflicts_with = "walks")]
     max_states: usize,
-    /// With `--worlds`: keep the stories in this directory, and do not explore a world again while they
+    /// With `--worlds`: keep the runs in this directory, and do not explore a world again while they
     /// fit it. Empty it after a change of the model, so that new counterexamples are found.
     #[arg(long, value_name = "DIR", requires = "worlds", conflicts_with = "walks")]
     cache: Option<PathBuf>,
@@ -86,13 +86,13 @@ pub(crate) struct Replay {
     /// With `--walks`: the seed of the random numbers [default: the time].
     #[arg(long, value_name = "N", requires = "walks")]
     seed: Option<u64>,
-    /// With `--worlds` or `--walks`: how often a story is tried while the nodes differ from it.
+    /// With `--worlds` or `--walks`: how often a run is tried while the nodes differ from it.
     #[arg(long, value_name = "N", default_value_t = 2, requires = "found", value_parser = clap::value_parser!(u8).range(1..))]
     attempts: u8,
     /// With `--all`, `--worlds` or `--walks`: only take worlds whose names begin with this text.
     #[arg(long, value_name = "TEXT", requires = "many", default_value = "", hide_default_value = true)]
     only: String,
-    /// With `--all`, `--worlds` or `--walks`: number of stories that are repeated at the same time.
+    /// With `--all`, `--worlds` or `--walks`: number of runs that are repeated at the same time.
     #[arg(long, value_name = "N", default_value_t = 4, requires = "many")]
     jobs: usize,
     /// Also write the results into this Markdown file, between a mark and `<!-- end -->`. The mark is

@@ -13,6 +13,11 @@ pub(super) fn known_bug(bug: &KnownBug) -> String {
     format!("{title} ({}{})", bug.hazard, fixed.unwrap_or_default())
 }
 
+/// Returns the title of a hazard, and then its code.
+pub(super) fn hazard(code: &str) -> String {
+    format!("{} ({code})", hazard_title(code).unwrap_or("Known bug"))
+}
+
 fn hazard_title(code: &str) -> Option<&'static str> {
     let heading = format!("## {code} ");
     HAZARDS.lines().find_map(|line| line.strip_prefix(&heading))

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::facts::AllFacts;
 use super::kind::{About, Kind, Level, kinds};
+use super::meanings;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{SavedViews, Survey};
 use crate::report::check::property_in_words;
@@ -157,6 +158,10 @@ impl fmt::Display for Finding {
         for code in &self.properties {
             let label = if self.level == Level::Fault { "Broken guarantee" } else { "Guarantee at risk" };
             writeln!(f, "    {label}: {}.", property_in_words(code))?;
+        }
+        if self.details.iter().all(|detail| detail.hazards.is_empty()) && !self.hazards.is_empty() {
+            let titles = Vec::from_iter(self.hazards.iter().map(|code| meanings::hazard(code)));
+            writeln!(f, "{}", wrapped_under(&[format!("    Related hazards: {}.", titles.join("; "))], 6))?;
         }
         writeln!(f, "    To do: {}.", self.remedy)?;
         let names: Vec<&str> = self.properties.iter().chain(&self.hazards).copied().collect();

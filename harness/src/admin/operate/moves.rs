@@ -133,7 +133,7 @@ fn propose(
     if let (Some(_), [first, ..]) = (choice.atomic, plan) {
         let ranges = ranges_text(&set_of(plan.iter().map(|it| it.slot))).replace(['[', ']'], "");
         console.say(format_args!(
-            "If this run is interrupted, add its login and --accept options to: slotproof cluster reshard {} --to {} --ranges {ranges}",
+            "If this run is interrupted, resume it with your login and --accept options and this command: slotproof cluster reshard {} --to {} --ranges {ranges}",
             quote(&survey.entry),
             first.to
         ));

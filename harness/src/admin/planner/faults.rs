@@ -54,7 +54,7 @@ impl Faults {
     /// Returns what a plan leaves out that has only hand-overs.
     pub(super) fn beyond_theorem(self) -> Vec<String> {
         let all = [
-            (true, "the loss of a shard or of half of a job's voters by more faults than the verdict names"),
+            (true, "further faults that destroy a whole shard, or half of the nodes that vote on a move"),
             (
                 self.crashes > 0 && self.power_failures > 0,
                 "such a loss by crashes and power failures together",

@@ -173,7 +173,7 @@ impl<'a> Moves<'a> {
             )),
             (Ok(Atomic::HandOver), None, _) if fixed.is_none() => Some((
                 atomic,
-                "these nodes have the hand-over, and --migration key-by-key plans the other method".into(),
+                "these nodes use the hand-over. To plan a move key by key, add --migration key-by-key".into(),
             )),
             (Ok(_), None, Some(why)) => {
                 Some((atomic, format!("key by key it would be refused, because {why}")))

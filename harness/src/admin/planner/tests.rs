@@ -560,10 +560,7 @@ fn a_world_that_breaks_a_property_of_the_checker_is_not_called_safe() {
     let report = studied(&snapshot, |_| vec![quiet.clone()]);
     says(
         &report,
-        &[
-            "\nUNKNOWN ",
-            "because the property that the effects of each step match the node's state (S16) is violated",
-        ],
+        &["\nUNKNOWN ", "because the property that a node's effects match its state (S16) is violated"],
     );
 }
 

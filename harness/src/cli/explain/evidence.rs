@@ -247,6 +247,6 @@ mod tests {
             "**not the same**, step 2",
             field(REPLAYED, "`fd-2-lost-ping`, no running node stays suspected (L6)"),
         );
-        assert!(differs.contains("The reason: the story depends on real time"), "{differs}");
+        assert!(differs.contains("The reason: the run depends on real time"), "{differs}");
     }
 }

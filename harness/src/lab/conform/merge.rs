@@ -485,20 +485,20 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "The model repeated {} steps from {} recordings of nodes in {:.2} s, with the same result in each.",
+            "The model repeated {} steps from {} traces of nodes in {:.2} s, with the same result in each.",
             self.steps,
             self.traces,
             self.took.as_secs_f64()
         )?;
         writeln!(
             f,
-            "{} received messages match their sender's recording; {} came from a sender that was not recording.",
+            "{} received messages match their sender's trace; for {} the sender's trace is missing or ends early.",
             self.frames, self.untraced
         )?;
         if !self.cut_off.is_empty() {
             writeln!(
                 f,
-                "{} of the recordings stopped early, as happens when a node is killed.",
+                "{} of the traces stopped early, as happens when a node is killed.",
                 self.cut_off.len()
             )?;
         }
@@ -529,7 +529,7 @@ impl fmt::Display for Report {
             if missing.is_empty() { "none".into() } else { missing.join("; ") }
         )?;
         if !self.cut_off.is_empty() {
-            writeln!(f, "recordings that stopped early: {}", self.cut_off.join(", "))?;
+            writeln!(f, "traces that stopped early: {}", self.cut_off.join(", "))?;
         }
         writeln!(f, "properties checked:")?;
         for code in ["S1", "S4", "S5", "S9"] {

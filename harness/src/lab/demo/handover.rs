@@ -46,7 +46,7 @@ pub(super) fn reshard(
     };
     let gap = kill_master_when(cluster, VICTIM, cue).map_err(with_log)?.took;
     told(&format!(
-        "Killed the master that gives slots away in the second hand-over, when that was {}.",
+        "When the second hand-over was {}, killed the master that gives the slots away.",
         phase.doing()
     ));
     told(&replaced(gap));

@@ -130,7 +130,7 @@ fn replay_story(text: &str, told: &Told, setups: &[Servers]) -> io::Result<Row> 
                 row.verdicts.push(verdict);
                 break;
             }
-            log += &format!("\n{verdict}\nThe story needs real time, so it is tried again.\n\n");
+            log += &format!("\n{verdict}\nThe run needs real time, so it is tried again.\n\n");
         }
         row.logs.push(log);
     }

@@ -130,7 +130,7 @@ impl fmt::Display for Verdict {
                 f.write_str("There is nothing to replay: under the rules of this server the property holds.")
             }
             Self::Differs { step: 0, why } => {
-                write!(f, "The real nodes do not begin as the story does: {why}")
+                write!(f, "The real nodes do not begin as the model does: {why}")
             }
             Self::Differs { step, why } => {
                 write!(f, "The real nodes did NOT do the same, at step {step}: {why}")
@@ -200,7 +200,7 @@ pub fn live_on(
             Ok(Some((world, told, path))) => match live_on(&world, &told, &path, servers, tell) {
                 Verdict::Same => Verdict::SameUnderRedis,
                 Verdict::Differs { step, why } => {
-                    Verdict::Differs { step, why: format!("{why} (in the story for the rules {rules})") }
+                    Verdict::Differs { step, why: format!("{why} (in the run for the rules {rules})") }
                 }
                 other => other,
             },
@@ -234,7 +234,7 @@ pub fn live_on(
             Err(trouble) => return trouble.at(0),
         };
         player.jobs.timers.stretch = stretches.next().unwrap_or(1);
-        tell("     0  the nodes run, and show what the story begins with");
+        tell("     0  the nodes run, and are in the initial state");
         let mut verdict = play(&mut player, told, tell);
         if is_walk && verdict.is_same() {
             verdict =

@@ -38,7 +38,7 @@ pub struct Replayed {
     max_states: usize,
 }
 
-/// The stories of one world, as the cache has them.
+/// The runs of one world, as the cache has them.
 #[derive(Serialize, Deserialize)]
 struct Found {
     is_finished: bool,
@@ -157,7 +157,7 @@ impl Replayed {
             "- Worlds: {explored} explored up to {max_states} states each. {repeated} more equal one of them under these rules."
         );
         if self.cached > 0 {
-            let _ = writeln!(text, "- The stories of {} worlds come from the cache.", self.cached);
+            let _ = writeln!(text, "- The runs of {} worlds come from the cache.", self.cached);
         }
         if !self.cut_off.is_empty() {
             let (count, names) = (self.cut_off.len(), self.cut_off.join("`, `"));
