@@ -144,7 +144,7 @@ pub(super) fn width_of(lines: &[String]) -> usize {
     lines.iter().map(|line| line.chars().count()).max().unwrap_or(0) * CHARACTER
 }
 
-/// Splits a text into lines of at most `width` characters. Longer words are cut.
+/// Splits a text into lines of at most `width` characters. Longer words are cut, after a hyphen if possible.
 pub(super) fn wrapped(text: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split_whitespace() {
@@ -154,7 +154,8 @@ pub(super) fn wrapped(text: &str, width: usize) -> Vec<String> {
             lines.push(String::new());
         }
         while word.len() > width {
-            let rest = word.split_off(width);
+            let hyphen = word[..width].iter().rposition(|c| *c == '-');
+            let rest = word.split_off(hyphen.map_or(width, |at| at + 1));
             lines.last_mut().expect("a line").extend(word);
             lines.push(String::new());
             word = rest;

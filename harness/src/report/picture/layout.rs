@@ -238,7 +238,7 @@ impl<'a> Diagram<'a> {
         let to_x = if goes_right { receiver_x - short_by } else { receiver_x + short_by };
         let gap_x = if goes_right { sender.end } else { sender.start };
         let delay =
-            self.sent_y(message.sent).map(|sent_y| Delay { sent_y, track_x: self.free_track(gap_x, sent_y) });
+            self.sent_y(message).map(|sent_y| Delay { sent_y, track_x: self.free_track(gap_x, sent_y) });
 
         // The label stands above the arrow's last part. If that is short, the label goes on beyond it.
         let start_x = delay.map_or(from_x, |delay| delay.track_x);
@@ -262,13 +262,14 @@ impl<'a> Diagram<'a> {
     }
 
     /// Returns where a message begins if another step has happened since it was sent. One from
-    /// the previous step is level, unless it would then seem to overtake another one from that step.
-    fn sent_y(&self, sent: SentAt) -> Option<usize> {
+    /// the previous step is level, unless it would then seem to overtake another one from that step, or to
+    /// leave after the fault that loses it.
+    fn sent_y(&self, &Transmission { sent, is_lost, .. }: &Transmission) -> Option<usize> {
         let row = |step: usize| self.rows.get(step.checked_sub(1)?);
         let mut later = self.sequence.steps[self.rows.len() + 1..].iter().flat_map(|step| &step.messages);
         let has_follower = later.any(|message| message.sent == sent);
         match sent {
-            SentAt::In(step) if step < self.rows.len() || has_follower => Some(row(step)?.end - 5),
+            SentAt::In(step) if step < self.rows.len() || has_follower || is_lost => Some(row(step)?.end - 5),
             SentAt::Before(step) => Some(row(step)?.start - 5),
             _ => None,
         }

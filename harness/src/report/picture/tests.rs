@@ -108,6 +108,15 @@ fn a_late_message_begins_at_the_step_that_sent_it() {
 }
 
 #[test]
+fn a_lost_message_begins_before_the_fault() {
+    let (story, sequence) = run("gossip-2-reset", "L2");
+    let diagram = draw("", &story, &sequence);
+    let lost = messages(&sequence).zip(&diagram.routes).find(|((_, message), _)| message.is_lost);
+    let ((fault, _), route) = lost.expect("the MEET is lost");
+    assert!(route.delay.expect("a delay").sent_y < diagram.rows[fault - 1].start);
+}
+
+#[test]
 fn the_legend_explains_only_what_is_drawn() {
     let entries = ["reply", "cluster bus", "migration or replication", "never arrives", "injected fault"];
     let legend =
@@ -208,6 +217,7 @@ fn five_nodes_and_forty_steps_have_room() {
 #[test]
 fn lines_are_not_longer_than_they_may_be() {
     assert_eq!(wrapped("ab cd efghijk l", 5), ["ab cd", "efghi", "jk l"]);
+    assert_eq!(wrapped("ab-cdef", 5), ["ab-", "cdef"]);
     assert_eq!(wrapped("", 5), [""]);
     assert_eq!(escaped("a<b> & \"c\""), "a&lt;b&gt; &amp; &quot;c&quot;");
 }
