@@ -112,7 +112,7 @@ fn the_chart_has_the_figures_of_the_table_of_requests() -> io::Result<()> {
 fn the_demo_fits_fifty_lines_and_prints_those_of_the_readme() -> io::Result<()> {
     let output = shell(workplace()?.path(), "slotproof demo --keys 5000 --slots 60")?;
     let readme = fs::read_to_string(docs().join("../README.md"))?;
-    assert_shows(&output, &blocks(&readme, "text").next().expect("the demo's lines").replace('\n', "..."));
+    assert_shows(&output, &blocks(&readme, "text").next().expect("the demo's lines").replace('\n', " ..."));
     assert!(output.lines().count() <= 50 && !output.contains("NOT AS EXPECTED"), "{output}");
     Ok(())
 }

@@ -46,7 +46,7 @@ fn the_condition_of_a_verdict_stands_below_it_also_with_sixteen_masters() -> io:
             &both,
             "makes it (3 of 15; --verbose has all):",
             "as without a move. (14 more like it)",
-            "have moved there are lost",
+            "the moved keys are lost",
         ],
     );
     says(&out, &["\nNot covered:\n  - a permanent failure of a master without a replica"]);

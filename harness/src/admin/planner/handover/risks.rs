@@ -126,8 +126,7 @@ impl Risks<'_> {
         if target.len() == 1 {
             let before = if source.len() == 1 { "" } else { ", although their source has a replica" };
             warnings.push(format!(
-                "{to} has no replica. If it fails permanently, the keys that have moved there are \
-                 lost{before}"
+                "{to} has no replica. If it fails permanently, the moved keys are lost{before}"
             ));
         } else if target.len() < source.len() {
             warnings.push(format!(
