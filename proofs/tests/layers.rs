@@ -96,7 +96,8 @@ const LAYERS: &[Layers] = &[
         package: "harness",
         folder: "admin",
         order: "resp < reshard < manager < readiness < audit < planner < operate < backup",
-        exceptions: &[],
+        // These keep released paths.
+        exceptions: &["admin/manager/mod.rs -> operate", "admin/planner/mod.rs -> operate"],
     },
     Layers {
         package: "harness",

@@ -18,6 +18,8 @@ use super::{next, out};
 
 /// Time limit for one reply of a node, except for MIGRATE.
 const PATIENCE: Duration = Duration::from_secs(15);
+/// The exit status of a change that is complete, although data may be missing.
+const DATA_IN_DOUBT: u8 = 3;
 
 /// Create, check, change and repair a cluster of Slotproof, Valkey or Redis nodes.
 #[derive(Args, Debug)]
@@ -157,8 +159,11 @@ pub(crate) fn run(args: &Cluster) -> ExitCode {
             if let Some(next) = WayOn::of(&e).and_then(|way| args.next(way)) {
                 out::aside(next);
             }
-            let stopped = e.kind() == io::ErrorKind::Interrupted;
-            if stopped { ExitCode::from(INTERRUPTED) } else { ExitCode::FAILURE }
+            match e.kind() {
+                io::ErrorKind::Interrupted => ExitCode::from(INTERRUPTED),
+                _ if manager::is_doubt(&e) => ExitCode::from(DATA_IN_DOUBT),
+                _ => ExitCode::FAILURE,
+            }
         }
     }
 }
@@ -168,17 +173,17 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
     match &args.command {
         Command::Create { nodes, replicas, yes } => {
             let wanted = Create { nodes: nodes.clone(), replicas: *replicas, yes: *yes };
-            manager::create(console, &wanted, &access)
+            operate::create(console, &wanted, &access)
         }
         Command::Check { at, search_multiple_owners } => {
             manager::check(console, &at.address(), &access, *search_multiple_owners)
         }
         Command::Info { at } => manager::info(console, &at.address(), &access),
         Command::AddNode { node, entry, role } => {
-            manager::add_node(console, &role.wanted(node, entry), &access)
+            operate::add_node(console, &role.wanted(node, entry), &access)
         }
         Command::DelNode { words } => match &words[..] {
-            [entry @ .., node] => manager::del_node(console, &entry.join(":"), node, &access),
+            [entry @ .., node] => operate::del_node(console, &entry.join(":"), node, &access),
             [] => Ok(()),
         },
         Command::Reshard { at, how } => {
@@ -200,7 +205,7 @@ fn work(console: &mut Terminal, args: &Cluster) -> io::Result<()> {
             let (options, how) = how.options();
             operate::fix_with(console, &at.address(), &access, &options, &how)
         }
-        Command::Failover { at, how } => manager::failover(console, &at.address(), how.way(), &access),
+        Command::Failover { at, how } => operate::failover(console, &at.address(), how.way(), &access),
         Command::Replace(wanted) => {
             console.verbose = args.verbose;
             wanted.run(console, &access)

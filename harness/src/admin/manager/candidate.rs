@@ -38,7 +38,7 @@ impl Candidate {
     ///
     /// # Errors
     /// When the connection fails.
-    pub(super) fn ask(peer: &mut Peer) -> io::Result<Self> {
+    pub(crate) fn ask(peer: &mut Peer) -> io::Result<Self> {
         match Info::ask(peer, &["INFO", "replication"])? {
             Ok(info) => {
                 let server = Info::ask(peer, &["INFO"])?.unwrap_or_default();
@@ -90,7 +90,7 @@ impl Candidate {
 }
 
 /// Returns the rules of a node with these fields of INFO, if they are known.
-pub(super) fn rules(peer: &mut Peer, info: &Info) -> io::Result<Option<Rules>> {
+pub(crate) fn rules(peer: &mut Peer, info: &Info) -> io::Result<Option<Rules>> {
     Ok(match info.field("slotproof_version") {
         Some(_) => cluster_rules(peer, info)?.as_deref().and_then(Rules::named),
         None => info.version().map(|(product, version)| Rules::of(product, version).rules),

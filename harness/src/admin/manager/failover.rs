@@ -1,19 +1,12 @@
-//! `failover`: lets a replica replace its master. Also explains why a failed master has not been
-//! replaced.
+//! The kinds of a manual failover, and why a failed master has not been replaced.
 
-use std::collections::BTreeSet;
 use std::io;
-use std::time::Duration;
 
 use slotproof_model::NodeId;
 
-use super::candidate::{self, Candidate, Start};
-use super::info::Info;
+use super::candidate::{Candidate, Start};
 use super::masterless::is_empty_target;
-use super::survey::{Absent, Member, Survey};
-use super::{Console, failed, jobs, old_votes, quote, within};
-use crate::admin::reshard::{Access, Peer};
-use crate::admin::resp::info_field;
+use super::{Absent, Console, Survey};
 
 /// How a replica replaces its master.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,194 +21,13 @@ pub enum Way {
 }
 
 impl Way {
-    fn words(self) -> &'static [&'static str] {
+    pub(crate) fn words(self) -> &'static [&'static str] {
         match self {
             Self::Agreed => &["CLUSTER", "FAILOVER"],
             Self::Force => &["CLUSTER", "FAILOVER", "FORCE"],
             Self::Takeover => &["CLUSTER", "FAILOVER", "TAKEOVER"],
         }
     }
-}
-
-/// How long to wait for the replica. A node ends an unsuccessful manual failover after five
-/// seconds.
-const LIMIT: Duration = Duration::from_secs(7);
-/// How long to wait for a replica's link to its master.
-const SYNCHRONISATION: Duration = Duration::from_secs(60);
-
-/// Lets the replica at `entry` (`host:port`) replace its master, and waits until it has. If it does
-/// not do so in time and no cause can be found, an agreed failover is tried once more.
-///
-/// An agreed failover first waits for the replica's link to its master. A Redis replica that has ever asked
-/// for votes is tried only once, after a wait of four node timeouts.
-///
-/// # Errors
-/// When an agreed failover could lose keys. When the replica refuses, does not become a master in time, or
-/// does so at an old epoch. The error names the cause if it can be found.
-pub fn failover(console: &mut dyn Console, entry: &str, way: Way, access: &Access) -> io::Result<()> {
-    let mut survey = Survey::take(entry, access)?;
-    let id = survey.members.first().map(|m| m.id).ok_or_else(|| failed("no node answers"))?;
-    // Without this answer, neither the data of the replica nor the result could be checked.
-    field(survey.peer(&id)?, &["INFO", "replication"], "role")?;
-    let attempts = if way == Way::Agreed { 2 } else { 1 };
-    for attempt in 1..=attempts {
-        if attempt > 1 {
-            console.say(format_args!("[WARNING] {entry} did not become a master. Trying once more."));
-        }
-        // A master refuses the command itself.
-        if let Some(master) = survey.member(&id).and_then(|m| m.master) {
-            match way {
-                Way::Agreed => prepare(console, &mut survey, id, master)?,
-                Way::Force | Way::Takeover => warn(console, &mut survey, id, way)?,
-            }
-        }
-        // A takeover has no election, and may keep its epoch.
-        let replaced = config_epoch(survey.peer(&id)?)?.filter(|_| way != Way::Takeover);
-        survey.peer(&id)?.command(way.words())?;
-        let peer = survey.peer(&id)?;
-        let is_master = || Ok(field(peer, &["INFO", "replication"], "role")?.as_deref() == Some("master"));
-        if within(LIMIT, is_master)? {
-            if replaced.zip(config_epoch(survey.peer(&id)?)?).is_some_and(|(replaced, own)| own <= replaced) {
-                return Err(failed(format!(
-                    "{entry} was promoted by the votes of its last election, at an old epoch. It will lose the slots \
-                     again, with the writes that it confirms until then"
-                )));
-            }
-            console.say(format_args!("[OK] {entry} is a master now."));
-            return Ok(());
-        }
-        if let Some(why) = obstacle(&mut survey, &id, Start::Command)? {
-            return Err(failed(format!("{entry} did not become a master: {why}")));
-        }
-        // Such a replica does not ask again so soon.
-        if old_votes::are_possible(survey.peer(&id)?)? {
-            break;
-        }
-    }
-    Err(failed(format!("{entry} did not become a master: its log and those of the masters say why")))
-}
-
-/// Waits until an agreed failover loses nothing. Fails if waiting does not help.
-fn prepare(
-    console: &mut dyn Console,
-    survey: &mut Survey,
-    replica: NodeId,
-    master: NodeId,
-) -> io::Result<()> {
-    let entry = survey.entry.clone();
-    // The master would stop its writes for a replica that cannot catch up with it.
-    if let Some(why) = Candidate::ask(survey.peer(&replica)?)?.unapplied {
-        return Err(failed(format!("{entry} cannot replace its master: {why}")));
-    }
-    let has_link = is_linked(survey.peer(&replica)?)?;
-    if survey.member(&master).is_none() && (!has_link || survey.is_suspected(&master)) {
-        return Err(failed(format!("the master of {entry} seems to be down. --force does not wait for it")));
-    }
-    if !has_link {
-        await_link(console, survey.peer(&replica)?)?;
-    }
-    if old_votes::are_possible(survey.peer(&replica)?)? {
-        old_votes::outwait(console, survey.peer(&replica)?)?;
-    }
-    *survey = survey.again()?;
-    if let Some(absent) = survey.absent.iter().find(|it| it.id == master) {
-        console.say(format_args!(
-            "[WARNING] Only other nodes can tell whether slots of the master move: {}",
-            absent.why
-        ));
-    }
-    // A failover during a job can lose keys (H01, H02), and its pause can crash a Valkey target.
-    jobs::none_at(console, survey, master)?;
-    if let Some(slot) = unknown_open_slot(survey, replica, master)? {
-        return Err(failed(format!(
-            "slot {slot} is open at the master, and {entry} does not know that. Clients could lose its \
-             keys, so no failover was requested. Wait for the move, or finish it: slotproof cluster fix {}",
-            quote(&entry)
-        )));
-    }
-    let has_that_master = survey.member(&replica).is_some_and(|it| it.master == Some(master));
-    match has_that_master && is_linked(survey.peer(&replica)?)? {
-        true => Ok(()),
-        false => Err(failed(format!("{entry} has lost its master meanwhile, so no failover was requested"))),
-    }
-}
-
-/// Without a link the replica may have none of the data, and still the offset of its master (H92).
-fn await_link(console: &mut dyn Console, replica: &mut Peer) -> io::Result<()> {
-    let at = replica.address();
-    console.say(format_args!(">>> Waiting until {at} has the data of its master"));
-    let has_link = within(SYNCHRONISATION, || match console.stopped() {
-        true => Err(io::Error::new(io::ErrorKind::Interrupted, "stopped: the failover has not begun")),
-        false => is_linked(replica),
-    })?;
-    has_link.then_some(()).ok_or_else(|| {
-        failed(format!(
-            "{at} has no link to its master after {SYNCHRONISATION:?}, so it may lack all keys. No failover was \
-             requested. Run this command again when its INFO shows master_link_status:up"
-        ))
-    })
-}
-
-fn is_linked(replica: &mut Peer) -> io::Result<bool> {
-    Ok(field(replica, &["INFO", "replication"], "master_link_status")?.as_deref() == Some("up"))
-}
-
-/// Returns an open slot of the master whose move the replica would not continue (H11).
-fn unknown_open_slot(survey: &mut Survey, replica: NodeId, master: NodeId) -> io::Result<Option<u64>> {
-    let shown = open_slots(survey, replica);
-    let Some(&(slot, ..)) = open_slots(survey, master).difference(&shown).next() else { return Ok(None) };
-    // With this rule the slots are in the stream, and the replica shows only one that it lacks.
-    for id in [replica, master] {
-        let Ok(peer) = survey.peer(&id) else { return Ok(Some(slot.into())) };
-        let info = Info::ask(peer, &["INFO"])?.unwrap_or_default();
-        if !candidate::rules(peer, &info)?.is_some_and(|rules| rules.replicas_know_open_slots) {
-            return Ok(Some(slot.into()));
-        }
-        if let Some(slot) = info.number("replica_lacks_open_slot") {
-            return Ok(Some(slot));
-        }
-    }
-    Ok(None)
-}
-
-/// Returns the open slots of a node, each with the other node and whether it leaves. For a node that does
-/// not answer, the other nodes tell.
-fn open_slots(survey: &Survey, id: NodeId) -> BTreeSet<(u16, NodeId, bool)> {
-    let of = |node: &Member| -> Vec<(u16, NodeId, bool)> {
-        let migrating = node.migrating.iter().map(|(slot, target)| (*slot, *target, true));
-        migrating.chain(node.importing.iter().map(|(slot, source)| (*slot, *source, false))).collect()
-    };
-    if let Some(node) = survey.member(&id) {
-        return of(node).into_iter().collect();
-    }
-    let other_ends = |other: &Member| -> Vec<(u16, NodeId, bool)> {
-        let open = of(other).into_iter().filter(|(_, node, _)| *node == id);
-        open.map(|(slot, _, leaves)| (slot, other.id, !leaves)).collect()
-    };
-    survey.masters().flat_map(other_ends).collect()
-}
-
-/// Says how a failover without the master may lose more than its last writes.
-fn warn(console: &mut dyn Console, survey: &mut Survey, replica: NodeId, way: Way) -> io::Result<()> {
-    let entry = survey.entry.clone();
-    let peer = survey.peer(&replica)?;
-    if field(peer, &["INFO", "replication"], "master_link_down_since_seconds")?.as_deref() == Some("-1") {
-        console.say(format_args!(
-            "[WARNING] {entry} has not reached its master since its start, so it may lack all keys."
-        ));
-    }
-    if way == Way::Force && old_votes::are_possible(peer)? {
-        console.say(format_args!(
-            "[WARNING] If {entry} has asked for votes in the last two node timeouts, they may promote it only \
-             for a moment. The writes that it confirms then are lost."
-        ));
-    }
-    Ok(())
-}
-
-/// Returns the config epoch of a master, or that of a replica's master, unless the node refuses.
-fn config_epoch(peer: &mut Peer) -> io::Result<Option<u64>> {
-    Ok(Info::ask(peer, &["CLUSTER", "INFO"])?.ok().and_then(|info| info.number("cluster_my_epoch")))
 }
 
 /// Prints for each master that does not answer why no replica has replaced it.
@@ -241,13 +53,8 @@ pub(super) fn explain_missing_failovers(console: &mut dyn Console, survey: &mut 
 
 /// Returns what prevents the election of a replica, if that can be seen from outside. After the failure
 /// of a master it also says what is not known.
-fn obstacle(survey: &mut Survey, replica: &NodeId, start: Start) -> io::Result<Option<String>> {
+pub(crate) fn obstacle(survey: &mut Survey, replica: &NodeId, start: Start) -> io::Result<Option<String>> {
     let candidate = Candidate::ask(survey.peer(replica)?)?;
     let known = survey.member(replica).and_then(|replica| candidate.obstacle(survey, replica, start));
     Ok(known.or_else(|| candidate.doubt().filter(|_| start == Start::Failure)))
-}
-
-/// Returns a field of a reply that consists of `name:value` lines.
-fn field(peer: &mut Peer, words: &[&str], name: &str) -> io::Result<Option<String>> {
-    Ok(info_field(&peer.text(words)?, name).map(String::from))
 }

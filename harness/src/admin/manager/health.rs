@@ -7,10 +7,10 @@ use std::sync::Arc;
 use slotproof_model::recipe::{Diagnosis, Trouble};
 use slotproof_model::{NodeId, SLOTS, SlotSet};
 
-use super::create::left_unfinished;
 use super::failover::explain_missing_failovers;
 use super::hidden::{self, Hidden};
 use super::jobs::{Job, Jobs, shown};
+use super::newcomer::left_unfinished;
 use super::shell::quote;
 use super::survey::{Member, Survey, ranges_text, set_of};
 use super::{AGREEMENT, Console, failed, masterless, misplaced, within};

@@ -6,15 +6,15 @@ use slotproof_model::SLOTS;
 
 /// The roles of nodes. Each node is given by its position in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Roles {
+pub(crate) struct Roles {
     /// Masters, in the order in which they get slots.
-    pub(super) masters: Vec<usize>,
+    pub(crate) masters: Vec<usize>,
     /// Replicas, each with its master.
-    pub(super) replicas: Vec<(usize, usize)>,
+    pub(crate) replicas: Vec<(usize, usize)>,
 }
 
 /// Returns the first and the last slot of each master.
-pub(super) fn shares(masters: usize) -> Vec<(u16, u16)> {
+pub(crate) fn shares(masters: usize) -> Vec<(u16, u16)> {
     let each = f64::from(SLOTS) / masters as f64;
     let mut first = 0;
     (1..=masters)
@@ -29,7 +29,7 @@ pub(super) fn shares(masters: usize) -> Vec<(u16, u16)> {
 
 /// Chooses masters from all hosts in turn. The other nodes become replicas, if possible of masters
 /// on other hosts. The numbers of replicas of two masters differ by at most one.
-pub(super) fn roles(hosts: &[&str], masters: usize) -> Roles {
+pub(crate) fn roles(hosts: &[&str], masters: usize) -> Roles {
     let mut of_host: Vec<(&str, Vec<usize>)> = Vec::new();
     for (i, host) in hosts.iter().enumerate() {
         match of_host.iter_mut().find(|(h, _)| h == host) {
@@ -70,7 +70,7 @@ pub(super) fn roles(hosts: &[&str], masters: usize) -> Roles {
 
 /// Counts the replicas that are on the host of their master, and those that share a host with
 /// another replica of the same master.
-pub(super) fn offending(hosts: &[&str], roles: &Roles) -> (usize, usize) {
+pub(crate) fn offending(hosts: &[&str], roles: &Roles) -> (usize, usize) {
     let with_master = roles.replicas.iter().filter(|(r, m)| hosts[*r] == hosts[*m]).count();
     let mut groups: BTreeMap<(usize, &str), usize> = BTreeMap::new();
     for (replica, master) in &roles.replicas {

@@ -13,7 +13,7 @@ use slotproof_model::{Flags, NodeId, SlotSet};
 
 use super::info::Info;
 use super::survey::{Member, Survey, set_of};
-use super::{Console, JOINING, accepted, counted, failed, within};
+use super::{counted, failed};
 
 /// The greatest number of nodes in a chain of replicas. The rest of a longer chain is not read.
 const LONGEST: usize = 16;
@@ -91,9 +91,9 @@ pub(crate) fn links(survey: &Survey, shard: &[NodeId]) -> String {
 #[derive(Clone, Debug)]
 pub(crate) struct Promotion {
     /// The replica that becomes the master.
-    master: NodeId,
+    pub(crate) master: NodeId,
     /// The slots that it takes. No node owns them.
-    slots: SlotSet,
+    pub(crate) slots: SlotSet,
     /// The replicas that follow another node.
     others: Vec<NodeId>,
 }
@@ -155,58 +155,6 @@ impl Promotion {
         all.extend(self.others.iter().map(|id| (*id, format!("REPLICATE {}", self.master))));
         all
     }
-
-    /// Sends the commands. After each of them, all nodes must hear what the new master says.
-    ///
-    /// # Errors
-    /// When a node refuses, or does not hear of the new master.
-    pub(crate) fn carry_out(&self, survey: &mut Survey) -> io::Result<()> {
-        for (at, line) in self.commands() {
-            let words: Vec<&str> = ["CLUSTER"].into_iter().chain(line.split(' ')).collect();
-            survey.peer(&at)?.command(&words)?;
-            if !within(JOINING, || Ok(is_known(&survey.again()?, &self.master)))? {
-                let master = survey.called(&self.master);
-                return Err(failed(format!("{master} is a master, but not all nodes have heard of it")));
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Whether all nodes that answer know this master with its slots.
-fn is_known(survey: &Survey, master: &NodeId) -> bool {
-    let Some(own) = survey.member(master).filter(|m| m.is_master()) else { return false };
-    let mut seen = survey.members.iter().flat_map(|m| &m.view).filter(|n| n.id == *master);
-    seen.all(|n| n.flags.any(Flags::MASTER) && *n.slots == own.slots)
-}
-
-/// Gives each of these shards a master again.
-///
-/// # Errors
-/// When this is not accepted, or fails.
-pub(crate) fn promote(
-    console: &mut dyn Console,
-    survey: &mut Survey,
-    shards: &[Vec<NodeId>],
-    yes: bool,
-) -> io::Result<()> {
-    let chosen = promotions(survey, shards)?;
-    for (shard, promotion) in shards.iter().zip(&chosen) {
-        let (links, master) = (links(survey, shard), survey.called(&promotion.master));
-        console.say(format_args!(">>> Fixing a shard without a master: {links}."));
-        let takes = match promotion.slots.len() {
-            0 => String::new(),
-            slots => format!(", and takes {} without an owner", counted(slots, "slot")),
-        };
-        console.say(format_args!("{master} has the newest data. It becomes the master{takes}."));
-        let question =
-            "The other nodes of the shard copy its data. Do you want that? (type 'yes' to accept): ";
-        if !accepted(console, yes, question)? {
-            return Err(failed("the shard stays without a master, and clients do not find its keys"));
-        }
-        promotion.carry_out(survey)?;
-    }
-    Ok(())
 }
 
 /// Checks that no replica has keys of these slots. They have no owner, and no master has keys of

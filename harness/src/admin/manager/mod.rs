@@ -1,28 +1,27 @@
-//! The commands of an operator, with the words and questions of `redis-cli --cluster`: they
-//! inspect, create, extend and shrink clusters. [`operate`](super::operate) moves and repairs slots.
+//! Surveys a cluster, and reports its state in the words of `redis-cli --cluster`. The commands that
+//! change it are in [`operate`](super::operate).
 //!
 //! Nodes may run Slotproof or Redis, and are not trusted: an invalid reply becomes an error that
 //! names the node. This module moves no keys itself: [`Operator`](crate::admin::reshard::Operator) does.
 
-mod blacklist;
 pub(crate) mod candidate;
 pub(crate) mod choose;
-mod create;
 mod failover;
 pub(crate) mod health;
 pub(crate) mod hidden;
 pub(crate) mod jobs;
-mod layout;
+pub(crate) mod layout;
 pub(crate) mod masterless;
 mod members;
 pub(crate) mod misplaced;
 pub(crate) mod moved;
+mod newcomer;
 pub(crate) mod old_votes;
 pub(crate) mod outside;
 pub(crate) mod parallel;
 mod plan;
 mod refusal;
-mod removal;
+pub(crate) mod removal;
 pub(crate) mod replacement;
 mod saved;
 pub(crate) mod shell;
@@ -38,22 +37,23 @@ use crate::admin::reshard::Keep;
 pub(crate) use crate::admin::reshard::{info, limits};
 
 pub use choose::{Rebalance, Reshard};
-pub(crate) use create::left_unfinished;
-pub use create::{Create, create};
-pub use failover::{Way, failover};
+pub use failover::Way;
+pub(crate) use failover::obstacle;
 pub(crate) use health::wait_for_agreement;
 pub use health::{Health, OpenSlot, check, info};
-pub use members::{Add, NodeFilter, add_node, call};
-pub(crate) use members::{admit, replicate};
+pub use members::{Add, NodeFilter, call};
+pub(crate) use newcomer::{Newcomer, left_unfinished};
 pub use plan::{Transfer, balance, portions};
-pub use refusal::WayOn;
-pub use removal::del_node;
+pub use refusal::{WayOn, doubt, is_doubt};
 pub(crate) use removal::removable;
 pub use saved::SavedViews;
 pub use shell::quote;
 pub(crate) use strangers::{bus_port, introduce};
 pub use survey::{Absent, Member, Seen, Survey};
-pub(crate) use survey::{ranges_text, set_of};
+pub(crate) use survey::{enter, ranges_text, set_of};
+
+// The released paths.
+pub use crate::admin::operate::{Create, add_node, create, del_node, failover};
 
 /// The greatest number of slots that get a line each, in a proposal and after a job.
 pub const MAX_LISTED_SLOTS: usize = 64;

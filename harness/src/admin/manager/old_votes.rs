@@ -23,7 +23,7 @@ pub(crate) fn are_kept(rules: &Rules) -> bool {
 }
 
 /// Whether a node may have old votes, as far as it tells.
-pub(super) fn are_possible(peer: &mut Peer) -> io::Result<bool> {
+pub(crate) fn are_possible(peer: &mut Peer) -> io::Result<bool> {
     let info = Info::ask(peer, &["INFO"])?.unwrap_or_default();
     Ok(candidate::rules(peer, &info)?.is_none_or(|rules| are_kept(&rules)) && requests(peer)? != Ok(None))
 }
@@ -32,7 +32,7 @@ pub(super) fn are_possible(peer: &mut Peer) -> io::Result<bool> {
 ///
 /// # Errors
 /// When its node timeout is not known or grows, the operator stops the wait, or the replica begins another election.
-pub(super) fn outwait(console: &mut dyn Console, peer: &mut Peer) -> io::Result<()> {
+pub(crate) fn outwait(console: &mut dyn Console, peer: &mut Peer) -> io::Result<()> {
     let (at, before) = (peer.address(), requests(peer)?);
     let node_timeout = node_timeout_of(peer)?;
     // The votes count for one such time, and no election begins in the next one.

@@ -1,5 +1,5 @@
-//! The error of a change that was refused before its first step. It says how an operator can go on, so that a
-//! command line can print the next command.
+//! The errors of a change that a command line tells apart: a refusal before the first step, which
+//! says how to go on, and a doubt about the data after the last one.
 
 use std::{fmt, io};
 
@@ -39,3 +39,27 @@ impl fmt::Display for Refusal {
 }
 
 impl std::error::Error for Refusal {}
+
+/// The error of a change after which data may be missing.
+#[derive(Debug)]
+struct Doubt(String);
+
+/// Returns the error of a change that is complete, although keys or writes may be missing. The text
+/// says which slots may lack what, and where a copy is.
+#[doc(hidden)]
+pub fn doubt(text: impl Into<String>) -> io::Error {
+    io::Error::other(Doubt(text.into()))
+}
+
+/// Whether a change is complete, and has failed only because keys or writes may be missing.
+pub fn is_doubt(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|inner| inner.is::<Doubt>())
+}
+
+impl fmt::Display for Doubt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Doubt {}

@@ -1,4 +1,4 @@
-//! The command `del-node`, and the checks that it shares with its plan.
+//! The checks that `del-node` shares with its plan.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -6,77 +6,10 @@ use std::io;
 use slotproof_model::NodeId;
 use slotproof_model::recipe::{Holding, LastCopy};
 
+use super::failed;
 use super::info::Info;
 use super::shell::quote;
 use super::survey::{Member, Survey, is_address};
-use super::{Console, failed};
-use crate::admin::reshard::Access;
-
-/// `del-node`: makes all other nodes forget a node, and resets it. A node that does not answer is
-/// only forgotten. Other nodes that do not answer are left out if the cluster has lost them too.
-///
-/// # Errors
-/// When there is no such node, when it has slots or is getting some, when the last copy of a key may be
-/// deleted, and when a node refuses.
-pub fn del_node(console: &mut dyn Console, entry: &str, node: &str, access: &Access) -> io::Result<()> {
-    console.say(format_args!(">>> Removing node {node} from cluster {entry}"));
-    let mut survey = Survey::take(entry, access)?;
-    let (id, address) = without_slots(&survey, node)?;
-    super::jobs::none_at(console, &mut survey, id)?;
-    if let Some(condition) = may_leave(&mut survey, id, &address)? {
-        console.say(format_args!("[WARNING] This keeps all keys only if {condition}."));
-    }
-    if survey.members.len() + survey.absent.len() == 1 {
-        console.say(format_args!(
-            "[WARNING] {address} knows no other node. If a cluster still lists it, run this command with a node of that cluster."
-        ));
-    }
-    for other in survey.absent.iter().filter(|a| a.id != id) {
-        console.say(format_args!(
-            "[WARNING] {0} does not answer, so it cannot forget {address}. If it starts again, run this \
-             command again.",
-            other.address
-        ));
-    }
-    console.detail(format_args!(">>> Sending CLUSTER FORGET messages to the cluster..."));
-    let others: Vec<NodeId> = survey.members.iter().map(|m| m.id).filter(|other| *other != id).collect();
-    for other in &others {
-        if survey.member(other).is_some_and(|m| m.master == Some(id)) {
-            let new = survey.neediest_master(&id);
-            let new = new.map(|m| m.id).ok_or_else(|| failed("no other master is left"))?;
-            console.say(format_args!(
-                ">>> {} becomes a replica of {}",
-                survey.called(other),
-                survey.called(&new)
-            ));
-            survey.peer(other)?.command(&["CLUSTER", "REPLICATE", new.as_str()])?;
-        }
-    }
-    for other in &others {
-        let knows = survey.member(other).is_some_and(|m| m.view.iter().any(|n| n.id == id));
-        if knows {
-            survey.peer(other)?.command(&["CLUSTER", "FORGET", id.as_str()])?;
-        }
-    }
-    if survey.member(&id).is_none() {
-        console.say(format_args!(
-            "[WARNING] {address} does not answer, so it was not reset. It comes back to the cluster if it is started with its nodes.conf."
-        ));
-        return Ok(());
-    }
-    console.detail(format_args!(">>> Sending CLUSTER RESET SOFT to the deleted node."));
-    // A node refuses this while a hand-over is being decided. The others have forgotten it by now, so
-    // the whole command could not be repeated.
-    for _ in 0..100 {
-        match survey.peer(&id)?.command(&["CLUSTER", "RESET", "SOFT"]) {
-            Err(e) if e.to_string().contains("is being decided") => {
-                std::thread::sleep(std::time::Duration::from_millis(100));
-            }
-            done => return done,
-        }
-    }
-    survey.peer(&id)?.command(&["CLUSTER", "RESET", "SOFT"])
-}
 
 /// Returns the node with this name or address and any condition of [`may_leave`], if `del-node` would remove
 /// it. It does not look for jobs.
@@ -86,7 +19,7 @@ pub(crate) fn removable(survey: &mut Survey, node: &str) -> io::Result<(NodeId, 
 }
 
 /// Like [`named`], but fails if the node has slots in any view.
-fn without_slots(survey: &Survey, node: &str) -> io::Result<(NodeId, String)> {
+pub(crate) fn without_slots(survey: &Survey, node: &str) -> io::Result<(NodeId, String)> {
     let entry = &survey.entry;
     let (id, address) = named(survey, node)?;
     if survey.missed().any(|absent| absent.id == id) {
@@ -115,7 +48,7 @@ fn without_slots(survey: &Survey, node: &str) -> io::Result<(NodeId, String)> {
 
 /// Fails if the removal of a node could delete the last copy of a key, or would not last. If the nodes cannot
 /// tell, it returns the condition under which no key is lost.
-fn may_leave(survey: &mut Survey, id: NodeId, address: &str) -> io::Result<Option<String>> {
+pub(crate) fn may_leave(survey: &mut Survey, id: NodeId, address: &str) -> io::Result<Option<String>> {
     super::jobs::no_last_copy_at(survey, id)?;
     let (Shard { holdings, without_info }, entry) = (shard(survey, id)?, quote(&survey.entry));
     let without_info = without_info.map(|node| survey.called(&node));

@@ -5,8 +5,8 @@ use std::io;
 
 use slotproof_model::{Flags, NodeId};
 
-use super::create::Newcomer;
 use super::health::Health;
+use super::newcomer::Newcomer;
 use super::shell::quote;
 use super::survey::{Member, Survey, enter};
 use super::{AGREEMENT, JOINING, failed, jobs, within};

@@ -486,7 +486,7 @@ impl Survey {
 ///
 /// # Errors
 /// When this is no address, or no node answers there.
-pub(super) fn enter(entry: &str, access: &Access) -> io::Result<Peer> {
+pub(crate) fn enter(entry: &str, access: &Access) -> io::Result<Peer> {
     let (host, port) = split_address(entry)
         .ok_or_else(|| io::Error::other(format!("{entry:?} is not an address: use host:port")))?;
     Peer::open(host, port, access)

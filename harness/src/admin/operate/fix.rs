@@ -30,7 +30,7 @@ use crate::admin::manager::jobs::{Job, Jobs};
 use crate::admin::manager::outside::{self, Outsider};
 use crate::admin::manager::{
     Console, Health, JOINING, Member, MoveOptions, OpenSlot, Survey, counted, failed, introduce,
-    left_unfinished, masterless, misplaced, moved, not_explored, wait_for_agreement, within,
+    left_unfinished, misplaced, moved, not_explored, wait_for_agreement, within,
 };
 use crate::admin::reshard::Access;
 
@@ -136,7 +136,7 @@ pub fn fix_with(
     }
     if !health.masterless.is_empty() {
         not_explored(console, "giving a shard a master");
-        masterless::promote(console, &mut survey, &health.masterless, how.yes)?;
+        super::promote::promote(console, &mut survey, &health.masterless, how.yes)?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if !health.uncovered.is_empty() {

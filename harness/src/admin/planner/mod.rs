@@ -68,8 +68,8 @@ pub(crate) use guard::{allow_replacement, choose};
 pub(crate) use moves::Choice;
 use moves::Moves;
 use part::{Part, Way};
-pub(crate) use repair::{CheckedRepair, Checker};
-pub use repair::{Repair, Treatment, carry_out, plan_repair};
+pub(crate) use repair::{CheckedRepair, Checker, Sight, examine};
+pub use repair::{Repair, Treatment, plan_repair};
 pub use replace::report_replacement;
 pub use report::Report;
 pub use request::{Change, Limits};
@@ -79,6 +79,9 @@ pub use snapshot::{Node, Snapshot};
 pub use strategy::{By, Strategy, Tool};
 pub use theorem::{Assumption, Theorem};
 pub use tried::{Cause, Finding, Harm, Tried};
+
+// The released path.
+pub use crate::admin::operate::carry_out;
 
 /// Like [`report`], but returns only what the worlds have shown. Checks without a result are listed in
 /// [`Answer::not_tried`].

@@ -13,6 +13,7 @@ use std::time::Duration;
 use slotproof_model::NodeId;
 
 use super::gate::Gate;
+use super::{add_node, del_node, failover};
 use crate::admin::manager::replacement::{Replacement, Stage};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{self, Console, JOINING, MoveOptions, Survey, Way, counted, failed, within};
@@ -89,17 +90,17 @@ fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOption
     match (it.stage, it.source) {
         (Stage::Join, source) => {
             it.survey.members.retain(|member| member.id != it.new);
-            manager::admit(console, &mut it.survey, &new, source.is_some())
+            add_node::admit(console, &mut it.survey, &new, source.is_some())
         }
         (Stage::Replicate, Some(master)) => {
             console.detail(format_args!(">>> {new} becomes a replica of {}", it.survey.called(&master)));
-            manager::replicate(&mut connect(&mut it.survey, &it.new)?, &mut it.survey, master)
+            add_node::replicate(&mut connect(&mut it.survey, &it.new)?, &mut it.survey, master)
         }
         (Stage::Promote, Some(master)) => {
             copy(console, it, master, options)?;
             check_again(console, it, master, options)?;
             console.detail(format_args!(">>> {new} replaces its master {old}"));
-            manager::failover(console, &new, Way::Agreed, &access)?;
+            failover(console, &new, Way::Agreed, &access)?;
             let follows =
                 |survey: &Survey| survey.member(&it.old).is_some_and(|old| old.master == Some(it.new));
             agree(&it.survey, follows).map_err(|e| {
@@ -114,13 +115,13 @@ fn step(console: &mut dyn Console, it: &mut Replacement, options: &ReplaceOption
             // The other nodes must know the new replica before the shard loses the old one.
             agree(&it.survey, |survey| survey.member(&it.old).is_some_and(|old| old.master == Some(master)))?;
             check_again(console, it, master, options)?;
-            manager::del_node(console, &it.survey.entry, it.old.as_str(), &access)
+            del_node(console, &it.survey.entry, it.old.as_str(), &access)
         }
         _ => {
             // Another program, or an election, may have promoted the new node.
             follow::wait_for_file(console, &mut connect(&mut it.survey, &it.new)?, options.stall_time)?;
             gather_replicas(console, it, options)?;
-            manager::del_node(console, &it.survey.entry, it.old.as_str(), &access)
+            del_node(console, &it.survey.entry, it.old.as_str(), &access)
         }
     }
 }

@@ -8,7 +8,6 @@ mod trouble;
 
 use std::fmt;
 use std::io;
-use std::ops::ControlFlow;
 
 use serde::Serialize;
 use slotproof_model::check::scenario::Evidence;
@@ -24,15 +23,12 @@ use super::words::shown;
 use crate::admin::manager::hidden::{self, Hidden};
 use crate::admin::manager::masterless::{self, Promotion};
 use crate::admin::manager::shell::quote;
-use crate::admin::manager::{self, Console, Health, Survey, accepted, counted};
+use crate::admin::manager::{self, Health, Survey, counted};
 use crate::admin::readiness::Receiver;
-use crate::admin::reshard::{Access, Gathered, Keep, Transport};
+use crate::admin::reshard::Access;
 pub(crate) use checked::{CheckedRepair, Checker};
 use search::{Executor, Found, NEEDED, Patient};
 use shell::{Routes, redis_cli};
-
-/// The greatest number of rounds in which a cluster is examined and repaired.
-const MAX_ROUNDS: usize = 4;
 
 /// Slots with one kind of trouble, and the commands that repair them.
 #[derive(Clone, Debug, Serialize)]
@@ -56,9 +52,9 @@ pub struct Treatment {
     /// Whether keys come back that clients do not find now, and may have deleted at the owner.
     pub may_revive: bool,
     #[serde(skip)]
-    steps: Vec<Step>,
+    pub(crate) steps: Vec<Step>,
     #[serde(skip)]
-    set: SlotSet,
+    pub(crate) set: SlotSet,
 }
 
 /// The repair of a cluster.
@@ -78,9 +74,9 @@ pub struct Repair {
     /// What is wrong with slots, and the commands that repair it.
     pub treatments: Vec<Treatment>,
     #[serde(skip)]
-    strangers: Vec<(NodeId, NodeId)>,
+    pub(crate) strangers: Vec<(NodeId, NodeId)>,
     #[serde(skip)]
-    new_masters: Vec<Promotion>,
+    pub(crate) new_masters: Vec<Promotion>,
 }
 
 impl Repair {
@@ -107,73 +103,21 @@ pub fn plan_repair(entry: &str, access: &Access, limits: &Limits) -> io::Result<
     examine(entry, access, limits, Sight::ReadOnly).map(|(_, repair)| repair)
 }
 
-/// Repairs the cluster as planned, and repeats this until nothing is wrong.
-///
-/// # Errors
-/// When a node refuses, or something is still wrong.
-pub fn carry_out(
-    console: &mut dyn Console,
-    entry: &str,
-    access: &Access,
-    limits: &Limits,
-    yes: bool,
-) -> io::Result<()> {
-    for round in 0..MAX_ROUNDS {
-        let (mut survey, repair) = examine(entry, access, limits, Sight::MayOpenSlots)?;
-        console.say(format_args!("{repair}"));
-        if repair.is_healthy() {
-            return Ok(());
-        }
-        if !repair.is_whole() {
-            return Err(io::Error::other(
-                "not everything can be repaired like this: slotproof cluster fix does what it can",
-            ));
-        }
-        if round == 0 && !accepted(console, yes, "Send these commands? (type 'yes' to accept): ")? {
-            return Err(io::Error::other("nothing was done"));
-        }
-        if !repair.strangers.is_empty() {
-            manager::introduce(console, &mut survey, &repair.strangers)?;
-            continue;
-        }
-        if !repair.new_masters.is_empty() {
-            repair.new_masters.iter().try_for_each(|promotion| promotion.carry_out(&mut survey))?;
-            continue;
-        }
-        let mut operator = survey.operator()?;
-        for treatment in &repair.treatments {
-            for slot in treatment.set.iter() {
-                let (mut done, how) = (Gathered::default(), (Keep::Both, Transport::Migrate));
-                let mut observer = |_: &_, _| ControlFlow::Continue(());
-                let ended = operator.repair(slot.into(), &treatment.steps, how, &mut done, &mut observer);
-                let error = match (ended, done.left.into_values().next()) {
-                    (Ok(_), None) => continue,
-                    (Ok(_), Some(values)) => {
-                        io::Error::other(format!("a key has two different values: {values}"))
-                    }
-                    (Err(e), _) => e,
-                };
-                let text = format!(
-                    "{error}\nThe repair has stopped. slotproof cluster fix {} can take a move back, and has the option --replace",
-                    quote(entry)
-                );
-                return Err(io::Error::new(error.kind(), text));
-            }
-        }
-    }
-    Err(io::Error::other("something is still wrong after several repairs"))
-}
-
 /// What may be sent to a master that hides keys.
 #[derive(Clone, Copy)]
-enum Sight {
+pub(crate) enum Sight {
     /// Only requests that read.
     ReadOnly,
     /// Also SETSLOT, which shows the slots of these keys.
     MayOpenSlots,
 }
 
-fn examine(entry: &str, access: &Access, limits: &Limits, sight: Sight) -> io::Result<(Survey, Repair)> {
+pub(crate) fn examine(
+    entry: &str,
+    access: &Access,
+    limits: &Limits,
+    sight: Sight,
+) -> io::Result<(Survey, Repair)> {
     let (mut survey, health) = manager::wait_for_agreement(entry, access)?;
     survey.uses_one_database()?;
     if let Some(text) = manager::left_unfinished(&mut survey)? {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use slotproof_model::NodeId;
 
-use super::{Console, Survey, failed, within};
+use crate::admin::manager::{Console, Survey, failed, within};
 use crate::admin::resp::Value;
 
 /// How long a node may stay on a blacklist: the default of a minute, and a margin.
