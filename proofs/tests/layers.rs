@@ -95,7 +95,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "harness",
         folder: "admin",
-        order: "resp < reshard < manager < readiness < audit < planner < operate < backup",
+        order: "resp < reshard < observe < manager < readiness < audit < planner < operate < backup",
         // These keep released paths.
         exceptions: &["admin/manager/mod.rs -> operate", "admin/planner/mod.rs -> operate"],
     },
@@ -111,7 +111,7 @@ const LAYERS: &[Layers] = &[
 const PLANNER: Layers = Layers {
     package: "harness",
     folder: "admin/planner",
-    order: "harmful < fsync < settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
+    order: "harmful < settings < server < snapshot < cluster < faults < strategy < request < words < cast < draft < crashes < trial < delays \
             < evidence < tried < laboratory < theorem < restarts < notes < doubts < answer < comparison < report < summary < saved < part < remedy < study \
             < preflight < unforwarded < handover < failover < members < slots < moves < replace < repair < effort < guard < mod",
     exceptions: &[],

@@ -19,7 +19,6 @@ mod effort;
 mod evidence;
 mod failover;
 mod faults;
-mod fsync;
 mod guard;
 mod handover;
 mod harmful;

@@ -6,12 +6,12 @@ use std::io;
 
 use slotproof_model::{Flags, NodeId, SlotSet};
 
-use super::fsync::Policy;
 use super::server::Server;
 use super::settings::Settings;
 use crate::admin::manager::info::{Info, cluster_rules};
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Member, SavedViews, Seen, Survey};
+use crate::admin::observe::Policy;
 
 /// The field of INFO in which a Slotproof replica names a write of its master that it could not apply.
 pub(super) const UNAPPLIED: &str = "slave_unapplied_write";

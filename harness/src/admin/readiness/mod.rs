@@ -28,3 +28,5 @@ pub(crate) use replicas::{applied, broken_replica, is_linked};
 pub(crate) use room::{Filling, Receiver};
 pub(crate) use shard::of_shard;
 pub(crate) use successor::{of_replacement, of_successor};
+
+pub(crate) use crate::admin::observe::login_obstacle;

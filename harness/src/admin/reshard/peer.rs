@@ -115,6 +115,11 @@ impl Peer {
         }
     }
 
+    /// Returns the time limit for connecting, and for one reply.
+    pub(crate) fn patience(&self) -> Duration {
+        self.access.patience
+    }
+
     /// Returns its address as `host:port`.
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)

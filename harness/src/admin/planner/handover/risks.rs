@@ -10,9 +10,9 @@ use slotproof_model::migration::MAX_WITNESSES;
 
 use super::job::{Job, named};
 use crate::admin::manager::{Survey, counted};
+use crate::admin::observe::{Fsync, Policy};
 use crate::admin::planner::Faults;
 use crate::admin::planner::cluster::Cluster;
-use crate::admin::planner::fsync::{Fsync, Policy};
 use crate::admin::planner::harmful;
 use crate::admin::planner::notes::Notes;
 use crate::admin::planner::snapshot::{Facts, Node};

@@ -1,19 +1,20 @@
-//! The directives that say when a node writes and syncs its append-only file.
+//! What the files of a node keep if it restarts.
 
 use std::io;
 
+use super::Reading;
 use crate::admin::reshard::Peer;
 
 /// The values of `appendfsync`, from the least durable one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Fsync {
+pub(crate) enum Fsync {
     No,
     Everysec,
     Always,
 }
 
 impl Fsync {
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::No => "no",
             Self::Everysec => "everysec",
@@ -24,16 +25,16 @@ impl Fsync {
 
 /// When the append-only file of a node gets a write. The default stands for a node that does not tell.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Policy {
-    pub(super) fsync: Option<Fsync>,
+pub(crate) struct Policy {
+    pub(crate) fsync: Option<Fsync>,
     /// Whether each write is on the disk before its reply.
-    pub(super) always_syncs: bool,
+    pub(crate) always_syncs: bool,
 }
 
 impl Policy {
     /// # Errors
     /// When the connection fails.
-    pub(super) fn read(peer: &mut Peer) -> io::Result<Self> {
+    pub(crate) fn read(peer: &mut Peer) -> io::Result<Self> {
         let value = peer.directive("appendfsync")?;
         let all = [Fsync::No, Fsync::Everysec, Fsync::Always];
         let fsync = all.into_iter().find(|it| value.as_deref() == Some(it.name()));
@@ -43,7 +44,28 @@ impl Policy {
     }
 
     /// With `everysec`, Redis and Valkey reply before they write to the file while an fsync is slow.
-    pub(super) fn may_be_everysec(self) -> bool {
+    pub(crate) fn may_be_everysec(self) -> bool {
         self.fsync.is_none_or(|it| it == Fsync::Everysec)
+    }
+}
+
+impl Reading {
+    /// Whether the node has `appendonly yes`.
+    pub(crate) fn has_aof(&self) -> Option<bool> {
+        Some(self.field("aof_enabled")? == "1")
+    }
+
+    /// Whether its append-only file may lack keys until a rewrite ends.
+    pub(crate) fn awaits_rewrite(&self) -> bool {
+        self.info.as_ref().is_ok_and(|info| info.awaits_rewrite())
+    }
+
+    /// Whether the node is known to have each confirmed write after a restart. It is asked for its
+    /// [`Policy`] if that decides.
+    ///
+    /// # Errors
+    /// When the connection fails.
+    pub(crate) fn is_durable(&self, peer: &mut Peer) -> io::Result<bool> {
+        Ok(self.has_aof() == Some(true) && !self.awaits_rewrite() && Policy::read(peer)?.always_syncs)
     }
 }

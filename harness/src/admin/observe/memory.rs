@@ -1,0 +1,42 @@
+//! The memory of a node, and what the node does when it is full.
+
+use super::Reading;
+
+/// The memory of a node, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Memory {
+    /// What counts for `maxmemory`.
+    pub(crate) used: u64,
+    /// `maxmemory`, or else the memory of the machine. Some systems do not report that.
+    pub(crate) limit: u64,
+    /// Whether the limit is `maxmemory`.
+    pub(crate) has_maxmemory: bool,
+}
+
+impl Memory {
+    /// Whether the node stays within its limit with these further bytes.
+    pub(crate) fn fits(self, more: u64) -> bool {
+        self.used.saturating_add(more) <= self.limit
+    }
+}
+
+impl Reading {
+    pub(crate) fn memory(&self) -> Option<Memory> {
+        let uncounted = self.number("mem_not_counted_for_evict").unwrap_or(0);
+        let used = self.number("used_memory")?.saturating_sub(uncounted);
+        let maxmemory = self.number("maxmemory")?;
+        let machine = self.number("total_system_memory").filter(|total| *total > 0);
+        let limit = if maxmemory > 0 { maxmemory } else { machine.unwrap_or(u64::MAX) };
+        Some(Memory { used, limit, has_maxmemory: maxmemory > 0 })
+    }
+
+    /// Whether it evicts keys as a master when it is full.
+    pub(crate) fn evicts(&self) -> Option<bool> {
+        Some(self.number("maxmemory")? > 0 && !self.says("maxmemory_policy", "noeviction"))
+    }
+
+    /// Returns the number of keys that it has evicted since its start.
+    pub(crate) fn evicted_keys(&self) -> Option<u64> {
+        self.number("evicted_keys")
+    }
+}

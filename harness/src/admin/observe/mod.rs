@@ -1,0 +1,17 @@
+//! What a node reports about itself. `check`, audits, readiness, plans and commands judge the same
+//! [`Reading`], so they cannot disagree about what "linked", "loading" or "full" means.
+//!
+//! **Unknown is not no.** An accessor returns `None` if the node has not told, and its caller
+//! decides what follows. Nothing here changes a node.
+
+mod files;
+mod login;
+mod memory;
+mod reading;
+mod replication;
+
+pub(crate) use files::{Fsync, Policy};
+pub(crate) use login::{Login, login_obstacle};
+pub(crate) use memory::Memory;
+pub(crate) use reading::Reading;
+pub(crate) use replication::Link;

@@ -1,0 +1,106 @@
+//! Takes the reading of a node, and tells its program, its keys and whether it serves.
+
+use std::io;
+
+use slotproof_model::rules::{Product, Version};
+
+use crate::admin::reshard::Peer;
+use crate::admin::reshard::info::{Info, Told};
+use crate::admin::resp::Value;
+
+/// What a node has reported at one moment. The default is that of a node which was not asked.
+#[derive(Clone, Debug)]
+pub(crate) struct Reading {
+    /// The fields of INFO.
+    pub(crate) info: Told<Info>,
+    /// The fields of CLUSTER INFO.
+    pub(crate) cluster: Told<Info>,
+    /// Whether a script blocks the node, so that it serves no client.
+    pub(crate) is_busy: bool,
+}
+
+impl Default for Reading {
+    fn default() -> Self {
+        let not_asked = || Err("the node was not asked".into());
+        Self { info: not_asked(), cluster: not_asked(), is_busy: false }
+    }
+}
+
+impl Reading {
+    /// Sends INFO and CLUSTER INFO.
+    ///
+    /// # Errors
+    /// When the connection fails. A refused request is no error.
+    pub(crate) fn take(peer: &mut Peer) -> io::Result<Self> {
+        let own = Self::take_sections(peer, &[])?;
+        Ok(Self { cluster: Info::ask(peer, &["CLUSTER", "INFO"])?, ..own })
+    }
+
+    /// Sends only INFO, for these sections or else the default ones. All other facts are unknown.
+    pub(crate) fn take_sections(peer: &mut Peer, sections: &[&str]) -> io::Result<Self> {
+        let words = [&["INFO"], sections].concat();
+        let reply = peer.call(&words)?;
+        let info = Info::of(&reply).map_err(|why| format!("{}: {why}", words.join(" ")));
+        let is_busy = matches!(reply, Value::Error(e) if e.starts_with("BUSY "));
+        Ok(Self { info, is_busy, ..Self::default() })
+    }
+
+    /// Turns a refused INFO into an error, for a caller that cannot go on without it.
+    pub(crate) fn required(self, peer: &Peer) -> io::Result<Self> {
+        match &self.info {
+            Ok(_) => Ok(self),
+            Err(why) => Err(io::Error::other(format!("{}: {why}", peer.address()))),
+        }
+    }
+
+    /// Returns a field of INFO or CLUSTER INFO. A field that two modules need gets an accessor.
+    pub(crate) fn field(&self, name: &str) -> Option<&str> {
+        [&self.cluster, &self.info].into_iter().flatten().find_map(|info| info.field(name))
+    }
+
+    pub(crate) fn number(&self, name: &str) -> Option<u64> {
+        self.field(name)?.parse().ok()
+    }
+
+    /// Whether a field is known to have this value.
+    pub(crate) fn says(&self, name: &str, value: &str) -> bool {
+        self.field(name) == Some(value)
+    }
+
+    /// Whether the node is known to run Slotproof.
+    pub(crate) fn is_slotproof(&self) -> bool {
+        self.field("slotproof_version").is_some()
+    }
+
+    /// Returns the product and the version of a server other than Slotproof.
+    pub(crate) fn version(&self) -> Option<(Product, Version)> {
+        self.info.as_ref().ok()?.version()
+    }
+
+    /// Whether it loads a file or a full copy.
+    pub(crate) fn is_loading(&self) -> Option<bool> {
+        Some(self.field("loading")? == "1")
+    }
+
+    /// Counts the keys of all databases, with those that Redis 8 hides. A node that loads does not
+    /// know their number yet. A node without keys has no field for them, so use a whole reading.
+    pub(crate) fn keys(&self) -> Option<usize> {
+        let info = self.info.as_ref().ok()?;
+        (!self.is_loading()?).then(|| info.keys_of_all_databases())
+    }
+
+    /// Whether it says that the cluster is up.
+    pub(crate) fn is_cluster_up(&self) -> Option<bool> {
+        Some(self.field("cluster_state")? == "ok")
+    }
+
+    /// Whether it has paused its writes. Only Valkey tells.
+    pub(crate) fn is_paused(&self) -> Option<bool> {
+        Some(self.field("paused_actions")? != "none")
+    }
+
+    /// Whether a Slotproof node has not finished a hand-over.
+    pub(crate) fn has_open_handover(&self) -> Option<bool> {
+        Some(self.field("handover_open_records")? != "0")
+    }
+}

@@ -1,0 +1,69 @@
+//! The role of a node, its link, and its place in the stream of its shard.
+
+use slotproof_model::NodeId;
+use slotproof_model::recipe::Holding;
+
+use super::Reading;
+
+/// The link of a replica, to whichever master.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Link {
+    Up,
+    /// The replica receives or loads a full copy.
+    Copying,
+    Down,
+}
+
+impl Reading {
+    pub(crate) fn is_master(&self) -> Option<bool> {
+        Some(self.field("role")? == "master")
+    }
+
+    /// Returns `None` for a master too.
+    pub(crate) fn link(&self) -> Option<Link> {
+        let is_copying = self.says("master_sync_in_progress", "1") || self.is_loading() == Some(true);
+        Some(match self.field("master_link_status")? {
+            "up" => Link::Up,
+            _ if is_copying => Link::Copying,
+            _ => Link::Down,
+        })
+    }
+
+    /// Returns the seconds since a replica lost its link. They are `u64::MAX` if it has had none
+    /// since it started or joined its shard.
+    pub(crate) fn unlinked_seconds(&self) -> Option<u64> {
+        Some(self.field("master_link_down_since_seconds")?.parse().unwrap_or(u64::MAX))
+    }
+
+    /// Whether this replica is known to read the stream of this master. A link that is up may still
+    /// lead to a former master, or to the process that ran before the master's restart.
+    pub(crate) fn is_linked_to(&self, master: &Self) -> bool {
+        self.link() == Some(Link::Up) && self.field("master_replid") == master.field("master_replid")
+    }
+
+    /// Returns the end of the node's own stream.
+    pub(crate) fn offset(&self) -> Option<u64> {
+        self.number("master_repl_offset")
+    }
+
+    /// Returns how far this replica has applied the stream of this master.
+    pub(crate) fn applied_of(&self, master: &Self) -> Option<u64> {
+        self.number("slave_repl_offset").filter(|_| self.is_linked_to(master))
+    }
+
+    /// Returns the write of its master that a Slotproof replica could not apply.
+    pub(crate) fn unapplied_write(&self) -> Option<String> {
+        self.info.as_ref().ok()?.unapplied_write()
+    }
+
+    /// Returns what decides whether the node may have a last copy. `master` is the node that it
+    /// follows, and `of_master` is the reading of that node, if it answers.
+    pub(crate) fn holding(&self, master: Option<NodeId>, of_master: Option<&Self>) -> Holding {
+        let mut holding = Holding::default();
+        holding.master = master;
+        holding.keys = self.keys();
+        holding.is_linked = of_master.is_some_and(|master| self.is_linked_to(master));
+        holding.position = self.field("master_replid").map(String::from).zip(self.offset());
+        holding
+    }
+}
