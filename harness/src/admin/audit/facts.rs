@@ -14,6 +14,7 @@ use crate::admin::manager::info::{Info, Told};
 use crate::admin::manager::jobs::Record;
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Absent, Member, Survey};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::short;
 use crate::admin::resp::Value;
 
@@ -25,10 +26,7 @@ const SLOTS_WITH_EXAMPLES: usize = 100;
 /// The facts that one node reported.
 #[derive(Debug, Default)]
 pub(super) struct Facts {
-    /// The fields of INFO, unless the node has refused it.
-    pub(super) info: Option<Info>,
-    /// The fields of CLUSTER INFO, unless the node has refused it.
-    cluster: Option<Info>,
+    pub(super) reading: Reading,
     /// The number of keys at the node.
     pub(super) keys: Option<usize>,
     /// The keys that a master holds of slots which are open at any node, as numbers by slot.
@@ -90,16 +88,18 @@ impl Facts {
     /// When the connection fails. A refused request is no error: it is recorded in `refused`.
     fn read(member: &mut Member, open: &[u16]) -> io::Result<Self> {
         let mut facts = Self::default();
-        facts.info = facts.told(Info::ask(&mut member.peer, &["INFO"])?);
-        facts.cluster = facts.told(Info::ask(&mut member.peer, &["CLUSTER", "INFO"])?);
-        if let Some(db) = facts.info.as_ref().and_then(Info::further_database) {
+        let reading = Reading::take(&mut member.peer)?;
+        facts.refused.extend(
+            [&reading.info, &reading.cluster].into_iter().filter_map(|told| told.as_ref().err().cloned()),
+        );
+        if let Some(db) = reading.info.as_ref().ok().and_then(Info::further_database) {
             facts.refused.push(format!("it has keys in database {db}, and only database 0 was examined"));
         }
-        let jobs = member.peer.jobs_given(member.id, facts.info.as_ref())?;
+        let jobs = member.peer.jobs_given(member.id, &reading)?;
         facts.jobs = facts.told(jobs);
         facts.endpoints = facts.told(addresses::read(member)?).unwrap_or_default();
-        if let Some(info) = facts.info.as_ref().filter(|_| !member.is_master()) {
-            facts.candidate = Candidate::with(&mut member.peer, info)?;
+        if reading.info.is_ok() && !member.is_master() {
+            facts.candidate = Candidate::with(&mut member.peer, &reading)?;
             facts.refused.extend(facts.candidate.unknown.clone());
         }
         match if member.peer.shows_no_keys { Value::Int(0) } else { member.peer.call(&["DBSIZE"])? } {
@@ -108,8 +108,9 @@ impl Facts {
             _ => facts.refuse("DBSIZE", "an answer that is no number"),
         }
         // DBSIZE of Redis 8.4 may leave out keys that the node hides.
-        let all = facts.info.as_ref().map_or(0, Info::keys);
+        let all = reading.info.as_ref().map_or(0, Info::keys);
         facts.keys = facts.keys.map(|keys| keys.max(all));
+        facts.reading = reading;
         if member.is_master() && facts.keys != Some(0) {
             facts.count(member, open)?;
         }
@@ -129,7 +130,7 @@ impl Facts {
             Err(e) => return Err(e),
         }
         // A refused INFO is a finding already.
-        match self.info.as_ref().map_or(Ok(0), |info| member.peer.hidden_keys_given(Some(info))) {
+        match self.reading.info.as_ref().map_or(Ok(0), |_| member.peer.hidden_keys_given(&self.reading)) {
             Ok(hidden) => self.hidden = hidden,
             Err(e) if is_during_job(&e) => self.not_checked = Some(e.to_string()),
             Err(e) if member.peer.is_connected() => self.refused.push(short(&e.to_string())),
@@ -154,10 +155,5 @@ impl Facts {
     /// Returns an answer, or records that it was refused.
     fn told<T>(&mut self, told: Told<T>) -> Option<T> {
         told.map_err(|why| self.refused.push(why)).ok()
-    }
-
-    /// Returns a field of INFO or CLUSTER INFO.
-    pub(super) fn field(&self, name: &str) -> Option<&str> {
-        [&self.cluster, &self.info].into_iter().flatten().find_map(|info| info.field(name))
     }
 }

@@ -9,6 +9,7 @@ use super::kind::{Further, Kind};
 use super::report::{Detail, Findings, listed};
 use crate::admin::manager::candidate::Start;
 use crate::admin::manager::{Health, Member, Survey, counted, masterless};
+use crate::admin::observe::Link;
 
 pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findings: &mut Findings) {
     for shard in &health.masterless {
@@ -67,8 +68,7 @@ fn replica(survey: &Survey, facts: &AllFacts, replica: &Member, findings: &mut F
         findings.add(Kind::OpenSlot, Detail { slot: Some(*slot), ..Detail::at(&[&address], text) });
     }
     let (own, its) = (facts.get(&replica.id), facts.get(&master.id));
-    let field = |name| own.and_then(|facts| facts.field(name));
-    let syncs = field("master_sync_in_progress") == Some("1");
+    let syncs = own.is_some_and(|facts| facts.reading.link() == Some(Link::Copying));
     let state = if syncs { "; a synchronisation is in progress" } else { "" };
     let keys = |facts: Option<&super::Facts>| facts.and_then(|facts| facts.keys);
     if let (Some(0), Some(n @ 1..)) = (keys(own), keys(its)) {

@@ -9,12 +9,11 @@ use super::kind::Kind;
 use super::meanings;
 use super::report::{Detail, Findings};
 use crate::admin::manager::{Survey, counted};
-use crate::admin::reshard::info::version;
 
 pub(super) fn examine(survey: &Survey, facts: &AllFacts, findings: &mut Findings) {
     let mut nodes: BTreeMap<(Product, Version), Vec<String>> = BTreeMap::new();
     for member in &survey.members {
-        if let Some(found) = facts.get(&member.id).and_then(|facts| version(|name| facts.field(name))) {
+        if let Some(found) = facts.get(&member.id).and_then(|facts| facts.reading.version()) {
             nodes.entry(found).or_default().push(member.address());
         }
     }

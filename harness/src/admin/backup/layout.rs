@@ -9,9 +9,9 @@ use std::io;
 
 use slotproof_model::{NodeId, SlotSet};
 
-use crate::admin::manager::info::Info;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Survey, failed, jobs, wait_for_agreement};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::Access;
 
 /// The masters that own slots.
@@ -46,9 +46,9 @@ impl Layout {
         }
         let mut owners = BTreeMap::new();
         for master in survey.members.iter_mut().filter(|m| m.is_master() && !m.slots.is_empty()) {
-            let info = Info::ask(&mut master.peer, &["INFO", "commandstats"])?;
-            let info = info.map_err(|why| failed(format!("{}: {why}", master.address())))?;
-            let imports = info.field("cmdstat_restore-asking").map(str::to_owned);
+            let counters =
+                Reading::take_sections(&mut master.peer, &["commandstats"])?.required(&master.peer)?;
+            let imports = counters.field("cmdstat_restore-asking").map(str::to_owned);
             owners.insert(master.id, Owner { slots: master.slots.clone(), epoch: master.epoch, imports });
         }
         Ok((survey, Self(owners)))

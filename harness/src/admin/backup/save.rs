@@ -13,8 +13,8 @@ use super::file;
 use super::layout::Layout;
 use super::manifest::{self, MANIFEST, OF_CLI, Shard, UNFINISHED, at};
 use super::progress::{Meter, PERIOD};
-use crate::admin::manager::info::Info;
 use crate::admin::manager::{Console, Member, Survey, counted, failed};
+use crate::admin::observe::Reading;
 use crate::admin::readiness::bytes;
 use crate::admin::reshard::{Access, Peer};
 
@@ -180,7 +180,7 @@ fn receive_all(
 
 fn ask_as_replica(peer: &mut Peer) -> io::Result<()> {
     // To a replica of an unknown version Valkey sends a format that has no expiring fields.
-    if let Some(version) = Info::read(peer)?.field("valkey_version") {
+    if let Some(version) = Reading::of_info(peer)?.field("valkey_version") {
         peer.call(&["REPLCONF", "version", version])?;
     }
     peer.command(&["REPLCONF", "capa", "eof", "rdb-only", "1"])

@@ -9,8 +9,9 @@ use slotproof_node::rdb::restore_libraries;
 
 use super::contents::{Contents, Needs, library_name};
 use super::file::Entry;
-use crate::admin::manager::info::{Info, directive, refusal};
+use crate::admin::manager::info::{directive, refusal};
 use crate::admin::manager::{Survey, failed};
+use crate::admin::observe::Reading;
 use crate::admin::readiness::bytes;
 use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
@@ -185,7 +186,7 @@ fn can_hold(node: &mut Peer, needs: &Needs, share: u64) -> io::Result<()> {
             "the backup has hash fields that expire, and {address} has no such fields. It needs Slotproof, Redis 7.4 or Valkey 9"
         )));
     }
-    match Info::read(node)?.number("maxmemory") {
+    match Reading::of_info(node)?.number("maxmemory") {
         Some(limit @ 1..) if share > limit => Err(failed(format!(
             "the keys of {address} need more than {}, and its maxmemory is {}",
             bytes(share),

@@ -2,12 +2,13 @@
 
 use std::io;
 
-use slotproof_model::{Flags, Rules, Validity};
+use slotproof_model::{Flags, Validity};
 
-use super::info::{Info, Told, cluster_rules, directive};
+use super::info::{Told, directive};
 use super::masterless::is_empty_target;
 use super::shell::quote;
 use super::survey::{Member, Survey};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::Peer;
 
 /// How an election begins.
@@ -39,24 +40,23 @@ impl Candidate {
     /// # Errors
     /// When the connection fails.
     pub(crate) fn ask(peer: &mut Peer) -> io::Result<Self> {
-        match Info::ask(peer, &["INFO", "replication"])? {
-            Ok(info) => {
-                let server = Info::ask(peer, &["INFO"])?.unwrap_or_default();
-                Ok(Self { replaces_slotless: replaces_slotless(peer, &server)?, ..Self::with(peer, &info)? })
-            }
-            Err(why) => Ok(Self { unknown: Some(why), ..Self::default() }),
-        }
+        let reading = Reading::take_sections(peer, &[])?;
+        Self::with(peer, &reading)
     }
 
-    /// Like [`Self::ask`], with the replica's reply to INFO.
-    pub(crate) fn with(peer: &mut Peer, info: &Info) -> io::Result<Self> {
-        let unapplied =
-            info.unapplied_write().map(|text| format!("it could not apply a write of its master: {text}"));
-        let mut it = Self { unapplied, ..Self::default() };
-        it.replaces_slotless = replaces_slotless(peer, info)?;
-        if let Some(silent) = info.field("master_link_down_since_seconds") {
+    /// Like [`Self::ask`], with the replica's reading.
+    pub(crate) fn with(peer: &mut Peer, reading: &Reading) -> io::Result<Self> {
+        let mut it = Self {
+            unapplied: reading
+                .unapplied_write()
+                .map(|text| format!("it could not apply a write of its master: {text}")),
+            outdated: None,
+            unknown: reading.info.as_ref().err().cloned(),
+            replaces_slotless: reading.rules(peer)?.is_some_and(|rules| rules.slotless_masters_are_replaced),
+        };
+        if let Some(silent) = reading.unlinked_seconds() {
             match validity(peer)? {
-                Ok(validity) => it.outdated = outdated(validity, silent.parse().ok()),
+                Ok(validity) => it.outdated = outdated(validity, silent),
                 Err(why) => it.unknown = Some(why),
             }
         }
@@ -89,19 +89,6 @@ impl Candidate {
     }
 }
 
-/// Returns the rules of a node with these fields of INFO, if they are known.
-pub(crate) fn rules(peer: &mut Peer, info: &Info) -> io::Result<Option<Rules>> {
-    Ok(match info.field("slotproof_version") {
-        Some(_) => cluster_rules(peer, info)?.as_deref().and_then(Rules::named),
-        None => info.version().map(|(product, version)| Rules::of(product, version).rules),
-    })
-}
-
-/// Whether a replica with these fields of INFO is known to replace a master without slots.
-fn replaces_slotless(peer: &mut Peer, info: &Info) -> io::Result<bool> {
-    Ok(rules(peer, info)?.is_some_and(|rules| rules.slotless_masters_are_replaced))
-}
-
 fn validity(peer: &mut Peer) -> io::Result<Told<Validity>> {
     let mut values = [0u64; 3];
     let names = ["cluster-replica-validity-factor", "cluster-node-timeout", "repl-ping-replica-period"];
@@ -116,13 +103,11 @@ fn validity(peer: &mut Peer) -> io::Result<Told<Validity>> {
     Ok(Ok(Validity { factor, node_timeout_ms, ping_period_ms: period.saturating_mul(1000) }))
 }
 
-/// `silent` is the number of seconds since the replica lost its master. `None` means that it has had
-/// no connection yet.
-fn outdated(validity: Validity, silent: Option<u64>) -> Option<String> {
-    let age_ms = silent.map_or(u64::MAX, |seconds| seconds.saturating_mul(1000));
-    validity.is_outdated(age_ms).then(|| match silent {
-        None => "it has not got the data of this master since it started or joined its shard".into(),
-        Some(silent) => format!(
+/// `silent` is [`Reading::unlinked_seconds`].
+fn outdated(validity: Validity, silent: u64) -> Option<String> {
+    validity.is_outdated(silent.saturating_mul(1000)).then(|| match silent {
+        u64::MAX => "it has not got the data of this master since it started or joined its shard".into(),
+        _ => format!(
             "its data is too old: it lost its master {silent} s ago, which is more than cluster-replica-validity-factor {} allows",
             validity.factor
         ),

@@ -14,6 +14,7 @@ use super::health::Health;
 use super::info::{Info, refusal};
 use super::survey::Survey;
 use super::{counted, failed};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::Peer;
 use crate::admin::resp::Value;
 
@@ -34,13 +35,14 @@ impl Peer {
     /// When the node does not answer, or the number cannot be found out. [`is_during_job`] recognises the
     /// error of a node that takes part in an atomic migration.
     pub(crate) fn hidden_keys(&mut self) -> io::Result<usize> {
-        let info = Info::ask(self, &["INFO"])?.ok();
-        self.hidden_keys_given(info.as_ref())
+        let reading = Reading::take_sections(self, &[])?;
+        self.hidden_keys_given(&reading)
     }
 
-    /// Like [`Self::hidden_keys`], with the node's reply to INFO. `None` means that it has refused
-    /// INFO. Then it may be any server, and DBSIZE counts all keys of a master.
-    pub(crate) fn hidden_keys_given(&mut self, info: Option<&Info>) -> io::Result<usize> {
+    /// Like [`Self::hidden_keys`], with the node's reading. If it has refused INFO, it may be any
+    /// server, and DBSIZE counts all keys of a master.
+    pub(crate) fn hidden_keys_given(&mut self, reading: &Reading) -> io::Result<usize> {
+        let info = reading.info.as_ref().ok();
         if self.shows_no_keys {
             return Ok(info.map_or(0, Info::keys));
         }
@@ -61,7 +63,7 @@ impl Peer {
             return Ok(hidden);
         }
         // A transaction of all requests takes about 5 MB, for which a full node would evict keys.
-        let never_evicts = info.is_some_and(|info| info.field("maxmemory") == Some("0"));
+        let never_evicts = reading.says("maxmemory", "0");
         let mut requests = vec![owned(&["CLUSTER", "INFO"]), owned(total)];
         requests.extend((0..SLOTS).map(|slot| owned(&["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()])));
         requests.push(owned(total));

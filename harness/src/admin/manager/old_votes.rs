@@ -10,7 +10,8 @@ use std::time::Duration;
 use slotproof_model::{Delay, Rules};
 
 use super::info::{Info, Told, directive};
-use super::{Console, candidate, failed, within};
+use super::{Console, failed, within};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::Peer;
 
 /// The field of CLUSTER INFO that counts a node's requests for votes. It is missing until the first one.
@@ -24,8 +25,8 @@ pub(crate) fn are_kept(rules: &Rules) -> bool {
 
 /// Whether a node may have old votes, as far as it tells.
 pub(crate) fn are_possible(peer: &mut Peer) -> io::Result<bool> {
-    let info = Info::ask(peer, &["INFO"])?.unwrap_or_default();
-    Ok(candidate::rules(peer, &info)?.is_none_or(|rules| are_kept(&rules)) && requests(peer)? != Ok(None))
+    let rules = Reading::take_sections(peer, &[])?.rules(peer)?;
+    Ok(rules.is_none_or(|rules| are_kept(&rules)) && requests(peer)? != Ok(None))
 }
 
 /// Waits until a replica has forgotten each election that has begun until now.

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use slotproof_model::{Address, Flags, NodeId, SLOTS, Saved, SavedNode, Slot, SlotSet};
 
-use super::info::Info;
 use super::limits::MAX_NODES;
 use super::outside::Outsider;
 use super::parallel::side_by_side;
+use crate::admin::observe::Reading;
 use crate::admin::reshard::{Access, Operator, Origin, Peer};
 use crate::admin::resp::split_address;
 
@@ -356,7 +356,7 @@ impl Survey {
     /// When a master has such keys, or does not tell whether it has.
     pub fn uses_one_database(&mut self) -> io::Result<()> {
         for member in self.members.iter_mut().filter(|m| m.is_master()) {
-            let info = Info::ask(&mut member.peer, &["INFO", "keyspace"])?.map_err(|why| {
+            let info = Reading::take_sections(&mut member.peer, &["keyspace"])?.info.map_err(|why| {
                 io::Error::other(format!(
                     "it is not known whether {} has keys outside database 0, so nothing is done: {why}",
                     member.address()

@@ -1,6 +1,7 @@
 //! What the files of a node keep if it restarts.
 
 use std::io;
+use std::time::Duration;
 
 use super::Reading;
 use crate::admin::reshard::Peer;
@@ -55,9 +56,26 @@ impl Reading {
         Some(self.field("aof_enabled")? == "1")
     }
 
-    /// Whether its append-only file may lack keys until a rewrite ends.
+    /// Whether the append-only file awaits a rewrite. After `CONFIG SET appendonly yes` or a full
+    /// synchronisation it lacks the keys until then, and INFO does not tell that from another rewrite.
     pub(crate) fn awaits_rewrite(&self) -> bool {
-        self.info.as_ref().is_ok_and(|info| info.awaits_rewrite())
+        self.has_aof() == Some(true) && (self.is_rewriting() || self.says("aof_last_bgrewrite_status", "err"))
+    }
+
+    /// Whether a rewrite of the append-only file is known to run, or to be scheduled.
+    pub(crate) fn is_rewriting(&self) -> bool {
+        self.says("aof_rewrite_in_progress", "1") || self.says("aof_rewrite_scheduled", "1")
+    }
+
+    /// Whether the node is known to write all its data to a file at the moment.
+    pub(crate) fn is_saving(&self) -> bool {
+        self.says("rdb_bgsave_in_progress", "1") || self.says("aof_rewrite_in_progress", "1")
+    }
+
+    /// Returns the time since the node has finished its last snapshot.
+    pub(crate) fn since_save(&self) -> Option<Duration> {
+        let now = Duration::from_micros(self.number("server_time_usec")?);
+        Some(now.saturating_sub(Duration::from_secs(self.number("rdb_last_save_time")?)))
     }
 
     /// Whether the node is known to have each confirmed write after a restart. It is asked for its

@@ -35,6 +35,15 @@ impl Reading {
         Some(self.number("maxmemory")? > 0 && !self.says("maxmemory_policy", "noeviction"))
     }
 
+    /// Whether it is known to have a key that its policy lets it evict.
+    pub(crate) fn has_keys_to_evict(&self) -> bool {
+        let Some((policy, keys)) = self.field("maxmemory_policy").zip(self.field("db0")) else {
+            return false;
+        };
+        let some_expire = keys.split(',').all(|part| part != "expires=0");
+        policy.starts_with("allkeys") || policy.starts_with("volatile") && some_expire
+    }
+
     /// Returns the number of keys that it has evicted since its start.
     pub(crate) fn evicted_keys(&self) -> Option<u64> {
         self.number("evicted_keys")

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use slotproof_model::rules::{Product, Version};
+use slotproof_model::rules::{Product, Rules, Version};
 
 use crate::admin::reshard::Peer;
 use crate::admin::reshard::info::{Info, Told};
@@ -45,6 +45,11 @@ impl Reading {
         Ok(Self { info, is_busy, ..Self::default() })
     }
 
+    /// Sends only INFO, which is [required](Self::required).
+    pub(crate) fn of_info(peer: &mut Peer) -> io::Result<Self> {
+        Self::take_sections(peer, &[])?.required(peer)
+    }
+
     /// Turns a refused INFO into an error, for a caller that cannot go on without it.
     pub(crate) fn required(self, peer: &Peer) -> io::Result<Self> {
         match &self.info {
@@ -75,6 +80,21 @@ impl Reading {
     /// Returns the product and the version of a server other than Slotproof.
     pub(crate) fn version(&self) -> Option<(Product, Version)> {
         self.info.as_ref().ok()?.version()
+    }
+
+    /// Returns the value of `cluster-rules` of a Slotproof node. Only the hardened rules have the
+    /// hand-over, so its fields show them without CONFIG.
+    pub(crate) fn cluster_rules(&self, peer: &mut Peer) -> io::Result<Option<String>> {
+        let told = if self.is_slotproof() { peer.directive("cluster-rules")? } else { None };
+        Ok(told.or_else(|| self.field("handover_version").map(|_| "hardened".into())))
+    }
+
+    /// Returns the rules that the node follows.
+    pub(crate) fn rules(&self, peer: &mut Peer) -> io::Result<Option<Rules>> {
+        Ok(match self.version() {
+            Some((product, version)) => Some(Rules::of(product, version).rules),
+            None => self.cluster_rules(peer)?.as_deref().and_then(Rules::named),
+        })
     }
 
     /// Whether it loads a file or a full copy.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use slotproof_model::NodeId;
 
-use crate::admin::manager::candidate::{self, Candidate, Start};
+use crate::admin::manager::candidate::{Candidate, Start};
 use crate::admin::manager::info::Info;
 use crate::admin::manager::{Console, Member, Survey, Way, failed, jobs, obstacle, old_votes, quote, within};
 use crate::admin::reshard::{Access, Peer};
@@ -142,8 +142,8 @@ fn unknown_open_slot(survey: &mut Survey, replica: NodeId, master: NodeId) -> io
     // With this rule the slots are in the stream, and the replica shows only one that it lacks.
     for id in [replica, master] {
         let Ok(peer) = survey.peer(&id) else { return Ok(Some(slot.into())) };
-        let info = Info::ask(peer, &["INFO"])?.unwrap_or_default();
-        if !candidate::rules(peer, &info)?.is_some_and(|rules| rules.replicas_know_open_slots) {
+        let info = crate::admin::observe::Reading::take_sections(peer, &[])?;
+        if !info.rules(peer)?.is_some_and(|rules| rules.replicas_know_open_slots) {
             return Ok(Some(slot.into()));
         }
         if let Some(slot) = info.number("replica_lacks_open_slot") {

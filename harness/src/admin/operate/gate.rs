@@ -96,12 +96,8 @@ impl Gate {
         slots: &[u16],
     ) -> io::Result<bool> {
         if self.scope == Scope::HandOver {
-            let infos = jobs::infos(survey, &pair);
-            if pair
-                .iter()
-                .filter_map(|id| infos.get(id))
-                .any(|info| info.field("slotproof_version").is_none())
-            {
+            let readings = jobs::readings(survey, &pair);
+            if pair.iter().filter_map(|id| readings.get(id)).any(|master| !master.is_slotproof()) {
                 return Ok(false);
             }
         }

@@ -4,9 +4,9 @@ use std::io;
 use std::time::Duration;
 
 use crate::admin::manager::{Console, MoveOptions, PlanFirst, Survey, failed, jobs};
+use crate::admin::observe::Reading;
 use crate::admin::planner::Strategy;
 use crate::admin::reshard::Move;
-use crate::admin::reshard::info::Info;
 
 /// All options of `reshard` and `rebalance`. Begin with the default, and set fields.
 #[derive(Clone, Copy, Debug)]
@@ -95,6 +95,6 @@ fn needs_job(survey: &mut Survey, moves: &[Move]) -> io::Result<bool> {
     let Some(first) = moves.first() else { return Ok(false) };
     let source = survey.peer(&first.from)?;
     // No slot has this number, so the request changes nothing.
-    Ok(Info::ask(source, &["INFO"])?.is_ok_and(|info| info.version().is_some())
+    Ok(Reading::take_sections(source, &[])?.version().is_some()
         && source.call(&["CLUSTER", "SETSLOT", "-1", "STABLE"])?.is_denied())
 }

@@ -12,6 +12,7 @@ use crate::admin::manager::info::Info;
 use crate::admin::manager::jobs::{self, Cancel, MAX_ATTEMPTS, Phase, Record};
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Console, JobProgress, Survey, failed};
+use crate::admin::observe::Reading;
 
 /// The first and the longest pause between two looks at a job.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
@@ -223,7 +224,7 @@ impl Watch {
     }
 
     fn target_saves(&self, survey: &mut Survey) -> bool {
-        jobs::infos(survey, &[self.to]).values().any(Info::is_saving)
+        jobs::readings(survey, &[self.to]).values().any(Reading::is_saving)
     }
 
     /// Returns how many keys have reached the target. Redis hides them, and counts them only in INFO.

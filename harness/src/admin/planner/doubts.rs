@@ -11,6 +11,7 @@ use super::restarts::WeakFiles;
 use super::snapshot::{Facts, Node, Snapshot};
 use super::words::several;
 use crate::admin::manager::{Survey, old_votes};
+use crate::admin::observe::Reading;
 use crate::admin::readiness::broken_replica;
 
 /// Returns the warnings that hold for any change of this cluster.
@@ -19,7 +20,7 @@ pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
     let running = || snapshot.nodes.iter().filter(|n| !n.is_down);
     for replica in running() {
         let master = || replica.master.map_or("?", |master| snapshot.address(&master));
-        let write = facts.info(&replica.id).and_then(|info| info.unapplied_write());
+        let write = facts.reading(&replica.id).and_then(Reading::unapplied_write);
         let text = write.map(|write| broken_replica(&replica.address, master(), &write));
         notes.warnings.extend(text);
     }
@@ -46,7 +47,7 @@ pub(super) fn notes(snapshot: &Cluster, facts: &Facts) -> Notes {
         "redis_7_0. Allow CONFIG GET to plan with the real value",
     );
     assume(
-        &|n| n.is_master() && facts.field(&n.id, "aof_enabled").is_none(),
+        &|n| n.is_master() && facts.reading(&n.id).and_then(Reading::has_aof).is_none(),
         "The directive appendonly",
         "that it is off",
     );

@@ -32,7 +32,7 @@ impl WeakFiles {
             missing: several(running().filter(|n| n.is_volatile && !n.is_master())),
             silent: several(snapshot.silent_replicas().map(|(n, _)| &snapshot.nodes[n])),
             unfinished: several(
-                running().filter(|n| facts.info(&n.id).is_some_and(|it| it.awaits_rewrite())),
+                running().filter(|n| facts.reading(&n.id).is_some_and(|it| it.awaits_rewrite())),
             ),
             written_late: with_policy(&|n| !n.server.is_slotproof() && policy(n).may_be_everysec()),
             synced_late: with_policy(&|n| !policy(n).always_syncs),

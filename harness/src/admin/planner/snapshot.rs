@@ -8,10 +8,9 @@ use slotproof_model::{Flags, NodeId, SlotSet};
 
 use super::server::Server;
 use super::settings::Settings;
-use crate::admin::manager::info::{Info, cluster_rules};
 use crate::admin::manager::parallel::side_by_side;
 use crate::admin::manager::{Member, SavedViews, Seen, Survey};
-use crate::admin::observe::Policy;
+use crate::admin::observe::{Policy, Reading};
 
 /// The field of INFO in which a Slotproof replica names a write of its master that it could not apply.
 pub(super) const UNAPPLIED: &str = "slave_unapplied_write";
@@ -55,13 +54,10 @@ pub struct Snapshot {
     pub nodes: Vec<Node>,
 }
 
-/// The fields of INFO and CLUSTER INFO of one node.
-type Fields = [Info; 2];
-
-/// The fields and the settings of all nodes that answer.
+/// The readings and the settings of all nodes that answer.
 #[derive(Debug, Default)]
 pub(super) struct Facts {
-    fields: BTreeMap<NodeId, Fields>,
+    readings: BTreeMap<NodeId, Reading>,
     pub(super) settings: BTreeMap<NodeId, Settings>,
     /// Only for the nodes that have an append-only file.
     pub(super) policies: BTreeMap<NodeId, Policy>,
@@ -71,21 +67,20 @@ pub(super) struct Facts {
 
 impl Facts {
     /// Adds the facts of further nodes.
-    pub(super) fn extend(&mut self, Self { fields, settings, policies, unlisted_jobs }: Self) {
-        self.fields.extend(fields);
+    pub(super) fn extend(&mut self, Self { readings, settings, policies, unlisted_jobs }: Self) {
+        self.readings.extend(readings);
         self.settings.extend(settings);
         self.policies.extend(policies);
         self.unlisted_jobs.extend(unlisted_jobs);
     }
 
-    /// Returns the reply of a node to INFO.
-    pub(super) fn info(&self, node: &NodeId) -> Option<&Info> {
-        self.fields.get(node).map(|[_, info]| info)
+    pub(super) fn reading(&self, node: &NodeId) -> Option<&Reading> {
+        self.readings.get(node)
     }
 
     /// Returns a field of a node, or `None` if the node has not reported it.
     pub(super) fn field(&self, node: &NodeId, name: &str) -> Option<&str> {
-        self.fields.get(node)?.iter().find_map(|info| info.field(name))
+        self.reading(node)?.field(name)
     }
 }
 
@@ -96,25 +91,27 @@ impl Node {
     }
 
     /// Asks a member for the facts that a survey does not contain.
-    fn read(member: &mut Member) -> io::Result<(Self, Fields, Settings)> {
+    fn read(member: &mut Member) -> io::Result<(Self, Facts)> {
         let peer = &mut member.peer;
-        let cluster = Info::ask(peer, &["CLUSTER", "INFO"])?;
-        let cluster = cluster.map_err(|why| io::Error::other(format!("{}: {why}", peer.address())))?;
-        let fields = [cluster, Info::read(peer)?];
-        let field = |name: &str| fields.iter().find_map(|info| info.field(name));
-        let current = field("cluster_current_epoch").and_then(|n| n.parse().ok()).unwrap_or(0);
-        let is_own = field("slotproof_version").is_some();
-        let rules = if is_own { cluster_rules(peer, &fields[1])? } else { None };
-        let settings = Settings::read(peer)?;
-        let lacks_a_write = field(UNAPPLIED).is_some_and(|write| !write.is_empty());
-        let mut server = Server::new(field, rules.as_deref());
+        let reading = Reading::take(peer)?.required(peer)?;
+        reading.cluster.as_ref().map_err(|why| io::Error::other(format!("{}: {why}", peer.address())))?;
+        let mut server = Server::new(|name| reading.field(name), reading.cluster_rules(peer)?.as_deref());
         if server.hands_over() && !peer.hands_over()? {
             server = server.without_jobs();
         }
-        let mut node = Self::of(member, server, current);
-        node.no_failover |= lacks_a_write && member.flags.any(Flags::REPLICA);
-        node.is_volatile = field("aof_enabled") != Some("1");
-        Ok((node, fields, settings))
+        let mut node = Self::of(member, server, reading.number("cluster_current_epoch").unwrap_or(0));
+        node.no_failover |= reading.unapplied_write().is_some() && member.flags.any(Flags::REPLICA);
+        node.is_volatile = reading.has_aof() != Some(true);
+        let mut facts = Facts::default();
+        facts.settings.insert(node.id, Settings::read(&mut member.peer)?);
+        facts
+            .unlisted_jobs
+            .extend(member.peer.jobs_given(node.id, &reading)?.err().map(|why| (node.id, why)));
+        if !node.is_volatile {
+            facts.policies.insert(node.id, Policy::read(&mut member.peer)?);
+        }
+        facts.readings.insert(node.id, reading);
+        Ok((node, facts))
     }
 
     /// Returns what the view of a member shows of it. `current` is its current epoch.
@@ -173,22 +170,15 @@ impl Snapshot {
         let members = std::mem::take(&mut survey.members);
         let count = members.len();
         let answers = side_by_side(members, limit, |mut member| {
-            let node = Node::read(&mut member).and_then(|(node, fields, settings)| {
-                let unlisted = member.peer.jobs_given(member.id, Some(&fields[1]))?.err();
-                let policy = (!node.is_volatile).then(|| Policy::read(&mut member.peer)).transpose()?;
-                Ok((node, fields, settings, unlisted, policy))
-            });
+            let node = Node::read(&mut member);
             (member, node)
         });
         let (mut nodes, mut facts) = (Vec::with_capacity(count), Facts::default());
         let read: Vec<_>;
         (survey.members, read) = answers.into_iter().flatten().unzip();
         for node in read {
-            let (node, fields, settings, unlisted, policy) = node?;
-            facts.policies.extend(policy.map(|policy| (node.id, policy)));
-            facts.unlisted_jobs.extend(unlisted.map(|why| (node.id, why)));
-            facts.fields.insert(node.id, fields);
-            facts.settings.insert(node.id, settings);
+            let (node, own) = node?;
+            facts.extend(own);
             nodes.push(node);
         }
         if nodes.len() < count {

@@ -13,6 +13,7 @@ use super::snapshot::Snapshot;
 use super::trial::Round;
 use super::tried::{Finding, Harm, Tried};
 use crate::admin::manager::Survey;
+use crate::admin::observe::Reading;
 use crate::admin::reshard::Move;
 use crate::admin::reshard::info::Info;
 
@@ -59,7 +60,7 @@ pub(super) fn check(
             continue;
         }
         let name = survey.called(&source);
-        match Info::ask(survey.peer(&source)?, &["INFO", "commandstats"])? {
+        match Reading::take_sections(survey.peer(&source)?, &["commandstats"])?.info {
             Ok(info) => counters.push((name, info)),
             Err(why) => notes.unchecked.push(format!(
                 "whether clients of {name} send writes that an atomic migration loses ({why})"
@@ -99,7 +100,8 @@ pub(super) fn unrouted(survey: &mut Survey, snapshot: &Snapshot, moves: &[Move])
     };
     for source in BTreeSet::from_iter(moves.iter().map(|it| it.from)).into_iter().filter(is_valkey) {
         // The check of readiness reports counters that a node does not show.
-        if Info::ask(survey.peer(&source)?, &["INFO", "commandstats"])?
+        if Reading::take_sections(survey.peer(&source)?, &["commandstats"])?
+            .info
             .is_ok_and(|it| msetex.may_be_sent(&it))
         {
             let name = survey.called(&source);

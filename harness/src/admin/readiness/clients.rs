@@ -8,7 +8,8 @@ use super::answer::{Lack, Weight};
 use super::context::Check;
 use super::nodes::Node;
 use super::users::{Commands, Missing, User};
-use crate::admin::manager::info::{Info, Told, refusal};
+use crate::admin::manager::info::{Told, refusal};
+use crate::admin::observe::Reading;
 use crate::admin::reshard::{Peer, short};
 use crate::admin::resp::Value;
 
@@ -104,7 +105,10 @@ impl Check<'_> {
             }
             (Err(why), _) | (_, Err(why)) => {
                 let has_as_many = ["number_of_libraries", "number_of_functions"].iter().all(|field| {
-                    owner.info.number(field).is_some_and(|needed| node.info.number(field) >= Some(needed))
+                    owner
+                        .reading
+                        .number(field)
+                        .is_some_and(|needed| node.reading.number(field) >= Some(needed))
                 });
                 let question = format!("whether {name} has the functions of {from}");
                 self.unanswered([owner, node], &FUNCTIONS, has_as_many, [question, why])?;
@@ -173,7 +177,7 @@ impl Check<'_> {
     /// Returns the commands that clients of the owner have used, and those of them that the node has.
     fn commands(&mut self, owner: &Node, node: &Node) -> io::Result<Told<(Commands, Commands)>> {
         let peer = self.survey.peer(&owner.id)?;
-        let used = match Info::ask(peer, &["INFO", "commandstats"])? {
+        let used = match Reading::take_sections(peer, &["commandstats"])?.info {
             Ok(counters) => {
                 let is_needed = |name: &&str| !OPTIONAL.iter().any(|start| name.starts_with(start));
                 described(peer, counters.executed_commands().filter(is_needed).collect())?
@@ -193,7 +197,7 @@ impl Check<'_> {
     fn users(&mut self, node: &Node) -> io::Result<Told<Option<BTreeMap<String, User>>>> {
         // Elsewhere an unknown command was renamed, and the node may have users.
         let may_lack_acl =
-            node.is_before(6) || node.is_slotproof() && node.info.field("handover_version").is_none();
+            node.is_before(6) || node.is_slotproof() && node.reading.field("handover_version").is_none();
         Ok(match self.survey.peer(&node.id)?.call(&["ACL", "LIST"])? {
             Value::Error(e) if may_lack_acl && e.starts_with("ERR unknown") => Ok(None),
             reply => entries("ACL LIST", &reply, |line| User::parse(&line.text()?)).map(Some),
@@ -216,7 +220,7 @@ impl Check<'_> {
 }
 
 fn has_no_functions(node: &Node) -> bool {
-    node.says("number_of_libraries", "0") || node.is_before(7)
+    node.reading.says("number_of_libraries", "0") || node.is_before(7)
 }
 
 /// Returns those of these commands that a node has.

@@ -215,7 +215,7 @@ impl Check<'_> {
     /// Notes that the source has hashes with expiring fields, unless the reader has such fields too.
     /// The version of the dumps does not show this: a Slotproof node raises it only for these hashes.
     fn note_expiring_fields(&mut self, source: &Node, reader: &Node) -> io::Result<()> {
-        if !source.info.field("db0").is_some_and(has_expiring_fields) {
+        if !source.reading.field("db0").is_some_and(has_expiring_fields) {
             return Ok(());
         }
         let reply = self.survey.peer(&reader.id)?.call(&["COMMAND", "INFO", "hpexpireat"])?;

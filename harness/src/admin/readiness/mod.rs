@@ -24,7 +24,7 @@ pub(crate) use answer::{Lack, Readiness, Reason, Weight, refuse_because};
 pub(crate) use context::{bytes, key_name};
 pub(crate) use keys::{BRIEF, THOROUGH};
 pub(crate) use moves::{of_moves, of_next_move, of_pairs};
-pub(crate) use replicas::{applied, broken_replica, is_linked};
+pub(crate) use replicas::broken_replica;
 pub(crate) use room::{Filling, Receiver};
 pub(crate) use shard::of_shard;
 pub(crate) use successor::{of_replacement, of_successor};

@@ -88,8 +88,8 @@ pub(crate) fn of_next_move(
             check.holds_no_write(target)?;
         }
         // No key has to be measured if all data of the source would fit.
-        let all = source.info.number("used_memory");
-        if !all.is_some_and(|all| nodes.shard(target.id).all(|node| has_free(&node.info, all))) {
+        let all = source.reading.number("used_memory");
+        if !all.is_some_and(|all| nodes.shard(target.id).all(|node| has_free(&node.reading, all))) {
             let slots = if is_first { slots } else { &slots[..slots.len().min(NEXT_SLOTS)] };
             let (peer, mut budget) = (check.survey.peer(&source.id)?, Budget::new(1, AGAIN));
             let keys = Keys::examine(peer, source.is_slotproof(), slots, &mut budget)?;

@@ -5,9 +5,8 @@ use std::io;
 
 use slotproof_model::{Flags, NodeId};
 
-use crate::admin::manager::info::{Info, Told};
 use crate::admin::manager::{Member, Survey, jobs};
-use crate::admin::resp::Value;
+use crate::admin::observe::Reading;
 
 /// A node that has just answered.
 pub(super) struct Node {
@@ -16,10 +15,7 @@ pub(super) struct Node {
     pub(super) master: Option<NodeId>,
     /// Whether it has `cluster-replica-no-failover yes`.
     pub(super) no_failover: bool,
-    /// The fields of INFO. There are none if the node has refused it.
-    pub(super) info: Info,
-    /// The fields of CLUSTER INFO.
-    pub(super) cluster: Told<Info>,
+    pub(super) reading: Reading,
 }
 
 /// The nodes of a check, without those that do not answer.
@@ -27,27 +23,17 @@ pub(super) struct Nodes(BTreeMap<NodeId, Node>);
 
 impl Node {
     fn read(member: &mut Member) -> Option<Self> {
-        let reply = member.peer.call(&["INFO"]).ok()?;
-        if matches!(&reply, Value::Error(e) if e.starts_with("BUSY ")) {
-            return None;
-        }
         Some(Self {
             id: member.id,
             address: member.address(),
             master: member.master.filter(|_| !member.is_master()),
             no_failover: member.flags.any(Flags::NOFAILOVER),
-            info: Info::of(&reply).unwrap_or_default(),
-            cluster: Info::ask(&mut member.peer, &["CLUSTER", "INFO"]).ok()?,
+            reading: Reading::take(&mut member.peer).ok().filter(|reading| !reading.is_busy)?,
         })
     }
 
     pub(super) fn is_master(&self) -> bool {
         self.master.is_none()
-    }
-
-    /// Whether a field of INFO has this value.
-    pub(super) fn says(&self, name: &str, value: &str) -> bool {
-        self.info.field(name) == Some(value)
     }
 
     /// Names the node in a sentence.
@@ -57,7 +43,7 @@ impl Node {
 
     /// Names its program in a sentence.
     pub(super) fn program(&self) -> String {
-        match self.info.version() {
+        match self.reading.version() {
             Some((product, [a, b, c])) => format!("{product:?} {a}.{b}.{c}"),
             None if self.is_slotproof() => "Slotproof".into(),
             None => "an unknown server".into(),
@@ -65,18 +51,18 @@ impl Node {
     }
 
     pub(super) fn is_slotproof(&self) -> bool {
-        self.info.field("slotproof_version").is_some()
+        self.reading.is_slotproof()
     }
 
     /// Whether both nodes are known to write and read the same dumps.
     pub(super) fn is_same_program(&self, other: &Self) -> bool {
-        let version = self.info.version();
-        self.is_slotproof() && other.is_slotproof() || version.is_some() && version == other.info.version()
+        let version = self.reading.version();
+        self.is_slotproof() && other.is_slotproof() || version.is_some() && version == other.reading.version()
     }
 
     /// Whether it runs a release of Redis before this major version.
     pub(super) fn is_before(&self, major: u16) -> bool {
-        self.info.version().is_some_and(|(_, version)| version[0] < major)
+        self.reading.version().is_some_and(|(_, version)| version[0] < major)
     }
 }
 

@@ -7,9 +7,9 @@ use slotproof_model::{Flags, NodeId};
 use super::answer::Lack;
 use super::context::Check;
 use super::nodes::Node;
-use crate::admin::manager::info::Info;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Member, jobs};
+use crate::admin::observe::{Link, Reading};
 
 /// How long a replica may take to reach the offset that its master had at the start of the check.
 const LAG_LIMIT: Duration = Duration::from_secs(3);
@@ -25,7 +25,10 @@ impl Check<'_> {
         let may_hand_over = masters.iter().all(|id| nodes.get(id).is_some_and(Node::is_slotproof));
         for master in masters {
             let (own, of) = (jobs::shard(survey, master), jobs::called(survey, &master));
-            if nodes.get(&master).is_none_or(|node| !node.is_master() || node.says("role", "slave")) {
+            if nodes
+                .get(&master)
+                .is_none_or(|node| !node.is_master() || node.reading.is_master() == Some(false))
+            {
                 self.answer.refuse(Lack::NoMaster, master, format!("{of} does not answer as a master"));
                 continue;
             }
@@ -66,7 +69,7 @@ impl Check<'_> {
                 if let Some(status) = failed_save(node).filter(|_| master == masters[1]) {
                     refuse(Lack::Unsaved, &format!("cannot write its data files ({status}:err)"));
                 }
-                if node.info.field("handover_open_records").is_some_and(|count| count != "0") {
+                if node.reading.has_open_handover() == Some(true) {
                     refuse(Lack::Unfinished, "has not finished an earlier hand-over");
                 }
             }
@@ -77,7 +80,7 @@ impl Check<'_> {
     /// have no link to it, so that no step waits for it. A target needs another replica for the keys.
     fn can_do_without(&self, replica: NodeId, master: NodeId, is_target: bool) -> bool {
         let seen = self.survey.member(&master).and_then(|master| master.seen(&replica));
-        let links = self.nodes.get(&master).and_then(|master| master.info.number("connected_slaves"));
+        let links = self.nodes.get(&master).and_then(|master| master.reading.number("connected_slaves"));
         let others = self.nodes.replicas_of(master).count() as u64;
         seen.is_some_and(|seen| seen.flags.any(Flags::FAIL))
             && links == Some(others)
@@ -86,7 +89,7 @@ impl Check<'_> {
 
     /// Checks that a replica has met no write that it could not apply, and returns whether that is so.
     pub(super) fn applies_writes(&mut self, replica: &Node) -> bool {
-        let Some(write) = replica.info.unapplied_write() else { return true };
+        let Some(write) = replica.reading.unapplied_write() else { return true };
         let master = replica.master.map_or("?".into(), |id| self.survey.called(&id));
         let text = format!(
             "{}. Remove it with slotproof cluster del-node {} {}, and add a replica that runs the program of its master",
@@ -102,23 +105,23 @@ impl Check<'_> {
     pub(super) fn follows(&mut self, replica: &Node, master: &Node) {
         let (id, name) = (replica.id, format!("the replica {} of {}", replica.address, master.address));
         let applies = self.applies_writes(replica);
-        match replica.info.field("master_link_status") {
-            Some("up") if applies => self.keeps_up(replica, master, &name),
-            Some("up") => {}
-            Some(_) if replica.says("master_sync_in_progress", "1") || replica.says("loading", "1") => {
+        match replica.reading.link() {
+            Some(Link::Up) if applies => self.keeps_up(replica, master, &name),
+            Some(Link::Up) => {}
+            Some(Link::Copying) => {
                 self.answer.refuse(
                     Lack::Copying,
                     id,
                     format!("{name} is still copying the data of its master"),
                 );
             }
-            Some(_) => {
-                let since = replica.info.number("master_link_down_since_seconds");
+            Some(Link::Down) => {
+                let since = replica.reading.unlinked_seconds().filter(|seconds| *seconds < u64::MAX);
                 let since = since.map_or(String::new(), |seconds| format!(", lost {seconds} s ago"));
                 let text = format!("{name} is not in sync with its master (master_link_status:down{since})");
                 self.answer.refuse(Lack::Unlinked, id, text);
             }
-            None if replica.says("role", "master") => {
+            None if replica.reading.is_master() == Some(true) => {
                 self.answer.refuse(Lack::NoMaster, id, format!("{name} has just become a master"));
             }
             None => {
@@ -132,22 +135,21 @@ impl Check<'_> {
     /// The field `lag` of a master does not show a replica that stands still and goes on sending its old
     /// offset. So the replica itself is asked.
     fn keeps_up(&mut self, replica: &Node, master: &Node, name: &str) {
-        let (Some(wanted), Some(_)) =
-            (master.info.number("master_repl_offset"), replica.info.number("slave_repl_offset"))
+        let (Some(wanted), Some(_)) = (master.reading.offset(), replica.reading.number("slave_repl_offset"))
         else {
             let question = format!("whether {name} keeps up, because INFO shows no offsets");
             return self.answer.doubt(Lack::Lagging, replica.id, question);
         };
-        let (mut reached, mut pause) = (applied(&replica.info, &master.info), FIRST_PAUSE);
+        let (mut reached, mut pause) = (replica.reading.applied_of(&master.reading), FIRST_PAUSE);
         let until = *self.lag_deadline.get_or_insert_with(|| Instant::now() + LAG_LIMIT);
         let mut is_late = false;
         while reached.is_some_and(|offset| offset < wanted) && !is_late {
             std::thread::park_timeout(pause);
             // The last request begins after the deadline, so a slow tool does not blame the replica.
             (is_late, pause) = (Instant::now() >= until, LONGEST_PAUSE.min(pause * 2));
-            let info =
-                self.survey.peer(&replica.id).and_then(|peer| Info::ask(peer, &["INFO", "replication"]));
-            reached = info.ok().and_then(Result::ok).and_then(|info| applied(&info, &master.info));
+            let now =
+                self.survey.peer(&replica.id).and_then(|peer| Reading::take_sections(peer, &["replication"]));
+            reached = now.ok().and_then(|now| now.applied_of(&master.reading));
         }
         match reached.map(|offset| wanted.saturating_sub(offset)) {
             Some(0) => {}
@@ -166,23 +168,12 @@ impl Check<'_> {
 
 /// Returns the field of INFO that shows a failed write to the files which a hand-over needs.
 fn failed_save(node: &Node) -> Option<&'static str> {
-    let status = match node.info.field("handover_files")? {
+    let status = match node.reading.field("handover_files")? {
         "aof" => "aof_last_write_status",
         "snapshot" => "rdb_last_bgsave_status",
         _ => return None,
     };
-    node.says(status, "err").then_some(status)
-}
-
-/// Whether a replica reads the stream of this master. Its link may still lead to another one.
-pub(crate) fn is_linked(replica: &Info, master: &Info) -> bool {
-    replica.field("master_link_status") == Some("up")
-        && replica.field("master_replid") == master.field("master_replid")
-}
-
-/// Returns how far a replica has applied the stream of this master.
-pub(crate) fn applied(replica: &Info, master: &Info) -> Option<u64> {
-    replica.number("slave_repl_offset").filter(|_| is_linked(replica, master))
+    node.reading.says(status, "err").then_some(status)
 }
 
 /// Says that a replica could not apply a write, and what follows from it.

@@ -8,8 +8,8 @@ use super::answer::{Lack, Reason, Weight};
 use super::context::{Check, Transfer, bytes};
 use super::keys::{BRIEF, Budget, Keys};
 use super::nodes::Node;
-use crate::admin::manager::info::Info;
 use crate::admin::manager::{Survey, counted};
+use crate::admin::observe::{Memory, Reading};
 use crate::admin::reshard::{Peer, short};
 
 /// Sizes are estimates, and the tables of the target grow too. So this part is added: a tenth.
@@ -34,10 +34,13 @@ impl Check<'_> {
     /// Checks that the estimate holds at a target of Valkey or Redis that can evict. A job has no batches between
     /// which the tool could stop.
     pub(super) fn keys_keep_their_size(&mut self, incoming: &[Transfer<'_>]) -> io::Result<()> {
-        let sizes = incoming.iter().map(|it| size(&it.keys, &it.source.info).unwrap_or(u64::MAX));
+        let sizes = incoming.iter().map(|it| size(&it.keys, &it.source.reading).unwrap_or(u64::MAX));
         let most = sizes.fold(0, u64::saturating_add).saturating_mul(MAX_GROWTH);
         for Transfer { source, target, .. } in incoming.iter().filter(|it| it.keys.count > 0) {
-            if target.is_slotproof() || !may_evict(&target.info) || has_free(&target.info, most) {
+            if target.is_slotproof()
+                || target.reading.evicts() != Some(true)
+                || has_free(&target.reading, most)
+            {
                 break;
             }
             for name in ENCODINGS {
@@ -62,7 +65,7 @@ impl Check<'_> {
         let Some(first) = incoming.iter().find(|it| it.keys.count > 0) else { return };
         let sum = incoming
             .iter()
-            .try_fold(0u64, |sum, it| Some(sum.saturating_add(size(&it.keys, &it.source.info)?)));
+            .try_fold(0u64, |sum, it| Some(sum.saturating_add(size(&it.keys, &it.source.reading)?)));
         let needed = sum.map(|sum| sum.saturating_add(sum / MARGIN));
         let is_measured = incoming.iter().all(|it| it.keys.bytes().is_some());
         for node in self.nodes.shard(first.target.id) {
@@ -72,15 +75,14 @@ impl Check<'_> {
 
     pub(super) fn has_room(&mut self, node: &Node, needed: Option<u64>, is_measured: bool) {
         let name = node.name();
-        let (Some(needed), Some(used), Some(maxmemory)) =
-            (needed, node.info.counted_memory(), node.info.number("maxmemory"))
+        let (Some(needed), Some(Memory { used, limit, has_maxmemory })) = (needed, node.reading.memory())
         else {
             let question =
                 format!("whether the keys fit into maxmemory of {name}, because INFO memory is missing");
             return self.answer.doubt(Lack::Room, node.id, question);
         };
-        let policy = node.info.field("maxmemory_policy").unwrap_or("an unknown policy");
-        let (limit, what, effect, advice) = if maxmemory > 0 {
+        let policy = node.reading.field("maxmemory_policy").unwrap_or("an unknown policy");
+        let (what, effect, advice) = if has_maxmemory {
             let effect = match (node.is_master(), policy == "noeviction") {
                 (true, true) => "refuse the keys and the writes of clients".to_string(),
                 (true, false) => format!("evict keys ({})", short(policy)),
@@ -89,11 +91,9 @@ impl Check<'_> {
                     format!("evict keys ({}), at the latest when it replaces its master", short(policy))
                 }
             };
-            (maxmemory, "maxmemory", effect, "Raise maxmemory there")
+            ("maxmemory", effect, "Raise maxmemory there")
         } else {
-            // A node without maxmemory evicts nothing. Some systems do not report their memory.
-            let Some(total @ 1..) = node.info.number("total_system_memory") else { return };
-            (total, "the memory of its machine", "run out of memory".to_string(), "Add memory there")
+            ("the memory of its machine", "run out of memory".to_string(), "Add memory there")
         };
         if needed == 0 && used > limit {
             let (used, limit) = (bytes(used), bytes(limit));
@@ -116,24 +116,13 @@ impl Check<'_> {
 }
 
 /// Whether a node is known to have room for this number of bytes.
-pub(super) fn has_free(node: &Info, needed: u64) -> bool {
-    let limit = match node.number("maxmemory") {
-        Some(0) => node.number("total_system_memory").filter(|total| *total > 0).or(Some(u64::MAX)),
-        other => other,
-    };
-    let needed = needed.saturating_add(needed / MARGIN);
-    node.counted_memory().zip(limit).is_some_and(|(used, limit)| used.saturating_add(needed) <= limit)
-}
-
-/// Whether a master evicts keys when it is full.
-fn may_evict(node: &Info) -> bool {
-    node.number("maxmemory").is_some_and(|limit| limit > 0)
-        && node.field("maxmemory_policy") != Some("noeviction")
+pub(super) fn has_free(node: &Reading, needed: u64) -> bool {
+    node.memory().is_some_and(|memory| memory.fits(needed.saturating_add(needed / MARGIN)))
 }
 
 /// A master that evicts keys when it is full, and is to get the keys of some slots in a repair.
 pub(crate) struct Receiver<'a> {
-    info: Info,
+    reading: Reading,
     slots: &'a [u16],
     /// The keys of these slots that it has already. They show what a key takes with its encodings.
     arrived: Keys,
@@ -145,9 +134,10 @@ impl<'a> Receiver<'a> {
     /// # Errors
     /// When the master does not answer.
     pub(crate) fn read(master: &mut Peer, slots: &'a [u16]) -> io::Result<Option<Self>> {
-        let info = Info::read(master)?;
-        let arrived = may_evict(&info).then(|| measured(master, &info, slots)).transpose()?;
-        Ok(arrived.map(|arrived| Self { info, slots, arrived }))
+        let reading = Reading::of_info(master)?;
+        let arrived =
+            (reading.evicts() == Some(true)).then(|| measured(master, &reading, slots)).transpose()?;
+        Ok(arrived.map(|arrived| Self { reading, slots, arrived }))
     }
 
     /// Whether it would evict keys to make room for those that `holder` has of the slots.
@@ -155,19 +145,19 @@ impl<'a> Receiver<'a> {
     /// # Errors
     /// When the holder does not answer.
     pub(crate) fn evicts_for(&self, holder: &mut Peer) -> io::Result<bool> {
-        let own = Info::read(holder)?;
+        let own = Reading::of_info(holder)?;
         let keys = measured(holder, &own, self.slots)?;
         let here = self.arrived.average().unwrap_or(0).saturating_mul(keys.count as u64);
-        Ok(keys.count > 0 && !size(&keys, &own).is_some_and(|there| has_free(&self.info, there.max(here))))
+        Ok(keys.count > 0 && !size(&keys, &own).is_some_and(|there| has_free(&self.reading, there.max(here))))
     }
 }
 
-fn measured(node: &mut Peer, info: &Info, slots: &[u16]) -> io::Result<Keys> {
-    Keys::examine(node, info.field("slotproof_version").is_some(), slots, &mut Budget::new(1, BRIEF))
+fn measured(node: &mut Peer, reading: &Reading, slots: &[u16]) -> io::Result<Keys> {
+    Keys::examine(node, reading.is_slotproof(), slots, &mut Budget::new(1, BRIEF))
 }
 
 /// Returns the bytes of some keys. If their holder does not measure them, they take at most all of its memory.
-fn size(keys: &Keys, holder: &Info) -> Option<u64> {
+fn size(keys: &Keys, holder: &Reading) -> Option<u64> {
     keys.bytes().or_else(|| holder.number("used_memory"))
 }
 
@@ -183,25 +173,27 @@ pub(crate) struct Filling {
 
 impl Filling {
     pub(super) fn of<'a>(nodes: impl Iterator<Item = &'a Node>) -> Self {
-        let limited = Vec::from_iter(nodes.filter(|node| !node.says("maxmemory", "0")));
+        let limited = Vec::from_iter(
+            nodes.filter(|node| node.reading.memory().is_some_and(|memory| memory.has_maxmemory)),
+        );
         let master = limited.iter().find(|node| node.is_master());
         Self {
-            used: limited.iter().filter_map(|node| Some((node.id, node.info.counted_memory()?))).collect(),
-            evicted: master.and_then(|node| Some((node.id, node.info.number("evicted_keys")?))),
+            used: limited.iter().filter_map(|node| Some((node.id, node.reading.memory()?.used))).collect(),
+            evicted: master.and_then(|node| Some((node.id, node.reading.evicted_keys()?))),
         }
     }
 
     /// Follows only a master of a repair, whose ID is given.
     pub(crate) fn of_receiver(id: NodeId, master: &Receiver<'_>) -> Self {
-        Self { used: Vec::from_iter(master.info.counted_memory().map(|used| (id, used))), evicted: None }
+        Self { used: Vec::from_iter(master.reading.memory().map(|memory| (id, memory.used))), evicted: None }
     }
 
     /// Measures the master after a job, which has no batches. Returns a sentence if the keys did not fit.
     pub(crate) fn overflow(&self, survey: &mut Survey) -> Option<String> {
         let (node, before) = self.evicted?;
-        let info = survey.peer(&node).and_then(Info::read).ok()?;
-        let evicted = info.number("evicted_keys")?.saturating_sub(before);
-        (evicted > 0 || !has_free(&info, 0)).then(|| {
+        let reading = survey.peer(&node).and_then(Reading::of_info).ok()?;
+        let evicted = reading.evicted_keys()?.saturating_sub(before);
+        (evicted > 0 || !has_free(&reading, 0)).then(|| {
             let (name, keys) = (survey.called(&node), counted(evicted as usize, "key"));
             format!("{name} has reached maxmemory, and has evicted {keys} since the job began. Raise maxmemory there")
         })
@@ -212,10 +204,8 @@ impl Filling {
     pub(crate) fn measure(&mut self, survey: &mut Survey) -> Option<Reason> {
         let mut full = None;
         self.used.retain_mut(|(node, before)| {
-            let Ok(Ok(info)) = survey.peer(node).and_then(|peer| Info::ask(peer, &["INFO", "memory"])) else {
-                return false;
-            };
-            let (Some(used), Some(limit @ 1..)) = (info.counted_memory(), info.number("maxmemory")) else {
+            let now = survey.peer(node).and_then(|peer| Reading::take_sections(peer, &["memory"]));
+            let Ok(Some(Memory { used, limit, has_maxmemory: true })) = now.map(|now| now.memory()) else {
                 return false;
             };
             let growth = used.saturating_sub(std::mem::replace(before, used));

@@ -27,7 +27,7 @@ pub(crate) fn of_shard(survey: &mut Survey) -> io::Result<Readiness> {
             check.follows(node, master);
             check.serves_clients(master, node, Weight::Obstacle)?;
             // The replica of a cache that is always full is full too.
-            if master.info.counted_memory().is_some_and(|used| has_free(&master.info, used / 10)) {
+            if master.reading.memory().is_some_and(|memory| has_free(&master.reading, memory.used / 10)) {
                 check.has_room(node, Some(0), true);
             }
         } else {

@@ -16,6 +16,7 @@ use super::nodes::{Node, Nodes};
 use crate::admin::manager::Survey;
 use crate::admin::manager::jobs::refused_without_password;
 use crate::admin::manager::replacement::{Replacement, Stage};
+use crate::admin::observe::Link;
 use crate::admin::reshard::{Peer, short};
 
 /// After this time the search for keys of unknown types ends.
@@ -40,13 +41,13 @@ pub(crate) fn of_replacement(replacement: &mut Replacement) -> io::Result<Readin
         check.has_databases(source, new)?;
         check.has_modules(old, new)?;
         check.logs_in(source, new)?;
-        if old.says("aof_enabled", "1") && !new.says("aof_enabled", "1") {
+        if old.reading.has_aof() == Some(true) && new.reading.has_aof() != Some(true) {
             let text = format!("{} has appendonly yes, and {} has not", old.address, new.address);
             check.answer.warn(Lack::Data, new.id, text);
         }
         if source.id == old.id {
             check.replicas_read_dumps(old, new)?;
-            if matches!(old.info.version(), Some((Product::Redis, [(8..), ..]))) {
+            if matches!(old.reading.version(), Some((Product::Redis, [(8..), ..]))) {
                 let text =
                     format!("If {} runs Redis 8.6 or 8.8, it can hang after a failover (H84)", old.address);
                 check.answer.warn(Lack::KnownBug, old.id, text);
@@ -96,7 +97,7 @@ impl Check<'_> {
         }
         let transfer = Transfer { source, target: new, keys, node_timeout: None };
         self.target_reads_keys(&transfer)?;
-        if new.info.field("master_link_status") == Some("up") {
+        if new.reading.link() == Some(Link::Up) {
             // The memory that it uses contains the keys.
             self.has_room(new, Some(0), true);
         } else if new.is_master() {

@@ -8,6 +8,7 @@ use super::context::{Check, bytes};
 use super::nodes::Node;
 use crate::admin::manager::counted;
 use crate::admin::manager::info::{directive, refusal};
+use crate::admin::observe::Memory;
 use crate::admin::reshard::{Access, Peer};
 use crate::admin::resp::Value;
 
@@ -33,19 +34,21 @@ impl Check<'_> {
     /// Checks that a node of a cluster serves at the moment.
     pub(super) fn serves(&mut self, node: &Node) {
         let (id, name) = (node.id, node.name());
-        match node.cluster.as_ref().ok().and_then(|info| info.field("cluster_state")) {
-            Some("ok") => {}
-            Some(_) => self.answer.refuse(Lack::Down, id, format!("{name} says that the cluster is down")),
+        match node.reading.is_cluster_up() {
+            Some(true) => {}
+            Some(false) => {
+                self.answer.refuse(Lack::Down, id, format!("{name} says that the cluster is down"))
+            }
             None => self.answer.doubt(
                 Lack::Fields,
                 id,
                 format!("whether {name} serves: it shows no cluster_state"),
             ),
         }
-        if node.is_master() && node.says("loading", "1") {
+        if node.is_master() && node.reading.is_loading() == Some(true) {
             self.answer.refuse(Lack::Paused, id, format!("{name} is loading its data (LOADING)"));
         }
-        if is_paused(node) {
+        if node.reading.is_paused() == Some(true) {
             self.answer.refuse(Lack::Paused, id, format!("{name} has paused its writes (paused_actions)"));
         }
     }
@@ -53,17 +56,17 @@ impl Check<'_> {
     /// Checks that the disk of a node lets it write.
     pub(super) fn saves(&mut self, node: &Node) -> io::Result<()> {
         let (id, name) = (node.id, node.name());
-        if let Some(field) = FIELDS.iter().find(|field| node.info.field(field).is_none()) {
+        if let Some(field) = FIELDS.iter().find(|field| node.reading.field(field).is_none()) {
             self.answer.doubt(
                 Lack::Fields,
                 id,
                 format!("whether {name} accepts writes: INFO shows no {field}"),
             );
         }
-        if node.says("aof_last_write_status", "err") && !node.says("aof_enabled", "0") {
+        if node.reading.says("aof_last_write_status", "err") && node.reading.has_aof() != Some(false) {
             let text = format!("{name} refuses writes (MISCONF): it cannot write its append-only file");
             self.answer.refuse(Lack::Writes, id, text);
-        } else if node.says("rdb_last_bgsave_status", "err") {
+        } else if node.reading.says("rdb_last_bgsave_status", "err") {
             // Several directives decide what follows. A node that refuses writes for it refuses PING too.
             match self.survey.peer(&id)?.call(&["PING"])? {
                 Value::Status(_) => {}
@@ -86,19 +89,8 @@ impl Check<'_> {
 
     /// Checks that a master is below `maxmemory`, or can evict keys.
     pub(super) fn is_not_full(&mut self, node: &Node) {
-        let (Some(used), Some(limit @ 1..)) = (node.info.counted_memory(), node.info.number("maxmemory"))
-        else {
-            return;
-        };
-        let can_evict = match node.info.field("maxmemory_policy").and_then(|policy| policy.split('-').next())
-        {
-            Some("allkeys") => node.info.keys() > 0,
-            Some("volatile") => {
-                node.info.field("db0").is_some_and(|db| db.split(',').all(|it| it != "expires=0"))
-            }
-            _ => false,
-        };
-        if used > limit && !can_evict {
+        let Some(Memory { used, limit, has_maxmemory: true }) = node.reading.memory() else { return };
+        if used > limit && !node.reading.has_keys_to_evict() {
             let (name, used, limit) = (node.name(), bytes(used), bytes(limit));
             let text = format!(
                 "{name} refuses writes (OOM): it uses {used} of {limit} (maxmemory), and can evict no key"
@@ -111,13 +103,13 @@ impl Check<'_> {
     /// is not the master yet.
     pub(super) fn has_enough_replicas(&mut self, node: &Node, later: Option<usize>) -> io::Result<()> {
         // A node shows this field only if it needs replicas.
-        let Some(good) = node.info.number("min_slaves_good_slaves") else { return Ok(()) };
+        let Some(good) = node.reading.number("min_slaves_good_slaves") else { return Ok(()) };
         let (good, address) = (later.unwrap_or(good as usize), &node.address);
         let least = directive(self.survey.peer(&node.id)?, MIN_REPLICAS)?;
         let lacks = match least.ok().and_then(|text| text.parse::<usize>().ok()) {
             Some(least) => Some(good < least),
             None if good == 0 => Some(true),
-            None if later.is_some() || is_paused(node) => None,
+            None if later.is_some() || node.reading.is_paused() == Some(true) => None,
             None => match self.try_write(node)? {
                 Tried::Executed => Some(false),
                 Tried::Refused(e) => e.starts_with("NOREPLICAS").then_some(true),
@@ -145,7 +137,7 @@ impl Check<'_> {
 
     /// Checks that a master holds no writes. Only Valkey shows a pause in INFO.
     pub(super) fn holds_no_write(&mut self, node: &Node) -> io::Result<()> {
-        if node.info.field("paused_actions").is_some() {
+        if node.reading.is_paused().is_some() {
             return Ok(());
         }
         match self.try_write(node)? {
@@ -173,8 +165,4 @@ impl Check<'_> {
             Ok(_) => Tried::Unknown,
         })
     }
-}
-
-fn is_paused(node: &Node) -> bool {
-    node.info.field("paused_actions").is_some_and(|actions| actions != "none")
 }

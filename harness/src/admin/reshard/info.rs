@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::time::Duration;
 
 use slotproof_model::rules::{Product, Version, parse_version};
 
@@ -62,18 +61,6 @@ impl Info {
         self.field(name)?.parse().ok()
     }
 
-    /// Returns the memory that counts for `maxmemory`.
-    pub(crate) fn counted_memory(&self) -> Option<u64> {
-        Some(
-            self.number("used_memory")?.saturating_sub(self.number("mem_not_counted_for_evict").unwrap_or(0)),
-        )
-    }
-
-    /// Returns the write of its master that a Slotproof replica could not apply.
-    pub(crate) fn unapplied_write(&self) -> Option<String> {
-        self.sentence("slave_unapplied_write").filter(|write| !write.is_empty())
-    }
-
     /// Returns the commands that have run without an error, by the section `commandstats`.
     pub(crate) fn executed_commands(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|(name, line)| {
@@ -98,30 +85,6 @@ impl Info {
     pub(crate) fn keys_of_all_databases(&self) -> usize {
         let lines = self.0.iter().filter(|(name, _)| name.starts_with("db"));
         lines.filter_map(|(_, line)| keys_in(line)).fold(0, usize::saturating_add)
-    }
-
-    /// Whether the node writes all its data to a file at the moment.
-    pub(crate) fn is_saving(&self) -> bool {
-        ["rdb_bgsave_in_progress", "aof_rewrite_in_progress"].iter().any(|name| self.field(name) == Some("1"))
-    }
-
-    /// Whether the append-only file awaits a rewrite. After `CONFIG SET appendonly yes` or a full
-    /// synchronisation it lacks the keys until then, and INFO does not tell that from another rewrite.
-    pub(crate) fn awaits_rewrite(&self) -> bool {
-        let has_failed = self.field("aof_last_bgrewrite_status") == Some("err");
-        self.field("aof_enabled") == Some("1") && (self.is_rewriting() || has_failed)
-    }
-
-    /// Whether a rewrite of the append-only file runs, or is scheduled.
-    pub(crate) fn is_rewriting(&self) -> bool {
-        ["aof_rewrite_in_progress", "aof_rewrite_scheduled"].iter().any(|name| self.field(name) == Some("1"))
-    }
-
-    /// Returns the time since the node has finished its last snapshot.
-    pub(crate) fn since_save(&self) -> Option<Duration> {
-        let number = |name| self.field(name)?.parse().ok();
-        let now = Duration::from_micros(number("server_time_usec")?);
-        Some(now.saturating_sub(Duration::from_secs(number("rdb_last_save_time")?)))
     }
 
     /// Returns the first database other than 0 that has keys.
@@ -168,16 +131,6 @@ pub(crate) fn directive(peer: &mut Peer, name: &str) -> io::Result<Told<String>>
         other => Err(refusal(&other)),
     };
     Ok(value.map_err(|why| format!("CONFIG GET {name}: {why}")))
-}
-
-/// Returns the value of `cluster-rules` of a Slotproof node with these fields of INFO. Only the hardened rules
-/// have the hand-over, so its fields show them without CONFIG.
-///
-/// # Errors
-/// When the connection fails.
-pub(crate) fn cluster_rules(peer: &mut Peer, info: &Info) -> io::Result<Option<String>> {
-    let shown = info.field("handover_version").map(|_| "hardened".to_string());
-    Ok(directive(peer, "cluster-rules")?.ok().or(shown))
 }
 
 /// Describes a reply that does not answer its request.

@@ -17,8 +17,9 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::record::{Phase, Record, VALKEY_STATES};
-use crate::admin::manager::info::{Info, refusal};
+use crate::admin::manager::info::refusal;
 use crate::admin::manager::{Survey, failed};
+use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
 
 /// Cancels all exports of a Valkey node. The arguments are lists of words: final states, states in
@@ -75,14 +76,14 @@ pub(crate) fn cancel(
         return cancel_handover(survey, from, &[&[id], others].concat());
     }
     // A target that deletes the keys of an import while its writes are paused ends with a failed assertion.
-    let info = survey.peer(&to).and_then(|target| Info::ask(target, &["INFO", "clients"]));
-    if let Ok(Err(why)) = &info {
+    let target = survey.peer(&to).and_then(|target| Reading::take_sections(target, &["clients"]));
+    if let Ok(Reading { info: Err(why), .. }) = &target {
         return Err(failed(format!(
             "it is not known whether {} has paused its clients: {why}",
             survey.called(&to)
         )));
     }
-    if matches!(&info, Ok(Ok(info)) if info.field("paused_actions").is_some_and(|paused| paused != "none")) {
+    if target.is_ok_and(|target| target.is_paused() == Some(true)) {
         return Err(failed(format!("{} has paused its clients, and would crash", survey.called(&to))));
     }
     let states = |is_meant: fn(Phase) -> bool| {

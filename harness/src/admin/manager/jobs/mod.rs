@@ -18,10 +18,11 @@ pub(crate) use cancel::{Cancel, cancel, remove_left_over};
 pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, judge, shown, with_addresses};
 pub(crate) use obstacle::{obstacle, refused_without_password};
 pub(crate) use record::{Phase, Record};
-pub(crate) use shards::{infos, leader, shard, silent_replica, supposed_shard};
+pub(crate) use shards::{leader, readings, shard, silent_replica, supposed_shard};
 
 use super::shell::quote;
 use super::{AGREEMENT, Console, Survey, failed, within};
+use crate::admin::observe::Reading;
 
 /// The greatest number of jobs that a message names.
 const MAX_SHOWN: usize = 10;
@@ -144,10 +145,8 @@ pub(crate) fn none_at(console: &mut dyn Console, survey: &mut Survey, master: No
 /// before that has taken them.
 pub(crate) fn no_last_copy_at(survey: &mut Survey, node: NodeId) -> io::Result<()> {
     let master = survey.member(&node).and_then(|member| member.master).unwrap_or(node);
-    let mut is_open = |id| {
-        let info = survey.peer(&id).and_then(super::info::Info::read).ok()?;
-        Some(info.field("handover_open_records").is_some_and(|count| count != "0"))
-    };
+    let mut is_open =
+        |id| Some(survey.peer(&id).and_then(Reading::of_info).ok()?.has_open_handover() == Some(true));
     if is_open(node) == Some(true) && is_open(master) != Some(false) {
         return Err(io::Error::other(format!(
             "{} has not finished a hand-over, and may have the only copy of its keys. Try again when the \

@@ -9,8 +9,9 @@ use slotproof_model::recipe::Atomic;
 use slotproof_model::{NodeId, SLOTS, SlotSet};
 
 use super::judge::WAIT_LIMIT;
-use crate::admin::manager::info::{Info, Told, refusal};
+use crate::admin::manager::info::{Told, refusal};
 use crate::admin::manager::set_of;
+use crate::admin::observe::Reading;
 use crate::admin::reshard::{Peer, short};
 use crate::admin::resp::Value;
 
@@ -256,11 +257,11 @@ fn is_unknown(reply: &Value) -> bool {
     matches!(reply, Value::Error(e) if e.starts_with("ERR "))
 }
 
-/// Returns the atomic migration that a server with these fields of INFO has. A Slotproof node may still
+/// Returns the atomic migration that a server with this reading has. A Slotproof node may still
 /// lack it: its release or its rules decide.
-fn expected(info: &Info) -> Option<Atomic> {
-    let of_release = || info.version().and_then(|(product, version)| Atomic::of(product, version));
-    info.field("slotproof_version").map(|_| Atomic::HandOver).or_else(of_release)
+fn expected(reading: &Reading) -> Option<Atomic> {
+    let of_release = || reading.version().and_then(|(product, version)| Atomic::of(product, version));
+    reading.is_slotproof().then_some(Atomic::HandOver).or_else(of_release)
 }
 
 impl Peer {
@@ -269,7 +270,7 @@ impl Peer {
     /// # Errors
     /// When the connection fails.
     pub(crate) fn atomic(&mut self) -> io::Result<Option<Atomic>> {
-        match Info::ask(self, &["INFO"])?.ok().as_ref().and_then(expected) {
+        match expected(&Reading::take_sections(self, &[])?) {
             Some(Atomic::HandOver) if !self.hands_over()? => Ok(None),
             other => Ok(other),
         }
@@ -300,20 +301,21 @@ impl Peer {
     /// # Errors
     /// When the connection fails.
     pub(crate) fn jobs(&mut self, at: NodeId) -> io::Result<Told<Vec<Record>>> {
-        let info = Info::ask(self, &["INFO"])?.ok();
-        self.jobs_given(at, info.as_ref())
+        let reading = Reading::take_sections(self, &[])?;
+        self.jobs_given(at, &reading)
     }
 
-    /// Like [`Self::jobs`], with the node's reply to INFO. If it has refused INFO, it gets the
+    /// Like [`Self::jobs`], with the node's reading. If it has refused INFO, it gets the
     /// requests of both servers.
-    pub(crate) fn jobs_given(&mut self, at: NodeId, info: Option<&Info>) -> io::Result<Told<Vec<Record>>> {
-        if let Some(info) = info {
-            let Some(atomic) = expected(info) else { return Ok(Ok(Vec::new())) };
-            let now_us = info.field("server_time_usec").and_then(|text| text.parse::<u64>().ok());
+    pub(crate) fn jobs_given(&mut self, at: NodeId, reading: &Reading) -> io::Result<Told<Vec<Record>>> {
+        if reading.info.is_ok() {
+            let Some(atomic) = expected(reading) else { return Ok(Ok(Vec::new())) };
+            let now_us = reading.number("server_time_usec");
             return Ok(match self.call(listing(atomic))? {
                 reply if atomic == Atomic::HandOver && is_unknown(&reply) => Ok(Vec::new()),
                 reply => parse(at, atomic, &reply, now_us.map(|us| us / 1000)).map(|mut records| {
-                    let saves = info.is_saving() || info.since_save().is_some_and(|time| time <= WAIT_LIMIT);
+                    let saves =
+                        reading.is_saving() || reading.since_save().is_some_and(|time| time <= WAIT_LIMIT);
                     records.iter_mut().for_each(|record| record.saves = saves);
                     records
                 }),

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use slotproof_model::{Flags, NodeId};
 
 use super::called;
-use crate::admin::manager::info::Info;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Member, Survey};
+use crate::admin::observe::Reading;
 
 /// Returns the master that a node follows in this view, directly or through other replicas. For a master
 /// it returns that master.
@@ -23,9 +23,9 @@ pub(crate) fn shard(survey: &Survey, master: NodeId) -> Vec<NodeId> {
 }
 
 /// Sends INFO to the nodes of these masters' shards. Returns the replies of those that give one.
-pub(crate) fn infos(survey: &mut Survey, masters: &[NodeId]) -> BTreeMap<NodeId, Info> {
+pub(crate) fn readings(survey: &mut Survey, masters: &[NodeId]) -> BTreeMap<NodeId, Reading> {
     let nodes: Vec<NodeId> = masters.iter().flat_map(|master| shard(survey, *master)).collect();
-    nodes.into_iter().filter_map(|id| Some((id, survey.peer(&id).and_then(Info::read).ok()?))).collect()
+    nodes.into_iter().filter_map(|id| Some((id, survey.peer(&id).and_then(Reading::of_info).ok()?))).collect()
 }
 
 /// Like [`shard`], with the nodes that follow this master only in the view of the source or the target, and those

@@ -3,9 +3,8 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::admin::manager::info::Info;
 use crate::admin::manager::{Console, failed};
-use crate::admin::readiness::{applied, is_linked};
+use crate::admin::observe::{Link, Reading};
 use crate::admin::reshard::Peer;
 
 /// How long a replica may be without a link and without a transfer. A replica tries once a second, so
@@ -37,17 +36,17 @@ impl Growth {
     }
 }
 
-fn ask(node: &mut Peer, section: &str) -> io::Result<Info> {
-    Info::ask(node, &["INFO", section])?.map_err(|why| failed(format!("{}: {why}", node.address())))
+fn ask(node: &mut Peer, section: &str) -> io::Result<Reading> {
+    Reading::take_sections(node, &[section])?.required(node)
 }
 
 /// Returns the replication state of a replica, unless it can never catch up.
-fn state(replica: &mut Peer) -> io::Result<Info> {
+fn state(replica: &mut Peer) -> io::Result<Reading> {
     let info = ask(replica, "replication")?;
     if let Some(write) = info.unapplied_write() {
         return Err(failed(format!("{} could not apply a write of its master: {write}", replica.address())));
     }
-    if info.field("role") == Some("master") {
+    if info.is_master() == Some(true) {
         return Err(failed(format!("{} is no longer a replica", replica.address())));
     }
     Ok(info)
@@ -67,12 +66,12 @@ pub(crate) fn synchronise(
     let (mut busy, mut told) = (Instant::now(), Instant::now());
     loop {
         let info = state(replica)?;
-        if is_linked(&info, &ask(master, "replication")?) {
+        if info.is_linked_to(&ask(master, "replication")?) {
             return catch_up(master, replica, stall_time);
         }
         let loaded = ask(replica, "persistence")?.number("loading_loaded_bytes");
         let read = info.number("master_sync_read_bytes").unwrap_or(0);
-        if loaded.is_some() || info.field("master_sync_in_progress") == Some("1") {
+        if loaded.is_some() || info.link() == Some(Link::Copying) {
             busy = Instant::now();
         }
         let is_stalled = growth.stalled_for(read.saturating_add(loaded.unwrap_or(0))) >= stall_time;
@@ -126,12 +125,12 @@ pub(super) fn wait_for_file(console: &mut dyn Console, node: &mut Peer, limit: D
 /// When the replica makes no progress for `stall_time`, or cannot apply a write.
 pub(super) fn catch_up(master: &mut Peer, replica: &mut Peer, stall_time: Duration) -> io::Result<()> {
     let (at_master, mut growth) = (ask(master, "replication")?, Growth::new());
-    let wanted = at_master.number("master_repl_offset").filter(|_| at_master.field("role") == Some("master"));
+    let wanted = at_master.offset().filter(|_| at_master.is_master() == Some(true));
     let wanted = wanted.ok_or_else(|| failed(format!("{} is no longer a master", master.address())))?;
     let mut pause = STREAM_PAUSE;
     loop {
         let info = state(replica)?;
-        let applied = applied(&info, &at_master);
+        let applied = info.applied_of(&at_master);
         if applied.is_some_and(|applied| applied >= wanted) {
             return Ok(());
         }

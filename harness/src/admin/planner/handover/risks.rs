@@ -10,7 +10,7 @@ use slotproof_model::migration::MAX_WITNESSES;
 
 use super::job::{Job, named};
 use crate::admin::manager::{Survey, counted};
-use crate::admin::observe::{Fsync, Policy};
+use crate::admin::observe::Fsync;
 use crate::admin::planner::Faults;
 use crate::admin::planner::cluster::Cluster;
 use crate::admin::planner::harmful;
@@ -90,7 +90,9 @@ impl Files {
             None if node.is_volatile => peer
                 .directive("save")?
                 .map(|times| if times.is_empty() { Self::None } else { Self::Snapshots }),
-            None | Some("aof") => Some(Self::AppendOnly(Policy::read(peer)?.fsync)),
+            None | Some("aof") => {
+                Some(Self::AppendOnly(facts.policies.get(&node.id).and_then(|policy| policy.fsync)))
+            }
             Some(_) => None,
         })
     }
