@@ -30,6 +30,7 @@ mod planned_repair;
 mod prompt;
 mod prove;
 mod ready;
+mod reconnect;
 mod recycled;
 mod redis_cli;
 mod rejoin;

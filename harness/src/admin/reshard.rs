@@ -26,6 +26,7 @@ mod repair;
 mod replaced;
 mod route;
 pub(crate) mod scan;
+mod session;
 mod setslot;
 mod sizes;
 mod waits;

@@ -5,7 +5,7 @@ mod dump;
 mod paced;
 mod tls;
 
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
@@ -146,6 +146,17 @@ impl Connection {
         self.stream.get_ref().connection.has_tls()
     }
 
+    /// Whether the other side has closed the connection. This does not wait, and consumes no reply.
+    pub(crate) fn is_closed(&mut self) -> bool {
+        if self.stream.get_ref().connection.socket().set_nonblocking(true).is_err() {
+            return true;
+        }
+        self.stream.get_mut().next_reply();
+        let has_ended =
+            self.stream.fill_buf().map_or_else(|e| e.kind() != io::ErrorKind::WouldBlock, <[u8]>::is_empty);
+        self.stream.get_ref().connection.socket().set_nonblocking(false).is_err() || has_ended
+    }
+
     /// Adds a request to the output, without sending it.
     pub fn push<A: AsRef<[u8]>>(&mut self, words: &[A]) {
         let _ = write!(self.out, "*{}\r\n", words.len());
@@ -236,7 +247,6 @@ impl Connection {
     }
 
     fn line(&mut self) -> io::Result<String> {
-        use std::io::BufRead;
         let mut line = Vec::new();
         (&mut self.stream).take(MAX_LINE as u64).read_until(b'\n', &mut line)?;
         match line.strip_suffix(b"\r\n") {

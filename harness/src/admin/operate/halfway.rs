@@ -209,7 +209,11 @@ fn would_evict(operator: &mut Operator, slot: u16, holder: &NodeId, receiver: &N
 fn evicting<'a>(operator: &mut Operator, id: &NodeId, slots: &'a [u16]) -> io::Result<Option<Receiver<'a>>> {
     // A master that has ended gets no keys. The move waits for its replica.
     let Ok(master) = operator.master(id) else { return Ok(None) };
-    Receiver::read(master, slots).or_else(|e| if master.is_connected() { Err(e) } else { Ok(None) })
+    match Receiver::read(master, slots) {
+        Err(e) if e.kind() == io::ErrorKind::ConnectionRefused => Ok(None),
+        // A master that has only stalled would get the keys unchecked, and evict others.
+        read => read,
+    }
 }
 
 fn progress((done, all): (usize, usize)) -> String {

@@ -138,7 +138,15 @@ impl Operator {
                 Some(_) if !has_failed_before => false,
                 _ => !master.has_live_replica(id)?,
             };
-            if has_none || master.count(&["WAIT", "1", "1000"])? > 0 {
+            if has_none {
+                return Ok(());
+            }
+            if master.count(&["WAIT", "1", "1000"])? > 0 {
+                // WAIT on a new connection succeeds even if no replica has the step.
+                if master.has_earlier_writes {
+                    self.wait_for_offset(id, "its writes", it, observer)?;
+                    self.master(id)?.has_earlier_writes = false;
+                }
                 return Ok(());
             }
             if !master.has_live_replica(id)? {
@@ -158,25 +166,35 @@ impl Operator {
     /// # Errors
     /// As [`Self::wait_for_replica`].
     pub(super) fn wait_until_replicated(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
-        let (mut retries, mut needed) = (Retries::default(), None);
-        while !self.replicated.contains(&it.to) {
-            let target = self.master(&it.to)?;
-            let is_done = target.replication()?.is_some_and(|Replication { offset, online }| {
+        if !self.replicated.contains(&it.to) {
+            self.wait_for_offset(&it.to, "the copies of keys", it, observer)?;
+            self.replicated.insert(it.to);
+        }
+        Ok(())
+    }
+
+    /// Waits until a replica has reached the present offset of its master.
+    fn wait_for_offset(
+        &mut self,
+        id: &NodeId,
+        what: &str,
+        it: &Move,
+        observer: Observer<'_>,
+    ) -> io::Result<()> {
+        let master = self.master(id)?;
+        let mut retries = Retries::default();
+        let mut needed = None;
+        loop {
+            let is_done = master.replication()?.is_some_and(|Replication { offset, online }| {
                 needed = needed.or(offset);
                 online.is_empty() || needed.is_some() && online.iter().any(|offset| *offset >= needed)
             });
-            if is_done || !target.has_live_replica(&it.to)? {
-                self.replicated.insert(it.to);
-            } else {
-                retries.allow(
-                    target,
-                    "the copies of keys",
-                    "INFO replication shows no replica that has them",
-                )?;
-                pause(it, observer, RETRY_PAUSE)?;
+            if is_done || !master.has_live_replica(id)? {
+                return Ok(());
             }
+            retries.allow(master, what, "INFO replication shows no replica that has them")?;
+            pause(it, observer, RETRY_PAUSE)?;
         }
-        Ok(())
     }
 }
 

@@ -1,5 +1,10 @@
 //! A connection from an operator to a node. Every error names the node's address, the request and
 //! the reply. A reply is accepted only if it has the form that belongs to the request.
+//!
+//! A healthy server closes connections too, for example idle ones. So a closed connection is opened
+//! again, and a read whose reply was lost is repeated once. **A request that changes something is
+//! never sent twice.** A request fails if the node has restarted since its last reply, or if a new
+//! connection would lack [state](super::session) on which the request relies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -9,6 +14,7 @@ use std::time::Duration;
 use slotproof_model::nodes_conf::{self, Loaded};
 use slotproof_model::{Slot, SlotSet, key_slot};
 
+use super::session::{Session, is_repeatable};
 use crate::admin::resp::{Connection, Tls, Value, info_field};
 
 /// The number of requests that are sent before their replies are read.
@@ -18,6 +24,10 @@ const BATCH: usize = 512;
 const FEW_KEYS: usize = 10_000;
 /// The number of keys that SCAN looks at in one call.
 const SCANNED: &str = "1000";
+/// How long an open connection shows that its server runs. A machine that loses power closes none.
+const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
+/// The kind of error for a connection that the other side has closed. The node may be healthy.
+pub(super) const CLOSED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
 /// How to log in at nodes, and how long to wait for them.
 #[derive(Clone)]
@@ -89,6 +99,9 @@ pub struct Peer {
     access: Access,
     /// `None` after a failure, because the next data could belong to an earlier request.
     connection: Option<Connection>,
+    session: Session,
+    /// Whether an earlier connection may have made writes, which WAIT on this one does not cover.
+    pub(super) has_earlier_writes: bool,
 }
 
 impl Peer {
@@ -112,6 +125,8 @@ impl Peer {
             origin,
             access,
             connection: None,
+            session: Session::default(),
+            has_earlier_writes: false,
         }
     }
 
@@ -130,6 +145,7 @@ impl Peer {
     /// # Errors
     /// When there is no connection any more.
     pub fn ip(&mut self) -> io::Result<String> {
+        self.reopen_if_closed().map_err(|e| self.fail("its address", e))?;
         let peer = self.connection()?.peer();
         peer.map(|p| p.ip().to_string()).map_err(|e| self.wrong("its address", &e))
     }
@@ -155,23 +171,82 @@ impl Peer {
     /// # Errors
     /// When the connection fails, or the reply is invalid.
     pub fn call<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<Value> {
-        let reply = self.connection()?.call(words);
-        reply.map_err(|e| {
-            self.connection = None;
-            self.wrong(&shown(words), &patience(e))
-        })
+        Ok(self.exchange(&[words])?.pop().unwrap_or(Value::Nil))
     }
 
     /// Sends requests in one pipeline, and returns their replies.
     pub(crate) fn call_all<A: AsRef<[u8]>>(&mut self, requests: &[Vec<A>]) -> io::Result<Vec<Value>> {
+        self.exchange(&Vec::from_iter(requests.iter().map(Vec::as_slice)))
+    }
+
+    fn exchange<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> io::Result<Vec<Value>> {
+        self.connection()?;
+        let replies = self.reopen_if_closed().and_then(|()| match self.send_once(requests) {
+            Err(e) if e.kind() == CLOSED && requests.iter().all(|words| is_repeatable(words)) => {
+                self.reopen()?;
+                self.send_once(requests)
+            }
+            replies => replies,
+        });
+        replies.map_err(|e| {
+            let first = requests.iter().map(|words| shown(words)).find(|request| request != "ASKING");
+            self.fail(first.as_deref().unwrap_or("ASKING"), e)
+        })
+    }
+
+    fn send_once<A: AsRef<[u8]>>(&mut self, requests: &[&[A]]) -> io::Result<Vec<Value>> {
         let connection = self.connection()?;
         requests.iter().for_each(|words| connection.push(words));
-        let replies = connection.flush().and_then(|()| connection.read_all(requests.len()));
-        replies.map_err(|e| {
-            self.connection = None;
-            let first = requests.first().map_or(String::new(), |words| shown(words));
-            self.wrong(&first, &patience(e))
-        })
+        let replies =
+            connection.flush().and_then(|()| connection.read_all(requests.len())).map_err(clarify)?;
+        requests.iter().zip(&replies).for_each(|(words, reply)| self.session.record(words, reply));
+        Ok(replies)
+    }
+
+    fn reopen_if_closed(&mut self) -> io::Result<()> {
+        if self.connection.as_mut().is_some_and(Connection::is_closed) { self.reopen() } else { Ok(()) }
+    }
+
+    /// Replaces a closed connection, if that makes no difference to the caller.
+    fn reopen(&mut self) -> io::Result<()> {
+        let old = self.disconnect();
+        if !old.is_replaceable() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        self.connection().map_err(|e| io::Error::new(e.kind(), format!("the connection ended ({e})")))?;
+        if old.last_reply.is_none() {
+            return Ok(());
+        }
+        // The caller acts on earlier replies. After a restart, a copy that they showed may be gone.
+        let info = self.send_once(&[&["INFO", "server"]])?;
+        match info.iter().filter_map(Value::text).any(|info| old.suggests_restart(&info)) {
+            true => Err(io::Error::new(CLOSED, "the connection ended, and the node has just started")),
+            false => Ok(()),
+        }
+    }
+
+    /// Drops the connection, and returns its state. The next request opens a new one.
+    pub(super) fn disconnect(&mut self) -> Session {
+        self.connection = None;
+        self.has_earlier_writes = true;
+        self.session.end()
+    }
+
+    /// Drops a connection that has failed, and returns the error for this request.
+    fn fail(&mut self, request: &str, error: io::Error) -> io::Error {
+        self.disconnect();
+        let error = clarify(error);
+        io::Error::new(error.kind(), self.wrong(request, &error))
+    }
+
+    /// Returns the name of the node's present process, if INFO shows it. While the connection is in
+    /// use, this needs no request.
+    pub(super) fn run_id(&mut self) -> io::Result<Option<String>> {
+        let is_fresh = self.session.last_reply.is_some_and(|last| last.elapsed() < SIGN_OF_LIFE);
+        if !is_fresh || self.session.run_id.is_none() || self.connection()?.is_closed() {
+            self.call(&["INFO", "server"])?;
+        }
+        Ok(self.session.run_id.clone())
     }
 
     /// Like [`Self::call`], for a request that may take longer than others by this duration.
@@ -189,42 +264,40 @@ impl Peer {
         self.within(self.access.patience.saturating_add(longer), ask)
     }
 
-    /// Sends requests with this time limit for each reply. It opens no connection, which could take longer.
+    /// Sends requests with this time limit for each reply. It fails at once if the last request
+    /// has failed.
     pub(super) fn within<T>(
         &mut self,
         limit: Duration,
         ask: impl FnOnce(&mut Self) -> io::Result<T>,
     ) -> io::Result<T> {
         self.connection.as_ref().ok_or(io::ErrorKind::NotConnected)?.set_patience(limit)?;
+        // A connection that is reopened meanwhile gets the limit too.
+        let usual = std::mem::replace(&mut self.access.patience, limit);
         let reply = ask(self);
+        self.access.patience = usual;
         self.connection.as_ref().map_or(Ok(()), |it| it.set_patience(self.access.patience)).and(reply)
     }
 
     /// Reads the next message of a subscription.
     pub(super) fn next_message(&mut self) -> io::Result<Value> {
-        self.connection()?.read().map_err(|e| self.wrong("SUBSCRIBE", &patience(e)))
+        self.connection()?.read().map_err(|e| self.fail("SUBSCRIBE", e))
     }
 
     /// Sends SYNC, and passes the pieces of the dump to `take`.
     pub(crate) fn dump(mut self, take: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
         let connection = self.connection.take().ok_or(io::ErrorKind::NotConnected)?;
-        connection.dump(take).map_err(|e| self.wrong("SYNC", &patience(e)))
+        connection.dump(take).map_err(|e| self.wrong("SYNC", &clarify(e)))
     }
 
     /// Sends a request after ASKING, and returns its reply.
     pub(super) fn call_asking<A: AsRef<[u8]>>(&mut self, words: &[A]) -> io::Result<Value> {
-        let connection = self.connection()?;
-        connection.push(&["ASKING"]);
-        connection.push(words);
-        let replies = connection.flush().and_then(|()| Ok((connection.read()?, connection.read()?)));
-        match replies {
+        let words = Vec::from_iter(words.iter().map(AsRef::as_ref));
+        let mut replies = self.exchange(&[&[&b"ASKING"[..]], &words])?;
+        match replies.first() {
             // The request has been redirected then, which would hide the cause.
-            Ok((asked, _)) if asked.is_denied() => Err(self.unexpected(&["ASKING"], &asked)),
-            Ok((_, reply)) => Ok(reply),
-            Err(e) => {
-                self.connection = None;
-                Err(self.wrong(&shown(words), &patience(e)))
-            }
+            Some(asked) if asked.is_denied() => Err(self.unexpected(&["ASKING"], asked)),
+            _ => Ok(replies.pop().unwrap_or(Value::Nil)),
         }
     }
 
@@ -437,20 +510,32 @@ impl Peer {
             return Err(self.wrong("not asked", &"it is known only from a saved text"));
         }
         if self.connection.is_none() {
-            let (host, address) = (&self.host, self.address());
-            let target = if host.contains(':') { format!("[{host}]:{}", self.port) } else { address.clone() };
-            let mut connection =
-                Connection::open_with(&target, self.access.patience, Tls::for_process().as_ref())
-                    .map_err(|e| io::Error::new(e.kind(), format!("{address}: cannot connect: {e}")))?;
-            if let Some(words) = self.access.login() {
-                match connection.call(&words).map_err(|e| self.wrong("AUTH", &e))? {
-                    Value::Status(s) if s == "OK" => {}
-                    reply => return Err(self.unexpected(&["AUTH"], &reply)),
-                }
+            if self.session.is_bound {
+                return Err(
+                    self.wrong("not asked", &"the connection has ended, and a new one would lack its state")
+                );
             }
-            self.connection = Some(connection);
+            self.connection =
+                Some(self.dial().or_else(|e| if e.kind() == CLOSED { self.dial() } else { Err(e) })?);
         }
         self.connection.as_mut().ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected))
+    }
+
+    /// Connects, logs in, and repeats the settings of the last connection.
+    fn dial(&self) -> io::Result<Connection> {
+        let address = self.address();
+        let target =
+            if self.host.contains(':') { format!("[{}]:{}", self.host, self.port) } else { address.clone() };
+        let mut connection =
+            Connection::open_with(&target, self.access.patience, Tls::for_process().as_ref())
+                .map_err(|e| io::Error::new(e.kind(), format!("{address}: cannot connect: {e}")))?;
+        let login = self.access.login().map(|words| Vec::from_iter(words.into_iter().map(Vec::from)));
+        for words in login.iter().chain(self.session.settings.values()) {
+            let name = &words[..1];
+            let reply = connection.call(words).map_err(clarify);
+            self.is_ok(name, &reply.map_err(|e| io::Error::new(e.kind(), self.wrong(&shown(name), &e)))?)?;
+        }
+        Ok(connection)
     }
 }
 
@@ -477,12 +562,14 @@ pub(super) fn error_reply(error: &io::Error) -> Option<&str> {
 
 /// Gives errors of the connection a clear message. At a timeout, the system only reports that the
 /// operation would block.
-fn patience(e: io::Error) -> io::Error {
+fn clarify(e: io::Error) -> io::Error {
     match e.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
             io::Error::new(io::ErrorKind::TimedOut, "no reply in time")
         }
-        io::ErrorKind::UnexpectedEof => io::Error::new(e.kind(), "the connection ended before the reply"),
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
+            io::Error::new(CLOSED, "the connection ended before the reply")
+        }
         _ => e,
     }
 }

@@ -11,9 +11,9 @@ use slotproof_model::recipe::Dissent;
 use slotproof_model::{Flags, NodeId, Saved, SavedNode};
 
 use super::{REPLY_TIMEOUT, connect};
-use crate::admin::reshard::peer::error_reply;
+use crate::admin::reshard::peer::{CLOSED, error_reply};
 use crate::admin::reshard::waits::pause;
-use crate::admin::reshard::{Move, Observer, Operator};
+use crate::admin::reshard::{Move, Observer, Operator, Peer};
 use crate::admin::resp::Value;
 
 const CHANNEL: &str = "slotproof:barrier";
@@ -84,7 +84,10 @@ impl Operator {
     fn compare_views(&mut self, running: &mut Running) -> Result<Pings, String> {
         let (ids, mut open) = (Vec::from_iter(running.keys().copied()), Pings::new());
         let (mut first, mut difference): (Option<Saved>, _) = (None, None);
-        running.retain(|id, node| match self.guard.watch(node, &self.access).and_then(|peer| peer.view()) {
+        // The first request after a restart fails, although the node takes part in the cluster.
+        let view =
+            |peer: &mut Peer| peer.view().or_else(|e| if e.kind() == CLOSED { peer.view() } else { Err(e) });
+        running.retain(|id, node| match self.guard.watch(node, &self.access).and_then(view) {
             Ok(view) => {
                 let pings = view.beside.iter().filter(|(to, it)| it.ping_sent_ms != 0 && *to != id);
                 open.extend(pings.map(|(to, it)| (*id, *to, it.ping_sent_ms)));
@@ -130,7 +133,7 @@ impl Operator {
             let message = format!("{} {now}", node.id);
             match self.guard.watch(node, &self.access)?.count(&["PUBLISH", CHANNEL, &message]) {
                 Ok(_) => drop(sent.insert(message)),
-                Err(e) if error_reply(&e).is_some() => return Err(e),
+                Err(e) if e.kind() == CLOSED || error_reply(&e).is_some() => return Err(e),
                 // A node whose writes are paused holds PUBLISH back.
                 Err(e) => {
                     self.guard.warn(left_out(&e));
