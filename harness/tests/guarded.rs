@@ -1,5 +1,7 @@
 //! Tests of the guarded move on unmodified servers.
 
+mod connections;
+
 use std::io;
 use std::ops::ControlFlow;
 use std::process::{Command, Stdio};

@@ -70,6 +70,10 @@ pub(super) struct Fixing {
     /// Take interrupted moves back without trying to finish them, and cancel atomic migrations.
     #[arg(long)]
     take_back: bool,
+    /// Restore the keys that a guarded move has saved in a .kept file, if the cluster lacks them.
+    /// No value is replaced, but a key that a client has deleted since comes back.
+    #[arg(long)]
+    restore_kept: bool,
     /// The new address of a node that its peers know at another one. May be given several
     /// times, or with commas.
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
@@ -82,6 +86,7 @@ impl Fixing {
     pub(super) fn options(&self) -> (FixOptions, MoveOptions) {
         let mut options = FixOptions::default();
         options.take_back = self.take_back;
+        options.restore_kept = self.restore_kept;
         options.new_addresses.clone_from(&self.node);
         options.wanted = Fix {
             search_multiple_owners: self.search_multiple_owners,

@@ -156,8 +156,16 @@ fn the_journal_restores_its_keys_and_a_kept_file_stays() -> io::Result<()> {
     let kept = place_journal(&cluster, "batch", "kept")?;
     let bytes = fs::read(&journal)?;
     fix_and_remove(&cluster, &[], &journal)?;
-    assert_eq!(fs::read(kept)?, bytes, "a kept file is a journal with another name");
+    assert_eq!(fs::read(kept.with_extension("done"))?, bytes, "a kept file is a journal with another name");
     has_keys(&cluster.nodes[REPLICA], "{a}", &KEYS).map(drop)
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn a_kept_file_restores_its_keys_on_request() -> io::Result<()> {
+    let cluster = after_failover("batch", TARGET, REPLICA)?;
+    fix_and_remove(&cluster, &["--restore-kept"], &place_journal(&cluster, "batch", "kept")?)?;
+    has_keys(&cluster.nodes[SOURCE], "{a}", &KEYS).map(drop)
 }
 
 #[test]

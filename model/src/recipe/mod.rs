@@ -31,6 +31,8 @@ mod journal;
 mod old_copies;
 mod removal;
 mod repair;
+#[doc(hidden)]
+pub mod restart;
 mod script;
 mod slot_move;
 

@@ -14,6 +14,7 @@ use slotproof_model::recipe::{Atomic, Epochs};
 use slotproof_model::{NodeId, SlotSet};
 
 use super::gate::Gate;
+use super::kept::with_doubts;
 use super::owners::{Place, Transfer};
 use super::watch::{Cause, Watch};
 use crate::admin::manager::info::Info;
@@ -39,11 +40,13 @@ pub(super) struct Migration<'a> {
     done: (usize, usize),
     /// The check before each job. A run that only waits for a job has none.
     gate: Option<Gate>,
+    /// Why slots that have moved may lack keys.
+    doubts: Vec<String>,
 }
 
 impl<'a> Migration<'a> {
     pub(super) fn new(console: &'a mut dyn Console, survey: &'a mut Survey, stall_time: Duration) -> Self {
-        Self { console, survey, stall_time, done: (0, 0), gate: None }
+        Self { console, survey, stall_time, done: (0, 0), gate: None, doubts: Vec::new() }
     }
 
     pub(super) fn behind(self, gate: Gate) -> Self {
@@ -64,13 +67,13 @@ impl<'a> Migration<'a> {
         };
         let transfers: Vec<Transfer> = pairs.iter().map(transfer).collect();
         self.done = (0, moves.len());
-        for (n, transfer) in transfers.iter().enumerate() {
+        let ended = transfers.iter().enumerate().try_for_each(|(n, transfer)| {
             self.transfer(atomic, transfer, targets_were_empty, n > 0).map_err(|e| {
                 let (done, all) = self.done;
                 io::Error::new(e.kind(), format!("{e}\n{done} of {all} slots are known to have moved"))
-            })?;
-        }
-        Ok(())
+            })
+        });
+        with_doubts(ended, &self.doubts)
     }
 
     /// Waits for a job that this run has not started.
@@ -87,7 +90,11 @@ impl<'a> Migration<'a> {
         // The numbers only serve the display of progress.
         let _ = self.count(&mut watch);
         match self.until_settled(&mut watch, &transfer)? {
-            Place::Target(owner) => self.succeeded(&watch, owner),
+            Place::Target(owner) => {
+                self.succeeded(&watch, owner)?;
+                // The moves of this run have not begun, so a doubt is a failure.
+                self.doubts.pop().map_or(Ok(()), |text| Err(failed(text)))
+            }
             Place::Source { .. } if watch.atomic == Atomic::HandOver && !self.console.stopped() => {
                 let (job, said) = (watch.named(self.survey), watch.said(self.survey));
                 self.console.say(format_args!("[WARNING] The nodes have undone {job}. {said}"));
@@ -311,10 +318,10 @@ impl<'a> Migration<'a> {
             )));
         }
         if may_lose && (owner != watch.to || watch.was_silent && ended != Some(Phase::Done)) {
-            self.console.say(format_args!(
-                "[WARNING] A master has crashed or was replaced while it handed over or took the slots. \
+            self.doubts.push(format!(
+                "A master has crashed or was replaced while it handed over or took the {slots}. \
                  This can lose keys (slotproof explain H01 H02 H03). The slots had {} before, and have {} \
-                 at {to}.",
+                 at {to}. Only the files of that master may have another copy",
                 counted(watch.keys, "key"),
                 held.into_values().fold(0, usize::saturating_add)
             ));

@@ -12,6 +12,7 @@
 //! 5. Open slots, after the keys that a guarded move has left in its journal.
 //! 6. Differing views.
 //! 7. Keys in slots that their node does not own. Only now each slot has exactly one owner.
+//! 8. Kept journals. Only now a key that the owner lacks is at no master.
 //!
 //! The commands for slots are recipes, which are explored before they are sent (`slots.rs`). For each
 //! other step the output says that it was not explored.
@@ -21,6 +22,7 @@ use std::io;
 use slotproof_model::NodeId;
 
 use super::found_jobs;
+use super::kept::{read_back, with_doubts};
 use super::misplaced::bring_home;
 use super::moves::{look_again, resume_journals};
 use super::slots::{SlotRepairs, is_up};
@@ -55,6 +57,9 @@ pub struct FixOptions {
     pub take_back: bool,
     /// The addresses (`host:port`) of nodes that their peers know at other addresses.
     pub new_addresses: Vec<String>,
+    /// Whether the keys of a kept journal are restored if their owner lacks them. A key that a client
+    /// has deleted comes back too.
+    pub restore_kept: bool,
 }
 
 /// Repairs the cluster as far as possible.
@@ -143,7 +148,7 @@ pub fn fix_with(
         slots.cover(console, &mut survey, &health, &hidden)?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
-    if resume_journals(console, &survey, options.take_back)? {
+    if resume_journals(console, &survey, options.take_back, &mut slots.doubts)? {
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     if !health.open.is_empty() {
@@ -162,7 +167,7 @@ pub fn fix_with(
     let strays = misplaced::find(&mut survey, &health.open, &hidden)?;
     if !strays.is_empty() {
         bring_home(console, &mut survey, &health, &mut slots, &strays)?;
-        resume_journals(console, &survey, true)?;
+        resume_journals(console, &survey, true, &mut slots.doubts)?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
     console.say(format_args!(">>> Checking the result."));
@@ -173,16 +178,17 @@ pub fn fix_with(
         return Err(failed("the cluster is still not in order: see above"));
     }
     outside::no_unused_backup(&mut survey)?;
+    slots.doubts.extend(read_back(console, &survey, options.restore_kept)?);
     if wanted.with_unreachable_masters {
-        return Ok(());
+        return with_doubts(Ok(()), &slots.doubts);
     }
-    survey.all_answer()?;
+    survey.all_answer().or_else(|e| with_doubts(Err(e), &slots.doubts))?;
     match jobs.all.iter().find(|job| job.is_stuck()) {
         Some(job) => Err(failed(format!(
             "the {}. A replica forgets the job at a full synchronisation",
             job.sentence(&survey)
         ))),
-        None => Ok(()),
+        None => with_doubts(Ok(()), &slots.doubts),
     }
 }
 
@@ -210,6 +216,7 @@ fn only_check(
     {
         jobs.refuse(survey, |_| true).map_err(|e| failed(format!("no slot was repaired, because {e}")))?;
     }
+    with_doubts(Ok(()), &read_back(console, survey, options.restore_kept)?)?;
     console.say(format_args!("[OK] No slot needs a repair. The jobs that are under way go on."));
     survey.all_answer()
 }

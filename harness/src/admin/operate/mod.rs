@@ -13,6 +13,7 @@ mod fix;
 mod found_jobs;
 mod gate;
 mod halfway;
+mod kept;
 mod misplaced;
 mod moves;
 mod owners;

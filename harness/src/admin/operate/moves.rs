@@ -10,13 +10,14 @@ use slotproof_model::{NodeId, SLOTS, Slot};
 
 use super::atomic::Migration;
 use super::gate::Gate;
+use super::kept::{read_back, with_doubts};
 use super::{MigrationOptions, found_jobs};
 use crate::admin::manager::choose::{self, all_sources, master, number, taken, unknown};
 use crate::admin::manager::health::report;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{
     Console, Health, MAX_LISTED_SLOTS, Member, MoveOptions, OpenSlot, Progress, Rebalance, Reshard, Survey,
-    accepted, counted, failed, jobs, ranges_text, set_of, wait_for_agreement,
+    accepted, counted, failed, is_doubt, jobs, ranges_text, set_of, wait_for_agreement,
 };
 use crate::admin::planner::{self, Choice, Strategy};
 use crate::admin::reshard::{Access, Checked, Move, MoveStep, Operator, has_saved_journals};
@@ -267,7 +268,8 @@ fn in_order(
     if found_jobs::wait_for(console, &mut survey, how.yes, options.stall_time)? {
         (survey, health) = look_again(&survey)?;
     }
-    if resume_journals(console, &survey, false)? {
+    let mut doubts = Vec::new();
+    if resume_journals(console, &survey, false, &mut doubts)? {
         (survey, health) = look_again(&survey)?;
     }
     let unfinished: Vec<Move> = health.open.iter().filter_map(finishable).collect();
@@ -277,7 +279,9 @@ fn in_order(
         if !accepted(console, how.yes, question)? {
             return Err(failed("the open slots were not finished: nothing was done"));
         }
-        run(console, &survey, how, &unfinished, Checked::default(), gate(&survey, options).for_open_slots())?;
+        run(console, &survey, how, &unfinished, Checked::default(), gate(&survey, options).for_open_slots())
+            // The moves that were asked for are not made, so a doubt becomes a failure.
+            .map_err(|e| if is_doubt(&e) { failed(e.to_string()) } else { e })?;
         (survey, health) = wait_for_agreement(entry, access)?;
     }
     let good = health.is_covered();
@@ -288,17 +292,32 @@ fn in_order(
         None if !good => Err(failed(format!(
             "*** Please fix your cluster problems before {what}: slotproof cluster fix {entry}"
         ))),
-        None => Ok(survey),
+        None => {
+            doubts.extend(read_back(console, &survey, false)?);
+            if doubts.is_empty() {
+                return Ok(survey);
+            }
+            Err(failed(format!(
+                "no further slot was moved, because keys may be missing.\n{}",
+                doubts.join("\n")
+            )))
+        }
     }
 }
 
 /// Restores the keys that an earlier guarded move has left in its journal. Returns whether there were any.
-pub(super) fn resume_journals(console: &mut dyn Console, survey: &Survey, may_lag: bool) -> io::Result<bool> {
+pub(super) fn resume_journals(
+    console: &mut dyn Console,
+    survey: &Survey,
+    may_lag: bool,
+    doubts: &mut Vec<String>,
+) -> io::Result<bool> {
     if !has_saved_journals() {
         return Ok(false);
     }
     let mut operator = survey.operator()?;
     let ended = operator.resume_journals(may_lag);
+    doubts.extend(operator.take_doubts());
     show_warnings(console, &mut operator);
     ended
 }
@@ -361,7 +380,7 @@ fn run(
         if ready.is_ok() { next } else { ControlFlow::Break(()) }
     });
     show_warnings(console, &mut operator);
-    match ready.and(ended) {
+    let ended = match ready.and(ended) {
         Ok(moved) if moved.stopped && done < plan.len() => {
             Err(interrupted(survey, &left_open(survey, plan, &begun), (done, plan.len())))
         }
@@ -370,7 +389,8 @@ fn run(
             e.kind(),
             format!("{e}\n{}", after_failure(survey, gate.look().ok(), plan, done)),
         )),
-    }
+    };
+    with_doubts(ended, &operator.take_doubts())
 }
 
 /// Says how far the moves have come after an error, and how to go on. A refused step may have had an

@@ -10,6 +10,7 @@ use slotproof_model::recipe::{Command, Diagnosis, Step, Trouble, share_out, spli
 use slotproof_model::{NodeId, SlotSet};
 
 use super::halfway::Halfway;
+use super::kept::with_doubts;
 use super::misplaced::left;
 use super::moves::{operator, show_warnings, step, stopped};
 use crate::admin::manager::hidden::Hidden;
@@ -34,6 +35,8 @@ pub(super) struct SlotRepairs<'a> {
     troubles: BTreeMap<u16, Trouble>,
     /// Whether a verdict was printed.
     has_verdict: bool,
+    /// Why keys may be lost, be stale or have come back.
+    pub(super) doubts: Vec<String>,
 }
 
 impl<'a> SlotRepairs<'a> {
@@ -45,6 +48,7 @@ impl<'a> SlotRepairs<'a> {
             keys: Holders::new(),
             troubles: BTreeMap::new(),
             has_verdict: false,
+            doubts: Vec::new(),
         }
     }
 
@@ -213,15 +217,17 @@ impl<'a> SlotRepairs<'a> {
             console.say(format_args!("Set as importing in: {}", called(&open.importing)));
             let closed_at = match open.diagnosis() {
                 Diagnosis::Halfway { from, to } => {
-                    halfway.repair(
+                    let ended = halfway.repair(
                         console,
                         survey,
                         &mut operator,
                         self,
                         &Move { slot, from, to },
                         (done, all),
-                    )?;
+                    );
                     show_warnings(console, &mut operator);
+                    self.doubts.extend(operator.take_doubts());
+                    ended.or_else(|e| with_doubts(Err(e), &self.doubts))?;
                     continue;
                 }
                 // Its keys are misplaced keys then, about which a later step asks.

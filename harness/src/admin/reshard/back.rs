@@ -53,6 +53,8 @@ impl Operator {
     }
 
     fn trial(&mut self, it: &Move) -> io::Result<Trial> {
+        // A restart must not pass for an obstacle, after which the keys would move in another way.
+        self.refuse_restarted(&[it.from, it.to])?;
         let batch = self.batch();
         let keys = self.master(&it.from)?.some_keys(it.slot, batch)?;
         if keys.is_empty() {

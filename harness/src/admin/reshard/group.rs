@@ -49,7 +49,7 @@ impl Operator {
         observer: Observer<'_>,
     ) -> io::Result<ControlFlow<()>> {
         while let Some(first) = rest.first() {
-            self.prepare(&self.as_it_is_now(first), observer)?;
+            self.prepare(first, observer)?;
             // After a failover of Redis or Valkey, each open slot can lose writes.
             let (group, later) =
                 rest.split_at(if self.guard.has_replicas() { 1 } else { self.next_group(rest) });

@@ -256,6 +256,8 @@ impl Operator {
         observer: Observer<'_>,
     ) -> io::Result<Result<(), Value>> {
         let (route, login, timeout_ms) = (self.route(it)?, self.access.clone(), self.migrate_timeout_ms);
+        self.refuse_restarted(&[it.from, it.to])?;
+        self.guard.note_batch(it);
         let (option, begun) = (replace.then_some("REPLACE"), Instant::now());
         let reply = match self.guard.is_recording {
             true => self.migrate_with_journal(it, (&route, option), keys, observer)?,

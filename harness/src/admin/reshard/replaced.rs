@@ -207,6 +207,7 @@ impl Operator {
         let until = Instant::now() + timeout.saturating_mul(4) + NEWS_LIMIT;
         loop {
             let nodes = self.ask_another(ended, |master| Ok(master.view()?.saved.nodes))?;
+            self.guard.departed.keep_alive();
             let leads = |node: &&SavedNode| replicas.contains(&node.id) && node.flags.any(Flags::MASTER);
             if let Some(new) = nodes.iter().find(leads) {
                 let peer = Peer::open(&new.address.ip, new.address.port, &self.access)?;

@@ -1,11 +1,17 @@
 //! Moves a batch of keys and reads their values in one transaction. So the journal has exactly what has left
 //! the source, and no client has to be paused.
+//!
+//! The keys leave even if the reply with their values is lost. So a source that limits its replies
+//! first has to send the values alone. After any other lost reply they are read from the target.
 
 use std::io;
 use std::time::Duration;
 
+use slotproof_model::{Slot, key_slot};
+
 use super::journal::{Entry, Journal, directory, now_ms};
 use super::replicas::Position;
+use crate::admin::reshard::peer::{CLOSED, short};
 use crate::admin::reshard::route::{migrate_time, migrate_words};
 use crate::admin::reshard::{Move, Observer, Operator, Peer, Route};
 use crate::admin::resp::Value;
@@ -19,6 +25,8 @@ enum Attempt {
     Ended(Value, Vec<Entry>),
     /// Nothing was done, because the source lacks these keys.
     Lacks(Vec<Vec<u8>>),
+    /// The reply was lost, so any of the keys may have left.
+    Unanswered(io::Error),
 }
 
 impl Operator {
@@ -72,6 +80,13 @@ impl Operator {
     ) -> io::Result<Value> {
         let (login, timeout_ms, mut keys) = (self.access.clone(), self.migrate_timeout_ms, keys.to_vec());
         for _ in 0..=keys.len() {
+            if !self.fits_one_reply(it, &keys)? {
+                let (first, second) = keys.split_at(keys.len() / 2);
+                return match self.migrate_with_journal(it, (route, option), first, observer)? {
+                    Value::Status(_) => self.migrate_with_journal(it, (route, option), second, observer),
+                    refusal => Ok(refusal),
+                };
+            }
             let (source, migrate) =
                 (self.master(&it.from)?, migrate_words(route, &login, timeout_ms, option, &keys));
             match transact(source, migrate, &keys, migrate_time(timeout_ms))? {
@@ -84,6 +99,16 @@ impl Operator {
                         return Ok(reply);
                     }
                 }
+                Attempt::Unanswered(error) => {
+                    if error.kind() == CLOSED {
+                        // A source that runs answers this only after the transaction.
+                        let _ = source.call_slow(&["PING"], migrate_time(timeout_ms));
+                        // The steps of a move are repeated for a master without a connection.
+                        source.disconnect();
+                    }
+                    self.secure_unanswered(it, &keys, observer)?;
+                    return Err(error);
+                }
                 Attempt::Ended(reply, entries) => {
                     if let Some(journal) = &mut self.guard.journal {
                         journal.entries.extend(entries);
@@ -93,6 +118,67 @@ impl Operator {
             }
         }
         Err(self.master(&it.from)?.wrong("EXEC", &"it is redirected again and again"))
+    }
+
+    /// Fails before a slot opens if the journal cannot get one of its known large keys.
+    pub(super) fn refuse_unreadable_keys(&mut self, it: &Move) -> io::Result<()> {
+        let needs_journal =
+            |key: &&Vec<u8>| !self.guard.replicas.is_empty() && key_slot(key) == Slot::new(it.slot);
+        let keys = Vec::from_iter(self.checked.large_keys.iter().filter(needs_journal).cloned());
+        keys.chunks(1).try_for_each(|key| self.fits_one_reply(it, key).map(drop))
+    }
+
+    /// Whether the source sends the values of these keys in one reply.
+    ///
+    /// # Errors
+    /// Also when a single key does not fit.
+    fn fits_one_reply(&mut self, it: &Move, keys: &[Vec<u8>]) -> io::Result<bool> {
+        if !self.guard.limits_replies.contains_key(&it.from) {
+            let limits = self.master(&it.from)?.directive("client-output-buffer-limit")?;
+            self.guard.limits_replies.insert(it.from, limits.is_none_or(|it| !it.starts_with("normal 0 0 ")));
+        }
+        if !self.guard.limits_replies[&it.from] {
+            return Ok(true);
+        }
+        let source = self.master(&it.from)?;
+        let reads = ["DUMP", "PTTL", "PTTL"].into_iter().flat_map(|command| for_each(command, keys));
+        let requests = [vec![b"MULTI".to_vec()]].into_iter().chain(reads).chain([vec![b"EXEC".to_vec()]]);
+        let process = source.run_id()?;
+        let Err(error) = source.call_all(&Vec::from_iter(requests)) else { return Ok(true) };
+        if error.kind() != CLOSED || source.run_id()? != process {
+            source.disconnect();
+            return Err(error);
+        }
+        let [key] = keys else { return Ok(false) };
+        Err(io::Error::other(format!(
+            "{} closes the connection instead of sending the value of \"{}\". The key stays there, because without a \
+             journal a crash of the target could lose it. Raise client-output-buffer-limit for normal clients at \
+             that node while the slot moves",
+            source.address(),
+            short(&key.escape_ascii().to_string())
+        )))
+    }
+
+    /// Fills the journal from the target, which may have the only copy of these keys. If that fails,
+    /// its replicas must have them before any further key moves.
+    fn secure_unanswered(&mut self, it: &Move, keys: &[Vec<u8>], observer: Observer<'_>) -> io::Result<()> {
+        let copied = keys.iter().try_for_each(|key| {
+            let target = self.master(&it.to)?;
+            let payload = target.call_asking(&[&b"DUMP"[..], key])?.ok()?;
+            let life = target.call_asking(&[&b"PTTL"[..], key])?.ok()?;
+            if let Some(journal) = &mut self.guard.journal {
+                journal.entries.extend(entry(key, payload, &life));
+            }
+            io::Result::Ok(())
+        });
+        copied.or_else(|_| self.wait_for_all_replicas(it.to, it, observer)).inspect_err(|_| {
+            self.guard.doubts.push(format!(
+                "Slot {} may lack up to {} keys. The reply with their values was lost, and no replica has confirmed \
+                 them, so only the target of the move may have a copy",
+                it.slot,
+                keys.len()
+            ));
+        })
     }
 
     /// Writes the journal to its file, if it has none yet.
@@ -115,12 +201,15 @@ fn transact(
     keys: &[Vec<u8>],
     time: Duration,
 ) -> io::Result<Attempt> {
-    let each = |command: &'static str| keys.iter().map(move |key| vec![command.into(), key.clone()]);
+    let each = |command: &'static str| for_each(command, keys);
     let requests = each("DUMP").chain(each("PTTL")).chain([migrate]).chain(each("PTTL"));
     let requests = Vec::from_iter(requests.chain([vec![b"EXEC".to_vec()]]));
     // Behind a refused MULTI in one pipeline, MIGRATE would run alone.
     source.command(&["MULTI"])?;
-    let mut queued = source.slowly(time, |source| source.call_all(&requests))?;
+    let mut queued = match source.slowly(time, |source| source.call_all(&requests)) {
+        Ok(replies) => replies,
+        Err(e) => return Ok(Attempt::Unanswered(e)),
+    };
     let lacks_key = |reply: &Value| matches!(reply, Value::Error(e) if e.starts_with("ASK ") || e.starts_with("TRYAGAIN "));
     match queued.iter().find(|reply| matches!(reply, Value::Error(_))) {
         Some(error) if lacks_key(error) => {
@@ -139,10 +228,18 @@ fn transact(
     let (after, reply) = (payloads.split_off(2 * count + 1), payloads.remove(2 * count));
     let lives = payloads.split_off(count);
     for (((key, payload), life), after) in keys.iter().zip(payloads).zip(lives).zip(after) {
-        if let (Value::Bulk(payload), Value::Int(ms @ -1..), true) = (payload, life, after == NO_KEY) {
-            let expires_at_ms = u64::try_from(ms).ok().map(|ms| now_ms().saturating_add(ms));
-            entries.push(Entry { key: key.clone().into(), payload: payload.into(), expires_at_ms });
-        }
+        entries.extend(entry(key, payload, &life).filter(|_| after == NO_KEY));
     }
     Ok(Attempt::Ended(reply, entries))
+}
+
+fn for_each(command: &'static str, keys: &[Vec<u8>]) -> impl Iterator<Item = Vec<Vec<u8>>> {
+    keys.iter().map(move |key| vec![command.into(), key.clone()])
+}
+
+/// Returns the entry for the replies to DUMP and PTTL, if the key exists.
+fn entry(key: &[u8], payload: Value, life: &Value) -> Option<Entry> {
+    let (Value::Bulk(payload), &Value::Int(ms @ -1..)) = (payload, life) else { return None };
+    let expires_at_ms = u64::try_from(ms).ok().map(|ms| now_ms().saturating_add(ms));
+    Some(Entry { key: key.to_vec().into(), payload: payload.into(), expires_at_ms })
 }

@@ -12,6 +12,7 @@ use slotproof_model::NodeId;
 
 const MAGIC: &[u8] = b"slotproof journal 1\n";
 const EXTENSION: &str = "journal";
+pub(super) const KEPT: &str = "kept";
 
 /// The keys that have left a source, and that the replicas of the target may lack. A saved journal without keys
 /// is about the shard of the source instead: see `old_copies`.
@@ -49,8 +50,12 @@ pub(super) fn directory() -> io::Result<PathBuf> {
 
 /// Returns the files of journals, of any cluster.
 pub(super) fn saved() -> Vec<PathBuf> {
+    files(EXTENSION)
+}
+
+pub(super) fn files(extension: &str) -> Vec<PathBuf> {
     let entries = directory().and_then(std::fs::read_dir).into_iter().flatten().flatten();
-    entries.map(|it| it.path()).filter(|path| path.extension().is_some_and(|it| it == EXTENSION)).collect()
+    entries.map(|it| it.path()).filter(|path| path.extension().is_some_and(|it| it == extension)).collect()
 }
 
 /// Whether an earlier run has left a journal, for any cluster.
@@ -80,12 +85,12 @@ impl Journal {
         File::open(directory)?.sync_all()
     }
 
-    /// Leaves the keys in a file that no run reads or deletes.
-    pub(super) fn keep(&mut self, directory: &Path) -> io::Result<PathBuf> {
+    /// Moves the keys to a file that is [restored only on request](super::kept).
+    pub(super) fn keep(&mut self, directory: &Path) -> io::Result<()> {
         self.save(directory)?;
         let path = self.file.take().unwrap_or_default();
-        let kept = path.with_extension("kept");
-        std::fs::rename(&path, &kept).map(|()| kept)
+        std::fs::rename(&path, path.with_extension(KEPT))?;
+        self.clear()
     }
 
     pub(super) fn load(path: &Path) -> io::Result<Self> {

@@ -5,9 +5,11 @@ mod agreement;
 mod batch;
 mod former;
 mod journal;
+mod kept;
 mod old_copies;
 mod recovery;
 mod replicas;
+mod restarts;
 mod tracking;
 
 use std::collections::BTreeMap;
@@ -21,9 +23,11 @@ use slotproof_model::{NodeId, Rules, SavedNode, Slot};
 use super::confirm::is_unconfirmed;
 use super::info::Info;
 use super::waits::is_stop;
-use super::{Access, Move, Observer, Operator, Peer};
+use super::{Access, MAX_REPLACED, Move, Observer, Operator, Peer};
+use crate::admin::resp::Value;
 use journal::Journal;
 pub(crate) use journal::has_saved_journals;
+pub(crate) use kept::Kept;
 
 /// The time limit for the reply of a node that is only watched.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,13 +37,17 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Guard {
     /// The rules of each master, if it runs Redis or Valkey.
     unmodified: BTreeMap<NodeId, Option<Rules>>,
+    /// The process that each of these masters had when it was first asked.
+    processes: BTreeMap<NodeId, restarts::Process>,
+    /// Whether each source may close a connection because of a large reply.
+    limits_replies: BTreeMap<NodeId, bool>,
     gives_up_absent: bool,
     /// Connections to the nodes that are watched.
     watched: BTreeMap<NodeId, Peer>,
     /// The last move, if the barrier after it has not been passed.
     unsettled: Option<Move>,
     source: old_copies::Source,
-    departed: tracking::Departed,
+    pub(super) departed: tracking::Departed,
     /// The slot whose keys the replicas of its former owner may still have.
     departure: Option<Journal>,
     /// The replicas of the present target that were not marked as failed when the slot was opened.
@@ -50,6 +58,8 @@ pub(super) struct Guard {
     /// Whether each MIGRATE adds its keys to the journal.
     pub(super) is_recording: bool,
     warnings: Vec<String>,
+    /// Why keys may be lost, be stale or have come back.
+    doubts: Vec<String>,
 }
 
 impl Guard {
@@ -96,7 +106,18 @@ impl Operator {
         for id in [it.from, it.to] {
             if !self.guard.unmodified.contains_key(&id) {
                 let master = self.master(&id)?;
-                let (info, address) = (Info::ask(master, &["INFO"])?, master.address());
+                let reply = master.call(&["INFO"])?;
+                // A refusal that passes must not switch the guards off for the whole run.
+                if matches!(&reply, Value::Error(e) if e.starts_with("BUSY ") || e.starts_with("ERR max number"))
+                {
+                    return Err(master.unexpected(&["INFO"], &reply));
+                }
+                let info = Info::of(&reply).map_err(|why| format!("INFO: {why}"));
+                let address = master.address();
+                if let Some(info) = info.as_ref().ok().filter(|info| info.version().is_some()) {
+                    let process = restarts::Process::read(master, info)?;
+                    self.guard.processes.extend(process.map(|process| (id, process)));
+                }
                 if let Err(why) = &info {
                     self.guard.warn(format!(
                         "The server of {address} is not known ({why}), so the move was not guarded"
@@ -114,6 +135,11 @@ impl Operator {
     /// Returns what the guards could not do, as sentences without their full stops.
     pub(crate) fn take_warnings(&mut self) -> Vec<String> {
         std::mem::take(&mut self.guard.warnings)
+    }
+
+    /// Like [`Self::take_warnings`], for the reasons why the command must not report success.
+    pub(crate) fn take_doubts(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.guard.doubts)
     }
 
     /// Returns the recipe for the present masters of a move, without other masters.
@@ -137,25 +163,37 @@ impl Operator {
         Ok(recipe.guarded(self.guard.replicas.iter().map(|node| node.id)))
     }
 
-    /// Does the waits before a slot is opened. If a master has ended, the steps of the move notice that.
+    /// Does the waits before a slot is opened. If a connection is lost or a master is replaced
+    /// meanwhile, they begin again, so that no slot opens without them.
     ///
     /// # Errors
     /// When the nodes do not agree, a replica lags, a right is missing, or the observer stops the operator.
     pub(super) fn prepare(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
-        let Ok(recipe) = self.recipe(it) else { return Ok(()) };
+        for _ in 1..MAX_REPLACED {
+            let now = self.as_it_is_now(it);
+            let Err(e) = self.prepare_once(&now, observer) else { return Ok(()) };
+            if is_stop(&e) || is_unconfirmed(&e) || !self.finds_replacement_after(&e, &now, observer)? {
+                return Err(e);
+            }
+            self.checked.targets_were_empty = false;
+        }
+        self.prepare_once(&self.as_it_is_now(it), observer)
+    }
+
+    fn prepare_once(&mut self, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+        let recipe = self.recipe(it)?;
         let Some(barrier) = recipe.barrier() else { return self.conclude(observer) };
         if self.guard.unsettled.as_ref().is_none_or(|last| (last.from, last.to) != (it.from, it.to)) {
-            if self.is_open(it).unwrap_or(true) {
+            if self.is_open(it)? {
                 return Ok(());
             }
             self.may_keep_journal(it)?;
             self.wait(it, barrier, observer)?;
         }
         self.guard.unsettled = Some(it.clone());
-        match recipe.preparation().into_iter().try_for_each(|wait| self.wait(it, wait, observer)) {
-            Err(e) if is_stop(&e) || is_unconfirmed(&e) => Err(e),
-            _ => Ok(()),
-        }
+        self.refuse_restarted(&[it.from, it.to])?;
+        self.refuse_unreadable_keys(it)?;
+        recipe.preparation().into_iter().try_for_each(|wait| self.wait(it, wait, observer))
     }
 
     /// Passes the barrier after the last guarded move.

@@ -34,6 +34,7 @@ impl Operator {
             self.save_journal();
             Position::of_master(self.master(&it.to)?)
         })?;
+        self.refuse_restarted(&[it.to])?;
         // If an error has ended the move of another slot, its file stays for `fix`.
         let Some(mut journal) = self.guard.journal.take().filter(|journal| journal.slot == it.slot) else {
             return Ok(());
@@ -42,6 +43,8 @@ impl Operator {
         self.guard.journal = Some(journal);
         let (end, replicas) = (end?, self.guard.replicas.clone());
         self.replicas_reach(&end, (it.to, &replicas), it, observer)?;
+        // The replicas of a restarted target drop the batch again when they synchronise.
+        self.refuse_restarted(&[it.to])?;
         self.guard.journal.as_mut().map_or(Ok(()), |journal| {
             journal.history = end.history;
             journal.clear()
@@ -66,6 +69,8 @@ impl Operator {
         observer: Observer<'_>,
     ) -> io::Result<Position> {
         let shard = self.target_shard(it);
+        let is_same_node = journal.shard.first() == Some(&it.to);
+        let is_intact = is_same_node && self.guard.has_survived_restart(&it.to);
         let target = self.master(&it.to)?;
         let (address, end_before) = (target.address(), journal.end);
         let keys = format!("the last {} keys of slot {}", journal.entries.len(), it.slot);
@@ -74,7 +79,10 @@ impl Operator {
                 journal.end = journal.end.or(Some(now.offset))
             }
             Fate::Received => {}
-            Fate::Missed => {
+            _ if is_intact => {}
+            // A master that restarts from a snapshot shows the offsets of a successor, but it can
+            // lack earlier batches too.
+            Fate::Missed if !is_same_node => {
                 journal.entries.iter().try_for_each(|entry| restore(target, entry, it, observer))?;
                 now = Position::of_master(target)?;
                 (journal.history, journal.end, journal.shard) =
@@ -83,9 +91,12 @@ impl Operator {
                     .warn(format!("{address} has replaced the target, and has got {keys} from the journal"));
             }
             _ => {
-                let file = journal.keep(&directory()?)?;
-                self.guard.warn(format!(
-                    "{address} has restarted, and has only the keys of its files. {file:?} keeps {keys}"
+                let directory = directory()?;
+                journal.keep(&directory)?;
+                self.guard.doubts.push(format!(
+                    "{address} has restarted during a move, so slot {} and the slots before it in that move may lack \
+                     keys. Only the last batch was saved, in {directory:?}",
+                    it.slot
                 ));
             }
         }
@@ -128,11 +139,8 @@ impl Operator {
             } else if journal.fate(&Position::of_master(self.master(&to)?)?) == Fate::Received {
                 journal.clear()?;
             } else {
-                return Err(io::Error::other(format!(
-                    "slot {} may lack the keys in {path:?}. They were not restored, because the slot is closed, and \
-                     clients may have deleted them since. Move that file away to go on",
-                    journal.slot
-                )));
+                // The slot is closed, and clients may have deleted the keys since.
+                journal.keep(&directory()?)?;
             }
         }
         Ok(has_resumed)
@@ -165,7 +173,7 @@ impl Operator {
 }
 
 /// Restores a key unless it has expired, or the master has it.
-fn restore(master: &mut Peer, entry: &Entry, it: &Move, observer: Observer<'_>) -> io::Result<()> {
+pub(super) fn restore(master: &mut Peer, entry: &Entry, it: &Move, observer: Observer<'_>) -> io::Result<()> {
     let mut retries = Retries::default();
     loop {
         let life = match entry.expires_at_ms.map(|at| at.saturating_sub(now_ms())) {

@@ -135,6 +135,8 @@ impl Operator {
                 continue;
             }
             self.save_journal();
+            self.refuse_restarted(&[master])?;
+            self.guard.departed.keep_alive();
             let peer = self.master(&master)?;
             Position::of_master(peer)?;
             let left = live(&peer.view()?.saved.nodes, master);

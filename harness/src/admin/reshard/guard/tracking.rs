@@ -19,7 +19,7 @@ use crate::admin::resp::Value;
 /// What is known about the keys that have left the source of the open slot. It is never saved, because only an
 /// open connection hears of all writes.
 #[derive(Debug, Default)]
-pub(super) struct Departed {
+pub(in crate::admin::reshard) struct Departed {
     /// The batches that replicas may still have, and that are not tracked yet.
     pub(super) batches: Vec<Vec<Vec<u8>>>,
     /// The replication stream of the target before the first key.
@@ -29,7 +29,18 @@ pub(super) struct Departed {
     trackers: BTreeMap<NodeId, Result<Tracker, String>>,
 }
 
-/// Two connections to a replica. It must not be used after an error: a new connection would track nothing.
+impl Departed {
+    /// Uses the tracking connections during a wait, so that no replica closes them as idle.
+    pub(in crate::admin::reshard) fn keep_alive(&mut self) {
+        for tracker in self.trackers.values_mut() {
+            if let Ok(Err(e)) = tracker.as_mut().map(|it| it.reader.call(&["PING"])) {
+                *tracker = Err(e.to_string());
+            }
+        }
+    }
+}
+
+/// Two connections to a replica. Neither is ever reopened, because it would have missed writes.
 #[derive(Debug)]
 struct Tracker {
     reader: Peer,
@@ -79,7 +90,7 @@ impl Operator {
         let fate = Fate::of((before, None), &now, None);
         let Some(tracker) = tracker.map(|it| it.map_err(io::Error::other)) else { return Ok(()) };
         let (source, slot) = (self.master(&it.from)?.address(), it.slot);
-        let warning = match tracker.and_then(|t| t.delete_all((self.master(&it.to)?, fate), it, observer)) {
+        let harm = match tracker.and_then(|t| t.delete_all((self.master(&it.to)?, fate), it, observer)) {
             Ok(0) => return Ok(()),
             Ok(n) => format!(
                 "still had {n} moved keys of slot {slot}. These copies are deleted, but clients may have read them"
@@ -89,7 +100,7 @@ impl Operator {
                 "may have old copies of moved keys of slot {slot}, so a deleted key can come back ({e})"
             ),
         };
-        self.guard.warn(format!("{source} has replaced the source, and {warning}"));
+        self.guard.doubts.push(format!("{source} has replaced the source, and {harm}"));
         Ok(())
     }
 }
@@ -180,7 +191,12 @@ impl Tracker {
 }
 
 /// Sends a request after ASKING, and repeats it while the node considers the cluster down.
-fn ask_when_up(node: &mut Peer, words: [&[u8]; 2], it: &Move, observer: Observer<'_>) -> io::Result<Value> {
+pub(super) fn ask_when_up(
+    node: &mut Peer,
+    words: [&[u8]; 2],
+    it: &Move,
+    observer: Observer<'_>,
+) -> io::Result<Value> {
     let until = Instant::now() + DOWN_LIMIT;
     loop {
         match node.call_asking(&words)? {

@@ -1,0 +1,146 @@
+//! The guarded move when servers close its connections, with and without a restart.
+
+use super::*;
+
+/// Moves slot 0, and calls `strike` after each step.
+fn move_with(
+    stage: &mut Stage,
+    mut strike: impl FnMut(&mut Cluster, MoveStep) -> io::Result<()>,
+) -> io::Result<()> {
+    let target = &stage.0.nodes[TARGET];
+    let mut operator = Operator::connect(&target.address(), &Access::default())?;
+    let to = target.id()?.parse().expect("an id");
+    let mut observer = |_: &Move, step| {
+        strike(&mut stage.0, step).expect("the fault");
+        ControlFlow::Continue(())
+    };
+    operator.bring(&[0], None, to, &mut observer).map(drop)
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn closed_connections_leave_no_node_out_of_a_barrier() -> io::Result<()> {
+    let mut stage = Stage::new(&valkey(), TARGET)?;
+    move_with(&mut stage, |cluster, step| match step {
+        MoveStep::Waiting => Ok(()),
+        _ => cluster.live().try_for_each(|node| {
+            node.ask("CONFIG RESETSTAT")?;
+            node.ask("CLIENT KILL TYPE normal").map(drop)
+        }),
+    })?;
+    assert!(stage.0.all(|it| shows(it, "INFO commandstats", "cmdstat_publish:"))?);
+    stage.has_all_keys(TARGET)
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn no_key_leaves_whose_value_the_source_does_not_send() -> io::Result<()> {
+    let stage = Stage::new(&Program::Redis, TARGET)?;
+    let source = &stage.0.nodes[SOURCE];
+    source.ask("CONFIG SET rdbcompression no")?;
+    (0..KEYS).try_for_each(|n| source.ask(&format!("SETRANGE {{06S}}{n} 100000 x")).map(drop))?;
+    let limit = |value| source.connect()?.ask(&["CONFIG", "SET", "client-output-buffer-limit", value]);
+    let line = stage.reshard("--no-plan");
+    limit("normal 60kb 0 0")?;
+    refused(&words(&line), "Raise client-output-buffer-limit");
+    assert_eq!(source.ask("DBSIZE")?, Value::Int(KEYS));
+    limit("normal 400kb 0 0")?;
+    done(&words(&line))?;
+    assert_eq!(stage.0.nodes[REPLICA].ask("DBSIZE")?, Value::Int(KEYS));
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn a_batch_whose_reply_is_lost_outlives_its_target() -> io::Result<()> {
+    let mut stage = Stage::new(&Program::Redis, TARGET)?;
+    let [source, target, replica] = [SOURCE, TARGET, REPLICA].map(|n| &stage.0.nodes[n]);
+    source.ask("CONFIG SET rdbcompression no")?;
+    (0..KEYS).try_for_each(|n| source.ask(&format!("SETRANGE {{06S}}{n} 100000 x")).map(drop))?;
+    let mut mover = stage.stall()?;
+    // The tool has read the limit before, so it loses the reply for the second batch. The replica
+    // catches up with the first batch while the source holds the second one back.
+    let limit = |value| source.connect()?.ask(&["CONFIG", "SET", "client-output-buffer-limit", value]);
+    limit("normal 400kb 0 0")?;
+    source.ask("CLIENT PAUSE 600000 WRITE")?;
+    replica.ask("CLIENT UNPAUSE")?;
+    stage.0.wait("the first batch is replicated", |_| Ok(stage.journals() == 0))?;
+    replica.ask("CLIENT PAUSE 600000 WRITE")?;
+    source.ask("CLIENT UNPAUSE")?;
+    stage.0.wait("the second batch is saved", |_| Ok(stage.journals() == 1))?;
+    assert_eq!([target.ask("DBSIZE")?, replica.ask("DBSIZE")?], [20, 10].map(Value::Int));
+    limit("normal 0 0 0")?;
+    stage.0.nodes[TARGET].kill();
+    let replica = &stage.0.nodes[REPLICA];
+    for request in ["CLIENT KILL TYPE master", "CLIENT UNPAUSE", "CLUSTER FAILOVER FORCE"] {
+        replica.ask(request)?;
+    }
+    mover.0.wait()?;
+    assert_eq!(replica.ask("DBSIZE")?, Value::Int(KEYS));
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn no_key_moves_after_a_restart_unless_each_write_was_synced() -> io::Result<()> {
+    for (restarted, fsync) in [(TARGET, "everysec"), (SOURCE, "everysec"), (TARGET, "always")] {
+        let options = ["--appendonly", "yes", "--appendfsync", fsync];
+        let mut stage = Stage(Cluster::start(2, &Program::Redis, &options, false)?);
+        stage.0.form(2)?;
+        (0..KEYS)
+            .try_for_each(|n| stage.0.nodes[SOURCE].ask(&format!("SET {{06S}}{n} {n} EX 9000")).map(drop))?;
+        let mut batches = 0;
+        let ended = move_with(&mut stage, |cluster, step| {
+            if let MoveStep::Keys(_) = step {
+                batches += 1;
+                if batches == 1 {
+                    cluster.nodes[restarted].kill();
+                    cluster.nodes[restarted].restart()?;
+                }
+            }
+            Ok(())
+        });
+        if fsync == "always" {
+            ended.and_then(|()| stage.has_all_keys(TARGET))?;
+        } else {
+            let error = ended.expect_err("a restart").to_string();
+            assert!(
+                batches == 1 && error.contains("has restarted") && error.contains("slots [0]"),
+                "{error}"
+            );
+        }
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn fix_restores_the_batch_of_a_restarted_target_only_on_request() -> io::Result<()> {
+    let mut stage = Stage::new(&valkey(), TARGET)?;
+    stage.0.nodes[REPLICA].ask("CONFIG SET cluster-replica-no-failover yes")?;
+    let mut mover = stage.stall()?;
+    let Value::Array(moved) = stage.0.nodes[TARGET].ask("CLUSTER GETKEYSINSLOT 0 1")? else {
+        panic!("no list")
+    };
+    let key = moved[0].text().expect("a key");
+    stage.0.nodes[TARGET].kill();
+    stage.0.nodes[TARGET].restart()?;
+    assert_eq!(mover.0.wait()?.code(), Some(1));
+    let [source, target, replica] = [SOURCE, TARGET, REPLICA].map(|n| &stage.0.nodes[n]);
+    assert_eq!((source.ask("DBSIZE")?, stage.journals()), (Value::Int(KEYS - 10), 1));
+    replica.ask("CLIENT KILL TYPE master")?;
+    replica.ask("CLIENT UNPAUSE")?;
+    stage.0.wait("the cluster is up", |c| c.all(|it| shows(it, "CLUSTER INFO", "state:ok")))?;
+    let fix = |option: &str, status, keys| -> io::Result<()> {
+        let ended = stage.start(&format!("fix {} --yes {option}", source.address()))?.0.wait()?;
+        assert_eq!((ended.code(), target.ask("DBSIZE")?), (Some(status), Value::Int(keys)));
+        Ok(())
+    };
+    fix("", 3, KEYS - 10)?;
+    assert_eq!(stage.start(&stage.reshard("--no-plan"))?.0.wait()?.code(), Some(1));
+    target.ask(&format!("SET {key} newer"))?;
+    fix("", 3, KEYS - 9)?;
+    fix("--restore-kept", 0, KEYS)?;
+    assert_eq!(target.ask(&format!("GETDEL {key}"))?.text().as_deref(), Some("newer"));
+    fix("--restore-kept", 0, KEYS - 1)
+}
