@@ -95,7 +95,7 @@ const LAYERS: &[Layers] = &[
     Layers {
         package: "harness",
         folder: "admin",
-        order: "resp < reshard < observe < manager < readiness < audit < planner < operate < backup",
+        order: "resp < reshard observe < manager < readiness < audit < planner < operate < backup",
         // These keep released paths.
         exceptions: &["admin/manager/mod.rs -> operate", "admin/planner/mod.rs -> operate"],
     },

@@ -189,7 +189,7 @@ impl Operator {
     }
 
     /// Waits until a replica has replaced the source or the target, which has ended, or until this
-    /// master runs again. Returns false if it has no replica.
+    /// master runs again. Returns false if it has no replica, and does not answer either.
     fn wait_for_successor(&mut self, ended: &NodeId, it: &Move, observer: Observer<'_>) -> io::Result<bool> {
         let (nodes, timeout) = self
             .ask_another(ended, |master| Ok((master.view()?.saved.nodes, master.node_timeout_or_usual())))?;
@@ -198,7 +198,7 @@ impl Operator {
             |node: &SavedNode| node.master.or(self.guard.followed.get(&node.id).copied()) == Some(*ended);
         let replicas: Vec<NodeId> =
             nodes.iter().filter(|node| is_replica(node)).map(|node| node.id).collect();
-        if replicas.is_empty() {
+        if replicas.is_empty() && self.master(ended).and_then(is_loading).is_err() {
             return Ok(false);
         }
         let address = self.master(ended)?.address();

@@ -24,6 +24,7 @@ use super::confirm::is_unconfirmed;
 use super::info::Info;
 use super::waits::is_stop;
 use super::{Access, MAX_REPLACED, Move, Observer, Operator, Peer};
+use crate::admin::observe::Reading;
 use crate::admin::resp::Value;
 use journal::Journal;
 pub(crate) use journal::has_saved_journals;
@@ -115,7 +116,8 @@ impl Operator {
                 let info = Info::of(&reply).map_err(|why| format!("INFO: {why}"));
                 let address = master.address();
                 if let Some(info) = info.as_ref().ok().filter(|info| info.version().is_some()) {
-                    let process = restarts::Process::read(master, info)?;
+                    let reading = Reading { info: Ok(info.clone()), ..Reading::default() };
+                    let process = restarts::Process::read(master, &reading)?;
                     self.guard.processes.extend(process.map(|process| (id, process)));
                 }
                 if let Err(why) = &info {

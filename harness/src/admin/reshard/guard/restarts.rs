@@ -8,8 +8,8 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::restart::may_go_on;
 
 use super::Guard;
+use crate::admin::observe::Reading;
 use crate::admin::reshard::follow::slots_of;
-use crate::admin::reshard::info::Info;
 use crate::admin::reshard::{Move, Operator, Peer};
 
 /// The process of a master, and what depends on its memory.
@@ -25,9 +25,9 @@ pub(super) struct Process {
 }
 
 impl Process {
-    pub(super) fn read(master: &mut Peer, info: &Info) -> io::Result<Option<Self>> {
-        let Some(run_id) = info.field("run_id") else { return Ok(None) };
-        Ok(Some(Self { run_id: run_id.into(), is_durable: is_durable(master, info)?, ..Self::default() }))
+    pub(super) fn read(master: &mut Peer, reading: &Reading) -> io::Result<Option<Self>> {
+        let Some(run_id) = reading.field("run_id") else { return Ok(None) };
+        Ok(Some(Self { run_id: run_id.into(), is_durable: reading.is_durable(master)?, ..Self::default() }))
     }
 
     /// Returns what a restart may have cost, as sentences that each begin with a full stop.
@@ -75,8 +75,7 @@ impl Operator {
                 continue;
             };
             let Some(run_id) = master.run_id()?.filter(|now| *now != before.run_id) else { continue };
-            let info = Info::read(master)?;
-            if may_go_on(before.is_durable, is_durable(master, &info)?) {
+            if may_go_on(before.is_durable, Reading::of_info(master)?.is_durable(master)?) {
                 before.run_id = run_id;
                 before.has_survived = true;
                 continue;
@@ -95,9 +94,4 @@ impl Operator {
         }
         Ok(())
     }
-}
-
-fn is_durable(master: &mut Peer, info: &Info) -> io::Result<bool> {
-    let has_file = info.field("aof_enabled") == Some("1") && !info.awaits_rewrite();
-    Ok(has_file && master.directive("appendfsync")?.as_deref() == Some("always"))
 }
