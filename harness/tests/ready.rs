@@ -378,3 +378,17 @@ fn the_plan_of_a_replacement_ends_whatever_name_the_new_node_has() -> io::Result
     let line = format!("plan FROM replace {} --crashes 0 --max-time 9m", new.address());
     tool_on(&cluster, &line)?.success().map(drop)
 }
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn a_few_keys_move_to_a_nearly_full_cache() -> io::Result<()> {
+    let cluster = cluster(&valkey(), 3, &["--latency-tracking", "no"])?;
+    let target = &cluster.nodes[1];
+    (0..30).try_for_each(|n| cluster.nodes[0].ask(&format!("SET {{06S}}{n} value")).map(drop))?;
+    target.ask(&format!("SETRANGE {} 120000000 x", key_of(6000, 0)))?;
+    let limit = field(target, "used_memory")?.parse::<u64>().map_err(io::Error::other)? + 1_000_000;
+    target.ask(&format!("CONFIG SET maxmemory-policy allkeys-lru maxmemory {limit}"))?;
+    tool_on(&cluster, &format!("{RESHARD} --pipeline 10"))?.success()?;
+    assert_eq!(target.ask("DBSIZE")?, Value::Int(32));
+    Ok(())
+}

@@ -94,7 +94,7 @@ impl Halfway {
         if let (Course::Finish, Some(target)) = (course, evicting(operator, &it.to, &[])?)
             && is_undecided(operator, it)?
         {
-            filling = Filling::of_receiver(it.to, &target);
+            filling = Filling::of_receiver(it, &target);
             self.watcher = Some(self.watcher.take().map_or_else(|| survey.again(), Ok)?);
         }
         let mut full = None;

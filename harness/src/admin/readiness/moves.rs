@@ -96,7 +96,7 @@ pub(crate) fn of_next_move(
             check.target_has_room(&[Transfer { source, target, keys, node_timeout: None }]);
         }
     }
-    Ok((check.answer, Filling::of(nodes.shard(pair[1]))))
+    Ok((check.answer, Filling::of(pair, slots, nodes.shard(pair[1]).map(|node| (node.id, &node.reading)))))
 }
 
 /// Checks only that the shards of these sources and targets are whole, serve, and are in sync.

@@ -6,11 +6,11 @@ use slotproof_model::NodeId;
 
 use super::answer::{Lack, Reason, Weight};
 use super::context::{Check, Transfer, bytes};
-use super::keys::{BRIEF, Budget, Keys};
+use super::keys::{AGAIN, BRIEF, Budget, Effort, Keys};
 use super::nodes::Node;
 use crate::admin::manager::{Survey, counted};
 use crate::admin::observe::{Memory, Reading};
-use crate::admin::reshard::{Peer, short};
+use crate::admin::reshard::{Move, Peer, short};
 
 /// Sizes are estimates, and the tables of the target grow too. So this part is added: a tenth.
 const MARGIN: u64 = 10;
@@ -66,7 +66,7 @@ impl Check<'_> {
         let sum = incoming
             .iter()
             .try_fold(0u64, |sum, it| Some(sum.saturating_add(size(&it.keys, &it.source.reading)?)));
-        let needed = sum.map(|sum| sum.saturating_add(sum / MARGIN));
+        let needed = sum.map(with_margin);
         let is_measured = incoming.iter().all(|it| it.keys.bytes().is_some());
         for node in self.nodes.shard(first.target.id) {
             self.has_room(node, needed, is_measured);
@@ -115,9 +115,13 @@ impl Check<'_> {
     }
 }
 
+fn with_margin(estimate: u64) -> u64 {
+    estimate.saturating_add(estimate / MARGIN)
+}
+
 /// Whether a node is known to have room for this number of bytes.
 pub(super) fn has_free(node: &Reading, needed: u64) -> bool {
-    node.memory().is_some_and(|memory| memory.fits(needed.saturating_add(needed / MARGIN)))
+    node.memory().is_some_and(|memory| memory.fits(with_margin(needed)))
 }
 
 /// A master that evicts keys when it is full, and is to get the keys of some slots in a repair.
@@ -136,7 +140,7 @@ impl<'a> Receiver<'a> {
     pub(crate) fn read(master: &mut Peer, slots: &'a [u16]) -> io::Result<Option<Self>> {
         let reading = Reading::of_info(master)?;
         let arrived =
-            (reading.evicts() == Some(true)).then(|| measured(master, &reading, slots)).transpose()?;
+            (reading.evicts() == Some(true)).then(|| measured(master, &reading, slots, BRIEF)).transpose()?;
         Ok(arrived.map(|arrived| Self { reading, slots, arrived }))
     }
 
@@ -145,15 +149,21 @@ impl<'a> Receiver<'a> {
     /// # Errors
     /// When the holder does not answer.
     pub(crate) fn evicts_for(&self, holder: &mut Peer) -> io::Result<bool> {
-        let own = Reading::of_info(holder)?;
-        let keys = measured(holder, &own, self.slots)?;
-        let here = self.arrived.average().unwrap_or(0).saturating_mul(keys.count as u64);
-        Ok(keys.count > 0 && !size(&keys, &own).is_some_and(|there| has_free(&self.reading, there.max(here))))
+        let needed = still_needed(holder, self.slots, &self.arrived, BRIEF)?;
+        Ok(needed > 0 && !has_free(&self.reading, needed))
     }
 }
 
-fn measured(node: &mut Peer, reading: &Reading, slots: &[u16]) -> io::Result<Keys> {
-    Keys::examine(node, reading.is_slotproof(), slots, &mut Budget::new(1, BRIEF))
+/// Returns the bytes that the keys of a holder will take beside those that have `arrived`.
+fn still_needed(holder: &mut Peer, slots: &[u16], arrived: &Keys, effort: Effort) -> io::Result<u64> {
+    let own = Reading::of_info(holder)?;
+    let keys = measured(holder, &own, slots, effort)?;
+    let at_target = arrived.average().unwrap_or(0).saturating_mul(keys.count as u64);
+    Ok(if keys.count == 0 { 0 } else { size(&keys, &own).unwrap_or(u64::MAX).max(at_target) })
+}
+
+fn measured(node: &mut Peer, reading: &Reading, slots: &[u16], effort: Effort) -> io::Result<Keys> {
+    Keys::examine(node, reading.is_slotproof(), slots, &mut Budget::new(1, effort))
 }
 
 /// Returns the bytes of some keys. If their holder does not measure them, they take at most all of its memory.
@@ -165,27 +175,42 @@ fn size(keys: &Keys, holder: &Reading) -> Option<u64> {
 /// times too low for a target with another program or other encodings.
 #[derive(Debug, Default)]
 pub(crate) struct Filling {
-    /// Each node, with the memory that it used last.
-    used: Vec<(NodeId, u64)>,
+    levels: Vec<Level>,
     /// The master, with the number of keys that it had evicted.
     evicted: Option<(NodeId, u64)>,
+    /// The source, the target, and the slots that were left for them at the first reading.
+    rest: Option<([NodeId; 2], Vec<u16>)>,
+}
+
+/// The memory of one node, in bytes.
+#[derive(Debug)]
+struct Level {
+    node: NodeId,
+    used: u64,
+    /// What it will use when all keys have arrived, or 0 before an estimate.
+    expected: u64,
 }
 
 impl Filling {
-    pub(super) fn of<'a>(nodes: impl Iterator<Item = &'a Node>) -> Self {
-        let limited = Vec::from_iter(
-            nodes.filter(|node| node.reading.memory().is_some_and(|memory| memory.has_maxmemory)),
-        );
-        let master = limited.iter().find(|node| node.is_master());
-        Self {
-            used: limited.iter().filter_map(|node| Some((node.id, node.reading.memory()?.used))).collect(),
-            evicted: master.and_then(|node| Some((node.id, node.reading.evicted_keys()?))),
+    pub(super) fn of<'a>(
+        pair: [NodeId; 2],
+        slots: &[u16],
+        nodes: impl IntoIterator<Item = (NodeId, &'a Reading)>,
+    ) -> Self {
+        let mut filling = Self { rest: Some((pair, slots.to_vec())), ..Self::default() };
+        for (node, reading) in nodes {
+            let Some(Memory { used, has_maxmemory: true, .. }) = reading.memory() else { continue };
+            filling.levels.push(Level { node, used, expected: 0 });
+            if node == pair[1] {
+                filling.evicted = reading.evicted_keys().map(|keys| (node, keys));
+            }
         }
+        filling
     }
 
-    /// Follows only a master of a repair, whose ID is given.
-    pub(crate) fn of_receiver(id: NodeId, master: &Receiver<'_>) -> Self {
-        Self { used: Vec::from_iter(master.reading.memory().map(|memory| (id, memory.used))), evicted: None }
+    /// Follows only the target of a move that a repair finishes.
+    pub(crate) fn of_receiver(it: &Move, target: &Receiver<'_>) -> Self {
+        Self::of([it.from, it.to], &[it.slot], [(it.to, &target.reading)])
     }
 
     /// Measures the master after a job, which has no batches. Returns a sentence if the keys did not fit.
@@ -199,25 +224,45 @@ impl Filling {
         })
     }
 
-    /// Measures the nodes after a batch of keys. Returns an obstacle if the next batch may not fit. A node that
+    /// Measures the nodes after a batch of keys. Returns an obstacle if further keys may not fit. A node that
     /// does not answer is left to the recipe of the move, and to the next check.
     pub(crate) fn measure(&mut self, survey: &mut Survey) -> Option<Reason> {
         let mut full = None;
-        self.used.retain_mut(|(node, before)| {
-            let now = survey.peer(node).and_then(|peer| Reading::take_sections(peer, &["memory"]));
+        let mut levels = std::mem::take(&mut self.levels);
+        levels.retain_mut(|level| {
+            let now = survey.peer(&level.node).and_then(|peer| Reading::take_sections(peer, &["memory"]));
             let Ok(Some(Memory { used, limit, has_maxmemory: true })) = now.map(|now| now.memory()) else {
                 return false;
             };
-            let growth = used.saturating_sub(std::mem::replace(before, used));
+            let growth = used.saturating_sub(std::mem::replace(&mut level.used, used));
             // The next batch can have twice as many keys. A node that evicts stays just below its limit.
             let next = growth.min(MAX_BATCH).saturating_mul(3).max(limit / 100);
-            if used.saturating_add(next) > limit {
-                let (name, used, limit) = (survey.called(node), bytes(used), bytes(limit));
+            if used.saturating_add(next) > limit && self.rest_fits(survey, level, limit) != Some(true) {
+                let (name, used, limit) = (survey.called(&level.node), bytes(used), bytes(limit));
                 let text = format!("{name} uses {used} of {limit} (maxmemory), and further keys may not fit. Raise maxmemory there");
-                full = Some(Reason { weight: Weight::Obstacle, lack: Lack::Room, node: *node, text });
+                full = Some(Reason { weight: Weight::Obstacle, lack: Lack::Room, node: level.node, text });
             }
             true
         });
+        self.levels = levels;
         full
+    }
+
+    /// Judges a nearly full node as the plan did, by the keys that are left. A stricter test would
+    /// stop a move that the plan has let begin, and leave its slots open.
+    fn rest_fits(&self, survey: &mut Survey, level: &mut Level, limit: u64) -> Option<bool> {
+        let ([from, to], slots) = self.rest.as_ref()?;
+        let target = survey.peer(to).ok()?;
+        let reading = Reading::of_info(target).ok()?;
+        // Memory that is free because keys were evicted is no room.
+        if self.evicted.is_some_and(|(_, before)| reading.evicted_keys() != Some(before)) {
+            return Some(false);
+        }
+        if level.used > level.expected {
+            let arrived = measured(target, &reading, slots, AGAIN).ok()?;
+            let needed = still_needed(survey.peer(from).ok()?, slots, &arrived, AGAIN).ok()?;
+            level.expected = level.used.saturating_add(with_margin(needed));
+        }
+        Some(level.expected <= limit)
     }
 }
