@@ -112,7 +112,8 @@ fn clients_need_their_users_and_functions(program: &Program) -> io::Result<()> {
         load(target, result)?;
     }
     target.ask("ACL SETUSER default -acl|list")?;
-    all_name(&cluster, &[&format!("{RESHARD} --migration key-by-key")], "ACL LIST: NOPERM")?;
+    says(&tool_on(&cluster, &format!("{PLAN} --crashes 0 --verbose"))?.success()?, &["+acl|list"]);
+    source.ask("ACL SETUSER monitor on >secret +info")?;
     target.ask("ACL SETUSER default +@all")?;
     tool_on(&cluster, &format!("{RESHARD} --migration key-by-key"))?.success()?;
     assert_eq!(target.ask("FCALL one 1 {06S}")?, Value::Int(1));
@@ -147,8 +148,8 @@ fn a_user_of_the_release_goes_on_unless_something_speaks_against_it() -> io::Res
     all_name(&cluster, &[RESHARD], "ACL SETUSER default +function|list")?;
     load(target)?;
     done(&["add-node", &new.address(), &source.address()])?;
-    let grow = RESHARD.replace("TO", &new.address());
-    all_name(&cluster, &[&grow], &format!("whether {} has the users", new.address()))?;
+    let grow = RESHARD.replace("TO --ranges 0", &format!("{} --ranges 1", new.address()));
+    says(&tool_on(&cluster, &grow)?.success()?, &["+acl|list"]);
     let out = tool_on(&cluster, &format!("{PLAN} --verbose"))?.success()?;
     says(&out, &[", if the nodes have the same users", "+acl|list", "+command|info", "+function|list"]);
     grant("+acl|users")?;
@@ -276,7 +277,7 @@ fn stopped_move(cluster: &Cluster, strategy: Strategy, mut console: At<'_>) -> S
 #[ignore = "slow"]
 fn a_move_asks_again_after_its_plan_and_after_each_group() -> io::Result<()> {
     let cluster = cluster(&slotproof(), 3, &[])?;
-    let add_user = || cluster.nodes[0].ask("ACL SETUSER late on >secret").map(drop);
+    let add_user = || cluster.nodes[0].ask("ACL SETUSER late on >secret ~* +get").map(drop);
     for (strategy, at, moved) in [
         (Strategy::Atomic, "proceed", 0),
         (Strategy::KeyByKey, "proceed", 0),

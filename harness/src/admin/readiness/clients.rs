@@ -63,26 +63,37 @@ impl Check<'_> {
                 if let Some((needed, present)) = &names {
                     self.lacks_users([owner, node], weight, needed.difference(present));
                 }
-                let is_likely = names.is_some() || self.has_own_clients(owner, node);
+                let is_likely = names.is_some() || self.owner_stays;
                 let question = format!("whether {name} has the users of {from}");
                 return self.unanswered([owner, node], &USERS, is_likely, [question, why]);
             }
         };
         needed.retain(|_, user| user.is_on);
-        self.lacks_users([owner, node], weight, needed.keys().filter(|user| !present.contains_key(*user)));
-        let differences = needed.iter().filter_map(|(user, rights)| {
-            let what = match rights.missing_at(present.get(user)?, &used, &known)? {
-                Missing::Login => "is off".into(),
-                Missing::Password => "lacks a password".into(),
-                Missing::Pattern => "lacks a rule for keys, channels or databases".into(),
-                Missing::Command(command) => format!("may not run {command}"),
-            };
-            Some(format!("{user} {what}"))
-        });
-        if let Some(list) = listed(differences) {
-            let text =
-                format!("{name} allows some users less than {from} does: {list}. Give them the same rules");
-            self.answer.add(weight, Lack::Users, node.id, text);
+        // No redirection sends a user without keys and channels, such as a monitor, to a new owner.
+        let (unaffected, affected) =
+            needed.into_iter().partition(|(_, user)| self.owner_stays && !user.uses_slots());
+        for (needed, weight) in [(affected, weight), (unaffected, Weight::Warning)] {
+            let needed: BTreeMap<String, User> = needed;
+            self.lacks_users(
+                [owner, node],
+                weight,
+                needed.keys().filter(|user| !present.contains_key(*user)),
+            );
+            let differences = needed.iter().filter_map(|(user, rights)| {
+                let what = match rights.missing_at(present.get(user)?, &used, &known)? {
+                    Missing::Login => "is off".into(),
+                    Missing::Password => "lacks a password".into(),
+                    Missing::Pattern => "lacks a rule for keys, channels or databases".into(),
+                    Missing::Command(command) => format!("may not run {command}"),
+                };
+                Some(format!("{user} {what}"))
+            });
+            if let Some(list) = listed(differences) {
+                let text = format!(
+                    "{name} allows some users less than {from} does: {list}. Give them the same rules"
+                );
+                self.answer.add(weight, Lack::Users, node.id, text);
+            }
         }
         Ok(())
     }
@@ -132,8 +143,9 @@ impl Check<'_> {
         }
     }
 
-    /// Notes a comparison without a result. It stops a change, unless both nodes deny the request to this user
-    /// and `is_likely` says that other answers show no difference. Users of release b8132e00 lack these rights.
+    /// Notes a comparison without a result. The change goes on if a node denies or has renamed the
+    /// request, and `is_likely` says that nothing shows a difference. Scripts that were written for
+    /// release b8132e00 have users without these permissions.
     fn unanswered(
         &mut self,
         nodes: [&Node; 2],
@@ -141,30 +153,30 @@ impl Check<'_> {
         is_likely: bool,
         [question, why]: [String; 2],
     ) -> io::Result<()> {
-        let mut denials = 0;
+        let mut is_denied = false;
+        let mut is_renamed = false;
         for node in nodes {
-            denials += usize::from(self.survey.peer(&node.id)?.call(list.request)?.is_denied());
+            let reply = self.survey.peer(&node.id)?.call(list.request)?;
+            is_denied |= reply.is_denied();
+            is_renamed |= matches!(reply, Value::Error(e) if e.starts_with("ERR unknown"));
         }
         let user = self.survey.access.user.as_deref().unwrap_or("default");
         let grant = format!(
             "to allow it, send each node ACL SETUSER {user} +{}",
             list.request[..2].join("|").to_lowercase()
         );
-        let (weight, text) = match denials {
-            0 => (Weight::Unknown, format!("{question} ({why})")),
-            2 if is_likely => {
+        let (weight, text) = match is_denied {
+            false if is_renamed && is_likely && self.owner_stays => {
+                (Weight::Assumed, format!("{question} ({why})"))
+            }
+            false => (Weight::Unknown, format!("{question} ({why})")),
+            true if is_likely => {
                 (Weight::Assumed, format!("whether the nodes have the same {} (NOPERM; {grant})", list.of))
             }
-            _ => (Weight::Unknown, format!("{question} ({why}; {grant})")),
+            true => (Weight::Unknown, format!("{question} ({why}; {grant})")),
         };
         self.answer.add(weight, list.lack, nodes[1].id, text);
         Ok(())
-    }
-
-    /// Whether the node is in another shard with slots, so that the clients of the cluster log in there already.
-    fn has_own_clients(&self, owner: &Node, node: &Node) -> bool {
-        let [theirs, own] = [owner, node].map(|it| it.master.unwrap_or(it.id));
-        own != theirs && self.survey.member(&own).is_some_and(|master| !master.slots.is_empty())
     }
 
     fn user_names(&mut self, node: &Node) -> io::Result<Option<BTreeSet<String>>> {

@@ -15,6 +15,8 @@ pub(super) struct Check<'a> {
     pub(super) survey: &'a mut Survey,
     pub(super) nodes: &'a Nodes,
     pub(super) answer: Readiness,
+    /// Whether only slots move, so that their owner stays in the cluster with its users.
+    pub(super) owner_stays: bool,
     /// The end of the time that all replicas together get to catch up.
     pub(super) lag_deadline: Option<Instant>,
     /// The version of the dumps that each node writes, as far as it was asked.
@@ -32,7 +34,14 @@ pub(super) struct Transfer<'a> {
 
 impl<'a> Check<'a> {
     pub(super) fn new(survey: &'a mut Survey, nodes: &'a Nodes) -> Self {
-        Self { survey, nodes, answer: Readiness::default(), lag_deadline: None, versions: BTreeMap::new() }
+        Self {
+            survey,
+            nodes,
+            answer: Readiness::default(),
+            owner_stays: false,
+            lag_deadline: None,
+            versions: BTreeMap::new(),
+        }
     }
 }
 

@@ -124,6 +124,7 @@ impl Check<'_> {
     /// Checks that both masters accept writes, and that the target's shard can serve the clients of the source.
     /// A source that is full can still give keys away.
     fn takes_clients(&mut self, source: &Node, target: &Node) -> io::Result<()> {
+        self.owner_stays = true;
         self.saves(source)?;
         self.has_enough_replicas(source, None)?;
         self.has_enough_replicas(target, None)?;

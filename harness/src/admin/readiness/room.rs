@@ -44,9 +44,11 @@ impl Check<'_> {
                 break;
             }
             for name in ENCODINGS {
-                if self.survey.peer(&source.id)?.directive(name)?
-                    != self.survey.peer(&target.id)?.directive(name)?
-                {
+                let at_source = self.survey.peer(&source.id)?.directive(name)?;
+                let at_target = self.survey.peer(&target.id)?.directive(name)?;
+                // A higher limit keeps each compact key compact.
+                let limits = [&at_source, &at_target].map(|limit| limit.as_ref()?.parse::<u64>().ok());
+                if at_source != at_target && !matches!(limits, [Some(old), Some(new)] if old < new) {
                     let (from, to) = (&source.address, &target.address);
                     let question = format!(
                         "whether {to} evicts keys during a job, because its {name} differs from that of {from} \

@@ -63,6 +63,11 @@ impl User {
         Some((name, user))
     }
 
+    /// Whether it may use a key or a channel.
+    pub(super) fn uses_slots(&self) -> bool {
+        self.selectors.iter().any(|selector| !selector.patterns.is_empty())
+    }
+
     /// Returns what `other` lacks of this user. `used` has the commands in use at the node of this user, and
     /// `known` describes them at the other node.
     pub(super) fn missing_at<'a>(
@@ -97,11 +102,7 @@ impl User {
 impl Selector {
     /// Whether it allows all keys, channels and databases of another selector.
     fn covers(&self, other: &Self) -> bool {
-        let has = |rule: &str| self.patterns.contains(rule);
-        let covers = |rule: &String| match rule.split_once('~').filter(|_| !rule.starts_with('&')) {
-            Some((access, keys)) => has("~*") || has(&format!("~{keys}")) || has(&format!("{access}~*")),
-            None => has("&*"),
-        };
+        let covers = |rule: &String| self.patterns.iter().any(|own| includes(own, rule));
         other.patterns.difference(&self.patterns).all(covers)
             && (self.databases.is_none() || self.databases == other.databases)
     }
@@ -118,6 +119,17 @@ impl Selector {
     }
 }
 
+/// Whether a rule for keys or channels is known to allow all that another one allows.
+fn includes(wide: &str, narrow: &str) -> bool {
+    let [(wide_access, wide), (access, narrow)] =
+        [wide, narrow].map(|rule| rule.split_at(rule.find(['~', '&']).map_or(0, |at| at + 1)));
+    let prefix = wide.strip_suffix('*').filter(|prefix| !prefix.contains(['[', '\\']));
+    // PSUBSCRIBE needs its very pattern among the rules, or all channels.
+    let has_prefix =
+        prefix.is_some_and(|prefix| narrow.starts_with(prefix) && (access != "&" || prefix.is_empty()));
+    (wide_access == access || wide_access == "~" && access != "&") && (wide == narrow || has_prefix)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -131,6 +143,9 @@ mod tests {
             ("on #a ~* resetchannels +@all", "on sanitize-payload #a #b ~* &* alldbs +@all", None),
             ("on #a %R~a:* -@all +get", "on nopass ~a:* +@all -@write", None),
             ("on #a -@all (~a -@all +set)", "on #a ~* -@all +@write", None),
+            ("on #a %W~app:1:* +@all", "on #a ~app:* +@all", None),
+            ("on #a ~app* +@all", "on #a ~app:* +@all", Some(Missing::Pattern)),
+            ("on #a &app:* +@all", "on #a &app* +@all", Some(Missing::Pattern)),
             ("on #a ~* +@all", "off #a ~* +@all", Some(Missing::Login)),
             ("on #a #b ~* +@all", "on #a ~* +@all", Some(Missing::Password)),
             ("on nopass ~* +@all", "on #a ~* +@all", Some(Missing::Password)),

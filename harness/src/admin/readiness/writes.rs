@@ -76,6 +76,7 @@ impl Check<'_> {
                 }
                 _ if directive(self.survey.peer(&id)?, "stop-writes-on-bgsave-error")?.as_deref()
                     == Ok("no") => {}
+                _ if directive(self.survey.peer(&id)?, "save")?.as_deref() == Ok("") => {}
                 other => {
                     let why = refusal(&other);
                     let question =
