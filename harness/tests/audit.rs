@@ -266,7 +266,7 @@ fn a_replica_that_lacks_a_write_is_found_and_gets_no_failover() -> io::Result<()
     let mut nodes = healthy();
     nodes.swap(0, 3);
     nodes[0].master = Some(3);
-    nodes[0].answers.push(("INFO replication", bulk(INFO).leak()));
+    nodes[0].info = INFO;
     refused(&["failover", &play(&nodes)?], why);
     Ok(())
 }
@@ -277,7 +277,7 @@ fn a_refused_directive_is_unknown() -> io::Result<()> {
         "slotproof_version:0\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:9\r\n";
     let deny = |n: &mut Vec<Fake>| {
         n[4].info = INFO;
-        n[4].answers.push(("INFO replication", bulk(INFO).leak()));
+        n[4].info = INFO;
         n[4].answers.push(("CONFIG GET cluster-replica-validity-factor", "-NOPERM no\r\n"));
     };
     case(&[Kind::RefusedRequest, Kind::ReplicaWithoutLink], "validity-factor: NOPERM", deny);

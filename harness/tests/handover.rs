@@ -146,6 +146,9 @@ fn a_source_that_may_have_the_only_copy_is_not_removed() -> io::Result<()> {
 fn a_job_that_fails_twice_for_one_reason_is_not_repeated() -> io::Result<()> {
     let (cluster, from, to) = masters(&[slotproof(), slotproof(), slotproof()])?;
     cluster.nodes[0].ask("CONFIG SET masterauth wrong")?;
+    refused(&moving(&from, &to, &["--migration", "atomic"]), "refuses the masterauth");
+    // Now the tool cannot see the cause beforehand.
+    cluster.nodes[0].ask("ACL SETUSER default -config|get")?;
     let out = refused(&moving(&from, &to, &[]), &format!("source {from}: failed, \""));
     assert_eq!(out.stdout.matches("Starting a job").count(), 2, "{}", out.text());
     Ok(())

@@ -393,3 +393,76 @@ fn a_few_keys_move_to_a_nearly_full_cache() -> io::Result<()> {
     assert_eq!(target.ask("DBSIZE")?, Value::Int(32));
     Ok(())
 }
+
+const CHECK: &str = "cluster check FROM";
+
+/// Stops a node, changes its `nodes.conf`, and starts it again.
+fn restart_with(node: &mut Node, change: impl Fn(&str) -> String) -> io::Result<()> {
+    let file = node.dir.join("nodes.conf");
+    node.kill();
+    let lines = Vec::from_iter(std::fs::read_to_string(&file)?.lines().map(change));
+    std::fs::write(&file, lines.join("\n") + "\n")?;
+    node.restart()
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn a_slot_that_is_open_only_at_a_replica_is_found_and_closed() -> io::Result<()> {
+    let mut cluster = cluster(&valkey(), 4, &[])?;
+    let mark = format!(" [6000->-{}]", cluster.nodes[0].id()?);
+    restart_with(&mut cluster.nodes[3], |line| {
+        line.to_string() + if line.contains("myself") { &mark } else { "" }
+    })?;
+    cluster.wait("the replica has a link", |c| Ok(field(&c.nodes[3], "master_link_status")? == "up"))?;
+    all_name(&cluster, &[CHECK], "slot 6000 is open at the replica")?;
+    tool_on(&cluster, "cluster fix FROM --yes")?.success()?;
+    tool_on(&cluster, CHECK)?.success().map(drop)
+}
+
+#[test]
+#[ignore = "needs Valkey 9.1"]
+fn a_replica_that_cannot_log_in_and_then_has_the_last_copy_is_named() -> io::Result<()> {
+    let mut cluster = cluster(&valkey(), 4, &["--cluster-replica-no-failover", "yes"])?;
+    let [_, master, _, replica] = &cluster.nodes[..] else { unreachable!("there are four nodes") };
+    master.ask(&format!("SET {} value", key_of(6000, 0)))?;
+    cluster.wait("the replica has the key", |_| Ok(replica.ask("DBSIZE")? == Value::Int(1)))?;
+    replica.ask("CONFIG SET masterauth secret")?;
+    says(&tool_on(&cluster, CHECK)?.success()?, &["cannot connect again", "has no password"]);
+    replica.ask("CONFIG SET masteruser copier")?;
+    replica.ask("CLIENT KILL TYPE master")?;
+    all_name(&cluster, &[CHECK], "does not accept the masterauth")?;
+    master.ask("ACL SETUSER copier on >secret +ping")?;
+    all_name(&cluster, &[CHECK], "lacks +psync")?;
+    let directory = cluster.dir().display().to_string();
+    tool_on(&cluster, &format!("cluster backup FROM {directory}/whole"))?.success()?;
+    cluster.nodes[1].kill();
+    cluster.nodes[1].restart()?;
+    cluster.wait_settled()?;
+    let backup = format!("cluster backup FROM {directory}/partial");
+    all_name(&cluster, &[CHECK, AUDIT, &backup], "may hold the last copy of its 1 key")
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_forgotten_node_that_copies_a_master_is_named_and_stops_no_move() -> io::Result<()> {
+    let mut cluster = cluster(&slotproof(), 4, &[])?;
+    let id = cluster.nodes[3].id()?;
+    cluster.nodes[3].terminate()?;
+    cluster.live().try_for_each(|node| node.ask(&format!("CLUSTER FORGET {id}")).map(drop))?;
+    cluster.nodes[3].restart()?;
+    cluster.wait("the node has a link", |c| Ok(field(&c.nodes[3], "master_link_status")? == "up"))?;
+    all_name(&cluster, &[AUDIT, &format!("{PLAN} --migration atomic")], &id)?;
+    says(&tool_on(&cluster, RESHARD)?.success()?, &["key by key", &id]);
+    cluster.nodes[1].ask("GET {06S}").map(drop)
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_node_that_is_alone_is_not_advised_to_take_all_slots() -> io::Result<()> {
+    let cluster = Cluster::start(2, &slotproof(), &[], false)?;
+    for line in [AUDIT, CHECK] {
+        let text = tool_on(&cluster, line)?.text();
+        assert!(text.contains("cluster add-node") && !text.contains("cluster fix"), "{text}");
+    }
+    Ok(())
+}

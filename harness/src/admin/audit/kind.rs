@@ -3,6 +3,8 @@
 
 use serde::Serialize;
 
+use crate::admin::manager::replicas::RESCUE;
+
 /// How bad a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -53,18 +55,21 @@ pub(super) enum Further {
     RefusedWrites,
     ReplicaLags,
     ReplicaNotReady,
+    LastCopy,
+    ForgottenReplica,
 }
 
 /// Returns all kinds of findings, in the order of a report.
 pub fn kinds() -> Vec<About> {
     use Further::{MasterNotReplaceable, NodeStaysOut, ReplicaLacksWrite, UnreachableAddress};
-    let mut all = vec![NodeStaysOut.into()];
+    let mut all = vec![NodeStaysOut.into(), Further::LastCopy.into()];
     all.extend(Kind::ALL.map(Kind::about));
     all.extend([UnreachableAddress, ReplicaLacksWrite, MasterNotReplaceable].map(About::from));
     all.extend(
         [Further::StuckMigration, Further::UnconfirmedMigration, Further::FailedMigration].map(About::from),
     );
     all.extend([Further::RefusedWrites, Further::ReplicaLags, Further::ReplicaNotReady].map(About::from));
+    all.push(Further::ForgottenReplica.into());
     all.sort_by_key(|about| about.level);
     all
 }
@@ -130,6 +135,20 @@ impl From<Further> for About {
                 "After a failover, a replica would not serve all clients and keys of its master.",
                 &[],
                 "Give the replica the users, the commands and the memory that its master has",
+            ),
+            Further::LastCopy => (
+                "last-copy",
+                Fault,
+                "A replica has keys that no master is known to have. A full synchronisation would delete them.",
+                &["S6"],
+                RESCUE,
+            ),
+            Further::ForgottenReplica => (
+                "forgotten-replica",
+                Risk,
+                "A removed node still copies a master. It confirms writes, cannot be elected, and prevents a hand-over.",
+                &[],
+                "Stop that node. To use it again, send it CLUSTER RESET, and then: slotproof cluster add-node NODE ENTRY",
             ),
             Further::StuckMigration => (
                 "stuck-migration",

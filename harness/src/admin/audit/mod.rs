@@ -20,12 +20,14 @@ mod views;
 use std::io;
 use std::time::{Duration, Instant};
 
+use slotproof_model::recipe::LastCopy;
+
 pub use kind::{About, Kind, Level, kinds};
 pub use migrations::{Audit, Migration, MigrationStatus};
 pub use report::{Detail, Finding, Report};
 pub use saved::audit_saved;
 
-use crate::admin::manager::{AGREEMENT, Survey};
+use crate::admin::manager::{AGREEMENT, Survey, followers, replicas};
 use crate::admin::reshard::Access;
 use facts::Facts;
 use kind::Further;
@@ -53,15 +55,20 @@ pub fn audit(entry: &str, access: &Access) -> io::Result<Report> {
 pub fn audit_with_migrations(entry: &str, access: &Access) -> io::Result<Audit> {
     let until = Instant::now() + AGREEMENT;
     loop {
-        let audit = look(entry, access)?;
-        if audit.report.findings.iter().all(|f| f.level != Level::Fault) || Instant::now() >= until {
+        let (audit, is_urgent) = look(entry, access)?;
+        if is_urgent
+            || audit.report.findings.iter().all(|f| f.level != Level::Fault)
+            || Instant::now() >= until
+        {
             return Ok(audit);
         }
         std::thread::park_timeout(PAUSE);
     }
 }
 
-fn look(entry: &str, access: &Access) -> io::Result<Audit> {
+/// Also returns whether a replica is about to lose a last copy. A later reading would find it empty
+/// like its master, and report nothing.
+fn look(entry: &str, access: &Access) -> io::Result<(Audit, bool)> {
     let (mut survey, outsiders) = Survey::with_outsiders(entry, access)?;
     let facts = Facts::read_all(&mut survey);
     let health = slots::health(&survey, &facts);
@@ -88,10 +95,21 @@ fn look(entry: &str, access: &Access) -> io::Result<Audit> {
     }
     let mut not_checked: Vec<String> = facts.values().filter_map(|facts| facts.not_checked.clone()).collect();
     not_checked.extend(ready::examine(&survey, &mut findings));
-    Ok(Audit {
-        report: Report::new(&survey, &facts, findings),
-        migrations,
-        not_checked,
-        cannot_tell: Vec::new(),
-    })
+    for (id, told) in &facts {
+        for follower in followers::find(&survey, *id, &told.reading) {
+            match follower.is_node {
+                true => {
+                    findings.add(Further::ForgottenReplica, Detail::at(&[&follower.address], follower.text))
+                }
+                false => not_checked.push(follower.text),
+            }
+        }
+    }
+    let mut is_urgent = false;
+    for survivor in replicas::survivors(&survey, |id| Some(&facts.get(id)?.reading)) {
+        is_urgent |= survivor.sign == LastCopy::FewerKeys;
+        findings.add(Further::LastCopy, Detail::at(&[&survey.called(&survivor.replica)], survivor.text));
+    }
+    let report = Report::new(&survey, &facts, findings);
+    Ok((Audit { report, migrations, not_checked, cannot_tell: Vec::new() }, is_urgent))
 }

@@ -112,13 +112,16 @@ impl Report {
         let finding = |about: About| {
             let (count, details) = findings.0.remove(about.name)?;
             let own: BTreeSet<&'static str> = details.iter().flat_map(|d| d.hazards.clone()).collect();
+            let needs_owners =
+                matches!(Kind::named(about.name), Some(Kind::SlotWithoutOwner | Kind::MisplacedKeys));
+            let advice = survey.advice_without_slots().filter(|_| needs_owners);
             Some(Finding {
                 kind: about.name,
                 level: about.level,
                 meaning: about.meaning,
                 properties: about.properties.to_vec(),
                 hazards: about.hazards.iter().copied().chain(own).collect(),
-                remedy: about.remedy.replace("ENTRY", &quote(&survey.entry)),
+                remedy: advice.unwrap_or_else(|| about.remedy.replace("ENTRY", &quote(&survey.entry))),
                 count,
                 details,
             })

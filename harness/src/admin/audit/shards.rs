@@ -8,7 +8,7 @@ use super::facts::AllFacts;
 use super::kind::{Further, Kind};
 use super::report::{Detail, Findings, listed};
 use crate::admin::manager::candidate::Start;
-use crate::admin::manager::{Health, Member, Survey, counted, masterless};
+use crate::admin::manager::{Health, Member, Survey, counted, masterless, replicas};
 use crate::admin::observe::Link;
 
 pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findings: &mut Findings) {
@@ -38,6 +38,10 @@ pub(super) fn examine(survey: &Survey, health: &Health, facts: &AllFacts, findin
     for (id, address) in answering.chain(survey.missed().map(|absent| (absent.id, absent.address.clone()))) {
         successors(survey, facts, &id, &address, findings);
     }
+    for marks in replicas::stale_marks(survey) {
+        let detail = Detail::at(&[&survey.called(&marks.replica)], marks.text);
+        findings.add(Kind::OpenSlot, Detail { slot: marks.slots.first().copied(), ..detail });
+    }
     majority(survey, findings);
 }
 
@@ -59,14 +63,6 @@ fn replica(survey: &Survey, facts: &AllFacts, replica: &Member, findings: &mut F
         return;
     }
     let Some(master) = master else { return };
-    let marks = |m: &Member| m.migrating.keys().chain(m.importing.keys()).copied().collect::<BTreeSet<u16>>();
-    if let Some(slot) = marks(replica).difference(&marks(master)).next() {
-        let text = format!(
-            "slot {slot} is open at the replica {address} and not at its master. CLUSTER SETSLOT {slot} STABLE at {} closes it",
-            master.address()
-        );
-        findings.add(Kind::OpenSlot, Detail { slot: Some(*slot), ..Detail::at(&[&address], text) });
-    }
     let (own, its) = (facts.get(&replica.id), facts.get(&master.id));
     let syncs = own.is_some_and(|facts| facts.reading.link() == Some(Link::Copying));
     let state = if syncs { "; a synchronisation is in progress" } else { "" };

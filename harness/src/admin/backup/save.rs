@@ -1,5 +1,6 @@
 //! `backup`: takes a dump of each master, as a replica would, and then writes the manifest.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -8,12 +9,15 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{OnceLock, mpsc};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use slotproof_model::NodeId;
+
 use super::contents::omissions;
 use super::file;
 use super::layout::Layout;
 use super::manifest::{self, MANIFEST, OF_CLI, Shard, UNFINISHED, at};
 use super::progress::{Meter, PERIOD};
-use crate::admin::manager::{Console, Member, Survey, counted, failed};
+use crate::admin::manager::replicas::{RESCUE, survivors};
+use crate::admin::manager::{Console, Member, Survey, counted, doubt, failed};
 use crate::admin::observe::Reading;
 use crate::admin::readiness::bytes;
 use crate::admin::reshard::{Access, Peer};
@@ -28,13 +32,19 @@ const DUMP_TIMEOUT: Duration = Duration::from_secs(60);
 /// # Errors
 /// When the directory has a backup already, a master does not give its data, or slots move. The
 /// directory has no file of this run then. Also when [`restore`](super::restore) cannot read a value,
-/// such as one of a module. The files stay then, because their own server can load them.
+/// such as one of a module. The files stay then, because their own server can load them. They also
+/// stay if a master has restarted, or has fewer keys than a replica without a link.
 pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory: &Path) -> io::Result<()> {
-    let saved = Layout::at_rest(entry, access).and_then(|(survey, layout)| {
+    let mut missed = Vec::new();
+    let saved = Layout::at_rest(entry, access).and_then(|(mut survey, layout)| {
+        let before = survey.readings();
+        missed.extend(survivors(&survey, |id| before.get(id)).into_iter().map(|it| it.text));
+        missed.iter().for_each(|text| console.say(format_args!("[WARNING] The replica {text}. {RESCUE}.")));
         let manifest = claim(directory).map_err(|e| at(directory, e))?;
         let unreadable = save(console, &survey, &layout, directory, &manifest).inspect_err(|_| {
             let _ = remove_dumps(directory).and_then(|()| fs::remove_file(directory.join(UNFINISHED)));
         })?;
+        missed.extend(restarts(&survey, &before));
         let finished = fs::rename(directory.join(UNFINISHED), directory.join(MANIFEST));
         finished.and_then(|()| File::open(directory)?.sync_all()).map_err(|e| at(directory, e))?;
         Ok(unreadable)
@@ -46,8 +56,29 @@ pub fn backup(console: &mut dyn Console, entry: &str, access: &Access, directory
             directory.display()
         )));
     }
+    if !missed.is_empty() {
+        return Err(doubt(format!(
+            "the backup in {} may lack keys, so keep the earlier ones: {}",
+            directory.display(),
+            missed.join("; ")
+        )));
+    }
     console.say(format_args!("[OK] The backup is in {}. No slot has moved meanwhile.", directory.display()));
     Ok(())
+}
+
+/// Names the masters that may have restarted since these readings, and so sent a dump without their keys.
+fn restarts(survey: &Survey, before: &BTreeMap<NodeId, Reading>) -> Vec<String> {
+    let after = survey.again().map(|mut now| now.readings()).unwrap_or_default();
+    let has_restarted = |master: &&Member| {
+        let [before, after] = [before, &after].map(|all| all.get(&master.id)?.field("run_id"));
+        !master.slots.is_empty() && before != after
+    };
+    survey
+        .masters()
+        .filter(has_restarted)
+        .map(|it| format!("{} has crashed or restarted meanwhile", it.address()))
+        .collect()
 }
 
 fn file_name(position: usize) -> String {

@@ -13,7 +13,7 @@ use super::jobs::{Job, Jobs, shown};
 use super::newcomer::left_unfinished;
 use super::shell::quote;
 use super::survey::{Member, Survey, ranges_text, set_of};
-use super::{AGREEMENT, Console, failed, masterless, misplaced, within};
+use super::{AGREEMENT, Console, failed, masterless, misplaced, replicas, within};
 use crate::admin::reshard::Access;
 
 /// What is wrong with a cluster.
@@ -279,9 +279,14 @@ pub fn check(console: &mut dyn Console, entry: &str, access: &Access, owners: bo
     let jobs = Jobs::read(&mut survey)?;
     jobs.report(console, &survey);
     let hides_keys = report_hidden(console, &mut survey)?;
+    let has_marks = replicas::report_marks(console, &survey)?;
+    let remedy = replicas::report_links(console, &mut survey);
     survey.all_answer()?;
+    if let Some(remedy) = remedy.map(String::from).or_else(|| survey.advice_without_slots()) {
+        return Err(failed(format!("the cluster is not in order. {remedy}")));
+    }
     let good = if owners { health.is_good() } else { health.is_covered() };
-    if good && misplaced.is_empty() && !hides_keys && !jobs.all.iter().any(Job::needs_repair) {
+    if good && misplaced.is_empty() && !hides_keys && !has_marks && !jobs.all.iter().any(Job::needs_repair) {
         return Ok(());
     }
     let remedy =

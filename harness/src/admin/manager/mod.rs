@@ -7,6 +7,7 @@
 pub(crate) mod candidate;
 pub(crate) mod choose;
 mod failover;
+pub(crate) mod followers;
 pub(crate) mod health;
 pub(crate) mod hidden;
 pub(crate) mod jobs;
@@ -23,6 +24,7 @@ mod plan;
 mod refusal;
 pub(crate) mod removal;
 pub(crate) mod replacement;
+pub(crate) mod replicas;
 mod saved;
 pub(crate) mod shell;
 mod strangers;

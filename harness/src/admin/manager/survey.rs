@@ -373,6 +373,27 @@ impl Survey {
         Ok(())
     }
 
+    /// Sends INFO to all members, and returns the readings of those that answer. Replicas come first,
+    /// because a later reading of a replica could be ahead of its master's.
+    pub(crate) fn readings(&mut self) -> BTreeMap<NodeId, Reading> {
+        let mut members = Vec::from_iter(&mut self.members);
+        members.sort_by_key(|member| member.is_master());
+        members
+            .into_iter()
+            .filter_map(|it| Some((it.id, Reading::take_sections(&mut it.peer, &[]).ok()?)))
+            .collect()
+    }
+
+    /// Returns what to do if no node here has ever had a slot, as far as can be seen. A node that has
+    /// lost its `nodes.conf` looks like that, and `fix` would make a second cluster of it.
+    pub(crate) fn advice_without_slots(&self) -> Option<String> {
+        let is_new = |node: &Member| node.is_master() && node.view.iter().all(|seen| seen.slots.is_empty());
+        (self.absent.is_empty() && self.members.iter().all(is_new)).then(|| format!(
+"{0} knows no node with slots. If it has lost its nodes.conf, assign it none: ask a node that is \
+                 still in the cluster (slotproof audit NODE), and add it there (slotproof cluster add-node {0} \
+                 NODE). New nodes need slotproof cluster create", super::shell::quote(&self.entry)))
+    }
+
     /// Returns the masters that answer.
     pub fn masters(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|m| m.is_master())
@@ -423,6 +444,13 @@ impl Survey {
     pub fn peer(&mut self, id: &NodeId) -> io::Result<&mut Peer> {
         let found = self.members.iter_mut().find(|m| m.id == *id);
         found.map(|m| &mut m.peer).ok_or_else(|| io::Error::other(format!("{id} does not answer")))
+    }
+
+    /// Like [`Self::peer`], for two different members.
+    pub(crate) fn peers(&mut self, ids: [NodeId; 2]) -> io::Result<[&mut Peer; 2]> {
+        let positions = ids.map(|id| self.members.iter().position(|m| m.id == id).unwrap_or(usize::MAX));
+        let both = self.members.get_disjoint_mut(positions).map(|both| both.map(|m| &mut m.peer));
+        both.map_err(|_| io::Error::other(format!("{} or {} does not answer", ids[0], ids[1])))
     }
 
     /// Finds a member by its name, by its address, or by the beginning of its name if only one name

@@ -41,6 +41,15 @@ impl Reading {
         self.link() == Some(Link::Up) && self.field("master_replid") == master.field("master_replid")
     }
 
+    /// Returns the addresses that the readers of its stream announce. A backup announces no port.
+    pub(crate) fn replica_addresses(&self) -> Vec<String> {
+        let address = |line: &str| {
+            let part = |name| line.split(',').find_map(|part| part.strip_prefix(name));
+            Some(format!("{}:{}", part("ip=")?, part("port=").filter(|port| *port != "0")?))
+        };
+        (0..).map_while(|n| self.field(&format!("slave{n}"))).filter_map(address).collect()
+    }
+
     /// Returns the end of the node's own stream.
     pub(crate) fn offset(&self) -> Option<u64> {
         self.number("master_repl_offset")

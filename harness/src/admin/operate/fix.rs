@@ -30,6 +30,7 @@ use crate::admin::manager::health::{report, report_hidden, with_hidden};
 use crate::admin::manager::hidden::Hidden;
 use crate::admin::manager::jobs::{Job, Jobs};
 use crate::admin::manager::outside::{self, Outsider};
+use crate::admin::manager::replicas::close_stale_marks;
 use crate::admin::manager::{
     Console, Health, JOINING, Member, MoveOptions, OpenSlot, Survey, counted, failed, introduce,
     left_unfinished, misplaced, moved, not_explored, wait_for_agreement, within,
@@ -170,6 +171,7 @@ pub fn fix_with(
         resume_journals(console, &survey, true, &mut slots.doubts)?;
         (survey, health, hidden) = with_hidden(look_again(&survey)?)?;
     }
+    close_stale_marks(console, &mut survey)?;
     console.say(format_args!(">>> Checking the result."));
     report(console, &survey, &health, wanted.search_multiple_owners);
     let strays = misplaced::find(&mut survey, &health.open, &hidden)?;

@@ -11,7 +11,7 @@ use super::context::{Check, Transfer};
 use super::keys::{AGAIN, Budget, Effort, Keys};
 use super::nodes::{Node, Nodes};
 use super::room::{Filling, has_free};
-use crate::admin::manager::{Survey, counted, jobs, ranges_text, set_of};
+use crate::admin::manager::{Survey, counted, followers, jobs, ranges_text, set_of};
 use crate::admin::reshard::{Checked, Move, short};
 
 /// The number of slots whose keys are measured again while a source and a target are at work.
@@ -33,6 +33,15 @@ pub(crate) fn of_moves(
     let mut check = Check::new(survey, &nodes);
     check.shards_serve(&pairs);
     check.targets_are_empty(moves)?;
+    for master in BTreeSet::from_iter(pairs.iter().flatten()).into_iter().filter_map(|id| nodes.get(id)) {
+        for follower in followers::find(check.survey, master.id, &master.reading) {
+            let text = format!(
+                "{}. Stop such a node: it prevents a hand-over, and confirms writes although it cannot be elected",
+                follower.text
+            );
+            check.answer.warn(Lack::Data, master.id, text);
+        }
+    }
     let (mut budget, mut transfers) = (Budget::new(slots.len(), effort), Vec::new());
     for ((to, from), slots) in &slots {
         let (source, target) = (nodes.needed(check.survey, from)?, nodes.needed(check.survey, to)?);

@@ -7,6 +7,7 @@ use slotproof_model::{Flags, NodeId};
 use super::answer::Lack;
 use super::context::Check;
 use super::nodes::Node;
+use crate::admin::manager::replicas::refused_login;
 use crate::admin::manager::shell::quote;
 use crate::admin::manager::{Member, jobs};
 use crate::admin::observe::{Link, Reading};
@@ -118,7 +119,10 @@ impl Check<'_> {
             Some(Link::Down) => {
                 let since = replica.reading.unlinked_seconds().filter(|seconds| *seconds < u64::MAX);
                 let since = since.map_or(String::new(), |seconds| format!(", lost {seconds} s ago"));
-                let text = format!("{name} is not in sync with its master (master_link_status:down{since})");
+                let cause =
+                    refused_login(self.survey, id, master.id).map_or(String::new(), |why| format!(": {why}"));
+                let text =
+                    format!("{name} is not in sync with its master (master_link_status:down{since}){cause}");
                 self.answer.refuse(Lack::Unlinked, id, text);
             }
             None if replica.reading.is_master() == Some(true) => {

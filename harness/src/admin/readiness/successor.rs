@@ -14,8 +14,8 @@ use super::formats::CORE_TYPES;
 use super::keys::{Budget, Keys, THOROUGH};
 use super::nodes::{Node, Nodes};
 use crate::admin::manager::Survey;
-use crate::admin::manager::jobs::refused_without_password;
 use crate::admin::manager::replacement::{Replacement, Stage};
+use crate::admin::manager::replicas::refused_login;
 use crate::admin::observe::Link;
 use crate::admin::reshard::{Peer, short};
 
@@ -40,7 +40,9 @@ pub(crate) fn of_replacement(replacement: &mut Replacement) -> io::Result<Readin
         check.holds_data(source, new)?;
         check.has_databases(source, new)?;
         check.has_modules(old, new)?;
-        check.logs_in(source, new)?;
+        if let Some(why) = refused_login(check.survey, new.id, source.id) {
+            check.answer.refuse(Lack::Route, new.id, why);
+        }
         if old.reading.has_aof() == Some(true) && new.reading.has_aof() != Some(true) {
             let text = format!("{} has appendonly yes, and {} has not", old.address, new.address);
             check.answer.warn(Lack::Data, new.id, text);
@@ -153,16 +155,6 @@ impl Check<'_> {
                     short(&missing.join(", "))
                 ),
             );
-        }
-        Ok(())
-    }
-
-    fn logs_in(&mut self, source: &Node, new: &Node) -> io::Result<()> {
-        if self.survey.peer(&new.id)?.directive("masterauth")?.as_deref() != Some("") {
-            return Ok(());
-        }
-        if let Some(text) = refused_without_password(self.survey, &new.id, &source.id, "masterauth")? {
-            self.answer.refuse(Lack::Route, new.id, text);
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ use slotproof_model::NodeId;
 
 pub(crate) use cancel::{Cancel, cancel, remove_left_over};
 pub(crate) use judge::{Job, MAX_ATTEMPTS, Status, called, judge, shown, with_addresses};
-pub(crate) use obstacle::{obstacle, refused_without_password};
+pub(crate) use obstacle::obstacle;
 pub(crate) use record::{Phase, Record};
 pub(crate) use shards::{leader, readings, shard, silent_replica, supposed_shard};
 

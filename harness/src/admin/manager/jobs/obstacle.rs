@@ -8,9 +8,10 @@ use slotproof_model::NodeId;
 use slotproof_model::recipe::Atomic;
 
 use super::{silent_replica, supposed_shard};
-use crate::admin::manager::Survey;
-use crate::admin::manager::info::{directive, refusal};
-use crate::admin::reshard::{Access, Move, Peer, short};
+use crate::admin::manager::info::refusal;
+use crate::admin::manager::{Survey, followers};
+use crate::admin::observe::{Login, Reading};
+use crate::admin::reshard::{Move, short};
 use crate::admin::resp::Value;
 
 /// Returns why jobs for these moves would be refused, as a part of a sentence. Returns `None` if no
@@ -46,6 +47,10 @@ pub(crate) fn obstacle(
             if let Some(replica) = shard.into_iter().find(|id| survey.member(id).is_none()) {
                 return Ok(Some(silent_replica(survey, replica, master)));
             }
+            let reading = Reading::take_sections(survey.peer(&master)?, &[])?;
+            if let Some(node) = followers::find(survey, master, &reading).into_iter().find(|it| it.is_node) {
+                return Ok(Some(node.text));
+            }
         }
         if let Some(why) = refused_login(survey, from, to, masters[from], doubts)? {
             return Ok(Some(why));
@@ -80,18 +85,12 @@ fn refused_login(
             .push(format!("It is not known whether {name} has the permissions for a job at {other} ({why})"));
         Ok(None)
     };
-    let password = match directive(source, auth)? {
-        Ok(password) => password,
+    let [source, target] = survey.peers([*from, *to])?;
+    let user = match Login::attempt(source, target, [auth, user])? {
+        Ok(Login::As(user)) => user,
+        Ok(Login::Refused(why)) => return Ok(Some(why)),
         Err(why) => return doubt(why),
     };
-    let user = source.directive(user)?.filter(|user| !user.is_empty() && !password.is_empty());
-    if password.is_empty()
-        && let Some(why) = refused_without_password(survey, from, to, auth)?
-    {
-        return Ok(Some(why));
-    }
-    let target = survey.peer(to)?;
-    let user = user.as_deref().unwrap_or("default");
     // A job also carries the writes of clients, whichever these are.
     let requests: [&[&str]; 4] = [
         &["CLUSTER", "SYNCSLOTS", "ACK"],
@@ -100,7 +99,7 @@ fn refused_login(
         &["DEL", "key"],
     ];
     for request in requests.into_iter().filter(|words| words[0] != "RESTORE" || atomic == Atomic::HandOver) {
-        let why = match target.call(&[&["ACL", "DRYRUN", user], request].concat())? {
+        let why = match target.call(&[&["ACL", "DRYRUN", &user], request].concat())? {
             Value::Bulk(why) => short(&String::from_utf8_lossy(&why)),
             Value::Error(e) if e.starts_with("ERR User ") => short(&e),
             reply if reply.is_denied() => return doubt(format!("ACL DRYRUN: {}", refusal(&reply))),
@@ -109,19 +108,4 @@ fn refused_login(
         return Ok(Some(format!("{name} logs in at {other} without the permissions for a job ({why})")));
     }
     Ok(None)
-}
-
-/// Returns why `to` refuses `from`, whose directive `auth` is empty. Returns `None` if it needs no password.
-pub(crate) fn refused_without_password(
-    survey: &mut Survey,
-    from: &NodeId,
-    to: &NodeId,
-    auth: &str,
-) -> io::Result<Option<String>> {
-    let access = Access { user: None, password: None, ..survey.access.clone() };
-    let known = survey.peer(to)?;
-    let reply = Peer::open(&known.host, known.port, &access)?.call(&["PING"])?;
-    let is_refused = matches!(reply, Value::Error(e) if e.starts_with("NOAUTH"));
-    Ok(is_refused
-        .then(|| format!("{} wants a login, and {} has no {auth}", survey.called(to), survey.called(from))))
 }
